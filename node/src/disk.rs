@@ -5,10 +5,11 @@
 //! that knows where a file's bytes are.
 //!
 //! Invariants:
-//! * A file's bytes below its length never change while an [`OpenFile`] of it is shared: appends go behind them,
-//!   [`Disk::truncate`] leaves a shared file alone and goes on with a copy.
+//! * The bytes that a shared [`OpenFile`] shows never change: appends go behind them, and
+//!   [`Disk::truncate`] keeps what it cuts off for the shares that exist.
 //! * Names that begin with a dot at the root belong to this module and to [`crate::data_dir`]; core never sees them.
-//! * Only a [`Syncer`] waits for the medium, on a thread of its own (`shard::sync_lane`); and whoever cuts a file that is being read.
+//! * Only a [`Syncer`] waits for the medium, on a thread of its own (`shard::sync_lane`). The one exception is a cut of more than
+//!   `CUT_KEPT_BYTES_MAX` off a file that is being read, which goes on as a copy.
 
 mod open_file;
 mod replacements;
@@ -30,7 +31,7 @@ use highwater_core::Disk;
 use highwater_core::disk::{DirEntry, LogPath, OpenMode, Pin, Space};
 use highwater_core::ids::FileId;
 
-pub use self::open_file::{Descriptors, OpenFile, is_cached};
+pub use self::open_file::{Descriptors, OpenFile, Source, is_cached};
 use self::replacements::Replacements;
 pub use self::storage::{DataDirectory, MakeDurable, Storage};
 pub use self::syncer::Syncer;
@@ -44,6 +45,10 @@ const RESERVE_FROM_BYTES: u64 = 4 * 1024 * 1024;
 
 /// How much room ahead a file is given, at most; before that a quarter of what it has.
 const RESERVE_BYTES_MAX: u64 = 8 * 1024 * 1024;
+
+/// How much of a file that is being read may be cut off and kept in memory. A deposed leader cuts off what was not committed, which is less
+/// as a rule; an unclean election may give up whole segments.
+const CUT_KEPT_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// Parts of one vectored write: the kernel takes at most 1024 (`IOV_MAX`).
 const PARTS_PER_WRITE: usize = 1024;
@@ -410,7 +415,11 @@ impl Disk for DirectoryDisk {
             return Ok(());
         }
         if Arc::get_mut(&mut node.bytes).is_none() {
-            return self.continue_as_copy(file, len);
+            let cut_off = node.len - len;
+            if cut_off > CUT_KEPT_BYTES_MAX {
+                return self.continue_as_copy(file, len);
+            }
+            node.bytes = node.bytes.cut(len, cut_off as usize)?;
         }
         node.len = len;
         node.release_reserve()
@@ -633,6 +642,50 @@ mod tests {
         assert!(written().blocks() * 512 < len + (1 << 16), "the file keeps no room that it does not use");
         let bytes = fs::read(root.path().join("grows")).unwrap();
         assert!(bytes.chunks(chunk.len() + 1).all(|part| part[..chunk.len()] == chunk && part[chunk.len()] == b'!'));
+    }
+
+    fn read_pinned(pin: &Pin, pos: u64, len: usize) -> io::Result<String> {
+        let mut bytes = vec![0; len];
+        pin.read_exact_at(pos, &mut bytes).map(|()| String::from_utf8(bytes).unwrap())
+    }
+
+    /// A deposed leader cuts its log while answers to its former followers wait in their sockets. Its shard copied the whole segment and
+    /// synced the copy, and the broker halted where the disk had no room for that.
+    #[test]
+    fn a_file_that_is_being_read_is_cut_in_place() {
+        let root = tempfile::tempdir().unwrap();
+        let mut disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
+        let file = disk.open(&LogPath::root().join("log"), OpenMode::New).unwrap();
+        let inode = disk.inode(file);
+        let mut pins = Vec::new();
+        for (cut_to, appended) in [(0, "abcdef"), (4, "1234"), (2, "xy")] {
+            disk.truncate(file, cut_to).unwrap();
+            disk.append(file, &[appended.as_bytes()]).unwrap();
+            pins.push(disk.pin(file));
+        }
+        assert_eq!(disk.inode(file), inode, "no copy is made");
+        assert_eq!(fs::read(root.path().join("log")).unwrap(), b"abxy");
+        for (pin, had) in pins.iter().zip(["abcdef", "abcd1234", "abxy"]) {
+            for pos in 0..had.len() {
+                assert_eq!(read_pinned(pin, pos as u64, had.len() - pos).unwrap(), had[pos..]);
+            }
+            assert_eq!(read_pinned(pin, 0, had.len() + 1).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
+        }
+    }
+
+    #[test]
+    fn a_cut_too_large_for_memory_leaves_the_old_file_to_its_readers() {
+        let root = tempfile::tempdir().unwrap();
+        let path = root.path().join("log");
+        let sparse = File::create(&path).unwrap();
+        sparse.write_all_at(b"ab", 0).and_then(|()| sparse.write_all_at(b"end", CUT_KEPT_BYTES_MAX)).unwrap();
+        let mut disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
+        let file = disk.open(&LogPath::root().join("log"), OpenMode::Existing).unwrap();
+        let (pin, inode) = (disk.pin(file), disk.inode(file));
+        disk.truncate(file, 2).unwrap();
+        assert_ne!(disk.inode(file), inode);
+        assert_eq!(fs::read(path).unwrap(), b"ab");
+        assert_eq!(read_pinned(&pin, CUT_KEPT_BYTES_MAX, 3).unwrap(), "end");
     }
 
     /// Every checkpoint of a log was a wait for the medium, in which the shard served nobody.

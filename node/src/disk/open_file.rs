@@ -6,16 +6,18 @@
 //! Invariants:
 //! * A file that may lose its name or get another is [kept open](OpenFile::keep) from then on, for whoever has a share in it.
 //! * What was written is synced before the descriptor is closed: the error of a late write could be lost with that.
+//! * A share that is older than a [cut](OpenFile::cut) reads the bytes that the file had before it.
 
 use std::any::Any;
+use std::fmt;
 use std::fs::File;
-use std::io::{self, IoSliceMut};
+use std::io::{self, IoSliceMut, Read as _};
 use std::ops::Deref;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use highwater_core::disk::{FileBytes, FileSlice, Pin};
 use rustix::io::{Errno, ReadWriteFlags};
@@ -33,6 +35,32 @@ pub struct OpenFile {
     descriptor: Mutex<Descriptor>,
     /// Whether something was written that no sync has begun to cover.
     is_written: AtomicBool,
+    /// Readers hold this lock while they read, so that the file is not cut under them.
+    cut: RwLock<Option<Cut>>,
+}
+
+/// What the older shares in a file read after it was cut.
+struct Cut {
+    at: u64,
+    /// The file as it goes on, which has the bytes before `at`.
+    head: Arc<OpenFile>,
+    /// The bytes that were cut off.
+    tail: Vec<u8>,
+}
+
+impl fmt::Debug for Cut {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} bytes cut off at {}", self.tail.len(), self.at)
+    }
+}
+
+/// Where a run of bytes begins.
+#[derive(Debug)]
+pub enum Source<'a> {
+    /// In this file, which has so many of them.
+    File(&'a File, usize),
+    /// In memory; empty behind the end.
+    Memory(&'a [u8]),
 }
 
 /// A file that is being written to. A sync that runs meanwhile may cover the write or not, so one that begins later counts.
@@ -67,7 +95,7 @@ impl OpenFile {
     /// A file that was opened at `path`, or that has no path to keep.
     pub(super) fn new(file: File, path: Option<PathBuf>) -> Self {
         let descriptor = Mutex::new(Descriptor { file: Some(Arc::new(file)), path });
-        Self { descriptor, is_written: AtomicBool::new(false) }
+        Self { descriptor, is_written: AtomicBool::new(false), cut: RwLock::default() }
     }
 
     /// The open file behind a pin.
@@ -78,11 +106,35 @@ impl OpenFile {
         pin.as_any().downcast_ref().expect("every pin of this process is an open file")
     }
 
-    /// The file, for `sendfile` and the like.
+    /// Shows `read` where the first of `len` bytes from `pos` on are. They stay there until it returns.
     ///
     /// # Errors
-    /// It was closed, and cannot be opened again.
-    pub fn file(&self) -> io::Result<Arc<File>> {
+    /// The file was closed, and cannot be opened again.
+    pub fn with_source<T>(&self, pos: u64, len: usize, read: impl FnOnce(Source<'_>) -> T) -> io::Result<T> {
+        let cut = self.cut.read().unwrap_or_else(PoisonError::into_inner);
+        match &*cut {
+            None => Ok(read(Source::File(&*self.file()?, len))),
+            Some(cut) if pos < cut.at => cut.head.with_source(pos, (cut.at - pos).min(len as u64) as usize, read),
+            Some(cut) => {
+                let rest = cut.tail.get((pos - cut.at) as usize..).unwrap_or_default();
+                Ok(read(Source::Memory(&rest[..len.min(rest.len())])))
+            }
+        }
+    }
+
+    /// Keeps the last `len` bytes, from `at` on, in memory for the shares that exist. Returns the file as it goes on: that one may be cut.
+    pub(super) fn cut(&self, at: u64, len: usize) -> io::Result<Arc<Self>> {
+        let file = self.file()?;
+        let mut tail = vec![0; len];
+        file.read_exact_at(&mut tail, at)?;
+        let descriptor = Mutex::new(Descriptor { file: Some(file), path: self.lock().path.take() });
+        let head = Arc::new(Self { descriptor, is_written: AtomicBool::new(true), cut: RwLock::default() });
+        *self.cut.write().unwrap_or_else(PoisonError::into_inner) = Some(Cut { at, head: Arc::clone(&head), tail });
+        Ok(head)
+    }
+
+    /// The file, which is opened again if it was closed.
+    pub(super) fn file(&self) -> io::Result<Arc<File>> {
         let mut descriptor = self.lock();
         if let Some(file) = &descriptor.file {
             return Ok(Arc::clone(file));
@@ -149,8 +201,17 @@ impl Descriptor {
 }
 
 impl FileBytes for OpenFile {
-    fn read_exact_at(&self, pos: u64, out: &mut [u8]) -> io::Result<()> {
-        self.file()?.read_exact_at(out, pos)
+    fn read_exact_at(&self, mut pos: u64, mut out: &mut [u8]) -> io::Result<()> {
+        while !out.is_empty() {
+            let read = self.with_source(pos, out.len(), |source| match source {
+                Source::File(file, len) => file.read_exact_at(&mut out[..len], pos).map(|()| len),
+                Source::Memory([]) => Err(io::ErrorKind::UnexpectedEof.into()),
+                Source::Memory(mut bytes) => bytes.read(out),
+            })??;
+            pos += read as u64;
+            out = &mut out[read..];
+        }
+        Ok(())
     }
 
     fn as_any(&self) -> &dyn Any {

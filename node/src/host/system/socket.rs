@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead as _, Interest, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::open_sockets::Listed;
-use crate::disk::OpenFile;
+use crate::disk::{OpenFile, Source};
 use crate::host::SendError;
 
 /// An address that is listened on, before anybody accepts there.
@@ -91,11 +91,14 @@ impl Socket {
     /// Sends some bytes of a file.
     pub fn poll_send_file(&self, cx: &mut Context<'_>, slice: &FileSlice) -> Poll<Result<usize, SendError>> {
         let len = usize::try_from(slice.len).expect("one call's bytes fit");
-        let file = OpenFile::of(&slice.bytes).file().map_err(SendError::File)?;
-        let sent = ready!(self.poll_send(cx, |socket| {
-            let mut pos = slice.pos;
-            Ok(rustix::fs::sendfile(socket, &file, Some(&mut pos), len)?)
-        }));
+        let sent = OpenFile::of(&slice.bytes).with_source(slice.pos, len, |source| match source {
+            Source::File(file, len) => self.poll_send(cx, |socket| {
+                let mut pos = slice.pos;
+                Ok(rustix::fs::sendfile(socket, file, Some(&mut pos), len)?)
+            }),
+            Source::Memory(bytes) => self.poll_write(cx, &[IoSlice::new(bytes)], false),
+        });
+        let sent = ready!(sent.map_err(SendError::File)?);
         Poll::Ready(match sent {
             Ok(0) => Err(SendError::File(io::ErrorKind::UnexpectedEof.into())),
             Ok(sent) => Ok(sent),
