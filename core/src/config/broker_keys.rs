@@ -150,7 +150,7 @@ pub const BROKER_KEYS: &[Key] = &[
         Some("600000"),
         Check::AtLeast(100),
         "Highwater's own: after how long without word from a voter its vote goes to another node. When it is back it follows, and \
-         votes again where there is room.",
+         votes again where there is room. A value below the election time-out counts as that.",
     )
     .read_only(),
     Key::new(

@@ -122,9 +122,11 @@ impl QuorumHost {
         Ok(true)
     }
 
-    /// Whether nothing has come of a voter for so long that another one is to vote in its place.
+    /// Whether nothing has come of a voter for so long that another one is to vote in its place. Never before an election
+    /// time-out: a healthy voter is silent between two heartbeats too.
     pub fn is_silent(&self, member: RaftId, now: Now) -> bool {
-        let patience = self.config.controller_quorum_voter_silence_max;
+        let patience =
+            self.config.controller_quorum_voter_silence_max.max(self.config.controller_quorum_election_timeout);
         member != self.quorum.id() && self.followers.silence(member, now.mono) > patience
     }
 

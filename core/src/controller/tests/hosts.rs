@@ -19,6 +19,9 @@ use crate::metadata::record::Id;
 use crate::replicated::Origin;
 use crate::time::Instant;
 
+/// For how long a voter may be silent.
+const SILENCE_MS: &str = "10000";
+
 /// A broker that is no controller.
 const ANOTHER: BrokerId = BrokerId(7);
 
@@ -30,8 +33,9 @@ pub(super) struct Hosts {
     tickets: u64,
 }
 
-fn open(disk: &mut MemoryDisk, node: usize, now: Now) -> QuorumHost {
-    let broker = BrokerConfig::from_pairs([("controller.quorum.voter.silence.max.ms", "10000", "the test")]).unwrap();
+fn open(disk: &mut MemoryDisk, node: usize, now: Now, silence_ms: &str) -> QuorumHost {
+    let broker =
+        BrokerConfig::from_pairs([("controller.quorum.voter.silence.max.ms", silence_ms, "the test")]).unwrap();
     let (dir, broker) = (LogPath::root().join("log"), Arc::new(broker));
     let fresh_id = RaftId(100 + node as u64);
     let config = QuorumConfig { election_timeout: Duration::from_secs(1), seed: node as u64, fresh_id };
@@ -46,10 +50,14 @@ pub(super) fn member(node: usize, id: RaftId) -> Member {
 impl Hosts {
     /// A cluster with a broker and three voters, the first of which decides.
     pub fn new() -> Self {
+        Self::with_silence(SILENCE_MS)
+    }
+
+    fn with_silence(silence_ms: &str) -> Self {
         let mut hosts = Self { now: Now::default(), hosts: Vec::new(), cut_off: Vec::new(), tickets: 0 };
         for node in 0..3 {
             let mut disk = MemoryDisk::new();
-            let host = open(&mut disk, node, hosts.now);
+            let host = open(&mut disk, node, hosts.now, silence_ms);
             hosts.hosts.push((disk, host));
         }
         let now = hosts.now;
@@ -71,7 +79,7 @@ impl Hosts {
     /// One more node follows without a vote.
     pub fn join(&mut self) {
         let (mut disk, node) = (MemoryDisk::new(), self.hosts.len());
-        let host = open(&mut disk, node, self.now);
+        let host = open(&mut disk, node, self.now, SILENCE_MS);
         let id = host.quorum().id();
         self.hosts.push((disk, host));
         self.change(0, MemberChange::AddLearner(member(node, id)));
@@ -264,6 +272,18 @@ pub(super) fn a_new_controller_decides_on_all_that_its_log_holds() {
     assert_eq!(hosts.answers(new[0]), [ErrorCode::TopicAlreadyExists]);
 }
 
+/// Where a voter was allowed less silence than lies between two heartbeats, the votes of a healthy cluster changed hands without end.
+#[test]
+fn a_voter_is_not_silent_between_two_heartbeats() {
+    let hosts = Hosts::with_silence("100");
+    let voter = hosts.hosts[1].1.quorum().id();
+    let is_silent_after = |ms| {
+        let later = Now { mono: hosts.now.mono + Duration::from_millis(ms), ..hosts.now };
+        hosts.hosts[0].1.is_silent(voter, later)
+    };
+    assert_eq!([300, 1100].map(is_silent_after), [false, true]);
+}
+
 /// A broker has one heartbeat under way. While no quorum answered, all of them waited, and every healthy broker was fenced for its
 /// silence afterwards.
 #[test]
@@ -330,7 +350,7 @@ fn a_survivor_can_be_made_the_only_voter() {
     let (lost, uncertain) = host.force_single_voter(&mut disk, now).unwrap();
     assert_eq!((lost.len(), uncertain), (2, 0));
     drop(host);
-    let mut host = open(&mut disk, 1, now);
+    let mut host = open(&mut disk, 1, now, SILENCE_MS);
     assert!(host.may_decide());
     while host.needs_sync() {
         host.dirty(&disk).unwrap();
