@@ -27,6 +27,8 @@ pub(super) struct Inventory {
     there: BTreeSet<PartitionId>,
     /// The partitions that have none, although it is claimed that their logs held something.
     missing: BTreeSet<PartitionId>,
+    /// The partitions whose directories the broker itself had put aside when it died. They count as missing, but are no cause for alarm.
+    put_aside: BTreeSet<PartitionId>,
 }
 
 impl Inventory {
@@ -36,10 +38,12 @@ impl Inventory {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             listed => listed?,
         };
-        let kept = entries.iter().filter(|entry| !directory::is_deleted(&entry.name));
-        let there: BTreeSet<_> = kept.filter_map(|entry| directory::parse(&entry.name)).collect();
+        let [there, put_aside] = [false, true].map(|is_deleted| -> BTreeSet<_> {
+            let alike = entries.iter().filter(|entry| directory::is_deleted(&entry.name) == is_deleted);
+            alike.filter_map(|entry| directory::parse(&entry.name)).collect()
+        });
         let missing = points.claimed().filter(|id| *id != METADATA_PARTITION && !there.contains(id)).collect();
-        Ok(Self { there, missing })
+        Ok(Self { there, missing, put_aside })
     }
 
     /// Whether no partition has a directory.
@@ -73,7 +77,7 @@ impl Inventory {
     /// What people should hear of it; `is_doubted` says that nobody can vouch for what is there.
     pub fn events(&self, image: &Image, broker: BrokerId, is_doubted: bool) -> Vec<Event> {
         let doubted = (is_doubted && !self.there.is_empty()).then_some(Event::DirectoryDoubted);
-        let placed = self.missing.iter().filter(|id| is_placed(image, **id, broker));
+        let placed = self.missing.difference(&self.put_aside).filter(|id| is_placed(image, **id, broker));
         let event = |id: &PartitionId| {
             let topic = image.topic_by_id(id.topic)?;
             let has_others = topic.partition(id.index)?.replicas.len() > 1;

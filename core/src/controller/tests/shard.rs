@@ -455,6 +455,20 @@ fn a_partition_whose_only_log_is_gone_has_no_leader_and_people_are_told() {
     assert_eq!(told.collect::<Vec<_>>(), [("b", false)]);
 }
 
+/// A broker that died while it cleared a partition's place told its operator, at the next start, that a log was lost.
+#[test]
+fn a_log_that_the_broker_had_put_aside_is_not_reported_lost() {
+    let mut disk = half_of_two_topics();
+    let mut driver = Driver::open(&disk, 2);
+    driver.settle();
+    let id = PartitionId { topic: driver.shard.image().unwrap().topic("b").unwrap().id, index: PartitionIndex(0) };
+    disk.create_dir(&directory::deleted(&directory::path_of("b", id)).next().unwrap()).unwrap();
+    let mut driver = Driver::open(&disk, 2);
+    driver.settle();
+    assert_eq!(leaders(&driver), [Some(BrokerId(1)), None], "it counts as missing all the same");
+    assert!(!driver.out.events.iter().any(|event| matches!(event, Event::ReplicaLost { .. })));
+}
+
 /// Recovery points belong to a directory: without them nobody knows what was durable.
 #[test]
 fn a_directory_without_its_recovery_points_gets_a_new_id_and_serves_what_nobody_else_has() {
