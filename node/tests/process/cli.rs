@@ -16,7 +16,7 @@ const DAMAGED: i32 = 3;
 const NOT_FOUND: i32 = 4;
 
 /// A broker with a data directory of its own.
-struct World {
+pub struct World {
     broker: Broker,
     data: tempfile::TempDir,
 }
@@ -31,8 +31,11 @@ struct Done {
 
 impl World {
     fn new() -> Self {
-        let data = tempfile::tempdir().unwrap();
-        Self { broker: Broker::start(data.path()), data }
+        Self::over(tempfile::tempdir().unwrap(), &[])
+    }
+
+    pub fn over(data: tempfile::TempDir, flags: &[&str]) -> Self {
+        Self { broker: Broker::start_with(data.path(), flags), data }
     }
 
     /// A subcommand that asks this broker. By name: `localhost` may be an IPv6 address, the broker listens on IPv4.
@@ -47,25 +50,25 @@ impl World {
     }
 
     /// Runs a subcommand that must succeed; its lines.
-    fn lines(&self, args: &[&str]) -> Vec<String> {
+    pub fn lines(&self, args: &[&str]) -> Vec<String> {
         let done = self.run(args);
         assert_eq!(done.code, OK, "{args:?}: {done:?}");
         done.stdout.lines().map(str::to_owned).collect()
     }
 
     /// The same with `--json`.
-    fn json(&self, args: &[&str]) -> Vec<Value> {
+    pub fn json(&self, args: &[&str]) -> Vec<Value> {
         let args = [args, &["--json"]].concat();
         self.lines(&args).iter().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
 
-    fn produce(&self, input: &str, args: &[&str]) {
+    pub fn produce(&self, input: &str, args: &[&str]) {
         let done = finish(self.command(&[&["produce"], args].concat()), input);
         assert_eq!(done.code, OK, "{args:?}: {done:?}");
     }
 
     /// Stops the broker and leaves its files.
-    fn stop(self) -> tempfile::TempDir {
+    pub fn stop(self) -> tempfile::TempDir {
         assert!(self.broker.terminate().success());
         self.data
     }

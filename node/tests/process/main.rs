@@ -8,4 +8,5 @@ mod cli;
 mod cluster;
 mod crash;
 mod descriptors;
+mod formats;
 mod serve;

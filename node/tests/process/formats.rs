@@ -1,0 +1,34 @@
+//! Data directories that released versions have written (`tests/formats/make`): each opens, whole.
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::cli::World;
+
+/// The directories get older every day.
+const KEEP_OFFSETS: &[&str] = &["--set", "offsets.retention.minutes=100000000"];
+
+fn read(world: &World, topic: &str, format: &str) -> Vec<String> {
+    world.lines(&["consume", topic, "--from", "earliest", "--exit-at-end", "--format", &format!("{format}\n")])
+}
+
+/// Written by f4ed7a7, which was stopped once and killed once.
+#[test]
+fn a_data_directory_of_format_1_opens_whole_and_goes_on() {
+    let data = tempfile::tempdir().unwrap();
+    let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/1/.");
+    assert!(Command::new("cp").arg("-R").arg(kept).arg(data.path()).status().unwrap().success());
+    let world = World::over(data, KEEP_OFFSETS);
+    let topics: Vec<_> = world.json(&["topic", "list"]).iter().map(|row| row["topic"].clone()).collect();
+    assert_eq!(topics, ["orders", "prices"]);
+    assert_eq!(world.json(&["topic", "describe", "prices"])[0]["config"]["cleanup.policy"], "compact");
+    world.produce("new:order\n", &["orders", "-K", ":", "-H", "source=test"]);
+
+    // The second start reads what this version has made of the files.
+    let world = World::over(world.stop(), KEEP_OFFSETS);
+    let keys = ["none", "gzip", "snappy", "lz4", "zstd", "last", "new"].iter().enumerate();
+    let orders: Vec<_> = keys.map(|(offset, key)| format!("{offset} {key} order source=test")).collect();
+    assert_eq!(read(&world, "orders", "%o %k %v %h"), orders);
+    assert_eq!(read(&world, "prices", "%o %k %v"), ["6 tea 4", "7 rum 4", "8 tea 5", "9 rum 5"]);
+    assert_eq!(world.json(&["group", "describe", "billing"])[0]["partitions"][0]["committed_offset"], 3);
+}
