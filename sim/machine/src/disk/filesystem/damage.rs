@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_core::disk::LogPath;
 
-use super::{DirectoryImage, FileImage, FileSystem, Inode, InodeId, ROOT, surviving, used};
+use super::{DirectoryImage, FileImage, FileSystem, Inode, InodeId, ROOT, room, surviving, used};
 use crate::rng::Stream;
 
 impl FileSystem {
@@ -63,7 +63,7 @@ impl FileSystem {
         there.iter().for_each(|name| self.take_away(&directory.join(name)));
         for (path, bytes) in contents {
             let parent = self.parent(&path).expect("directories come before what is in them");
-            self.used += bytes.as_ref().map_or(0, |bytes| bytes.len() as u64);
+            self.used += bytes.as_ref().map_or(0, |bytes| room(bytes.len() as u64));
             let inode = self.make(|inode| match bytes {
                 Some(bytes) => Inode::File(FileImage::new(inode, bytes)),
                 None => Inode::Directory(DirectoryImage::default()),
