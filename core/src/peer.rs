@@ -23,6 +23,7 @@ use crate::event::Event;
 use crate::ids::{BrokerId, ConnectionId};
 use crate::limits::PEER_REQUESTS_WAITING_MAX;
 use crate::outbox::{Outbox, PeerInput};
+use crate::planted::{self, Bug};
 use crate::time::Instant;
 
 /// How long making a connection may take.
@@ -164,6 +165,7 @@ impl<P> Peers<P> {
                 self.network.on_connected(now, id, &mut self.effects);
                 None
             }
+            PeerInput::Progress if planted::is(Bug::WholeAnswerTimed) => None,
             PeerInput::Progress => {
                 self.network.on_progress(now, id);
                 None

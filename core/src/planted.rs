@@ -198,6 +198,14 @@ pub enum Bug {
     SilentVoterKept,
     /// The client's member of a group commits one record more than its user is done with.
     CommitsOneMore,
+    /// A broker whose disk does not answer goes on leading partitions and the quorum.
+    HungDiskIgnored,
+    /// The disk syncs a small file's new contents in the thread of the shard that replaces it.
+    ReplaceSyncsInline,
+    /// A time-out covers a whole answer, however steadily its bytes arrive.
+    WholeAnswerTimed,
+    /// A directory that was put aside is forgotten when its partition leaves, and the next one gets the same name.
+    AsideDirectoryForgotten,
 }
 
 impl Bug {
@@ -316,6 +324,10 @@ impl Bug {
         ("second-cluster-founded", Self::SecondClusterFounded),
         ("silent-voter-kept", Self::SilentVoterKept),
         ("commits-one-more", Self::CommitsOneMore),
+        ("hung-disk-ignored", Self::HungDiskIgnored),
+        ("replace-syncs-inline", Self::ReplaceSyncsInline),
+        ("whole-answer-timed", Self::WholeAnswerTimed),
+        ("aside-directory-forgotten", Self::AsideDirectoryForgotten),
     ];
 
     /// All of them, by name, in the order of their planting.
@@ -376,7 +388,7 @@ mod chosen {
     }
 
     /// Whether this bug is planted.
-    pub(crate) fn is(bug: Bug) -> bool {
+    pub fn is(bug: Bug) -> bool {
         MET.set(MET.get() | 1 << bug as u32);
         CHOSEN.get() == Some(bug)
     }
@@ -399,13 +411,13 @@ pub(crate) fn failure(test: impl FnOnce()) -> Option<String> {
 }
 
 #[cfg(planted)]
-pub use chosen::{forget_met, has_met, plant, refusals_met, switch_off};
+pub(crate) use chosen::refuses;
 #[cfg(planted)]
-pub(crate) use chosen::{is, refuses};
+pub use chosen::{forget_met, has_met, is, plant, refusals_met, switch_off};
 
 /// Whether this bug is planted: never, in a build that people run.
 #[cfg(not(planted))]
-pub(crate) const fn is(_: Bug) -> bool {
+pub const fn is(_: Bug) -> bool {
     false
 }
 

@@ -83,6 +83,9 @@ impl Cuts {
     pub(super) fn reassign(&mut self, id: PartitionId, assignment: Option<Assignment>) {
         let clearing = self.clearings.get_mut(&id).expect("the caller looked");
         clearing.at = clearing.at.filter(|_| assignment.is_some());
+        if assignment.is_none() && planted::is(Bug::AsideDirectoryForgotten) {
+            clearing.remains.clear();
+        }
         clearing.assignment = assignment;
     }
 
@@ -187,7 +190,8 @@ impl<D: Disk> Partitions<D> {
 
     /// Gives a directory a name of its own, so that it is gone for whoever looks for it, and clears its place.
     pub(super) fn put_directory_aside(&mut self, id: PartitionId, path: &LogPath, out: &mut Outbox) {
-        let is_taken = |name: &LogPath| self.replicas.exists(name).unwrap_or(false);
+        let is_taken =
+            |name: &LogPath| self.replicas.exists(name).unwrap_or(false) && !planted::is(Bug::AsideDirectoryForgotten);
         let aside =
             directory::deleted(path).find(|name| !is_taken(name)).expect("there are more names than directories");
         if let Err(error) = self.replicas.disk.rename(path, &aside) {

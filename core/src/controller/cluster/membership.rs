@@ -175,7 +175,7 @@ pub fn decide_join(
         is_dismissed: quorum.members().of_broker(broker).any(|earlier| earlier.is_dismissed),
     };
     let earlier: Vec<&Member> = quorum.members().of_broker(broker).filter(|it| it.id() != member.id()).collect();
-    let says_whom = request.replaced_raft_id != UNSAID && !planted::is(Bug::LateJoinTakesPlace);
+    let says_whom = request.replaced_raft_id != UNSAID && (earlier.is_empty() || !planted::is(Bug::LateJoinTakesPlace));
     let unnamed = earlier.iter().find(|earlier| earlier.raft_id != request.replaced_raft_id as u64);
     if let Some(unnamed) = unnamed.filter(|_| says_whom) {
         let error_code = ErrorCode::DuplicateVoter.code();

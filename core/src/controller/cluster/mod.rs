@@ -402,6 +402,9 @@ impl Cluster {
         wait: Duration,
         out: &mut Outbox,
     ) -> Result<(), Halt> {
+        if wait >= self.lead_kept_max && planted::is(Bug::HungDiskIgnored) {
+            return Ok(());
+        }
         if self.lifecycle.note_disk_wait(now.mono, wait) {
             let has_others = local.host.view().brokers().nth(1).is_some();
             let hangs = self.lifecycle.is_hanging();

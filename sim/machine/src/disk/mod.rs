@@ -25,6 +25,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use highwater_core::Disk;
 use highwater_core::disk::{DirEntry, FileSlice, LogPath, OpenMode, Pin, Space};
 use highwater_core::ids::FileId;
+use highwater_core::planted::{self, Bug};
 
 pub use differential::differential;
 use file::Content;
@@ -228,7 +229,9 @@ impl Disk for SimDisk {
     }
 
     fn replace(&mut self, path: &LogPath, bytes: &[u8]) -> io::Result<()> {
-        self.change().replace(path, bytes)
+        let mut files = self.change();
+        files.calls.syncs += u64::from(planted::is(Bug::ReplaceSyncsInline));
+        files.replace(path, bytes)
     }
 
     fn space(&self) -> io::Result<Space> {

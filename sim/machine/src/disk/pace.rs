@@ -11,6 +11,8 @@ pub struct Calls {
     pub reads: u64,
     /// Those that change files or names.
     pub changes: u64,
+    /// Those that wait for the medium, as a sync does. The contract of a disk has none.
+    pub syncs: u64,
 }
 
 /// What a disk that hangs does not answer.
@@ -36,12 +38,16 @@ pub struct Pace {
 impl Calls {
     /// Those that were made since.
     pub fn since(self, earlier: Self) -> Self {
-        Self { reads: self.reads - earlier.reads, changes: self.changes - earlier.changes }
+        Self {
+            reads: self.reads - earlier.reads,
+            changes: self.changes - earlier.changes,
+            syncs: self.syncs - earlier.syncs,
+        }
     }
 
     fn meet(self, hang: Hang) -> bool {
         match hang {
-            Hang::Syncs => false,
+            Hang::Syncs => self.syncs > 0,
             Hang::Changes => self.changes > 0,
             Hang::All => self.changes + self.reads > 0,
         }
@@ -62,6 +68,11 @@ impl Pace {
     /// When a sync ends that would end now: some time later, if the disk hangs.
     pub fn hangs_until(&self, now: SimTime) -> Option<SimTime> {
         Some(self.hangs_until).filter(|until| *until > now)
+    }
+
+    /// Whether more hangs than syncs.
+    pub fn calls_hang(&self, now: SimTime) -> bool {
+        self.hang != Hang::Syncs && self.hangs_until(now).is_some()
     }
 
     /// When what only reads ends that would end now.
@@ -87,7 +98,7 @@ mod tests {
     #[test]
     fn a_disk_that_hangs_keeps_whom_it_concerns_waiting() {
         const NOW: SimTime = SimTime(5);
-        let (read, change) = (Calls { reads: 1, changes: 0 }, Calls { reads: 0, changes: 1 });
+        let (read, change) = (Calls { reads: 1, changes: 0, syncs: 0 }, Calls { reads: 0, changes: 1, syncs: 0 });
         let returns = |hang, calls| {
             let mut pace = Pace::new(Duration::ZERO);
             pace.hang(hang, SimTime(9));
@@ -100,7 +111,8 @@ mod tests {
 
     #[test]
     fn calls_take_time_where_any_does() {
-        let returns = |call| Pace::new(Duration::from_nanos(call)).returns(Calls { reads: 7, changes: 3 }, SimTime(1));
+        let returns =
+            |call| Pace::new(Duration::from_nanos(call)).returns(Calls { reads: 7, changes: 3, syncs: 0 }, SimTime(1));
         assert_eq!(returns(0), None);
         assert_eq!(returns(10), Some(SimTime(31)));
     }
