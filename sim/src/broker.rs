@@ -80,6 +80,12 @@ pub struct Broker {
     pub is_there: bool,
     /// A directory that is older than what is known of it.
     pub outdated: Option<LogPath>,
+    /// Whether a directory was ever taken from its disk.
+    pub has_lost_directory: bool,
+    /// How many bytes of records reach it in a second, if its link is narrow.
+    pub record_bytes_per_s: Option<u64>,
+    /// Since when it is gone with a vote that another broker could have.
+    pub vote_idle_since: Option<SimTime>,
     /// How many of a thousand messages to and from it are damaged on their way.
     pub noise_per_mille: u32,
     /// Whether readers complain of it, and somebody is about to hear of that.
@@ -165,6 +171,9 @@ impl Broker {
             goes_silently: false,
             is_there: true,
             outdated: None,
+            has_lost_directory: false,
+            record_bytes_per_s: None,
+            vote_idle_since: None,
             noise_per_mille: 0,
             is_complained_of: false,
             dies_again: (0, None),
@@ -184,7 +193,8 @@ impl Broker {
 
     /// Whether nothing is wrong with the machine.
     pub fn is_sound(&self, now: SimTime) -> bool {
-        let is_slow = self.sync_slowness > 1 || self.pace.hangs_until(now).is_some();
+        let is_slow =
+            self.sync_slowness > 1 || self.record_bytes_per_s.is_some() || self.pace.hangs_until(now).is_some();
         self.stalled_until <= now && !is_slow && self.disk_faults == DiskFaults::default()
     }
 

@@ -13,7 +13,7 @@ use crate::cut::Cut;
 use crate::disk::Hang;
 use crate::rng::Stream;
 pub use class::FaultClass;
-pub use schedule::draw_schedule;
+pub use schedule::{draw_apart, draw_schedule};
 pub use text::parse_duration;
 pub use worse::Worse;
 

@@ -49,6 +49,8 @@ pub struct Connection {
     pub paused: bool,
     /// Whether the client still listens.
     pub client_listens: bool,
+    /// Until when an answer arrives piece by piece.
+    pub trickles_until: SimTime,
     /// When the last bytes arrive at the broker: nothing overtakes them.
     to_broker: SimTime,
     /// When the last bytes arrive at the client.
@@ -122,6 +124,7 @@ impl Network {
             unread: VecDeque::new(),
             paused: false,
             client_listens: true,
+            trickles_until: SimTime::default(),
             to_broker,
             to_client: to_broker,
         };
@@ -188,7 +191,7 @@ impl Network {
         let connection = self.connections.get(&id).expect("only a connection that is open carries bytes");
         let at = self.arrival(Node::Broker(connection.broker), connection.dialler.node(), now);
         let connection = self.connections.get_mut(&id).expect("it was there");
-        connection.to_client = connection.to_client.max(at);
+        connection.to_client = connection.to_client.max(at).max(connection.trickles_until);
         connection.to_client
     }
 

@@ -2,6 +2,7 @@
 
 mod ageing;
 mod cluster;
+mod damaged;
 mod forgetting;
 mod groups;
 mod judge;
@@ -77,6 +78,8 @@ pub struct Options {
     pub rests: bool,
     /// Whether somebody watches that clients are served by whoever is healthy.
     pub has_witness: bool,
+    /// Whether a client goes on speaking after it was replaced.
+    pub has_zombie: bool,
     /// A shard's own invariants are asserted each time that it has run so often.
     pub runs_per_check: u32,
     /// How each broker ends between the two readings that judge it, after the heal.
@@ -192,6 +195,9 @@ pub struct ConsumerOptions {
     pub seek_per_mille: u32,
 }
 
+/// How much faster or slower than the world a clock runs at most, in millionths.
+pub const DRIFT_PPM_MAX: u32 = 500;
+
 /// Clients that create the topics of the run.
 const ADMINS: usize = 1;
 
@@ -227,7 +233,13 @@ impl Options {
             return options.with_unclean_elections().with_operators(seed);
         }
         let options = options.with_lasting_fault(seed).with_ageing(seed, variation.ageing).with_forgetting(seed);
-        options.with_replaced_machine(seed).with_unclean_elections().with_operators(seed).with_library(seed)
+        options
+            .with_replaced_machine(seed)
+            .with_unclean_elections()
+            .with_operators(seed)
+            .with_library(seed)
+            .with_damage(seed)
+            .with_zombie(seed)
     }
 
     /// What it means for a world of one broker in which nothing breaks.
@@ -262,6 +274,7 @@ impl Options {
             forgets: false,
             rests: false,
             has_witness: false,
+            has_zombie: false,
             runs_per_check: 1,
             last_death: *rng.pick(&[Death::Kill, Death::PowerLoss, Death::PowerLoss, Death::Stop]),
             groups: groups::draw(topics as usize, group_rng),
@@ -274,6 +287,12 @@ impl Options {
             .with_old_events(&mut rng(Concern::Options, 2))
             .with_consumer_groups(&mut rng(Concern::Groups, 1))
             .with_small_group_logs(&mut rng(Concern::Groups, 2))
+    }
+
+    /// Adds a client that goes on speaking after it was replaced, in some worlds. Where hours pass, brokers forget its successor.
+    fn with_zombie(mut self, seed: u64) -> Self {
+        self.has_zombie = !self.is_ageing && Stream::new(seed, Concern::Groups, 4).chance(50);
+        self
     }
 
     /// Lets calls to the disks take time, in some worlds.
@@ -388,7 +407,7 @@ impl BrokerOptions {
         Self {
             shards: rng.between(1, 3) as u16,
             mono_at_start: rng.skewed(1, 1 << 50),
-            drift_ppm: rng.between(0, 1000) as i32 - 500,
+            drift_ppm: rng.between(0, 2 * u64::from(DRIFT_PPM_MAX)) as i32 - DRIFT_PPM_MAX as i32,
             wall_offset_ms: rng.between(0, 20_000) as i64 - 10_000,
             disk_call: Duration::ZERO,
             configs: Vec::new(),

@@ -406,9 +406,9 @@ impl Oracle {
         }
     }
 
-    /// A partition that must be writable by now, whatever is broken.
-    pub fn place_to_write(&self, now: SimTime) -> Option<Place> {
-        self.availability.place_to_write(now, self.patience)
+    /// The partitions that must be writable by now, whatever is broken.
+    pub fn places_to_write(&self, now: SimTime) -> Vec<Place> {
+        self.availability.places_to_write(now, self.patience)
     }
 
     /// What was sent there at a time was acknowledged.
@@ -513,8 +513,8 @@ impl Oracle {
     }
 
     /// Whether everything that a broker has counts on others too, or on it alone.
-    pub fn can_doubt(&self, broker: usize) -> bool {
-        self.images.can_doubt(broker)
+    pub fn can_doubt(&self, broker: usize, brokers: usize) -> bool {
+        self.images.can_doubt(broker, brokers)
     }
 
     /// Whether the answer that a client is about to read was damaged where it lay: it must notice.
@@ -598,7 +598,7 @@ impl Oracle {
     /// A coordinator has put a member of a group out, maybe because it was silent. One that another has followed decides nothing
     /// any more.
     pub fn member_removed(&mut self, now: SimTime, broker: usize, group: &str, member: &str, is_silent: bool) {
-        let leads = self.images.newest().is_some_and(|newest| coordinates(newest, broker, group));
+        let leads = self.coordinator(group) == Some(broker);
         let Some(group) = self.group_named(group).filter(|_| leads) else { return };
         group.member_removed(member);
         let judged = if is_silent { group.silent(member, now) } else { Ok(()) };
@@ -622,11 +622,17 @@ impl Oracle {
         }
     }
 
+    /// The broker that coordinates the group of a name, by the newest image.
+    pub fn coordinator(&self, group: &str) -> Option<usize> {
+        let image = self.images.newest()?;
+        let leader = image.partition(coordinator_partition(image, group)?)?.leader?;
+        usize::try_from(leader.0 - 1).ok()
+    }
+
     /// Whether a broker coordinates a group. One that did and is cut off, or waits for its disk, answers from what it knows until it hears
     /// of its successor: what it says then counts for nobody else.
     pub fn coordinates(&self, broker: Option<usize>, group: usize) -> bool {
-        let (Some(broker), Some(newest)) = (broker, self.images.newest()) else { return false };
-        coordinates(newest, broker, &self.groups[group].name)
+        broker.is_some() && broker == self.coordinator(&self.groups[group].name)
     }
 
     /// Somebody leads who may lack what counts, as topics allow, those above all that count on the page cache.
@@ -847,10 +853,4 @@ fn brief(record: &Record) -> String {
 fn coordinators(image: &Image) -> Vec<LeaderEpoch> {
     let topic = image.topic(OFFSETS_TOPIC);
     topic.into_iter().flat_map(|topic| topic.partitions()).map(|(_, row)| row.leader_epoch).collect()
-}
-
-/// Whether a broker is a group's coordinator.
-fn coordinates(image: &Image, broker: usize, group: &str) -> bool {
-    let leader = coordinator_partition(image, group).and_then(|partition| image.partition(partition)?.leader);
-    leader == Some(BrokerId(broker as i32 + 1))
 }

@@ -179,6 +179,7 @@ const EXPECTED: &[&str] = &[
     "replication slowed down",
     "segment deleted",
     "segment rolled",
+    "zombie refused",
     "topic deleted to be made again",
     "topic in use configured",
     "torn tail cut off",

@@ -15,8 +15,10 @@ mod library;
 mod link;
 mod links;
 mod member;
+mod probe;
 mod producer;
 mod witness;
+mod zombie;
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -33,6 +35,7 @@ pub use library::LibraryMember;
 pub use member::Member;
 pub use producer::Producer;
 pub use witness::Witness;
+pub use zombie::Zombie;
 
 use crate::clock::SimTime;
 use crate::notes::Notes;

@@ -57,10 +57,13 @@ impl Planted {
     }
 }
 
-/// The worlds in which each bug is searched for: as they are drawn if one broker shows it, else those of three.
-pub fn by_worlds(plants: impl Iterator<Item = Plant>) -> [(Variation, Vec<Plant>); 2] {
-    let (alone, among_others) = plants.partition(|plant| Bug::ALL.iter().any(|(name, _)| *name == plant.name));
-    [(Variation::default(), alone), (of_three(), among_others)]
+/// The worlds in which each bug is searched for: as they are drawn if one broker shows it, else those of three, or of five where a
+/// broker without a vote is needed.
+pub fn by_worlds(plants: impl Iterator<Item = Plant>) -> [(Variation, Vec<Plant>); 3] {
+    let (alone, others): (_, Vec<_>) = plants.partition(|plant| Bug::ALL.iter().any(|(name, _)| *name == plant.name));
+    let (among_five, among_three) = others.into_iter().partition(|plant| plant.bug == Bug::SilentVoterKept);
+    let of_five = Variation { brokers: Some(5), ..Variation::default() };
+    [(Variation::default(), alone), (of_three(), among_three), (of_five, among_five)]
 }
 
 /// Worlds of three brokers.

@@ -75,6 +75,8 @@ classes! {
     OldCopy,
     /// `Worse::LostPackets`.
     LostPackets,
+    /// `Worse::NarrowLink`.
+    NarrowLink,
 }
 
 impl FaultClass {
@@ -91,9 +93,8 @@ impl FaultClass {
     /// Those that strike one machine, which goes on, but not as it should.
     pub(super) const OF_MACHINES: [Self; 2] = [Self::ClockLeap, Self::HungDisk];
 
-    /// Those that nobody is told of. They strike only where somebody wants them, since the checks do not know yet all that they excuse;
-    /// but in some worlds brokers lose their copies of a partition one after the other.
-    const UNSEEN: [Self; 4] = [Self::Rot, Self::Noise, Self::LostDirectory, Self::OldCopy];
+    /// Those that no call reports.
+    pub(crate) const UNSEEN: [Self; 4] = [Self::Rot, Self::Noise, Self::LostDirectory, Self::OldCopy];
 
     /// Whether nobody is told of it.
     pub(crate) fn is_unseen(self) -> bool {
@@ -104,7 +105,7 @@ impl FaultClass {
     pub(crate) fn brokers_min(self) -> usize {
         match self {
             // Only what others make up for is lost.
-            Self::Wipe => 3,
+            Self::Wipe | Self::NarrowLink => 3,
             Self::LostDirectory | Self::OldCopy => 2,
             Self::Blackout => 2,
             _ => 1,

@@ -30,7 +30,7 @@ pub fn draw_schedule(
         let end = if end + lasting > to { to } else { end };
         schedule.extend(draw_round(seed, round, (brokers, clients), begin, end));
         let nodes = Nodes::all(brokers, clients);
-        let apart = FaultClass::ALL.map(|class| (class, wanted.contains(&class))).into_iter();
+        let apart = FaultClass::ALL.into_iter().filter(|class| wanted.contains(class));
         schedule.extend(apart.flat_map(|class| draw_apart((seed, round), class, nodes, (begin, end))));
         (begin, round) = (end, round + 1);
     }
@@ -72,15 +72,15 @@ fn draw_round(seed: u64, round: u64, (brokers, clients): (usize, usize), from: S
     schedule
 }
 
-/// The faults of one class, in every round of a world where somebody wants them.
-fn draw_apart(
+/// The faults of one class in one round, from a stream of their own.
+pub fn draw_apart(
     (seed, round): (u64, u64),
-    (class, is_wanted): (FaultClass, bool),
+    class: FaultClass,
     nodes: Nodes,
     (from, to): (SimTime, SimTime),
 ) -> Vec<Strike> {
     let rng = &mut Stream::new(seed, Concern::Damage, round * FaultClass::ALL.len() as u64 + class as u64);
-    let count = if is_wanted { rng.between(1, 4) } else { 0 };
+    let count = rng.between(1, 4);
     let strike = |_| {
         let at = SimTime(rng.between(from.0, to.0 - 1));
         let broker = Whom::Broker(rng.index(nodes.brokers()));

@@ -181,6 +181,7 @@ impl Measure {
         match self {
             Self::PerMille => "per-mille",
             Self::Times => "times",
+            Self::Rate => "rate",
             Self::Room => "room",
         }
     }
@@ -221,6 +222,9 @@ impl Fields<'_> {
         match measure {
             Measure::PerMille => self.value(key, PER_MILLE, |word| word.parse().ok().filter(|often| *often <= 1000)),
             Measure::Times => self.times().map(u64::from),
+            Measure::Rate => {
+                self.value(key, "bytes a second, above 0", |word| word.parse().ok().filter(|rate| *rate > 0))
+            }
             Measure::Room => self.value(key, "a number of bytes", |word| word.parse().ok()),
         }
     }

@@ -14,6 +14,8 @@ pub(super) enum Measure {
     Times,
     /// So many bytes are left.
     Room,
+    /// So many bytes in a second.
+    Rate,
 }
 
 /// What holds for each of them.
@@ -71,11 +73,13 @@ rows! {
     LostPackets: PerMille 5 to 300, is_of_network: true, "{} of 1,000 messages lose a packet";
     /// Bits flip in what the broker sends and receives, and TCP does not notice.
     Noise: PerMille 1 to 300, is_of_network: false, "bits flip in {} of 1,000 messages";
+    /// The records that a broker fetches arrive slowly, but without a pause.
+    NarrowLink: Rate 5 to 50, is_of_network: false, "records arrive at {} bytes a second";
 }
 
 impl Worse {
     /// Draws how much worse it is.
-    pub(super) fn draw(self, lasting: Duration, rng: &mut Stream) -> Fault {
+    pub(crate) fn draw(self, lasting: Duration, rng: &mut Stream) -> Fault {
         let (least, most) = self.row().drawn;
         Fault::Worse(self, rng.skewed(least, most), lasting)
     }

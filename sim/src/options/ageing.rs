@@ -9,6 +9,9 @@ use super::{Options, Range};
 use crate::clock::SimTime;
 use crate::rng::{Concern, Stream};
 
+/// Worlds in a thousand: each takes as long as five others.
+const PER_MILLE: u32 = 10;
+
 /// How long they last, in hours.
 const HOURS_MAX: u64 = 10;
 
@@ -38,9 +41,10 @@ const PATIENCE: [(&str, u64); 11] = [
 const AGES: [&str; 4] = ["retention.ms", "segment.ms", "min.compaction.lag.ms", "max.compaction.lag.ms"];
 
 impl Options {
-    /// Lets hours or days pass, where somebody wants that.
+    /// Lets hours or days pass: in a few worlds, or in all on request.
     pub(super) fn with_ageing(mut self, seed: u64, is_wanted: bool) -> Self {
-        if !is_wanted || self.has_witness {
+        let is_drawn = Stream::new(seed, Concern::Ageing, 4).chance(PER_MILLE);
+        if !(is_wanted || is_drawn) || self.has_witness {
             return self;
         }
         let rng = &mut Stream::new(seed, Concern::Ageing, 0);

@@ -5,11 +5,14 @@ use std::time::Duration;
 use super::Options;
 use crate::clock::SimTime;
 use crate::disk::Hang;
-use crate::faults::{Death, Fault, Strike, Whom};
+use crate::faults::{Death, Fault, Strike, Whom, Worse};
 use crate::rng::{Concern, Stream};
 
 /// Worlds in a thousand of those that have enough brokers.
 const PER_MILLE: u32 = 100;
+
+/// Worlds in a thousand of the others in which a link becomes narrow.
+const NARROW_PER_MILLE: u32 = 35;
 
 /// So many brokers lose one, and so many two.
 const ONE_OF: usize = 3;
@@ -29,7 +32,9 @@ impl Options {
     /// Lets something break for good in some worlds, and nothing else.
     pub(super) fn with_lasting_fault(mut self, seed: u64) -> Self {
         let rng = &mut Stream::new(seed, Concern::Cluster, 2);
-        if self.brokers.len() < ONE_OF || !rng.chance(PER_MILLE) {
+        let breaks = rng.chance(PER_MILLE);
+        let is_narrow = !breaks && rng.chance(NARROW_PER_MILLE);
+        if self.brokers.len() < ONE_OF || !(breaks || is_narrow) {
             return self;
         }
         self.heal_at = SimTime(0) + HEALED_AT;
@@ -50,6 +55,11 @@ impl Options {
         self.faults = vec![self.lasting(whom, rng)];
         if self.brokers.len() >= TWO_OF && rng.chance(300) {
             self.faults.push(self.lasting(Whom::Broker((first + 1) % self.brokers.len()), rng));
+        }
+        if is_narrow {
+            let at = self.faults[0].at;
+            let fault = Worse::NarrowLink.draw(self.heal_at.since(at), rng);
+            self.faults[0] = Strike { at, whom: Whom::Broker(first), fault };
         }
         self.faults.sort_by_key(|strike| strike.at);
         self

@@ -11,9 +11,9 @@ const ADMIN: usize = 0;
 
 impl Options {
     /// How many clients there are from the start: those whose links can break, then whoever watches over them, then those that use
-    /// the core's own client.
+    /// the core's own client, then the zombie.
     pub(crate) fn all_clients(&self) -> usize {
-        self.clients() + usize::from(self.has_witness) + self.library_members()
+        self.clients() + usize::from(self.has_witness) + self.library_members() + usize::from(self.has_zombie)
     }
 
     /// Leaves clients out. The others keep their numbers, and with them what they draw. Of the first client enough stays to create the
@@ -23,7 +23,8 @@ impl Options {
             self.admin = false;
             self.duties.clear();
         }
-        let (clients, first) = (self.clients(), self.all_clients() - self.library_members());
+        self.has_zombie &= !numbers.contains(&(self.all_clients() - 1));
+        let (clients, first) = (self.clients(), self.clients() + usize::from(self.has_witness));
         self.library
             .iter_mut()
             .for_each(|library| library.members.retain(|member| !numbers.contains(&(first + member))));

@@ -68,7 +68,9 @@ impl Variation {
     /// Whether many worlds must meet faults of a class.
     pub fn expects(&self, class: FaultClass) -> bool {
         let is_told = self.story.is_none_or(|story| story.scenario().classes().any(|told| told == class));
-        let is_drawn = !class.is_unseen() || self.with.contains(&class);
+        // Few worlds draw these, and the fault budget spares many of those.
+        let is_rare = class.is_unseen() || class == FaultClass::NarrowLink;
+        let is_drawn = !is_rare || self.with.contains(&class);
         is_told && is_drawn && self.allows(class) && self.brokers.is_none_or(|brokers| brokers >= class.brokers_min())
     }
 }

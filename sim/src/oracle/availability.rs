@@ -47,10 +47,10 @@ impl Availability {
         }
     }
 
-    /// The partition that was not written to for longest, if it must be writable by now: the cluster has had `patience`.
-    pub fn place_to_write(&self, now: SimTime, patience: Duration) -> Option<Place> {
+    /// The partitions whose next write is due, and that must be writable by now: the cluster has had `patience`.
+    pub fn places_to_write(&self, now: SimTime, patience: Duration) -> Vec<Place> {
         let due = self.promised.iter().filter(|(_, promise)| promise.due(patience) <= now);
-        due.min_by_key(|(_, promise)| promise.due(patience)).map(|(place, _)| *place)
+        due.map(|(place, _)| *place).collect()
     }
 
     /// What was sent to a partition at a time was acknowledged.
@@ -95,9 +95,9 @@ mod tests {
         let (mut availability, places) = (Availability::default(), BTreeSet::from([PLACE]));
         availability.look(at(0), BTreeSet::from([0, 1, 2]), &places);
         availability.look(at(3), BTreeSet::from([0, 1]), &places);
-        assert_eq!(availability.place_to_write(at(7), PATIENCE), None, "it has time since somebody fell out");
+        assert_eq!(availability.places_to_write(at(7), PATIENCE), [], "it has time since somebody fell out");
         availability.look(at(8), BTreeSet::from([0, 1, 2]), &places);
-        assert_eq!(availability.place_to_write(at(8), PATIENCE), Some(PLACE));
+        assert_eq!(availability.places_to_write(at(8), PATIENCE), [PLACE]);
         assert_eq!(availability.overdue(at(11), PATIENCE), None);
         assert_eq!(availability.overdue(at(12), PATIENCE), Some((PLACE, at(3))));
         availability.written(PLACE, at(12));

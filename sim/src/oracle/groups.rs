@@ -27,7 +27,7 @@ use self::owners::Owners;
 pub use self::owners::{Generation, Told};
 use super::{Place, Violation};
 use crate::clock::SimTime;
-use crate::options::{GroupOptions, GroupProtocol};
+use crate::options::{DRIFT_PPM_MAX, GroupOptions, GroupProtocol};
 
 /// One group's history.
 #[derive(Debug)]
@@ -104,7 +104,7 @@ impl GroupHistory {
     /// It is not.
     pub fn silent(&self, member_id: &str, now: SimTime) -> Result<(), Violation> {
         /// A clock runs faster than ours by such a part at most, and shows whole milliseconds.
-        const DRIFT: u32 = 4000;
+        const DRIFT: u32 = 1_000_000 / DRIFT_PPM_MAX;
         let drift = self.silence_max / DRIFT + Duration::from_millis(10);
         let heard = self.heard.get(member_id).filter(|_| self.protocol == GroupProtocol::Classic);
         match heard.filter(|at| now + drift < **at + self.silence_max) {

@@ -21,7 +21,7 @@ use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId};
 use highwater_core::metadata::record::Record;
 use highwater_core::metadata::{Broker, Image, Partition, Topic};
 
-use super::Violation;
+use super::{OFFSETS_TOPIC, Violation};
 
 /// Every committed image that was ever shown.
 #[derive(Debug, Default)]
@@ -118,14 +118,15 @@ impl Images {
         self.newest().and_then(|image| is_spare(image)).unwrap_or(false)
     }
 
-    /// Whether everything that a broker has counts on others too, or on it alone.
-    pub fn can_doubt(&self, broker: usize) -> bool {
+    /// Whether everything that a broker has counts on others too, or on it alone. Among several `brokers` the log of groups does not
+    /// stay with one: it may have got replicas that lack everything by the time that the broker is back.
+    pub fn can_doubt(&self, broker: usize, brokers: usize) -> bool {
         let Some(newest) = self.newest() else { return false };
         let id = id_of(broker);
-        let is_alone = |row: &Partition| row.replicas == [id];
+        let is_alone = |topic: &str, row: &Partition| row.replicas == [id] && (topic != OFFSETS_TOPIC || brokers == 1);
         let has_others = |row: &Partition| row.isr.iter().chain(&row.elr).any(|member| *member != id);
-        let mut rows = newest.partitions().map(|(_, _, row)| row).filter(|row| row.replicas.contains(&id));
-        rows.all(|row| is_alone(row) || row.isr_min > 1 && has_others(row))
+        let mut rows = newest.partitions().filter(|(_, _, row)| row.replicas.contains(&id));
+        rows.all(|(topic, _, row)| is_alone(&topic.name, row) || row.isr_min > 1 && has_others(row))
     }
 
     /// Whether a broker is in sync wherever it has a replica, on another disk than the one that it has lost.

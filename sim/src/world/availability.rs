@@ -26,11 +26,12 @@ impl World {
         }
         self.queue.schedule(now + LOOKED_AT_EVERY, Event::Look);
         let healthy = self.healthy_group();
+        self.judge_votes(&healthy);
         self.oracle.health(now, healthy, self.patience());
     }
 
     /// How long the cluster may take to find out what is broken.
-    fn patience(&self) -> Duration {
+    pub(super) fn patience(&self) -> Duration {
         let config = &self.brokers[0].config;
         config.controller_quorum_election_timeout * ELECTIONS_MAX
             + config.broker_session_timeout * SESSIONS_MAX

@@ -173,6 +173,7 @@ impl World {
                 hosted.held = Some((returns, outbox));
                 let event = Event::Inside { broker: index, life: broker.life, shard, what: Inside::CallsReturn };
                 self.queue.schedule(returns, event);
+                self.judge_turn(index, shard, returns);
                 None
             }
         };
@@ -322,7 +323,7 @@ impl World {
             CoreEvent::DiskFull { .. } => self.outcome.branch("disk found full"),
             CoreEvent::DiskHasRoom => self.outcome.branch("disk has room again"),
             CoreEvent::ConnectionClosed { .. } => self.outcome.branch("connection closed by the broker"),
-            CoreEvent::ReplicaLost { .. } => self.outcome.branch("replica lost"),
+            CoreEvent::ReplicaLost { partition, .. } => self.judge_loss(index, *partition),
             CoreEvent::DirectoryDoubted => self.outcome.branch("data directory doubted"),
             CoreEvent::MembershipLost => self.outcome.branch("metadata log lost"),
             CoreEvent::OldDirectoryRemoved { .. } => self.outcome.branch("old directory removed"),

@@ -56,7 +56,7 @@ impl World {
     /// Whether nobody may vouch for what a broker has now: somebody else has everything that counts, or nobody ever had to.
     pub(super) fn may_doubt(&mut self, broker: usize) -> bool {
         self.review_losses();
-        self.bereft.is_empty() && self.oracle.can_doubt(broker)
+        self.bereft.is_empty() && self.oracle.can_doubt(broker, self.brokers.len())
     }
 
     fn voters(&self) -> usize {

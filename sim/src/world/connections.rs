@@ -21,6 +21,7 @@ impl World {
             OnConnection::Dialled => self.dialled(id),
             OnConnection::Connected => self.tell_dialler(id, "connected", ClientEvent::Connected(id)),
             OnConnection::Bytes(bytes) => self.bytes_arrive(id, bytes),
+            OnConnection::Progress => self.part_arrives(id),
             OnConnection::Reply(reply) => self.reply_arrives(id, &reply),
             OnConnection::ClosedByClient => self.closed_by_client(id),
             OnConnection::ClosedByBroker => {
@@ -121,6 +122,7 @@ impl World {
     pub(super) fn reply(&mut self, id: ConnectionId, reply: Reply) {
         if self.network.find(id).is_some_and(|connection| connection.accepted.is_some()) {
             self.trace.record(|recorder| recorder.answer(self.queue.now(), id, &reply));
+            self.maybe_trickle(id, &reply);
             self.say(id, OnConnection::Reply(reply));
         }
     }

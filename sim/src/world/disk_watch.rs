@@ -1,4 +1,7 @@
 //! The driver's watch over a disk that does not answer, as `node` keeps it.
+//!
+//! Property:
+//! * **KeepsServing**: however long syncs take, no shard stands still for them. Its reads, heartbeats and other partitions would wait too.
 
 use std::time::Duration;
 
@@ -6,11 +9,24 @@ use highwater_core::Input;
 use highwater_core::ids::ShardId;
 
 use super::{Event, World};
+use crate::clock::SimTime;
 
 /// How often it is looked while a disk hangs.
 const INTERVAL: Duration = Duration::from_millis(100);
 
+/// How long one turn of a shard may take: two thousand calls to the slowest disk that is drawn.
+const TURN_MAX: Duration = Duration::from_secs(1);
+
 impl World {
+    /// A shard stands still until its calls to the disk return.
+    pub(super) fn judge_turn(&mut self, index: usize, shard: ShardId, returns: SimTime) {
+        let now = self.queue.now();
+        let takes = returns.since(now);
+        self.oracle.require(takes <= TURN_MAX || self.brokers[index].pace.calls_hang(now), "KeepsServing", || {
+            format!("shard {shard} of broker {} waits {takes:?} for a disk that answers its calls", index + 1)
+        });
+    }
+
     /// Looks after a broker's disk from now on, for as long as it hangs.
     pub(super) fn begin_watch(&mut self, index: usize) {
         let life = self.brokers[index].life;

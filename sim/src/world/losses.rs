@@ -2,6 +2,10 @@
 //!
 //! A broker cannot tell a disk that is as it was some time ago from a sound one, not even by its votes. So somebody who puts an old
 //! one back does what `docs/recovery.md` says: he moves away what speaks for the rest.
+//!
+//! Property:
+//! * **NoFalseLoss**: a broker reports a lost log only if a directory was taken from it. A false report costs a whole replica its place
+//!   in ISR and ELR.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +33,14 @@ pub(super) struct SavedCopy {
 }
 
 impl World {
+    /// A broker says that its log of a partition is gone.
+    pub(super) fn judge_loss(&mut self, index: usize, partition: PartitionId) {
+        self.outcome.branch("replica lost");
+        self.oracle.require(self.brokers[index].has_lost_directory, "NoFalseLoss", || {
+            format!("broker {} misses its log of {partition}, and nothing was taken from its disk", index + 1)
+        });
+    }
+
     /// A broker stops, and one of its directories is gone, if one may be lost.
     pub(super) fn lose_directory(&mut self, index: usize, directory: Directory) {
         let lost = match directory {
@@ -128,6 +140,7 @@ impl World {
         }
         let (epoch, broker) = (self.oracle.epoch_of(index), &mut self.brokers[index]);
         broker.disk.take_away(dir);
+        broker.has_lost_directory = true;
         broker.outdated.take_if(|outdated| outdated == dir);
         let had_voted = matches!(self.bereft.get(&index), Some(Loss::Directory { was_voter: true, .. }));
         let was_voter = had_voted || is_metadata && broker.votes;

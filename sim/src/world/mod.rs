@@ -16,6 +16,7 @@ mod judgement;
 mod leaving;
 mod losses;
 mod membership;
+mod narrow_links;
 mod peers;
 mod phases;
 mod remains;
@@ -31,6 +32,7 @@ use highwater_core::outbox::{Job, Reply};
 use crate::broker::Broker;
 use crate::client::{
     Absent, Action, Admin, Client, ClientEvent, Consumer, Context, Garbage, LibraryMember, Member, Producer, Witness,
+    Zombie,
 };
 use crate::clock::SimTime;
 use crate::faults::Death;
@@ -136,6 +138,8 @@ enum OnConnection {
     Connected,
     /// Bytes arrive at the broker.
     Bytes(Bytes),
+    /// A part of an answer arrives at the client.
+    Progress,
     /// An answer arrives at the client.
     Reply(Reply),
     /// The broker hears that the client has closed it.
@@ -356,6 +360,9 @@ fn clients(seed: u64, options: &Options) -> Vec<Box<dyn Client>> {
     if let Some(library) = &options.library {
         let members = library.members.iter().map(|number| LibraryMember::new(*number, seed, brokers, library));
         clients.extend(members.map(|member| Box::new(member) as Box<dyn Client>));
+    }
+    if options.has_zombie {
+        clients.push(Box::new(Zombie::new(clients.len(), seed, options.producers.len())));
     }
     options.left_out.iter().for_each(|number| clients[*number] = Box::new(Absent));
     clients

@@ -32,6 +32,7 @@ impl World {
             }
             Effect::Close { connection } => {
                 if let Some(id) = self.network.made_by(named(connection)) {
+                    self.judge_patience(index, id);
                     self.close_by_client(id, Duration::ZERO);
                 }
             }

@@ -12,6 +12,8 @@ mod reading;
 mod requests;
 mod target;
 
+pub use requests::committed_topics;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
