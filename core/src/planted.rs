@@ -206,6 +206,8 @@ pub enum Bug {
     WholeAnswerTimed,
     /// A directory that was put aside is forgotten when its partition leaves, and the next one gets the same name.
     AsideDirectoryForgotten,
+    /// A broker takes a late registration of its earlier start for a successor, and stops.
+    LateRegistrationEvicts,
 }
 
 impl Bug {
@@ -328,6 +330,7 @@ impl Bug {
         ("replace-syncs-inline", Self::ReplaceSyncsInline),
         ("whole-answer-timed", Self::WholeAnswerTimed),
         ("aside-directory-forgotten", Self::AsideDirectoryForgotten),
+        ("late-registration-evicts", Self::LateRegistrationEvicts),
     ];
 
     /// All of them, by name, in the order of their planting.

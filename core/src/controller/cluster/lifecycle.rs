@@ -12,6 +12,7 @@ use crate::config::BrokerConfig;
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::ids::{BrokerId, Incarnation};
 use crate::metadata::Image;
+use crate::planted::{self, Bug};
 use crate::time::Instant;
 
 /// How long a broker waits for others to take over what it leads before it stops all the same.
@@ -30,6 +31,8 @@ pub struct Lifecycle {
     is_hanging: bool,
     /// The epoch of this start, once the controller has given it one.
     epoch: Option<i64>,
+    /// The last epoch of this start that the controller has called stale.
+    stale_epoch: Option<i64>,
     /// Something is under way.
     is_waiting: bool,
     next_at: Instant,
@@ -59,6 +62,7 @@ impl Lifecycle {
             session: config.broker_session_timeout,
             is_hanging: false,
             epoch: None,
+            stale_epoch: None,
             is_waiting: false,
             next_at: now,
             leaving: Leaving::No,
@@ -110,7 +114,7 @@ impl Lifecycle {
                 _ => {}
             },
             ControllerResponse::BrokerHeartbeat(response) => match code_of(response.error_code) {
-                ErrorCode::StaleBrokerEpoch => self.epoch = None,
+                ErrorCode::StaleBrokerEpoch => self.stale_epoch = self.epoch.take(),
                 _ if response.should_shut_down && matches!(self.leaving, Leaving::Until(_)) => {
                     self.leaving = Leaving::Gone
                 }
@@ -166,9 +170,13 @@ impl Lifecycle {
     }
 
     /// The epoch of another process that has taken this broker's place since it registered.
+    ///
+    /// A registration alone does not show that: a start that was killed may have sent it. Such a one stays fenced, since no heartbeat
+    /// follows, and this start registers again.
     pub fn successor(&self, image: &Image) -> Option<i64> {
-        let newest = image.broker(BrokerId(self.registration.broker_id))?.epoch;
-        self.epoch.filter(|own| newest > *own && !self.is_own(image)).map(|_| newest)
+        let newest = image.broker(BrokerId(self.registration.broker_id))?;
+        let is_newer = newest.epoch > self.epoch.or(self.stale_epoch)? && !self.is_own(image);
+        (is_newer && (!newest.is_fenced || planted::is(Bug::LateRegistrationEvicts))).then_some(newest.epoch)
     }
 
     fn is_own(&self, image: &Image) -> bool {
@@ -248,18 +256,26 @@ mod tests {
         let config = Arc::new(BrokerConfig::default());
         let mut lifecycle = Lifecycle::new(registration, &config, Instant(0));
         let mut image = Image::new(config);
-        let mut register = |incarnation, epoch| {
+        let mut register = |incarnation, epoch, is_fenced| {
             let incarnation = Id::new(incarnation);
-            let record = BrokerRecord { broker_id: 1, incarnation, epoch: Some(epoch), ..BrokerRecord::default() };
+            let record =
+                BrokerRecord { broker_id: 1, incarnation, epoch: Some(epoch), is_fenced, ..BrokerRecord::default() };
             image.apply(Offset(epoch), &Record::Broker(record));
             image.clone()
         };
-        let before = register(6, 1);
+        let before = register(6, 1, false);
         lifecycle.next_request(Instant(0), &before, false);
         assert_eq!(lifecycle.successor(&before), None, "that was the start before this one");
-        let own = register(7, 2);
+        let own = register(7, 2, false);
         lifecycle.next_request(Instant(0), &own, false);
         assert_eq!(lifecycle.successor(&own), None);
-        assert_eq!(lifecycle.successor(&register(8, 3)), Some(3));
+
+        let late = register(6, 3, true);
+        assert_eq!(lifecycle.successor(&late), None, "a start that was killed may have sent this one");
+        let stale = BrokerHeartbeatResponse { error_code: ErrorCode::StaleBrokerEpoch.code(), ..Default::default() };
+        lifecycle.handle_response(Instant(0), &ControllerResponse::BrokerHeartbeat(stale)).unwrap();
+        let again = lifecycle.next_request(lifecycle.next_at, &late, false);
+        assert!(matches!(again, Some(ControllerRequest::BrokerRegistration(_))), "{again:?}");
+        assert_eq!(lifecycle.successor(&register(8, 4, false)), Some(4));
     }
 }
