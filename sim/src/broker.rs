@@ -80,6 +80,8 @@ pub struct Broker {
     pub is_there: bool,
     /// A directory that is older than what is known of it.
     pub outdated: Option<LogPath>,
+    /// How often a request of an earlier life follows one that it sends to the controller.
+    pub echo_per_mille: u32,
     /// Whether a directory was ever taken from its disk.
     pub has_lost_directory: bool,
     /// How many bytes of records reach it in a second, if its link is narrow.
@@ -171,6 +173,7 @@ impl Broker {
             goes_silently: false,
             is_there: true,
             outdated: None,
+            echo_per_mille: 0,
             has_lost_directory: false,
             record_bytes_per_s: None,
             vote_idle_since: None,

@@ -77,6 +77,8 @@ classes! {
     LostPackets,
     /// `Worse::NarrowLink`.
     NarrowLink,
+    /// `Worse::Echo`.
+    Echo,
 }
 
 impl FaultClass {
@@ -105,7 +107,7 @@ impl FaultClass {
     pub(crate) fn brokers_min(self) -> usize {
         match self {
             // Only what others make up for is lost.
-            Self::Wipe | Self::NarrowLink => 3,
+            Self::Wipe | Self::NarrowLink | Self::Echo => 3,
             Self::LostDirectory | Self::OldCopy => 2,
             Self::Blackout => 2,
             _ => 1,

@@ -75,6 +75,8 @@ rows! {
     Noise: PerMille 1 to 300, is_of_network: false, "bits flip in {} of 1,000 messages";
     /// The records that a broker fetches arrive slowly, but without a pause.
     NarrowLink: Rate 5 to 50, is_of_network: false, "records arrive at {} bytes a second";
+    /// Requests of a broker's earlier life arrive while the next one runs.
+    Echo: PerMille 100 to 700, is_of_network: false, "{} of 1,000 requests are followed by one of an earlier life";
 }
 
 impl Worse {

@@ -25,6 +25,9 @@ const DOWN_MS: (u64, u64) = (500, 3_500);
 const RUNS_MS_MAX: u64 = 400;
 const NEXT_MS_MAX: u64 = 50;
 
+/// How long the last machine may take to join the others.
+const JOINS_WITHIN: Duration = Duration::from_secs(4);
+
 impl Options {
     /// Replaces a machine several times in some worlds.
     pub(super) fn with_replaced_machine(mut self, seed: u64) -> Self {
@@ -50,6 +53,11 @@ impl Options {
         let bad_network =
             Fault::Worse(Worse::LostPackets, rng.between(50, 500), at.since(begin) + Duration::from_secs(1));
         self.faults.push(Strike { at: begin, whom, fault: bad_network });
+        if rng.chance(500) {
+            at = at + JOINS_WITHIN;
+            let fault = Worse::Echo.draw(at.since(begin), rng);
+            self.faults.push(Strike { at: begin, whom, fault });
+        }
         self.faults.sort_by_key(|strike| strike.at);
         self.heal_at = self.heal_at.max(at + Duration::from_secs(1));
         self

@@ -128,6 +128,7 @@ impl World {
             Worse::DiskRefusals => broker.set_disk_faults(DiskFaults { full_per_mille: times, ..disk }),
             Worse::SlowSync => broker.sync_slowness = times,
             Worse::Noise => broker.noise_per_mille = times,
+            Worse::Echo => broker.echo_per_mille = times,
             Worse::NarrowLink => broker.record_bytes_per_s = Some(much),
             Worse::SlowNetwork => self.network.slowness = times,
             Worse::LostPackets => self.network.lost_per_mille = times,
@@ -143,6 +144,7 @@ impl World {
             }
             Worse::SlowSync => broker.sync_slowness = 1,
             Worse::Noise => broker.noise_per_mille = 0,
+            Worse::Echo => broker.echo_per_mille = 0,
             Worse::NarrowLink => broker.record_bytes_per_s = None,
             Worse::SlowNetwork => self.network.slowness = 1,
             Worse::LostPackets => self.network.lost_per_mille = 0,
@@ -156,6 +158,7 @@ impl World {
             broker.set_disk_faults(DiskFaults::default());
             broker.sync_slowness = 1;
             broker.noise_per_mille = 0;
+            broker.echo_per_mille = 0;
             broker.record_bytes_per_s = None;
             broker.dies_again = (0, None);
             broker.stalled_until = SimTime::default();

@@ -10,6 +10,7 @@ mod budget;
 mod connections;
 mod damage;
 mod disk_watch;
+mod echoes;
 mod faults;
 mod growth;
 mod judgement;
@@ -28,6 +29,7 @@ use bytes::Bytes;
 use highwater_core::ids::{ConnectionId, JobId, ShardId};
 use highwater_core::message::ShardMessage;
 use highwater_core::outbox::{Job, Reply};
+use highwater_wire::ApiKey;
 
 use crate::broker::Broker;
 use crate::client::{
@@ -45,6 +47,7 @@ use crate::report::Outcome;
 use crate::rng::{Concern, Stream};
 use crate::trace::{Story, Trace};
 use budget::Loss;
+use echoes::Echo;
 use losses::SavedCopy;
 pub use phases::Phase;
 
@@ -67,6 +70,8 @@ pub struct World {
     damage_rng: Stream,
     /// Brokers that have lost something, and have not everything again.
     bereft: BTreeMap<usize, Loss>,
+    /// What each broker has asked a controller last, by API and life.
+    last_words: BTreeMap<(usize, ApiKey, u64), Bytes>,
     /// Nothing new goes wrong before.
     quiet_until: SimTime,
     /// When the newest controller was elected.
@@ -106,6 +111,8 @@ enum Event {
     PutBack { broker: usize, copy: SavedCopy },
     /// Somebody looks into a broker of which readers complain.
     Repair { broker: usize },
+    /// A request of an earlier life of a broker is on its way once more.
+    Echo(Echo),
     /// Somebody looks at who is healthy.
     Look,
     /// Everything is healed.
@@ -169,6 +176,7 @@ impl World {
             // The first streams are those of the schedule.
             damage_rng: Stream::new(seed, Concern::Damage, DAMAGE_STREAM),
             bereft: BTreeMap::new(),
+            last_words: BTreeMap::new(),
             quiet_until: SimTime::default(),
             controller_since: SimTime::default(),
             phase: Phase::Chaos,
@@ -252,6 +260,7 @@ impl World {
             }
             Event::PutBack { broker, copy } => self.put_back(broker, &copy),
             Event::Repair { broker } => self.repair(broker),
+            Event::Echo(echo) => self.echo(echo),
             Event::Look => self.look_at_health(),
             Event::Heal => self.heal(),
             Event::Deadline { phase } => self.deadline(phase),

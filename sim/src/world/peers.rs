@@ -27,6 +27,7 @@ impl World {
             Effect::Send { connection, frame } => {
                 if let Some(id) = self.network.made_by(named(connection)) {
                     self.tell_of_request(index, shard, id, &frame);
+                    self.maybe_echo(index, id, &frame);
                     self.send(id, frame);
                 }
             }
@@ -40,13 +41,10 @@ impl World {
     }
 
     fn tell_of_request(&mut self, index: usize, shard: ShardId, id: ConnectionId, frame: &[u8]) {
-        const API_KEY_AT: usize = 4;
         let Some(to) = self.network.find(id).map(|connection| connection.broker + 1) else { return };
         let at = self.queue.now();
         self.trace.tell(at, format_args!("broker {}/{shard}", index + 1), || {
-            let key = frame[API_KEY_AT..].first_chunk().map(|key| i16::from_be_bytes(*key));
-            let api = key.and_then(|key| ApiKey::try_from(key).ok());
-            format!("asks broker {to} {}", api.map_or_else(|| "something".to_owned(), |api| api.to_string()))
+            format!("asks broker {to} {}", api_of(frame).map_or_else(|| "something".to_owned(), |api| api.to_string()))
         });
     }
 
@@ -100,4 +98,10 @@ impl World {
             self.close_by_client(id, Duration::ZERO);
         }
     }
+}
+
+/// The API of a request's frame, which begins with its length.
+pub(super) fn api_of(frame: &[u8]) -> Option<ApiKey> {
+    const API_KEY_AT: usize = 4;
+    ApiKey::try_from(i16::from_be_bytes(*frame[API_KEY_AT..].first_chunk()?)).ok()
 }

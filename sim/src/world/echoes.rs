@@ -1,0 +1,68 @@
+//! Requests that outlive the process that sent them.
+//!
+//! A broker repeats a request to the controller on a new connection when the answer is late. The first one may lie in a proxy or in a
+//! socket's buffer meanwhile, and be read when its sender is dead and its successor runs. The other faults need much luck to bring that
+//! about, so this one sends the copy itself.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_core::ids::{ConnectionId, ShardId};
+use highwater_wire::ApiKey;
+
+use super::peers::api_of;
+use super::{Event, OnConnection, World};
+use crate::network::Dialler;
+
+/// The requests that are repeated. Heartbeats are not: a dead broker that goes on sending them cannot be told from a living one.
+const REPEATED: [ApiKey; 4] =
+    [ApiKey::JoinQuorum, ApiKey::BrokerRegistration, ApiKey::AlterPartition, ApiKey::AllocateProducerIds];
+
+/// How long after the successor's request the copy sets out.
+const AFTER_US: (u64, u64) = (100, 300_000);
+
+/// One request, the life of a broker that sent it, and the broker and listener that it goes to.
+#[derive(Debug)]
+pub(super) struct Echo {
+    frame: Bytes,
+    broker: usize,
+    life: u64,
+    to: (usize, usize),
+}
+
+impl World {
+    /// A broker sends a request. The last ones of its earlier lives may follow: they do most harm while it takes their place.
+    pub(super) fn maybe_echo(&mut self, broker: usize, id: ConnectionId, frame: &Bytes) {
+        let is_to_controller = |api: &ApiKey| REPEATED.contains(api) || *api == ApiKey::BrokerHeartbeat;
+        let Some(api) = api_of(frame).filter(is_to_controller) else { return };
+        let (present, per_mille) = (self.brokers[broker].life, self.brokers[broker].echo_per_mille);
+        self.last_words.insert((broker, api, present), frame.clone());
+        let Some(connection) = self.network.find(id).filter(|_| per_mille > 0) else { return };
+        let to = (connection.broker, connection.listener);
+        for api in REPEATED {
+            let last = self.last_words.range((broker, api, 0)..(broker, api, present)).next_back();
+            let Some((&(_, _, life), frame)) = last.filter(|_| self.fault_rng.chance(per_mille)) else { continue };
+            let at = self.queue.now() + Duration::from_micros(self.fault_rng.skewed(AFTER_US.0, AFTER_US.1));
+            self.queue.schedule(at, Event::Echo(Echo { frame: frame.clone(), broker, life, to }));
+            if api == ApiKey::BrokerRegistration {
+                // It is a sign of life too, so it comes once.
+                self.last_words.remove(&(broker, api, life));
+            }
+        }
+    }
+
+    pub(super) fn echo(&mut self, Echo { frame, broker, life, to }: Echo) {
+        self.connections_made += 1;
+        let id = ConnectionId(self.connections_made);
+        // Shards count the names of their connections up, so these are free.
+        let name = ConnectionId(u64::MAX - id.0);
+        let at = self.network.dial(
+            id,
+            Dialler::Shard { broker, life, shard: ShardId::CONTROLLER, name },
+            to,
+            self.queue.now(),
+        );
+        self.queue.schedule(at, Event::Connection { id, what: OnConnection::Dialled });
+        self.send(id, frame);
+    }
+}
