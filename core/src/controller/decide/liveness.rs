@@ -117,11 +117,12 @@ impl Liveness {
         others.all(|id| self.heard(image, id).is_some_and(|heard| heard.metadata_offset >= offset))
     }
 
-    /// Brokers that are fenced when they fall silent. The controller's own lives as long as the controller.
+    /// Brokers that are fenced when they fall silent. The controller's own lives as long as the controller, if it has one.
     fn watched(&self, image: &Image) -> impl Iterator<Item = (BrokerId, Heard)> {
-        let own = image.broker_config().node_id;
+        let config = image.broker_config();
+        let own = config.is_broker.then_some(config.node_id);
         let is_watched = move |id: BrokerId, heard: &Heard| {
-            id != own && image.broker(id).is_some_and(|broker| !broker.is_fenced && broker.epoch == heard.epoch)
+            Some(id) != own && image.broker(id).is_some_and(|broker| !broker.is_fenced && broker.epoch == heard.epoch)
         };
         self.heard.iter().map(|(id, heard)| (*id, *heard)).filter(move |(id, heard)| is_watched(*id, heard))
     }
@@ -157,4 +158,30 @@ pub(super) fn next_balance(image: &Image, now: Instant) -> Option<Instant> {
     let config = image.broker_config();
     let interval: Duration = config.leader_imbalance_check_interval;
     config.auto_leader_rebalance_enable.then(|| now + interval)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::config::BrokerConfig;
+    use crate::metadata::record::{BrokerRecord, Record};
+
+    /// A node was killed, and started again with `process.roles=controller`. While it was the active controller, the broker that it had been
+    /// went on leading partitions that nobody served.
+    #[test]
+    fn a_controller_that_is_no_broker_any_more_misses_the_one_that_it_was() {
+        let silent = |is_broker| {
+            let mut config = BrokerConfig::default();
+            config.is_broker = is_broker;
+            let record = BrokerRecord { broker_id: config.node_id.0, ..BrokerRecord::default() };
+            let mut image = Image::new(Arc::new(config));
+            image.apply(Offset(1), &Record::Broker(record));
+            let mut liveness = Liveness::default();
+            liveness.absorb(begin_term(&image, Instant(0)));
+            liveness.silent(&image, deadline(&image, Instant(0))).len()
+        };
+        assert_eq!([true, false].map(silent), [0, 1]);
+    }
 }
