@@ -72,7 +72,7 @@ pub fn of_three() -> Variation {
 }
 
 /// The names of all properties: those that the heads of the oracle's modules define.
-fn properties() -> Vec<String> {
+pub fn properties() -> Vec<String> {
     let mut names = quoted_in(&in_project("src"), |source| {
         let heads = source.lines().filter_map(|line| line.strip_prefix("//! * **"));
         heads.flat_map(|head| head.split("**").step_by(2).take(2).map(str::to_owned).collect::<Vec<_>>()).collect()

@@ -7,6 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use highwater_sim::plant::Plant;
 
+use crate::commands::planted::properties;
 use crate::commands::sources::in_project;
 
 const BEGIN: &str = "<!-- written by `sim hunt` from here -->\n";
@@ -117,7 +118,10 @@ impl Display for Table {
             "\n{bugs} bugs, {missed} of them not found by most searches; all searches together took {} minutes on one core.\n",
             seconds.div_ceil(60)
         );
-        write!(f, "{}{BEGIN}{HEAD}{rows}{sum}{END}{}", self.before, self.after)
+        let mut idle = properties();
+        idle.retain(|name| !self.rows.iter().any(|row| row.properties.split(", ").any(|tripped| tripped == name)));
+        let idle = format!("\nProperties that none of these bugs trips first: {}.\n", idle.join(", "));
+        write!(f, "{}{BEGIN}{HEAD}{rows}{sum}{idle}{END}{}", self.before, self.after)
     }
 }
 
