@@ -304,7 +304,7 @@ mod tests {
         (1..SEEDS_FOR_FAULTS).for_each(|_| summary.add(&outcome));
         assert_eq!(summary.unreached(&drawn), Vec::<String>::new(), "fewer seeds need not meet everything");
         summary.add(&outcome);
-        let classes = FaultClass::ALL.iter().filter(|class| !class.is_unseen()).count();
+        let classes = FaultClass::ALL.iter().filter(|class| !class.is_rare()).count();
         assert_eq!(summary.unreached(&drawn).len(), classes - 1);
         (SEEDS_FOR_FAULTS..SEEDS_FOR_BRANCHES).for_each(|_| summary.add(&outcome));
         let unreached = summary.unreached(&drawn);

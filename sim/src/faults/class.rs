@@ -103,6 +103,11 @@ impl FaultClass {
         Self::UNSEEN.contains(&self)
     }
 
+    /// Whether so few worlds draw it that five hundred seeds may pass without it.
+    pub(crate) fn is_rare(self) -> bool {
+        self.is_unseen() || matches!(self, Self::NarrowLink | Self::Echo)
+    }
+
     /// How many brokers a world must have for it to strike.
     pub(crate) fn brokers_min(self) -> usize {
         match self {

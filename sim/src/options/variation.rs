@@ -68,9 +68,7 @@ impl Variation {
     /// Whether many worlds must meet faults of a class.
     pub fn expects(&self, class: FaultClass) -> bool {
         let is_told = self.story.is_none_or(|story| story.scenario().classes().any(|told| told == class));
-        // Few worlds draw these, and the fault budget spares many of those.
-        let is_rare = class.is_unseen() || matches!(class, FaultClass::NarrowLink | FaultClass::Echo);
-        let is_drawn = !is_rare || self.with.contains(&class);
+        let is_drawn = !class.is_rare() || self.with.contains(&class);
         is_told && is_drawn && self.allows(class) && self.brokers.is_none_or(|brokers| brokers >= class.brokers_min())
     }
 }

@@ -1,13 +1,13 @@
 //! The fault budget: how much may be lost before losing acknowledged records is legitimate.
 //!
-//! * **Disks**: of the brokers that have a partition, fewer than `min(min.insync.replicas, replicas)` may have lost theirs and not
+//! * *Disks*: of the brokers that have a partition, fewer than `min(min.insync.replicas, replicas)` may have lost theirs and not
 //!   have everything again, and fewer than half of the voters. So one disk at a time is lost, while every partition needs two
 //!   replicas in sync and has them, while three brokers vote (between two configurations the one voter of the old one is
 //!   indispensable), and only once whoever lost something before has everything again. Only that one may lose its next disk too.
-//! * **Directories** are lost and rot by the same rule, but only the partition that is concerned must have another copy.
-//! * **Power** may be lost anywhere and everywhere at any time: what counts is synced. Partitions with `flush=page-cache` have
+//! * *Directories* are lost and rot by the same rule, but only the partition that is concerned must have another copy.
+//! * *Power* may be lost anywhere and everywhere at any time: what counts is synced. Partitions with `flush=page-cache` have
 //!   promised nothing then, and the oracle starts anew with them.
-//! * **The rest** (kills, pauses, partitions, clocks, failing and full disks) loses nothing, however often it strikes.
+//! * *The rest* (kills, pauses, partitions, clocks, failing and full disks) loses nothing, however often it strikes.
 
 use highwater_core::ids::PartitionId;
 
