@@ -173,8 +173,7 @@ mod tests {
     #[test]
     fn a_controller_that_is_no_broker_any_more_misses_the_one_that_it_was() {
         let silent = |is_broker| {
-            let mut config = BrokerConfig::default();
-            config.is_broker = is_broker;
+            let config = BrokerConfig { is_broker, ..BrokerConfig::default() };
             let record = BrokerRecord { broker_id: config.node_id.0, ..BrokerRecord::default() };
             let mut image = Image::new(Arc::new(config));
             image.apply(Offset(1), &Record::Broker(record));
