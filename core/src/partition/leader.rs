@@ -288,7 +288,11 @@ impl Leader {
         // A member must have all that was shown, and all that leaders before may have shown.
         let epoch_start = if planted::is(Bug::JoinsBeforeEpochStart) { Offset(0) } else { self.epoch_start };
         let enough = self.replica.high_watermark.max(epoch_start);
-        let joins = |&(replica, end): &(BrokerId, Offset)| !self.state().isr.contains(&replica) && end >= enough;
+        // Nobody waited for it when records were deleted while it was away: elected, it would show them again.
+        let start = self.replica.log.start_offset();
+        let joins = |&(replica, end): &(BrokerId, Offset)| {
+            !self.state().isr.contains(&replica) && end >= enough && self.followers.log_start_of(replica) >= Some(start)
+        };
         let joining: Vec<BrokerId> = self.followers.eligible().filter(joins).map(|(replica, _)| replica).collect();
         if joining.is_empty() {
             return false;
@@ -402,7 +406,9 @@ impl Leader {
     /// told. `elr` are the partition's eligible leader replicas.
     pub(super) fn low_watermark(&self, image: &Image, elr: &[BrokerId]) -> Option<Offset> {
         let own = self.replica.log.start_offset();
-        let lowest = self.followers.lowest_log_start(image, elr)?;
+        let proposed = self.proposal().into_iter().flat_map(|proposal| proposal.isr.keys());
+        let electable: Vec<BrokerId> = elr.iter().chain(proposed).copied().collect();
+        let lowest = self.followers.lowest_log_start(image, &electable)?;
         Some(if planted::is(Bug::DeletionNotFollowed) { own } else { lowest.min(own) })
     }
 

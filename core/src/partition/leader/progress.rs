@@ -146,6 +146,11 @@ impl Followers {
         self.by_id.get(&replica)?.position.map(|position| position.end)
     }
 
+    /// Where a replica's log starts, if it has told.
+    pub(super) fn log_start_of(&self, replica: BrokerId) -> Option<Offset> {
+        self.by_id.get(&replica)?.position.map(|position| position.log_start)
+    }
+
     /// The broker epoch in which a replica has fetched, if it has.
     pub(super) fn broker_epoch_of(&self, replica: BrokerId) -> Option<i64> {
         self.by_id.get(&replica)?.position.map(|position| position.broker_epoch)
@@ -164,10 +169,10 @@ impl Followers {
         eligible.filter_map(|(replica, progress)| Some((*replica, progress.position?.end)))
     }
 
-    /// The lowest log start offset of the followers that run and of those that may be elected when they do (`elr`); none if one
-    /// of them has not told.
-    pub(super) fn lowest_log_start(&self, image: &Image, elr: &[BrokerId]) -> Option<Offset> {
-        let counts = |replica: BrokerId| image.is_unfenced(replica) || elr.contains(&replica);
+    /// The lowest log start offset of the followers that run and of those that may be elected when they do; none if one of them has
+    /// not told.
+    pub(super) fn lowest_log_start(&self, image: &Image, electable: &[BrokerId]) -> Option<Offset> {
+        let counts = |replica: BrokerId| image.is_unfenced(replica) || electable.contains(&replica);
         let counted = self.by_id.iter().filter(|(replica, _)| counts(**replica));
         let mut starts = counted.map(|(_, progress)| progress.position.map(|position| position.log_start));
         starts.try_fold(Offset(i64::MAX), |lowest, start| Some(lowest.min(start?)))

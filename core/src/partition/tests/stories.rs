@@ -472,6 +472,34 @@ fn records_are_deleted_when_that_is_durable_on_every_broker_that_runs() {
     assert_eq!(world.log(2), ["c".to_owned()]);
 }
 
+/// Records were deleted while a follower was down. It joined the ISR with its first fetch and led: the records were back.
+#[test]
+fn a_follower_joins_the_isr_only_when_it_has_deleted_what_its_leader_has() {
+    let mut world = World::new(2, 1);
+    for value in ["a", "b", "c"] {
+        world.produce(value);
+    }
+    world.settle();
+    world.kill(2, false);
+    world.fence(2);
+    world.settle();
+    let now = world.now;
+    world.node(1).delete_records(now, 2);
+    world.settle();
+    assert_eq!(world.node(1).deleted.as_slice(), &[Ok(Offset(2))]);
+    world.stuck_disks = vec![2];
+    world.start(2);
+    world.settle();
+    while world.node(2).is_syncing() && world.log(2) != ["c"] {
+        world.end_syncs_of(2, 1);
+        world.settle();
+    }
+    assert_eq!((world.log(2), world.isr()), (vec!["c".to_owned()], vec![1]), "the deletion is not durable there");
+    world.stuck_disks.clear();
+    world.pass(Duration::from_secs(1));
+    assert_eq!(world.isr(), [1, 2]);
+}
+
 #[test]
 fn a_follower_whose_end_lies_before_the_leaders_log_begins_again() {
     let mut world = World::new(2, 1);
