@@ -104,8 +104,9 @@ fn unclean(image: &Image, record: &PartitionRecord) -> Option<ControllerEvent> {
     let topic = image.topic_by_id(partition.topic)?;
     let before = topic.partition(partition.index)?;
     let leader = BrokerId(record.leader);
-    let is_clean = record.leader < 0 || before.isr.contains(&leader) || before.elr.contains(&leader);
-    (!is_clean).then(|| ControllerEvent::UncleanLeaderElected {
+    let was_complete = before.isr.contains(&leader) || before.elr.contains(&leader);
+    // The decision that ends a move may take a new replica into the ISR and elect it: that one is not recovering.
+    (record.leader >= 0 && record.is_recovering && !was_complete).then(|| ControllerEvent::UncleanLeaderElected {
         partition,
         topic: topic.name.to_string(),
         leader,

@@ -705,6 +705,16 @@ fn a_controlled_shutdown_leaves_no_partition_without_a_leader() {
 }
 
 #[test]
+fn a_new_replica_that_leads_at_the_end_of_a_move_is_not_reported_as_unclean() {
+    let mut cluster = Cluster::new(2);
+    cluster.create("t", &[1]);
+    assert_eq!(cluster.reassign("t", Some(&[2])), ErrorCode::None);
+    cluster.told.clear();
+    assert_eq!(cluster.alter("t", &[1, 2]), ErrorCode::NewLeaderElected);
+    assert_eq!(cluster.told, []);
+}
+
+#[test]
 fn an_unclean_election_is_told_of() {
     let mut cluster = Cluster::with(2, &[("unclean.leader.election.enable", "true")]);
     cluster.create("t", &[1, 2]);
