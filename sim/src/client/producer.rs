@@ -55,7 +55,7 @@ struct Queue {
     next_sequence: i32,
     /// The partition's era when the first of them was made.
     era: u32,
-    /// Where the last one begins that was acknowledged.
+    /// Where the last one begins that was acknowledged in its turn.
     acked_at: i64,
     /// How many are on their way.
     in_flight: usize,
@@ -319,8 +319,10 @@ impl Producer {
                 }
                 self.settle(place, number);
                 if let Some(queue) = self.queues.get_mut(&place) {
-                    queue.acked_at = queue.acked_at.max(at);
-                    queue.overtaken |= !oldest;
+                    match oldest {
+                        true => queue.acked_at = queue.acked_at.max(at),
+                        false => queue.overtaken = true,
+                    }
                 }
             }
             Ok(ErrorCode::DuplicateSequenceNumber) if self.options.idempotent => self.settle(place, number),
