@@ -176,9 +176,11 @@ pub(super) fn decide_request(
 /// Whether another process with the broker's id is alive. A directory has one process at a time, so who comes with the same
 /// one has taken its predecessor's place.
 fn has_rival(image: &Image, liveness: &Liveness, now: Instant, registration: &Registration) -> bool {
-    let before = image.broker(registration.broker);
-    before.is_some_and(|before| before.directory_id != registration.directory_id)
-        && liveness.is_alive(image, registration.broker, now)
+    let Some(before) = image.broker(registration.broker) else { return false };
+    // A controller that had no processor finds every session over, and fences nobody before it has read what waits for it.
+    let awaits_fence = !before.is_fenced && before.id != image.broker_config().node_id;
+    before.directory_id != registration.directory_id
+        && (awaits_fence || liveness.is_alive(image, before.id, now))
         && !planted::is(Bug::RegistrationUnchecked)
 }
 
