@@ -181,6 +181,10 @@ impl Quorum {
         // What cannot be read or granted changes nothing, here as on every other member.
         let Ok((change, members)) = Change::read(data) else { return };
         let Ok(configuration) = self.node.apply_conf_change(&change) else { return };
+        // It was elected with a predecessor's entry in its log that takes its vote. Raft would let it lead on, and drop its proposals.
+        if let Some(term) = self.leading_term().filter(|_| !self.node.raft.promotable()) {
+            self.node.raft.become_follower(term, raft::INVALID_ID);
+        }
         let before = self.members.clone();
         self.members.replace(configuration.into(), members);
         self.report_members(&before);

@@ -181,6 +181,28 @@ fn a_leader_to_whom_all_connections_broke_is_replaced_before_its_silence_is_noti
     net.heal_and_converge();
 }
 
+/// A member was elected while its own removal was not committed yet. It committed that, led on, and panicked at its next proposal.
+#[test]
+fn a_leader_that_commits_its_own_removal_steps_down() {
+    let mut net = three();
+    let old = leader(&net);
+    let (removed, third) = ((old + 1) % 3, (old + 2) % 3);
+    let id = net.quorum(removed).id();
+    net.pass(1000 * MS);
+    net.cut.extend([(old, third), (removed, old)]);
+    assert!(net.change(old, &[MemberChange::Remove(id)]));
+    net.pass(100 * MS);
+    net.stop(old, false);
+    for _ in 0..500 {
+        net.pass(10 * MS);
+        let quorum = net.quorum(removed);
+        if quorum.members().member(id).is_none() {
+            return assert_eq!(quorum.leading_term(), None);
+        }
+    }
+    panic!("only the removed member has the longest log, and must have been elected");
+}
+
 #[test]
 fn a_broken_connection_alone_deposes_nobody() {
     let mut net = three();
