@@ -49,14 +49,15 @@ pub struct Joining {
     is_waiting: bool,
     /// How long its id may be taken: by what it was itself, before it was started without its disk.
     patience: Duration,
-    /// Since when it is.
-    taken_since: Option<Instant>,
+    /// Which controller says that it is, and since when. The next one gives everybody a fresh session.
+    taken: Option<(i32, Instant)>,
+    asked_at: Instant,
 }
 
 impl Joining {
     /// A node that asks at once. It does not give up before its id has been taken for longer than `patience`.
     pub fn new(request: JoinQuorumRequest, patience: Duration, now: Instant) -> Self {
-        Self { request, whom: None, next_at: now, is_waiting: false, patience, taken_since: None }
+        Self { request, whom: None, next_at: now, is_waiting: false, patience, taken: None, asked_at: now }
     }
 
     /// Whom to ask now, and what: who leads, or else `anyone`. `founder` is that of the cluster whose log the node has.
@@ -71,7 +72,7 @@ impl Joining {
         }
         let whom = self.whom.or(anyone)?;
         self.is_waiting = true;
-        self.next_at = now + RETRY;
+        (self.asked_at, self.next_at) = (now, now + RETRY);
         let founder_raft_id = founder.map_or(0, |founder| founder.0 as i64);
         Some((whom, JoinQuorumRequest { founder_raft_id, ..self.request.clone() }))
     }
@@ -93,8 +94,10 @@ impl Joining {
         let leader = leader_of(response).filter(|(leader, _)| leader.0 != self.request.node_id);
         let code = ErrorCode::try_from(response.error_code).unwrap_or(ErrorCode::UnknownServerError);
         let is_taken = code == ErrorCode::DuplicateBrokerRegistration;
-        self.taken_since = self.taken_since.or(Some(now)).filter(|_| is_taken);
-        let is_over = self.taken_since.is_some_and(|since| now.since(since) > self.patience);
+        let by_same = self.taken.filter(|(controller, _)| *controller == response.leader_id);
+        self.taken = by_same.or(Some((response.leader_id, now))).filter(|_| is_taken);
+        // An answer that was long on its way speaks of the time of its question.
+        let is_over = self.taken.is_some_and(|(_, since)| self.asked_at > since + self.patience);
         match code {
             ErrorCode::DuplicateVoter if self.request.replaced_raft_id != response.member_raft_id => {
                 self.request.replaced_raft_id = response.member_raft_id;
@@ -373,5 +376,21 @@ mod tests {
     fn a_node_does_not_stay_where_its_cluster_is_not() {
         let answer = answer(ErrorCode::InconsistentClusterId);
         assert!(joining().handle_answer(Instant::default(), Some(&answer)).is_err());
+    }
+
+    #[test]
+    fn a_node_gives_its_id_up_only_when_one_controller_has_refused_it_for_long() {
+        let at = |seconds| Instant(0) + Duration::from_secs(seconds);
+        let mut joining = Joining::new(JoinQuorumRequest::default(), Duration::from_secs(5), at(0));
+        let mut gives_up = |asked, answered, leader_id| {
+            joining.next(at(asked), Some(Peer::Broker(BrokerId(leader_id))), None).unwrap();
+            let error_code = ErrorCode::DuplicateBrokerRegistration.code();
+            let refusal = JoinQuorumResponse { error_code, leader_id, ..Default::default() };
+            joining.handle_answer(at(answered), Some(&refusal)).is_err()
+        };
+        assert!(!gives_up(0, 0, 1));
+        assert!(!gives_up(1, 9, 1), "the answer is late");
+        assert!(!gives_up(10, 10, 2), "another controller counts anew");
+        assert!(gives_up(16, 16, 2));
     }
 }
