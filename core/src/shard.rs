@@ -105,7 +105,7 @@ impl<D: Disk> Shard<D> {
             }
             ShardMessage::ControllerResponse { asker, response } => match asker {
                 Asker::Gateway(ticket) => self.gateway.handle_controller(now, ticket, *response, out),
-                Asker::Partitions(ticket) => self.partitions.handle_controller(now, ticket, *response),
+                Asker::Partitions(ticket) => self.partitions.handle_controller(now, ticket, *response, out),
                 Asker::Node => unreachable!("the node asks from the controller's shard"),
             },
             ShardMessage::Image(image) => self.adopt(now, image, out),

@@ -58,7 +58,7 @@ impl Alterations {
 
 impl<D: Disk> Partitions<D> {
     /// Takes an answer of the controller.
-    pub fn handle_controller(&mut self, now: Now, ticket: Ticket, response: ControllerResponse) {
+    pub fn handle_controller(&mut self, now: Now, ticket: Ticket, response: ControllerResponse, out: &mut Outbox) {
         let ControllerResponse::AlterPartition(response) = response else {
             unreachable!("partitions ask the controller for nothing else")
         };
@@ -72,7 +72,10 @@ impl<D: Disk> Partitions<D> {
             if leader.handle_isr_answer(now.mono, partition_epoch, answer) == Verdict::Unknown {
                 self.alterations.retries.insert((now.mono + ALTER_PARTITION_RETRY, partition));
             }
+            // A member that was refused is waited for no more.
+            self.note_progress(now, partition, out);
         }
+        self.answer_changed_watches(now, out);
     }
 
     /// Sends the proposals that are due.

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | an error | tries again after a while |
 //! | the log does not reach so far, or starts later | drops its own, and begins where the leader's starts |
+//! | a batch that begins before the follower's empty log | the same |
 //! | the logs part | cuts its own back to where they do ([`Follower::divergence`](super::follower::Follower::divergence)) |
 //! | tombstones are gone that it may have | writes that down first, and fetches the same again when it is durable |
 //! | records | appends them |
@@ -16,6 +17,7 @@
 
 use bytes::Bytes;
 use highwater_wire::fetch::{FetchResponse, PartitionData};
+use highwater_wire::records::Batches;
 use highwater_wire::{ErrorCode, Records};
 
 use super::cuts::Cut;
@@ -113,6 +115,14 @@ impl<D: Disk> Partitions<D> {
             Records::Null => Bytes::new(),
             Records::Gap { .. } => unreachable!("decoding makes no gaps"),
         };
+        // An empty log names no epoch, so no divergence is found for it. It may begin inside a batch that it never had.
+        if sent.offset == sent.log_start_offset
+            && let Some(Ok((first, _))) = Batches(records.clone()).next()
+            && (0..sent.offset.0).contains(&first.base_offset)
+        {
+            let at = Offset(data.log_start_offset.clamp(0, first.base_offset));
+            return self.begin_cut(now, id, Cut::StartOver(at), out);
+        }
         let history = History::from_wire(data.history);
         if !records.is_empty() {
             let is_taken = self.follow_tombstones(now, id, sent, &history, out)

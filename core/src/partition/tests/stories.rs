@@ -500,6 +500,56 @@ fn a_follower_joins_the_isr_only_when_it_has_deleted_what_its_leader_has() {
     assert_eq!(world.isr(), [1, 2]);
 }
 
+/// A follower had begun again, with an empty log. A leader that was elected uncleanly had a batch across that offset, which the
+/// follower refused for ever.
+#[test]
+fn an_empty_log_that_begins_inside_a_batch_of_its_leader_begins_again() {
+    let mut world = World::new(3, 1);
+    for id in [2, 3] {
+        world.kill(id, false);
+        world.fence(id);
+    }
+    world.produce_at(1, "lost", Acks::Leader);
+    world.settle();
+    let now = world.now;
+    world.node(1).delete_records(now, 1);
+    world.start(2);
+    world.pass(Duration::from_secs(1));
+    assert_eq!(world.node(2).replica().log.start_offset(), Offset(1));
+    world.kill(1, false);
+    world.kill(2, false);
+    (world.shown, world.acknowledged) = Default::default();
+    world.start(3);
+    world.controller.elect_uncleanly(3);
+    world.publish();
+    world.settle();
+    let now = world.now;
+    world.node(3).produce_batch(now, &["a", "b"]);
+    world.start(2);
+    world.pass(Duration::from_secs(2));
+    assert_eq!(world.log(2), ["a", "b"]);
+}
+
+/// A leader proposed a follower that was fenced meanwhile. After the refusal nothing looked at the high watermark again.
+#[test]
+fn a_record_waits_no_longer_for_a_member_that_the_controller_has_refused() {
+    let mut world = World::new(2, 1);
+    world.kill(2, false);
+    world.fence(2);
+    world.settle();
+    world.holds_proposals = true;
+    world.start(2);
+    world.settle();
+    world.kill(2, false);
+    world.fence(2);
+    world.produce("a");
+    world.settle();
+    assert_eq!(world.acknowledged().len(), 0, "the proposed member may be in the ISR");
+    world.holds_proposals = false;
+    world.settle();
+    assert_eq!(world.acknowledged(), ["a"]);
+}
+
 #[test]
 fn a_follower_whose_end_lies_before_the_leaders_log_begins_again() {
     let mut world = World::new(2, 1);
@@ -630,7 +680,7 @@ fn all_brokers_lose_power_at_once_and_nothing_acknowledged_is_lost() {
 
 /// All of them, by name.
 #[cfg(planted)]
-pub(super) const STORIES: [(&str, fn()); 25] = [
+pub(super) const STORIES: &[(&str, fn())] = &[
     (
         "a_record_is_acknowledged_when_every_member_of_the_isr_has_synced_it",
         a_record_is_acknowledged_when_every_member_of_the_isr_has_synced_it,
