@@ -188,7 +188,9 @@ impl Consumer {
             }
             Ok(found) if !lookup.go => {
                 let Lookup { place, timestamp, era, end_at_asking, .. } = *lookup;
-                context.oracle.looked_up(place, era, timestamp, found, end_at_asking);
+                if context.oracle.may_be_believed(place, broker) {
+                    context.oracle.looked_up(place, era, timestamp, found, end_at_asking);
+                }
             }
             Err(error) if error.retriable() => self.leaders.doubt(context),
             other => {

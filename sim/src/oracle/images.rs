@@ -179,9 +179,11 @@ impl Images {
         lacking.map(|(topic, index, row)| format!("{}/{index} is {row:?}", topic.name))
     }
 
-    /// Whether nobody has a partition any more whose records needed one replica only: its disk was lost, as one may be.
+    /// Whether nobody has a partition any more whose records needed one replica only: its disk was lost, as one may be, or
+    /// a late request had its broker forgotten.
     fn may_be_lost(&self, row: &Partition) -> bool {
-        self.has_lost_disk && row.isr_min == 1 && row.isr.is_empty() && row.elr.is_empty()
+        let is_forgotten = || self.forgotten.iter().any(|broker| row.replicas == [id_of(*broker)]);
+        (self.has_lost_disk || is_forgotten()) && row.isr_min == 1 && row.isr.is_empty() && row.elr.is_empty()
     }
 
     /// Somebody asks to forget a broker. If it comes back, it is another member of the quorum, and does not know what has left it.

@@ -258,7 +258,7 @@ impl Admin {
                 self.looked |= self.agrees(seen, context) && self.healed;
             }
             (About::DeleteRecords(place, _, at), AnyResponse::DeleteRecords(_))
-                if !context.oracle.is_meant(place, broker, at) => {}
+                if !context.oracle.is_meant(place, broker, at) || !context.oracle.may_be_believed(place, broker) => {}
             (About::DeleteRecords(place, offset, _), AnyResponse::DeleteRecords(response)) => {
                 let rows = response.topics.iter().flat_map(|topic| &topic.partitions);
                 if rows.clone().any(|row| row.error_code != 0) {
