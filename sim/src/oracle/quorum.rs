@@ -7,6 +7,9 @@
 //! * **StateMachineSafety**: at one index everybody learns the same entry to be committed, in every life.
 //! * **CommittedOnQuorum**: what a leader takes for committed is durable on a majority of the voters.
 //! * **RaftLeaderCompleteness**: who comes to lead has everything that was committed.
+//! * **CommitsOwnTerm**: a leader commits entries of earlier terms only with one of its own (figure 8 of the Raft paper).
+//! * **RaftAppendOnly**: a member that has an entry of its present term loses none in that term.
+//! * **LeadsDurably**: no member has an entry of a term that its leader may still forget, and lead a second time.
 //! * **MonotonicTerm**, **MonotonicVote**: a member's term does not go back, and in a term it votes once: in one life of its broker,
 //!   and as far as somebody may have heard of it, for ever.
 //! * **MonotonicCommit**, **MonotonicApplied**: in one life neither what it knows to be committed nor what it has applied goes back.
@@ -70,6 +73,7 @@ impl QuorumHistory {
         let kept = kept.and_then(|()| lives_on.map_or(Ok(()), |before| goes_on(&before.view, &view)));
         // What is committed does not change: the logs are compared from there on.
         let from = lives_on.map_or(0, |before| before.view.commit.min(view.commit));
+        let kept = kept.and_then(|()| lives_on.map_or(Ok(()), |before| commits_own_term(&before.view, &view, quorum)));
         let compared = kept.and_then(|()| self.take_leadership(broker, &view));
         let compared = compared.and_then(|()| self.take_entries((life, &view), quorum.entries_after(from), from));
         let compared = compared.and_then(|()| self.take_commits(view.id, from, quorum.voter_ids()));
@@ -78,6 +82,21 @@ impl QuorumHistory {
 
     /// Nobody has heard of a leader whose term is not durable: who votes alone may forget that it has led.
     fn take_leadership(&mut self, broker: usize, view: &QuorumView) -> Result<(), Failure> {
+        let term = view.last.1;
+        let may_forget = |leader: &Member| {
+            let has_durable_entry =
+                leader.view.start.1 == term || leader.terms.range(..=leader.durable).any(|(_, of)| *of == term);
+            leader.view.id != view.id
+                && leader.view.role == Role::Leader
+                && leader.view.term == term
+                && !has_durable_entry
+        };
+        if !self.leaders.contains_key(&term) && self.members.values().any(may_forget) {
+            return Err((
+                "LeadsDurably",
+                format!("it has an entry of term {term}, which its leader has not written down"),
+            ));
+        }
         if view.role != Role::Leader || !view.is_term_durable {
             return Ok(());
         }
@@ -183,6 +202,9 @@ fn keeps_promises((term, vote): Ballot, now: &QuorumView) -> Result<(), Failure>
 fn goes_on(before: &QuorumView, now: &QuorumView) -> Result<(), Failure> {
     let failure = |property, what: &str| Err((property, format!("its {what}: {before:?} becomes {now:?}")));
     keeps_promises((before.term, before.vote), now)?;
+    if before.last.1 == now.term && now.last.0 < before.last.0 {
+        return failure("RaftAppendOnly", "log gets shorter");
+    }
     if now.commit < before.commit {
         return failure("MonotonicCommit", "commit index goes back");
     }
@@ -190,6 +212,18 @@ fn goes_on(before: &QuorumView, now: &QuorumView) -> Result<(), Failure> {
         return failure("MonotonicApplied", "applied index goes back");
     }
     Ok(())
+}
+
+fn commits_own_term(before: &QuorumView, now: &QuorumView, quorum: &Quorum) -> Result<(), Failure> {
+    if before.role != Role::Leader || before.term != now.term || before.commit == now.commit {
+        return Ok(());
+    }
+    match quorum.entries_after(now.commit - 1).next().filter(|entry| entry.term < now.term) {
+        Some(EntryView { index, term, .. }) => {
+            Err(("CommitsOwnTerm", format!("it leads in term {}, and commits up to {index}, of term {term}", now.term)))
+        }
+        None => Ok(()),
+    }
 }
 
 impl Member {
