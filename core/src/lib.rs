@@ -10,6 +10,7 @@
 //! * Every queue, buffer, loop and retry has a named maximum in [`limits`].
 //! * A broken invariant panics; a fault of the world is a value.
 
+#![cfg_attr(planted, allow(clippy::disallowed_macros, reason = "each thread has its own planted bug"))]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod client;

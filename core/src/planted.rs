@@ -2,355 +2,297 @@
 //!
 //! They exist only in a build with `--cfg planted`, which has a target folder of its own; there one is chosen at run
 //! time. In every other build the guard is a constant, and nothing of this is left in the binary.
+//!
+//! A guard asks [`is`] last, when the answer would change something: a search runs a world with a bug only if the world has asked for it.
 
-/// A guard that can be taken out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bug {
-    /// A follower joins the ISR without what earlier leaders may have shown.
-    JoinsBeforeEpochStart,
-    /// The high watermark does not wait for members whose addition is in flight.
-    ProposedNotWaitedFor,
-    /// A repeated batch is acknowledged before its original is committed.
-    DuplicateAnsweredAtOnce,
-    /// A member of the ISR that does not catch up stays.
-    LaggingMemberKept,
-    /// A deletion of records is answered before the followers have carried it out.
-    DeletionNotFollowed,
-    /// A new leader tells where the log ends before it knows what was committed (KIP-207).
-    EndToldTooEarly,
-    /// What a follower had before it started anew counts on.
-    EarlierLifeCounts,
-    /// A broker keeps a replica that the partition has elsewhere now.
-    MovedReplicaKept,
-    /// A leader that steps down remembers an epoch in which it has written nothing.
-    EpochNotEnded,
-    /// What is known of how far a log was synced outlives the log.
-    RecoveryPointKept,
-    /// A log that parts from its leader's before its own start is cut, not begun again.
-    CutBelowStart,
-    /// What members of the ISR get is throttled too.
-    MembersThrottled,
-    /// Only the last batch of a producer is known when it is repeated.
-    OneBatchRemembered,
-    /// A log that was cut remembers the leader epochs of what is gone.
-    EpochsKeptBehindCut,
-    /// A log that was cut remembers the producers of what is gone.
-    ProducersKeptBehindCut,
-    /// Retention by size takes the segment with which the log would be too small.
-    RetentionTakesOneMore,
-    /// Retention takes what is not committed.
-    RetentionPastWatermark,
-    /// A segment is as old as its first record, not as its newest.
-    AgeOfFirstRecord,
-    /// The files of segments that have left the log stay.
-    SegmentFilesStay,
-    /// Where a log starts is not written down.
-    StartNotWritten,
-    /// Compaction goes over what is not committed.
-    CompactionPastWatermark,
-    /// Compaction drops a tombstone when it first meets it.
-    TombstonesGoAtOnce,
-    /// Compaction drops the batches that their producers may repeat.
-    ProducersCompactedAway,
-    /// A checkpoint is written before what it covers is durable.
-    CheckpointAheadOfSync,
-    /// Who was eligible before the ISR shrank again is so no more.
-    FormerEligibleForgotten,
-    /// A replica that has lost what counted may be elected.
-    LostReplicaEligible,
-    /// A leader leads on in its epoch when a replica has left the partition.
-    SameTermAfterMove,
-    /// While replicas move, those that come and those that go count towards the minimum.
-    MinimumOfAllReplicas,
-    /// A reassignment that is called off keeps the replicas that it has added.
-    CancelledMoveKeepsAll,
-    /// A broker serves before it knows the metadata.
-    UnfencedBeforeCaughtUp,
-    /// A broker stops before the others have heard who leads instead.
-    GoesBeforeOthersKnow,
-    /// A broker that was forgotten may be elected.
-    ForgottenBrokerEligible,
-    /// A new controller does not miss brokers that it has never heard of.
-    SilenceForgotten,
-    /// Two brokers hand out the same producer ids.
-    ProducerIdsGivenTwice,
-    /// A broker that has ever stopped cleanly is taken to have done so last time.
-    CleanStopOfAnyStart,
-    /// Another minimum does not settle the partitions in the same decision.
-    MinimumSettledLater,
-    /// A change is answered before the broker's shards work by it.
-    AnswersBeforeShardsKnow,
-    /// A heartbeat does not renew the session of a classic member.
-    SessionNotRenewed,
-    /// A consumer group does not notice that a topic has more partitions.
-    NewPartitionsUnassigned,
-    /// A topic that is made again begins with the offsets of its namesake.
-    OffsetsOfNamesake,
-    /// Offsets expire although the group reads on.
-    ExpiresWhileUsed,
-    /// A member that does not say what it owns is taken to own nothing.
-    SilenceMeansGivenUp,
-    /// A fetch session goes on with partitions that its reader has given up.
-    ForgottenStillFetched,
-    /// A fetch session tells of a failure once.
-    FailureToldOnce,
-    /// A fetch session does not tell a replica again what it has missed (KIP-1166).
-    LackNotTold,
-    /// A member of the quorum writes down a commit index beyond what it has synced.
-    CommitWrittenAhead,
-    /// Batches count when they are written: the sync before the answer is skipped.
-    AckBeforeSync,
-    /// Recovery takes batches whose checksum is wrong.
-    RecoveryWithoutChecksum,
-    /// Recovery leaves a torn tail in the file.
-    TornTailKept,
-    /// What recovery has read counts as synced, although it may be page cache only.
-    RecoveredCountsAsSynced,
-    /// A group coordinator serves without having read its log.
-    ServeBeforeLoaded,
-    /// What a group coordinator has decided is answered before it is committed.
-    CommitAnsweredBeforeDurable,
-    /// Compaction takes the newest record of a key for one that a newer record supersedes.
-    CompactionDropsNewest,
-    /// A member of a consumer group gets partitions that others have not given up.
-    TwoOwners,
-    /// A follower cuts its log to its own high watermark instead of to where it diverges (KIP-101).
-    TruncateToHighWatermark,
-    /// A leader tells where an epoch ends, but not which epoch that is (KIP-279).
-    EpochEndWithoutEpoch,
-    /// A leader serves readers of any leader epoch (KIP-320).
-    FetchWithoutFencing,
-    /// A follower's fetch in another leader epoch counts towards the high watermark.
-    FollowerAtOldEpochCounts,
-    /// The answer to an earlier fetch, or of an earlier leader epoch, is applied.
-    LateFetchApplied,
-    /// The high watermark advances with fewer members than `min.insync.replicas` in the ISR.
-    HighWatermarkBelowMinimum,
-    /// A follower does not look for divergence where its leader is the same broker as before.
-    TruncationSkippedForSameLeader,
-    /// A cut that was decided in an earlier leader epoch is carried out.
-    TruncationAfterUnfollow,
-    /// The high watermark is not looked at again when the ISR has shrunk.
-    HighWatermarkStuckAfterShrink,
-    /// A follower fetches from what it has written, not from what it has synced.
-    FetchBeforeSync,
-    /// An answer that was parked in an old leader epoch is given in the new one.
-    ParkedAcrossEpochs,
-    /// `acks=all` is answered when the leader has appended.
-    AckOnLocalAppend,
-    /// Consumers read to the end of the log.
-    FetchToLogEnd,
-    /// A member of the quorum tells that it has something before that is synced.
-    PersistedBeforeSync,
-    /// Term and vote are not written down.
-    VoteNotPersisted,
-    /// A leader sends messages of a term that it may forget.
-    MessagesBeforeTerm,
-    /// A leader that nobody answers goes on leading.
-    NoCheckQuorum,
-    /// A log is cut below the entry that contradicts the leader's.
-    CutTooMuch,
-    /// What a snapshot covers is let go of before the snapshot is durable.
-    SnapshotCountsUnsynced,
-    /// A new controller decides without what its predecessors have appended.
-    DecideOnCommitted,
-    /// A sync that failed counts as one that succeeded.
-    FailedSyncIgnored,
-    /// The controller takes an ISR that was proposed for an earlier state of the partition.
-    StalePartitionEpoch,
-    /// The controller takes a member into an ISR that has started anew since it caught up.
-    StaleBrokerEpoch,
-    /// A leader that starts anew leads on in its old epoch.
-    EpochResumed,
-    /// The ELR stays when the ISR is no longer below its minimum.
-    ElrKept,
-    /// A reassignment ends before its new replicas are in sync.
-    ReassignmentCompletedEarly,
-    /// Anybody is elected where nobody who has everything lives.
-    UncleanElection,
-    /// The controller takes the registration of a second process with a living broker's id.
-    RegistrationUnchecked,
-    /// A replica that may have lost its page cache stays where it was.
-    UncleanReplicaKept,
-    /// A replica that has lost its log stays where it was.
-    LostReplicaKept,
-    /// What is claimed of a log outlives it: a new one begins in its place before it is durable that nothing is claimed.
-    PointOutlivesLog,
-    /// What is left of a partition that has left a broker while that was down stays there.
-    OldDirectoryKept,
-    /// Producers are forgotten by the time of their records, not by when they wrote.
-    ProducersExpireByTimestamp,
-    /// Who copies a log takes leader epochs to begin where their first records are that compaction has left.
-    EpochStartsGuessed,
-    /// Compaction drops tombstones that some replica has not seen, and nobody tells that replica to begin again.
-    TombstonesWaitForNobody,
-    /// What is too old is decided by one broker's clock.
-    RetentionByOneClock,
-    /// A node that wants to join takes the place of a member that it was never told of.
-    LateJoinTakesPlace,
-    /// A broker that was killed counts as one whose machine has lost its page cache.
-    KillCountsAsPowerLoss,
-    /// That records were only in the page cache is forgotten when their topic is to be synced from now on.
-    CachedRecordsForgotten,
-    /// A node that has lost its disk founds its cluster a second time, and goes on whoever calls it.
-    SecondClusterFounded,
-    /// A voter that is gone keeps its vote.
-    SilentVoterKept,
-    /// The client's member of a group commits one record more than its user is done with.
-    CommitsOneMore,
-    /// A broker whose disk does not answer goes on leading partitions and the quorum.
-    HungDiskIgnored,
-    /// The disk syncs a small file's new contents in the thread of the shard that replaces it.
-    ReplaceSyncsInline,
-    /// A time-out covers a whole answer, however steadily its bytes arrive.
-    WholeAnswerTimed,
-    /// A directory that was put aside is forgotten when its partition leaves, and the next one gets the same name.
-    AsideDirectoryForgotten,
-    /// A broker takes a late registration of its earlier start for a successor, and stops.
-    LateRegistrationEvicts,
+macro_rules! bugs {
+    ($(#[doc = $says:literal] $bug:ident = $name:literal,)*) => {
+        /// A guard that can be taken out.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Bug {
+            $(#[doc = $says] $bug,)*
+        }
+
+        impl Bug {
+            /// Every bug.
+            pub const ALL: &[Self] = &[$(Self::$bug),*];
+
+            /// The name that it is chosen by.
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Self::$bug => $name,)*
+                }
+            }
+
+            /// What it is, in one sentence.
+            pub const fn description(self) -> &'static str {
+                match self {
+                    $(Self::$bug => $says.trim_ascii(),)*
+                }
+            }
+        }
+    };
 }
 
-impl Bug {
-    /// Every bug, with the name that it is chosen by.
-    pub const ALL: [(&str, Self); 8] = [
-        ("ack-before-sync", Self::AckBeforeSync),
-        ("recovery-without-checksum", Self::RecoveryWithoutChecksum),
-        ("torn-tail-kept", Self::TornTailKept),
-        ("recovered-counts-as-synced", Self::RecoveredCountsAsSynced),
-        ("serve-before-loaded", Self::ServeBeforeLoaded),
-        ("commit-answered-before-durable", Self::CommitAnsweredBeforeDurable),
-        ("compaction-drops-newest", Self::CompactionDropsNewest),
-        ("two-owners", Self::TwoOwners),
-    ];
+bugs! {
+    /// Batches count when they are written: the sync before the answer is skipped.
+    AckBeforeSync = "ack-before-sync",
+    /// Recovery takes batches whose checksum is wrong.
+    RecoveryWithoutChecksum = "recovery-without-checksum",
+    /// Recovery leaves a torn tail in the file.
+    TornTailKept = "torn-tail-kept",
+    /// What recovery has read counts as synced, although it may be page cache only.
+    RecoveredCountsAsSynced = "recovered-counts-as-synced",
+    /// A group coordinator serves without having read its log.
+    ServeBeforeLoaded = "serve-before-loaded",
+    /// What a group coordinator has decided is answered before it is committed.
+    CommitAnsweredBeforeDurable = "commit-answered-before-durable",
+    /// Compaction takes the newest record of a key for one that a newer record supersedes.
+    CompactionDropsNewest = "compaction-drops-newest",
+    /// A member of a consumer group gets partitions that others have not given up.
+    TwoOwners = "two-owners",
+    /// A follower cuts its log to its own high watermark instead of to where it diverges (KIP-101).
+    TruncateToHighWatermark = "truncate-to-high-watermark",
+    /// A leader tells where an epoch ends, but not which epoch that is (KIP-279).
+    EpochEndWithoutEpoch = "epoch-end-without-epoch",
+    /// A leader serves readers of any leader epoch (KIP-320).
+    FetchWithoutFencing = "fetch-without-fencing",
+    /// A follower's fetch in another leader epoch counts towards the high watermark.
+    FollowerAtOldEpochCounts = "follower-at-old-epoch-counts",
+    /// The late answer of an earlier leader to a follower's fetch is applied.
+    LateFetchApplied = "late-fetch-applied",
+    /// The high watermark advances with fewer members than `min.insync.replicas` in the ISR.
+    HighWatermarkBelowMinimum = "high-watermark-below-minimum",
+    /// A follower does not look for divergence where its leader is the same broker as before.
+    TruncationSkippedForSameLeader = "truncation-skipped-for-same-leader",
+    /// A cut that was decided in an earlier leader epoch is carried out.
+    TruncationAfterUnfollow = "truncation-after-unfollow",
+    /// The high watermark is not looked at again when the ISR has shrunk.
+    HighWatermarkStuckAfterShrink = "high-watermark-stuck-after-shrink",
+    /// A follower fetches from what it has written, not from what it has synced.
+    FetchBeforeSync = "fetch-before-sync",
+    /// An answer that was parked in an old leader epoch is given in the new one.
+    ParkedAcrossEpochs = "parked-across-epochs",
+    /// `acks=all` is answered when the leader has appended.
+    AckOnLocalAppend = "ack-on-local-append",
+    /// Consumers read to the end of the log.
+    FetchToLogEnd = "fetch-to-log-end",
+    /// The controller takes an ISR that was proposed for an earlier state of the partition.
+    StalePartitionEpoch = "stale-partition-epoch",
+    /// The controller takes a member into an ISR that has started anew since it caught up (KIP-903).
+    StaleBrokerEpoch = "stale-broker-epoch",
+    /// A leader that starts anew leads on in its old epoch.
+    EpochResumed = "epoch-resumed",
+    /// The ELR stays when the ISR is no longer below its minimum.
+    ElrKept = "elr-kept",
+    /// A reassignment ends before its new replicas are in sync.
+    ReassignmentCompletedEarly = "reassignment-completed-early",
+    /// A replica that may lack records is elected where no complete one runs.
+    UncleanElection = "unclean-election",
+    /// The controller takes the registration of a second process with a living broker's id.
+    RegistrationUnchecked = "registration-unchecked",
+    /// A replica that may have lost its page cache stays where it was.
+    UncleanReplicaKept = "unclean-replica-kept",
+    /// A member of the quorum tells that it has something before that is synced.
+    PersistedBeforeSync = "persisted-before-sync",
+    /// Term and vote are not written down.
+    VoteNotPersisted = "vote-not-persisted",
+    /// A leader sends messages of a term that it may forget.
+    MessagesBeforeTerm = "messages-before-term",
+    /// A leader that nobody answers goes on leading.
+    NoCheckQuorum = "no-check-quorum",
+    /// A log is cut below the entry that contradicts the leader's.
+    CutTooMuch = "cut-too-much",
+    /// What a snapshot covers is let go of before the snapshot is durable.
+    SnapshotCountsUnsynced = "snapshot-counts-unsynced",
+    /// A new controller decides without what its predecessors have appended: two decisions at one partition epoch.
+    DecideOnCommitted = "decide-on-committed",
+    /// A sync that failed counts as one that succeeded.
+    FailedSyncIgnored = "failed-sync-ignored",
+    /// A replica that has lost its log stays where it was.
+    LostReplicaKept = "lost-replica-kept",
+    /// What is claimed of a log outlives it: a new one begins in its place before it is durable that nothing is claimed.
+    PointOutlivesLog = "point-outlives-log",
+    /// What is left of a partition that has left a broker while that was down stays there.
+    OldDirectoryKept = "old-directory-kept",
+    /// Producers are forgotten by the time of their records, not by when they wrote.
+    ProducersExpireByTimestamp = "producers-expire-by-timestamp",
+    /// A copy of a log takes leader epochs to begin at the first records that compaction has left of them.
+    EpochStartsGuessed = "epoch-starts-guessed",
+    /// Compaction drops tombstones that some replica has not seen, and nobody tells that replica to begin again.
+    TombstonesWaitForNobody = "tombstones-wait-for-nobody",
+    /// What is too old is decided by one broker's clock.
+    RetentionByOneClock = "retention-by-one-clock",
+    /// A follower joins the ISR without what earlier leaders may have shown.
+    JoinsBeforeEpochStart = "joins-before-epoch-start",
+    /// The high watermark does not wait for members whose addition is in flight.
+    ProposedNotWaitedFor = "proposed-not-waited-for",
+    /// A repeated batch is acknowledged before its original is committed.
+    DuplicateAnsweredAtOnce = "duplicate-answered-at-once",
+    /// A member of the ISR that does not catch up stays.
+    LaggingMemberKept = "lagging-member-kept",
+    /// A deletion of records is answered before the followers have carried it out.
+    DeletionNotFollowed = "deletion-not-followed",
+    /// A new leader tells where the log ends before it knows what was committed (KIP-207).
+    EndToldTooEarly = "end-told-too-early",
+    /// What a follower had before it started anew counts on.
+    EarlierLifeCounts = "earlier-life-counts",
+    /// A broker keeps a replica that the partition has elsewhere now.
+    MovedReplicaKept = "moved-replica-kept",
+    /// A leader that steps down remembers an epoch in which it has written nothing.
+    EpochNotEnded = "epoch-not-ended",
+    /// What is known of how far a log was synced outlives the log.
+    RecoveryPointKept = "recovery-point-kept",
+    /// A log that parts from its leader's before its own start is cut, not begun again.
+    CutBelowStart = "cut-below-start",
+    /// What members of the ISR get is throttled too.
+    MembersThrottled = "members-throttled",
+    /// Only the last batch of a producer is known when it is repeated.
+    OneBatchRemembered = "one-batch-remembered",
+    /// A log that was cut remembers the leader epochs of what is gone.
+    EpochsKeptBehindCut = "epochs-kept-behind-cut",
+    /// A log that was cut remembers the producers of what is gone.
+    ProducersKeptBehindCut = "producers-kept-behind-cut",
+    /// Retention by size takes the segment with which the log would be too small.
+    RetentionTakesOneMore = "retention-takes-one-more",
+    /// Retention takes what is not committed.
+    RetentionPastWatermark = "retention-past-watermark",
+    /// A segment is as old as its first record, not as its newest.
+    AgeOfFirstRecord = "age-of-first-record",
+    /// The files of segments that have left the log stay.
+    SegmentFilesStay = "segment-files-stay",
+    /// Where a log starts is not written down.
+    StartNotWritten = "start-not-written",
+    /// Compaction goes over what is not committed.
+    CompactionPastWatermark = "compaction-past-watermark",
+    /// Compaction drops a tombstone when it first meets it.
+    TombstonesGoAtOnce = "tombstones-go-at-once",
+    /// Compaction drops the batches that their producers may repeat.
+    ProducersCompactedAway = "producers-compacted-away",
+    /// A checkpoint is written before what it covers is durable.
+    CheckpointAheadOfSync = "checkpoint-ahead-of-sync",
+    /// A replica that was eligible before the ISR shrank again is so no more.
+    FormerEligibleForgotten = "former-eligible-forgotten",
+    /// A replica that has lost what counted may be elected.
+    LostReplicaEligible = "lost-replica-eligible",
+    /// A leader leads on in its epoch when a replica has left the partition.
+    SameTermAfterMove = "same-term-after-move",
+    /// While replicas move, those that come and those that go count towards the minimum.
+    MinimumOfAllReplicas = "minimum-of-all-replicas",
+    /// A reassignment that is called off keeps the replicas that it has added.
+    CancelledMoveKeepsAll = "cancelled-move-keeps-all",
+    /// A broker serves before it knows the metadata.
+    UnfencedBeforeCaughtUp = "unfenced-before-caught-up",
+    /// A broker stops before the others have heard who leads instead.
+    GoesBeforeOthersKnow = "goes-before-others-know",
+    /// A broker that was forgotten may be elected.
+    ForgottenBrokerEligible = "forgotten-broker-eligible",
+    /// A new controller does not miss brokers that it has never heard of.
+    SilenceForgotten = "silence-forgotten",
+    /// Two brokers hand out the same producer ids.
+    ProducerIdsGivenTwice = "producer-ids-given-twice",
+    /// A broker that has ever stopped cleanly is taken to have done so last time.
+    CleanStopOfAnyStart = "clean-stop-of-any-start",
+    /// Another minimum does not settle the partitions in the same decision.
+    MinimumSettledLater = "minimum-settled-later",
+    /// A change is answered before the broker's shards work by it.
+    AnswersBeforeShardsKnow = "answers-before-shards-know",
+    /// A heartbeat does not renew the session of a classic member.
+    SessionNotRenewed = "session-not-renewed",
+    /// A consumer group does not notice that a topic has more partitions.
+    NewPartitionsUnassigned = "new-partitions-unassigned",
+    /// A topic that is made again begins with the offsets of its namesake.
+    OffsetsOfNamesake = "offsets-of-namesake",
+    /// Offsets expire although the group reads on.
+    ExpiresWhileUsed = "expires-while-used",
+    /// A member that does not say what it owns is taken to own nothing.
+    SilenceMeansGivenUp = "silence-means-given-up",
+    /// A fetch session goes on with partitions that its reader has given up.
+    ForgottenStillFetched = "forgotten-still-fetched",
+    /// A fetch session tells of a failure once.
+    FailureToldOnce = "failure-told-once",
+    /// A fetch session does not tell a replica again what it has missed (KIP-1166).
+    LackNotTold = "lack-not-told",
+    /// A member of the quorum writes down a commit index beyond what it has synced.
+    CommitWrittenAhead = "commit-written-ahead",
+    /// A node that wants to join takes the place of a member that it was never told of.
+    LateJoinTakesPlace = "late-join-takes-place",
+    /// A broker that was killed counts as one whose machine has lost its page cache.
+    KillCountsAsPowerLoss = "kill-counts-as-power-loss",
+    /// That records were only in the page cache is forgotten when their topic is to be synced from now on.
+    CachedRecordsForgotten = "cached-records-forgotten",
+    /// A node that has lost its disk founds its cluster a second time, and goes on whoever calls it.
+    SecondClusterFounded = "second-cluster-founded",
+    /// A voter that is gone keeps its vote.
+    SilentVoterKept = "silent-voter-kept",
+    /// The client's member of a group commits one record more than its user is done with.
+    CommitsOneMore = "commits-one-more",
+    /// A broker whose disk does not answer goes on leading partitions and the quorum.
+    HungDiskIgnored = "hung-disk-ignored",
+    /// The disk syncs a small file's new contents in the thread of the shard that replaces it.
+    ReplaceSyncsInline = "replace-syncs-inline",
+    /// A time-out covers a whole answer, however steadily its bytes arrive.
+    WholeAnswerTimed = "whole-answer-timed",
+    /// A directory that was put aside is forgotten when its partition leaves, and the next one gets the same name.
+    AsideDirectoryForgotten = "aside-directory-forgotten",
+    /// A broker takes a late registration of its earlier start for a successor, and stops.
+    LateRegistrationEvicts = "late-registration-evicts",
+    /// A follower joins the ISR with records that were deleted while it was away.
+    JoinsWithDeletedRecords = "joins-with-deleted-records",
+    /// A log goes on after a write to it has failed.
+    AppendAfterFailedAppend = "append-after-failed-append",
+    /// A topic that is made again takes over the log of its deleted namesake.
+    NamesakeTakesLog = "namesake-takes-log",
+    /// A new leader knows no batch that a producer may repeat.
+    ProducersForgottenByLeader = "producers-forgotten-by-leader",
+    /// A gap in a producer's sequence is accepted.
+    SequenceGapAccepted = "sequence-gap-accepted",
+    /// A coordinator goes on answering when another broker leads its partition.
+    DeposedCoordinatorAnswers = "deposed-coordinator-answers",
+    /// A rebalance waits for ever for a member that is gone.
+    JoinNeverCompletes = "join-never-completes",
+    /// A voter that has lost its disk comes back as the same member.
+    WipedVoterVotes = "wiped-voter-votes",
+    /// Raft: an append that arrives twice cuts off what came behind it.
+    DuplicateAppendTruncates = "duplicate-append-truncates",
+    /// Raft: an entry of an older term is committed by counting its copies.
+    OlderTermCounted = "older-term-counted",
+    /// Raft: an entry is committed with one copy too few.
+    QuorumOffByOne = "quorum-off-by-one",
+    /// Raft: a snapshot is installed that is older than the log.
+    OldSnapshotInstalled = "old-snapshot-installed",
+    /// Harness: the core iterates a `HashMap`.
+    HashMapIterated = "hash-map-iterated",
+    /// Harness: the core reads a real clock.
+    ClockRead = "clock-read",
+    /// Harness: one acknowledged record is missing when everything is read back.
+    RecordDroppedAfterRun = "record-dropped-after-run",
+    /// Harness: two batches change places on one replica.
+    OffsetsSwapped = "offsets-swapped",
+    /// Harness: a committed send is reported as failed.
+    SendReportedAsFailed = "send-reported-as-failed",
+    /// Harness: the final heal is left out.
+    HealLeftOut = "heal-left-out",
+    /// Harness: one world in a hundred fails for no reason.
+    Canary = "canary",
+}
 
-    /// The bugs that show in the replication of a partition, whose own tests must find them.
-    pub const REPLICATION: [(&str, Self); 13] = [
-        ("truncate-to-high-watermark", Self::TruncateToHighWatermark),
-        ("epoch-end-without-epoch", Self::EpochEndWithoutEpoch),
-        ("fetch-without-fencing", Self::FetchWithoutFencing),
-        ("follower-at-old-epoch-counts", Self::FollowerAtOldEpochCounts),
-        ("late-fetch-applied", Self::LateFetchApplied),
-        ("high-watermark-below-minimum", Self::HighWatermarkBelowMinimum),
-        ("truncation-skipped-for-same-leader", Self::TruncationSkippedForSameLeader),
-        ("truncation-after-unfollow", Self::TruncationAfterUnfollow),
-        ("high-watermark-stuck-after-shrink", Self::HighWatermarkStuckAfterShrink),
-        ("fetch-before-sync", Self::FetchBeforeSync),
-        ("parked-across-epochs", Self::ParkedAcrossEpochs),
-        ("ack-on-local-append", Self::AckOnLocalAppend),
-        ("fetch-to-log-end", Self::FetchToLogEnd),
-    ];
+impl std::str::FromStr for Bug {
+    type Err = String;
 
-    /// The bugs that show in the controller of several brokers, whose own tests must find them.
-    pub const CONTROLLER: [(&str, Self); 8] = [
-        ("stale-partition-epoch", Self::StalePartitionEpoch),
-        ("stale-broker-epoch", Self::StaleBrokerEpoch),
-        ("epoch-resumed", Self::EpochResumed),
-        ("elr-kept", Self::ElrKept),
-        ("reassignment-completed-early", Self::ReassignmentCompletedEarly),
-        ("unclean-election", Self::UncleanElection),
-        ("registration-unchecked", Self::RegistrationUnchecked),
-        ("unclean-replica-kept", Self::UncleanReplicaKept),
-    ];
-
-    /// The bugs that show in a quorum of several members, whose own tests must find them.
-    pub const QUORUM: [(&str, Self); 8] = [
-        ("persisted-before-sync", Self::PersistedBeforeSync),
-        ("vote-not-persisted", Self::VoteNotPersisted),
-        ("messages-before-term", Self::MessagesBeforeTerm),
-        ("no-check-quorum", Self::NoCheckQuorum),
-        ("cut-too-much", Self::CutTooMuch),
-        ("snapshot-counts-unsynced", Self::SnapshotCountsUnsynced),
-        ("decide-on-committed", Self::DecideOnCommitted),
-        ("failed-sync-ignored", Self::FailedSyncIgnored),
-    ];
-
-    /// The bugs that the simulator must find without a story told for them.
-    pub const SIMULATED: &[(&'static str, Self)] = &[
-        // In the order of their planting.
-        ("lost-replica-kept", Self::LostReplicaKept),
-        ("point-outlives-log", Self::PointOutlivesLog),
-        ("old-directory-kept", Self::OldDirectoryKept),
-        ("producers-expire-by-timestamp", Self::ProducersExpireByTimestamp),
-        ("epoch-starts-guessed", Self::EpochStartsGuessed),
-        ("tombstones-wait-for-nobody", Self::TombstonesWaitForNobody),
-        ("retention-by-one-clock", Self::RetentionByOneClock),
-        ("joins-before-epoch-start", Self::JoinsBeforeEpochStart),
-        ("proposed-not-waited-for", Self::ProposedNotWaitedFor),
-        ("duplicate-answered-at-once", Self::DuplicateAnsweredAtOnce),
-        ("lagging-member-kept", Self::LaggingMemberKept),
-        ("deletion-not-followed", Self::DeletionNotFollowed),
-        ("end-told-too-early", Self::EndToldTooEarly),
-        ("earlier-life-counts", Self::EarlierLifeCounts),
-        ("moved-replica-kept", Self::MovedReplicaKept),
-        ("epoch-not-ended", Self::EpochNotEnded),
-        ("recovery-point-kept", Self::RecoveryPointKept),
-        ("cut-below-start", Self::CutBelowStart),
-        ("members-throttled", Self::MembersThrottled),
-        ("one-batch-remembered", Self::OneBatchRemembered),
-        ("epochs-kept-behind-cut", Self::EpochsKeptBehindCut),
-        ("producers-kept-behind-cut", Self::ProducersKeptBehindCut),
-        ("retention-takes-one-more", Self::RetentionTakesOneMore),
-        ("retention-past-watermark", Self::RetentionPastWatermark),
-        ("age-of-first-record", Self::AgeOfFirstRecord),
-        ("segment-files-stay", Self::SegmentFilesStay),
-        ("start-not-written", Self::StartNotWritten),
-        ("compaction-past-watermark", Self::CompactionPastWatermark),
-        ("tombstones-go-at-once", Self::TombstonesGoAtOnce),
-        ("producers-compacted-away", Self::ProducersCompactedAway),
-        ("checkpoint-ahead-of-sync", Self::CheckpointAheadOfSync),
-        ("former-eligible-forgotten", Self::FormerEligibleForgotten),
-        ("lost-replica-eligible", Self::LostReplicaEligible),
-        ("same-term-after-move", Self::SameTermAfterMove),
-        ("minimum-of-all-replicas", Self::MinimumOfAllReplicas),
-        ("cancelled-move-keeps-all", Self::CancelledMoveKeepsAll),
-        ("unfenced-before-caught-up", Self::UnfencedBeforeCaughtUp),
-        ("goes-before-others-know", Self::GoesBeforeOthersKnow),
-        ("forgotten-broker-eligible", Self::ForgottenBrokerEligible),
-        ("silence-forgotten", Self::SilenceForgotten),
-        ("producer-ids-given-twice", Self::ProducerIdsGivenTwice),
-        ("clean-stop-of-any-start", Self::CleanStopOfAnyStart),
-        ("minimum-settled-later", Self::MinimumSettledLater),
-        ("answers-before-shards-know", Self::AnswersBeforeShardsKnow),
-        ("session-not-renewed", Self::SessionNotRenewed),
-        ("new-partitions-unassigned", Self::NewPartitionsUnassigned),
-        ("offsets-of-namesake", Self::OffsetsOfNamesake),
-        ("expires-while-used", Self::ExpiresWhileUsed),
-        ("silence-means-given-up", Self::SilenceMeansGivenUp),
-        ("forgotten-still-fetched", Self::ForgottenStillFetched),
-        ("failure-told-once", Self::FailureToldOnce),
-        ("lack-not-told", Self::LackNotTold),
-        ("commit-written-ahead", Self::CommitWrittenAhead),
-        ("late-join-takes-place", Self::LateJoinTakesPlace),
-        ("kill-counts-as-power-loss", Self::KillCountsAsPowerLoss),
-        ("cached-records-forgotten", Self::CachedRecordsForgotten),
-        ("second-cluster-founded", Self::SecondClusterFounded),
-        ("silent-voter-kept", Self::SilentVoterKept),
-        ("commits-one-more", Self::CommitsOneMore),
-        ("hung-disk-ignored", Self::HungDiskIgnored),
-        ("replace-syncs-inline", Self::ReplaceSyncsInline),
-        ("whole-answer-timed", Self::WholeAnswerTimed),
-        ("aside-directory-forgotten", Self::AsideDirectoryForgotten),
-        ("late-registration-evicts", Self::LateRegistrationEvicts),
-    ];
-
-    /// All of them, by name, in the order of their planting.
-    pub fn known() -> impl Iterator<Item = (&'static str, Self)> {
-        let known = [&Self::ALL[..], &Self::REPLICATION, &Self::CONTROLLER, &Self::QUORUM, Self::SIMULATED];
-        known.into_iter().flatten().copied()
+    fn from_str(name: &str) -> Result<Self, String> {
+        let found = Self::ALL.iter().find(|bug| bug.name() == name);
+        found.copied().ok_or_else(|| "docs/planted-bugs.md names them all".to_owned())
     }
+}
 
-    /// The bug of this name, and the name.
-    ///
-    /// # Errors
-    /// There is none: where to look.
-    pub fn named(name: &str) -> Result<(&'static str, Self), String> {
-        let found = Self::known().find(|(known, _)| *known == name);
-        found.ok_or_else(|| "docs/planted-bugs.md names them all".to_owned())
+impl std::fmt::Display for Bug {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.pad(self.name())
     }
 }
 
 #[cfg(planted)]
-#[allow(clippy::disallowed_macros, reason = "no build that people run holds this")]
 mod chosen {
     use std::cell::{Cell, RefCell};
     use std::collections::BTreeSet;
@@ -360,7 +302,7 @@ mod chosen {
     thread_local! {
         static CHOSEN: Cell<Option<Bug>> = const { Cell::new(None) };
         static SWITCHED_OFF: Cell<Option<&'static str>> = const { Cell::new(None) };
-        static MET: Cell<u128> = const { Cell::new(0) };
+        static MET: RefCell<[bool; Bug::ALL.len()]> = const { RefCell::new([false; _]) };
         static REFUSALS: RefCell<BTreeSet<&'static str>> = const { RefCell::new(BTreeSet::new()) };
     }
 
@@ -376,13 +318,13 @@ mod chosen {
 
     /// Forgets what this thread has met.
     pub fn forget_met() {
-        MET.set(0);
+        MET.set([false; _]);
         REFUSALS.with_borrow_mut(BTreeSet::clear);
     }
 
     /// Whether this thread has come to where the bug would show since it forgot.
     pub fn has_met(bug: Bug) -> bool {
-        MET.get() & 1 << bug as u32 != 0
+        MET.with_borrow(|met| met[bug as usize])
     }
 
     /// The refusals that have turned something away on this thread since it forgot.
@@ -392,7 +334,12 @@ mod chosen {
 
     /// Whether this bug is planted.
     pub fn is(bug: Bug) -> bool {
-        MET.set(MET.get() | 1 << bug as u32);
+        MET.with_borrow_mut(|met| met[bug as usize] = true);
+        is_chosen(bug)
+    }
+
+    /// The same, for the second half of a bug that does nothing without its first: asking does not count as meeting it.
+    pub(crate) fn is_chosen(bug: Bug) -> bool {
         CHOSEN.get() == Some(bug)
     }
 
@@ -414,9 +361,9 @@ pub(crate) fn failure(test: impl FnOnce()) -> Option<String> {
 }
 
 #[cfg(planted)]
-pub(crate) use chosen::refuses;
-#[cfg(planted)]
 pub use chosen::{forget_met, has_met, is, plant, refusals_met, switch_off};
+#[cfg(planted)]
+pub(crate) use chosen::{is_chosen, refuses};
 
 /// Whether this bug is planted: never, in a build that people run.
 #[cfg(not(planted))]

@@ -12,7 +12,7 @@ const VARIABLE: &str = "PLANTED_BUG";
 pub fn plant() {
     use highwater_core::planted::{self, Bug};
     if let Ok(name) = std::env::var(VARIABLE) {
-        let (_, bug) = Bug::named(&name).unwrap_or_else(|hint| panic!("{VARIABLE}={name}: {hint}"));
+        let bug: Bug = name.parse().unwrap_or_else(|hint| panic!("{VARIABLE}={name}: {hint}"));
         planted::plant(Some(bug));
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use highwater_core::config::BrokerConfig;
 use highwater_core::controller::quorum::Quorum;
 use highwater_core::disk::LogPath;
-use highwater_core::ids::{BootId, Offset, ShardId, SyncToken};
+use highwater_core::ids::{BootId, Offset, PartitionId, ShardId, SyncToken};
 use highwater_core::metadata::Image;
 use highwater_core::outbox::{Machine, Outbox, SyncRequest};
 use highwater_core::partition::Partitions;
@@ -112,6 +112,8 @@ pub struct Process {
     pub faults_at_start: (u64, u64),
     /// Whether whoever connects is sent away.
     pub is_deaf: bool,
+    /// The partitions that have left it, and not come back.
+    pub left: BTreeSet<PartitionId>,
     /// Since when somebody has waited for the disk, and since when a shard has.
     disk_waits: (Option<SimTime>, Option<SimTime>),
 }
@@ -240,6 +242,7 @@ impl Process {
             stopped: 0,
             faults_at_start,
             is_deaf: false,
+            left: BTreeSet::new(),
             disk_waits: (None, None),
         }
     }

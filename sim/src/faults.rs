@@ -1,6 +1,7 @@
 //! What is broken, and when: a schedule drawn before the run, so that it can be printed, replayed and cut down.
 
 mod class;
+mod moment;
 mod schedule;
 mod smaller;
 mod text;
@@ -13,6 +14,7 @@ use crate::cut::Cut;
 use crate::disk::Hang;
 use crate::rng::Stream;
 pub use class::FaultClass;
+pub use moment::Moment;
 pub use schedule::{draw_apart, draw_schedule};
 pub use text::parse_duration;
 pub use worse::Worse;
@@ -48,6 +50,8 @@ pub enum Whom {
     Broker(usize),
     /// Who leads a partition by then: of the topic of this number, the one with this index.
     LeaderOf(usize, i32),
+    /// The next broker that comes to a moment: the fault waits for it.
+    Next(Moment),
     /// Every broker at once.
     Everybody,
 }
@@ -86,6 +90,8 @@ pub enum Fault {
         /// For how long.
         lasting: Duration,
     },
+    /// The broker is cut off from the other brokers, while clients reach it.
+    Apart(Duration),
     /// What crosses a cut takes this many times longer.
     SlowLinks(Cut, u32, Duration),
     /// The wall clock is set by this many milliseconds.
@@ -162,7 +168,7 @@ impl Fault {
             Self::OldCopy(..) => FaultClass::OldCopy,
             Self::Partition(Cut { both_ways: true, .. }, _) => FaultClass::Partition,
             Self::Partition(Cut { both_ways: false, .. }, _) => FaultClass::OneWayPartition,
-            Self::PartialPartition(..) => FaultClass::PartialPartition,
+            Self::PartialPartition(..) | Self::Apart(_) => FaultClass::PartialPartition,
             Self::Isolation { hears: false, is_heard: false, .. } => FaultClass::Partition,
             Self::Isolation { .. } => FaultClass::OneWayPartition,
             Self::SlowLinks(..) => FaultClass::SlowLinks,

@@ -1,11 +1,13 @@
 //! What one seed draws: topology, timing, workload and faults. Printed when a run fails.
 
 mod ageing;
+mod ambushed;
 mod cluster;
 mod damaged;
 mod forgetting;
 mod groups;
 mod judge;
+mod kind;
 mod lasting;
 mod library;
 mod operators;
@@ -22,6 +24,7 @@ use highwater_wire::records::Compression;
 use self::groups::GROUP_SESSION_MS_MIN;
 pub use self::groups::{GroupOptions, GroupProtocol, MemberOptions};
 pub use self::judge::Judge;
+pub use self::kind::Kind;
 pub use self::library::LibraryOptions;
 pub use self::operators::Duty;
 pub use self::variation::{Variation, parse_brokers};
@@ -66,6 +69,8 @@ pub struct Options {
     pub sync: Range,
     /// How long a job takes.
     pub job: Range,
+    /// How its faults were drawn.
+    pub kind: Kind,
     /// What is broken when.
     pub faults: Vec<Strike>,
     /// When everything is healed.
@@ -80,6 +85,8 @@ pub struct Options {
     pub has_witness: bool,
     /// Whether a client goes on speaking after it was replaced.
     pub has_zombie: bool,
+    /// Whether the world runs a second time, which must leave the same trace.
+    pub runs_twice: bool,
     /// A shard's own invariants are asserted each time that it has run so often.
     pub runs_per_check: u32,
     /// How each broker ends between the two readings that judge it, after the heal.
@@ -198,6 +205,9 @@ pub struct ConsumerOptions {
 /// How much faster or slower than the world a clock runs at most, in millionths.
 pub const DRIFT_PPM_MAX: u32 = 500;
 
+/// Worlds in a thousand that run twice.
+const TWICE_PER_MILLE: u32 = 20;
+
 /// Clients that create the topics of the run.
 const ADMINS: usize = 1;
 
@@ -232,9 +242,12 @@ impl Options {
         if variation.steady.is_some() {
             return options.with_unclean_elections().with_operators(seed);
         }
-        let options = options.with_lasting_fault(seed).with_ageing(seed, variation.ageing).with_forgetting(seed);
-        options
-            .with_replaced_machine(seed)
+        let kind = variation.kind;
+        let options = options.with_lasting_fault(seed, kind);
+        let options = if kind.is_none() { options.with_ageing(seed, variation.ageing) } else { options };
+        let options =
+            options.with_forgetting(seed, kind).with_replaced_machine(seed, kind).with_ambushes(seed, variation);
+        Self { runs_twice: Stream::new(seed, Concern::Options, 3).chance(TWICE_PER_MILLE), ..options }
             .with_unclean_elections()
             .with_operators(seed)
             .with_library(seed)
@@ -268,6 +281,7 @@ impl Options {
             scheduling: Range::draw((1, 300), 10, rng),
             sync: Range::draw((50, 10_000), 10, rng),
             job: Range::draw((10, 10_000), 10, rng),
+            kind: Kind::Plain,
             faults: Vec::new(),
             heal_at,
             is_ageing: false,
@@ -275,6 +289,7 @@ impl Options {
             rests: false,
             has_witness: false,
             has_zombie: false,
+            runs_twice: false,
             runs_per_check: 1,
             last_death: *rng.pick(&[Death::Kill, Death::PowerLoss, Death::PowerLoss, Death::Stop]),
             groups: groups::draw(topics as usize, group_rng),
@@ -293,6 +308,14 @@ impl Options {
     fn with_zombie(mut self, seed: u64) -> Self {
         self.has_zombie = !self.is_ageing && Stream::new(seed, Concern::Groups, 4).chance(50);
         self
+    }
+
+    /// Gives all brokers these numbers, in place of what was drawn for their keys.
+    fn configure_brokers(&mut self, configs: &[(&'static str, u64)]) {
+        for broker in &mut self.brokers {
+            broker.configs.retain(|(key, _)| configs.iter().all(|(known, _)| known != key));
+            broker.configs.extend(configs.iter().map(|(key, value)| (*key, value.to_string())));
+        }
     }
 
     /// Lets calls to the disks take time, in some worlds.

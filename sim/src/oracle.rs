@@ -10,11 +10,13 @@
 //! * **Contiguous**: readers see every offset, but for compacted topics.
 //! * **NewestOfKeyKept**: of a compacted topic a record is gone only if a newer one has its key.
 //! * **LogStart**: nothing before it is read; it moves only as far as somebody has asked.
+//! * **FetchFenced**: a broker refuses a fetch in a leader epoch that it knows to be over (KIP-320).
 //! * **TimestampLookup**: a look-up finds the first record at or after a timestamp.
-//! * Those of [`availability`], [`groups`], [`images`], [`moves`], [`quorum`] and [`replicas`].
+//! * Those of [`availability`], [`decisions`], [`groups`], [`images`], [`moves`], [`quorum`] and [`replicas`].
 
 mod availability;
 mod batches;
+mod decisions;
 mod groups;
 mod history;
 mod images;
@@ -114,6 +116,7 @@ pub struct Oracle {
     groups: Vec<GroupHistory>,
     library: Option<LibraryGroup>,
     images: Images,
+    decisions: decisions::Decisions,
     quorum: QuorumHistory,
     replicas: Replicas,
     moves: Moves,
@@ -166,6 +169,7 @@ impl Oracle {
             groups: options.groups.iter().map(GroupHistory::new).collect(),
             library: options.library.as_ref().map(|_| LibraryGroup::default()),
             images: Images::default(),
+            decisions: decisions::Decisions::default(),
             quorum: QuorumHistory::default(),
             replicas: Replicas::default(),
             moves: Moves::default(),
@@ -370,9 +374,11 @@ impl Oracle {
 
     /// A look-up by timestamp was answered: `found` is a timestamp and an offset.
     pub fn looked_up(&mut self, place: Place, era: u32, timestamp: i64, found: Option<(i64, i64)>, end_at_asking: i64) {
+        // A deletion that was never acknowledged may be lost with the leader that has answered.
+        let start_at_most = self.start_of(place);
         let partition = self.partitions.entry(place).or_default();
         if partition.era == era {
-            partition.lookups.push(Lookup { timestamp, found, end_at_asking, start_at_most: 0 });
+            partition.lookups.push(Lookup { timestamp, found, end_at_asking, start_at_most });
         }
     }
 
@@ -442,7 +448,7 @@ impl Oracle {
     }
 
     /// What coordinators had decided last may be lost.
-    fn coordinators_died(&mut self) {
+    pub fn coordinators_died(&mut self) {
         self.groups.iter_mut().for_each(GroupHistory::coordinator_died);
     }
 
@@ -575,6 +581,8 @@ impl Oracle {
             Some(newest) => (Some(newest.offset()), Some(coordinators(newest))),
             None => (None, None),
         };
+        let result = self.images.newest().map_or(Ok(()), |newest| self.decisions.judge(newest, image));
+        self.note(result);
         let result = self.images.show(broker, life, image);
         self.note(result);
         self.images.take_turns().into_iter().for_each(|turn| self.count(turn));
@@ -610,6 +618,11 @@ impl Oracle {
         if self.coordinates(Some(broker), group) {
             self.groups[group].heard_of(member, at);
         }
+        let log = self.images.newest().and_then(|image| coordinator_partition(image, &self.groups[group].name));
+        let is_deposed = log.is_some_and(|log| self.replicas.has_followed_since(broker, log, at));
+        self.require(!is_deposed, "CoordinatorLeads", || {
+            format!("broker {} keeps {member} in a group that it does not coordinate", broker + 1)
+        });
     }
 
     /// A broker has answered a client that joins a group. `known` is what the group's generation was when the client asked. A
@@ -662,8 +675,18 @@ impl Oracle {
         (broker, life): (usize, u64),
         partitions: &Partitions<SimDisk>,
     ) {
-        let result = self.replicas.look(now, (broker, life), partitions, self.images.newest());
+        let result = self.replicas.look(now, (broker, life), partitions, self.images.newest(), &mut self.decisions);
         self.note(result);
+    }
+
+    /// The brokers that were proposed for an ISR since this was asked last.
+    pub fn take_proposed(&mut self) -> Vec<usize> {
+        self.decisions.take_proposed()
+    }
+
+    /// Whether a broker knows that a leader epoch of a partition is over.
+    pub fn is_over_at(&self, broker: usize, place: Place, epoch: i32) -> bool {
+        self.partition_id(place).and_then(|id| self.replicas.epoch_at(broker, id)) > Some(LeaderEpoch(epoch))
     }
 
     /// Whether a broker was active in every image from an offset on.

@@ -144,6 +144,7 @@ const SEEDS_FOR_BRANCHES: u64 = 1000;
 const EXPECTED: &[&str] = &[
     "ISR below its minimum",
     "ISR changed",
+    "ambush sprung",
     "another broker leads",
     "broker forgotten",
     "classic group rebalances",

@@ -1,4 +1,7 @@
 //! Running seeds: one, or many on all cores.
+//!
+//! Property:
+//! * **Deterministic**: a world that runs a second time leaves the same trace.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -20,6 +23,16 @@ pub fn run_seed(seed: u64, variation: &Variation, story: Option<&Story>) -> Outc
 
 /// Runs a world of these options, and gives up after so many events.
 pub fn run_world(seed: u64, options: Options, events_max: u64, story: Option<&Story>) -> Outcome {
+    let other = options.runs_twice.then(|| run_once(seed, options.clone(), events_max, None).trace_hash);
+    let mut outcome = run_once(seed, options, events_max, story);
+    if let Some(other) = other.filter(|other| *other != outcome.trace_hash) {
+        let witness = format!("one run leaves the trace {other:016x}, the next {:016x}", outcome.trace_hash);
+        outcome.violation.get_or_insert(Violation { property: "Deterministic", witness });
+    }
+    outcome
+}
+
+fn run_once(seed: u64, options: Options, events_max: u64, story: Option<&Story>) -> Outcome {
     let mut world = None;
     let run = || world.insert(World::new(seed, options, story.cloned())).run(events_max);
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {

@@ -131,6 +131,10 @@ impl<D: Disk> ControllerShard<D> {
             seed: random.next_u64(),
             fresh_id: RaftId(random.next_u64().max(1)),
         };
+        let quorum = match planted::is(Bug::WipedVoterVotes) {
+            true => QuorumConfig { fresh_id: RaftId(u64::from(config.node_id.0.unsigned_abs())), ..quorum },
+            false => quorum,
+        };
         let dir = LogPath::root().join(LOG);
         let (host, recovery) = QuorumHost::open(&mut disk, dir, Arc::clone(&config), &quorum, point, now)?;
         let has_lost_log = point > Offset(0) && !host.quorum().is_member();

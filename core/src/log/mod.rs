@@ -354,6 +354,9 @@ impl Log {
             return Err(EpochAhead { dir: self.dir.clone(), latest, epoch });
         }
         self.epochs.assign(epoch, self.end_offset());
+        if planted::is(Bug::ProducersForgottenByLeader) {
+            self.producers = Producers::default();
+        }
         Ok(())
     }
 

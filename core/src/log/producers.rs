@@ -113,7 +113,9 @@ impl Producers {
             // Known in this epoch from a transaction's marker only.
             None => 0,
         };
-        if !refuses("a gap in a producer's sequence", header.base_sequence != expected) {
+        if !refuses("a gap in a producer's sequence", header.base_sequence != expected)
+            || header.base_sequence > expected && planted::is(Bug::SequenceGapAccepted)
+        {
             return Ok(());
         }
         Err(AppendError::OutOfOrderSequence(format!(

@@ -253,7 +253,8 @@ impl Opening {
             self.recovery.files_rebuilt += 1;
         }
         let first = *self.segments.keys().next().expect("a segment was found or made");
-        let counted = if planted::is(Bug::RecoveredCountsAsSynced) { self.next } else { self.floor };
+        let counted =
+            if self.next > self.floor && planted::is(Bug::RecoveredCountsAsSynced) { self.next } else { self.floor };
         let mut durability = Durability::new(counted);
         let stale_change = if self.stale_removed { durability.touch_directory() } else { 0 };
         // A process that was killed may have left the checkpoint, and the log's start, in the page cache.

@@ -138,9 +138,10 @@ impl Log {
     }
 
     fn is_too_old(&self, segment: &Segment, now: Now) -> bool {
-        let first = segment.first_timestamp.filter(|_| planted::is(Bug::AgeOfFirstRecord));
-        let times = self.config.retention_ms.filter(|_| self.config.delete).zip(first.or(segment.newest_time()));
-        times.is_some_and(|(limit, newest)| now.wall.0.saturating_sub(newest) > limit)
+        let Some(limit) = self.config.retention_ms.filter(|_| self.config.delete) else { return false };
+        let is_over = |time: i64| now.wall.0.saturating_sub(time) > limit;
+        segment.newest_time().is_some_and(is_over)
+            || segment.first_timestamp.is_some_and(is_over) && planted::is(Bug::AgeOfFirstRecord)
     }
 
     fn remove_oldest(&mut self, disk: &mut impl Disk, count: usize) -> io::Result<Vec<RemovedSegment>> {

@@ -33,6 +33,8 @@ impl<D: Disk> Partitions<D> {
         {
             return out.halt(halt);
         }
+        #[cfg(planted)]
+        let assigned = super::planted::maybe_hashed(assigned);
         for (id, assignment) in assigned {
             if self.cuts.is_clearing(id) {
                 self.cuts.reassign(id, Some(assignment));
@@ -113,7 +115,11 @@ impl<D: Disk> Partitions<D> {
     fn step_down(&mut self, id: PartitionId, state: PartitionState, out: &mut Outbox) {
         self.end_coordinator(id, out);
         let mut leader = self.replicas.leaders.remove(&id).expect("the caller looked");
-        self.produces.refuse(leader.take_parked(), ErrorCode::NotLeaderOrFollower, out);
+        let parked = leader.take_parked();
+        match !parked.is_empty() && planted::is(Bug::ParkedAcrossEpochs) {
+            true => self.produces.release(parked, out),
+            false => self.produces.refuse(parked, ErrorCode::NotLeaderOrFollower, out),
+        }
         let mut replica = leader.into_replica();
         self.watches.mark_changed(&replica.watchers);
         if !planted::is(Bug::EpochNotEnded) {
@@ -222,6 +228,8 @@ impl<D: Disk> Partitions<D> {
     ) -> Result<Option<Log>, OpenLogError> {
         let topic = &assignment.state.topic;
         let path = directory::path_of(topic, id);
+        #[cfg(planted)]
+        self.maybe_inherit(&path);
         let recovery_point = self.recovery_points.get(id).unwrap_or(Offset(0));
         let io = |error| OpenLogError::Io { dir: path.clone(), error };
         if !self.replicas.exists(&path).map_err(io)? {
@@ -277,8 +285,13 @@ impl<D: Disk> Partitions<D> {
         };
         self.watches.mark_changed(&replica.watchers);
         out.events.push(Event::ReplicaLeft { partition: id, topic: replica.state.topic.to_string() });
+        #[cfg(planted)]
+        if self.keeps_for_namesake(id, out) {
+            return replica.log.close(&mut self.replicas.disk);
+        }
         self.put_aside(id, replica.log, out);
-        if planted::is(Bug::PointOutlivesLog) {
+        let has_moved = || self.image.as_ref().is_some_and(|image| image.partition(id).is_some());
+        if has_moved() && planted::is(Bug::PointOutlivesLog) {
             self.cuts.forget_clearing(id);
             self.recovery_points.forget(id);
         }

@@ -12,6 +12,8 @@
 //!
 //! Source: Kafka's coordinator runtime, KIP-848. Deliberately absent: offsets that are committed in transactions.
 
+#[cfg(planted)]
+mod deposed;
 mod groups;
 mod machine;
 
@@ -58,6 +60,8 @@ pub(super) struct Coordinators<M: Coordinator> {
     config: Arc<M::Config>,
     by_partition: BTreeMap<PartitionId, Hosting<M>>,
     loads: BTreeMap<JobId, PartitionId>,
+    #[cfg(planted)]
+    deposed: BTreeMap<PartitionId, deposed::Deposed<M>>,
 }
 
 /// One coordinator, and what it has not answered.
@@ -125,7 +129,13 @@ impl AllCoordinators {
 
 impl<M: Coordinator> Coordinators<M> {
     fn new(config: Arc<M::Config>) -> Self {
-        Self { config, by_partition: BTreeMap::new(), loads: BTreeMap::new() }
+        Self {
+            config,
+            by_partition: BTreeMap::new(),
+            loads: BTreeMap::new(),
+            #[cfg(planted)]
+            deposed: BTreeMap::new(),
+        }
     }
 
     fn note_image(&mut self) {
@@ -213,6 +223,10 @@ impl<D: Disk> Partitions<D> {
         must_wait: bool,
         out: &mut Outbox,
     ) {
+        #[cfg(planted)]
+        if let Some(deposed) = M::hosted_mut(&mut self.coordinators).deposed.get_mut(&id) {
+            return deposed.answer(now, &request, out);
+        }
         // After a failed write the log's tail is unknown: nothing may follow it.
         let is_ending = self.is_stopping() || out.halt.is_some();
         let known = M::hosted(&self.coordinators).by_partition.get(&id);
@@ -298,6 +312,8 @@ impl<D: Disk> Partitions<D> {
     }
 
     fn end_this<M: Coordinator>(&mut self, id: PartitionId, out: &mut Outbox) {
+        #[cfg(planted)]
+        self.maybe_coordinate_on::<M>(id);
         let Some(mut hosting) = M::hosted_mut(&mut self.coordinators).by_partition.remove(&id) else { return };
         for request in hosting.unanswered.values() {
             hosting.hosted.refuse(request, Refusal::Deposed);

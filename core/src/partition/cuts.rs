@@ -101,7 +101,7 @@ impl Cuts {
 
     /// Calls off a truncation.
     pub(super) fn call_off(&mut self, id: PartitionId) {
-        if !planted::is(Bug::TruncationAfterUnfollow) {
+        if self.truncations.contains_key(&id) && !planted::is(Bug::TruncationAfterUnfollow) {
             self.truncations.remove(&id);
         }
     }

@@ -326,7 +326,7 @@ impl Replica {
         self.check_epoch(target.current_leader_epoch).map_err(NoPosition::Refused)?;
         if let Some(last) = target.last_fetched_epoch {
             let (epoch, end) = self.log.end_offset_for_epoch(last).ok_or(NoPosition::OUT_OF_RANGE)?;
-            let epoch = if planted::is(Bug::EpochEndWithoutEpoch) { last } else { epoch };
+            let epoch = if epoch != last && planted::is(Bug::EpochEndWithoutEpoch) { last } else { epoch };
             if epoch < last || end < target.offset {
                 return Err(NoPosition::Diverges(epoch, end));
             }

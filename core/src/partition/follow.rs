@@ -40,6 +40,8 @@ impl<D: Disk> Partitions<D> {
         let registered = self.image.as_ref().and_then(|image| image.broker(broker));
         let Some(registered) = registered.filter(|_| self.readiness == Readiness::Ready) else { return Vec::new() };
         let me = Identity { broker, broker_epoch: registered.epoch, wall: now.wall };
+        #[cfg(planted)]
+        let me = Identity { wall: super::planted::maybe_real(me.wall), ..me };
         let followers = &self.replicas.followers;
         self.fetchers.poll(now.mono, me, |id| followers.get(&id).and_then(|follower| follower.position()))
     }
@@ -53,6 +55,8 @@ impl<D: Disk> Partitions<D> {
         response: FetchResponse,
         out: &mut Outbox,
     ) {
+        #[cfg(planted)]
+        self.maybe_apply_late(now, leader, &response, out);
         for row in self.fetchers.handle_response(now.mono, leader, number, response) {
             // After a failed write the log's tail is unknown: nothing may follow it.
             if out.halt.is_none() && self.readiness == Readiness::Ready {
@@ -70,7 +74,7 @@ impl<D: Disk> Partitions<D> {
     fn follow(&mut self, now: Now, row: FetchedRow, out: &mut Outbox) {
         let FetchedRow { partition: id, sent, data } = row;
         let Some(follower) = self.replicas.followers.get(&id) else { return };
-        if sent.offset != follower.replica.log.end_offset() && !planted::is(Bug::LateFetchApplied) {
+        if sent.offset != follower.replica.log.end_offset() {
             return;
         }
         match ErrorCode::try_from(data.error_code).unwrap_or(ErrorCode::UnknownServerError) {
@@ -115,6 +119,8 @@ impl<D: Disk> Partitions<D> {
             Records::Null => Bytes::new(),
             Records::Gap { .. } => unreachable!("decoding makes no gaps"),
         };
+        #[cfg(planted)]
+        let records = super::planted::maybe_swap(records);
         // An empty log names no epoch, so no divergence is found for it. It may begin inside a batch that it never had.
         if sent.offset == sent.log_start_offset
             && let Some(Ok((first, _))) = Batches(records.clone()).next()
@@ -174,7 +180,7 @@ impl<D: Disk> Partitions<D> {
     }
 
     /// Appends what was fetched. False if the partition is left alone for now.
-    fn append_fetched(
+    pub(super) fn append_fetched(
         &mut self,
         now: Now,
         id: PartitionId,

@@ -125,7 +125,7 @@ impl Leader {
             self.followers.keep(now, others);
         }
         self.replica.state = state;
-        if new_epoch && !planted::is(Bug::ParkedAcrossEpochs) { self.take_parked() } else { Vec::new() }
+        if new_epoch { self.take_parked() } else { Vec::new() }
     }
 
     /// Gives up every parked batch.
@@ -230,8 +230,8 @@ impl Leader {
     fn counts(&self, replica: BrokerId, now: Instant) -> bool {
         replica != self.me
             && (self.state().isr.contains(&replica)
-                || self.pending.contains(replica) && !planted::is(Bug::ProposedNotWaitedFor)
-                || self.is_joining(replica, now))
+                || self.is_joining(replica, now)
+                || self.pending.contains(replica) && !planted::is(Bug::ProposedNotWaitedFor))
     }
 
     fn is_joining(&self, replica: BrokerId, now: Instant) -> bool {
@@ -286,12 +286,15 @@ impl Leader {
             return false;
         }
         // A member must have all that was shown, and all that leaders before may have shown.
-        let epoch_start = if planted::is(Bug::JoinsBeforeEpochStart) { Offset(0) } else { self.epoch_start };
-        let enough = self.replica.high_watermark.max(epoch_start);
+        let has_enough = |end: Offset| {
+            end >= self.replica.high_watermark && (end >= self.epoch_start || planted::is(Bug::JoinsBeforeEpochStart))
+        };
         // Nobody waited for it when records were deleted while it was away: elected, it would show them again.
-        let start = self.replica.log.start_offset();
+        let start = Some(self.replica.log.start_offset());
+        let has_deleted =
+            |replica| self.followers.log_start_of(replica) >= start || planted::is(Bug::JoinsWithDeletedRecords);
         let joins = |&(replica, end): &(BrokerId, Offset)| {
-            !self.state().isr.contains(&replica) && end >= enough && self.followers.log_start_of(replica) >= Some(start)
+            !self.state().isr.contains(&replica) && has_enough(end) && has_deleted(replica)
         };
         let joining: Vec<BrokerId> = self.followers.eligible().filter(joins).map(|(replica, _)| replica).collect();
         if joining.is_empty() {

@@ -22,6 +22,8 @@ mod follower;
 mod leader;
 mod look;
 mod offsets;
+#[cfg(planted)]
+mod planted;
 mod produce;
 mod replica;
 mod replica_fetcher;

@@ -24,6 +24,7 @@ use crate::limits;
 use crate::log::AppendError;
 use crate::message::{Acks, PartitionResponse, ProduceOutcome, ProduceRefusal, ShardMessage};
 use crate::outbox::Outbox;
+use crate::planted::{self, Bug};
 use crate::time::{Instant, Now};
 
 impl<D: Disk> Partitions<D> {
@@ -73,6 +74,7 @@ impl<D: Disk> Partitions<D> {
                 let log_start = leader.replica.log.start_offset();
                 Some(Err(refusal(refused, log_start).unwrap_or_else(|error| {
                     self.replicas.note_failure(id, "cannot append to", error, out);
+                    out.halt.take_if(|_| planted::is(Bug::AppendAfterFailedAppend));
                     ErrorCode::KafkaStorageError.into()
                 })))
             }

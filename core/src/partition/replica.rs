@@ -113,7 +113,7 @@ impl Replica {
     /// Compares the leader epoch that a reader believes in with ours (KIP-320).
     pub(super) fn check_epoch(&self, believed: Option<LeaderEpoch>) -> Result<(), ErrorCode> {
         match believed {
-            Some(_) if planted::is(Bug::FetchWithoutFencing) => Ok(()),
+            Some(epoch) if epoch != self.state.leader_epoch && planted::is(Bug::FetchWithoutFencing) => Ok(()),
             Some(epoch) if epoch < self.state.leader_epoch => Err(ErrorCode::FencedLeaderEpoch),
             Some(epoch) if epoch > self.state.leader_epoch => Err(ErrorCode::UnknownLeaderEpoch),
             _ => Ok(()),

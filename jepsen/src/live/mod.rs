@@ -95,7 +95,7 @@ fn parse_bug(name: &str) -> Result<&'static str, String> {
     if !cfg!(planted) {
         return Err("this build plants nothing; docs/testing.md tells how to make one that does".to_owned());
     }
-    Bug::named(name).map(|(name, _)| name)
+    name.parse().map(Bug::name)
 }
 
 impl Run {

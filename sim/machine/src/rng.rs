@@ -36,6 +36,8 @@ pub enum Concern {
     Damage,
     /// Whether hours pass, or days, what is kept for how long, and who comes back after that.
     Ageing,
+    /// Which faults wait for which moments.
+    Ambushes,
 }
 
 /// Room for numbered streams of one concern.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use highwater_core::planted::{self, Bug};
 use highwater_wire::fetch::{FetchPartition, FetchTopic, ForgottenTopic, PartitionData};
 use highwater_wire::records::Batches;
 use highwater_wire::{ErrorCode, FetchRequest, FetchResponse, Records, Uuid};
@@ -63,6 +64,8 @@ pub struct Asked {
     epoch: i32,
     /// Whether somebody may answer who does not lead: it leads no more and does not know, or it was asked by chance.
     may_be_stale: bool,
+    /// Whether the broker knew that this epoch was over.
+    is_fenced: bool,
 }
 
 /// What one request asked: in a session, what earlier ones asked too.
@@ -133,7 +136,12 @@ impl Reader {
             let log_start = if leaders.are_several() { 0 } else { context.oracle.log_start_at_least(*place) };
             let (era, end, epoch) =
                 (context.oracle.era(*place), context.oracle.end_at_least(*place), leaders.epoch(*place));
-            (*place, Asked { offset: *offset, era, log_start, end, asked_at: context.now, epoch, may_be_stale })
+            // A session may have been told another epoch.
+            let is_fenced = tells_epoch && self.sessions.is_none() && context.oracle.is_over_at(broker, *place, epoch);
+            (
+                *place,
+                Asked { offset: *offset, era, log_start, end, asked_at: context.now, epoch, may_be_stale, is_fenced },
+            )
         };
         let mut named = self.positions.clone();
         named.retain(|place, _| leaders.of(*place) == broker && context.oracle.exists(*place));
@@ -248,6 +256,9 @@ impl Reader {
         context: &mut Context<'_>,
     ) {
         match ErrorCode::try_from(row.error_code) {
+            Ok(ErrorCode::None) if asked.is_fenced => context.oracle.require(false, "FetchFenced", || {
+                format!("broker {} serves {place} in epoch {}, which is over", broker + 1, asked.epoch)
+            }),
             Ok(ErrorCode::None) if context.oracle.may_be_believed(place, broker) => {
                 self.records(place, asked, row, context);
             }
@@ -338,6 +349,10 @@ impl Reader {
                     return Err(format!("offset {next} lies above the high watermark {high_watermark}"));
                 }
                 next = record.offset + 1;
+                if next == high_watermark && self.name.starts_with("auditor") && planted::is(Bug::RecordDroppedAfterRun)
+                {
+                    continue;
+                }
                 context.notes.hears(place, record.offset, record.id);
                 context.oracle.read(place, asked.era, record);
             }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_core::planted::{self, Bug};
 use highwater_wire::produce::{PartitionProduceData, PartitionProduceResponse, TopicProduceData};
 use highwater_wire::records::{BatchBuilder, Codecs};
 use highwater_wire::{AnyResponse, ErrorCode, InitProducerIdRequest, ProduceRequest, ProduceResponse, Records, Uuid};
@@ -75,6 +76,8 @@ struct Batch {
     sent: bool,
     /// When it was sent last.
     sent_at: SimTime,
+    /// The broker that led then.
+    leader: Option<usize>,
     /// Whether it must be refused.
     bad: bool,
     noted: Noted,
@@ -192,7 +195,8 @@ impl Producer {
             let happened_at = context.now.wall_ms() - self.options.events_age.as_millis() as i64;
             let timestamp = happened_at - self.rng.below(200) as i64;
             let compacted = context.oracle.topics()[place.topic].compact;
-            let sent = Sent { place, timestamp, refused: bad, compacted };
+            let refused = bad || self.batches_left == 0 && planted::is(Bug::SendReportedAsFailed);
+            let sent = Sent { place, timestamp, refused, compacted };
             let (id, record) = context.oracle.write(self.writer, sent);
             builder.push(&record);
             ids.push(id);
@@ -202,7 +206,7 @@ impl Producer {
             bytes = spoil(&bytes, &mut self.rng);
         }
         let noted = context.notes.sends(context.now, (self.links.name(), self.identity), place, &ids);
-        let batch = Batch { number, bytes, ids, era, sent: false, sent_at: context.now, bad, noted };
+        let batch = Batch { number, bytes, ids, era, sent: false, sent_at: context.now, leader: None, bad, noted };
         self.queues.get_mut(&place).expect("it was made above").batches.push_back(batch);
     }
 
@@ -212,6 +216,7 @@ impl Producer {
         let mut topics: BTreeMap<usize, Vec<PartitionProduceData>> = BTreeMap::new();
         for (place, queue) in self.queues.iter_mut().filter(|(place, _)| self.leaders.of(**place) == broker) {
             let Some(batch) = queue.next_to_send(context.now) else { continue };
+            batch.leader = context.oracle.leader(*place);
             carried.push((*place, batch.number));
             let data = PartitionProduceData { index: place.partition, records: Records::from(batch.bytes.clone()) };
             topics.entry(place.topic).or_default().push(data);
@@ -334,6 +339,13 @@ impl Producer {
             Ok(ErrorCode::UnsupportedCompressionType) if batch.bad && self.options.version < ZSTD_VERSION => {
                 self.settle(place, number);
             }
+            // A leader that was replaced, and has not heard of it, lacks what its successor has acknowledged.
+            Ok(ErrorCode::OutOfOrderSequenceNumber)
+                if oldest && [batch.leader, context.oracle.leader(place)] != [Some(broker); 2] =>
+            {
+                self.leaders.doubt(context);
+                self.retry(place, number);
+            }
             Ok(ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId) if self.options.idempotent => {
                 // A log lets a producer of which it knows nothing begin with any batch, be it the second (KIP-360).
                 let was_too_late = number == FIRST && queue.overtaken;
@@ -419,7 +431,7 @@ impl Client for Producer {
 }
 
 impl Queue {
-    fn next_to_send(&mut self, now: SimTime) -> Option<&Batch> {
+    fn next_to_send(&mut self, now: SimTime) -> Option<&mut Batch> {
         if self.in_flight == 0 {
             self.rewinds = false;
         }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use highwater_core::planted::{forget_met, has_met, refusals_met, switch_off};
 use highwater_sim::options::Variation;
-use highwater_sim::plant::Plant;
+use highwater_sim::plant::Bug;
 use highwater_sim::report::{Outcome, how_to_replay};
 use highwater_sim::runner::run_seed;
 use rustix::time::{ClockId, clock_gettime};
@@ -19,7 +19,7 @@ use super::silence_panics;
 #[derive(Clone, Copy, Debug)]
 pub enum Flaw {
     /// A bug is planted.
-    Planted(Plant),
+    Planted(Bug),
     /// A refusal refuses nothing.
     SwitchedOff(&'static str),
 }
@@ -37,6 +37,8 @@ pub struct Search {
     pub differs: Option<u64>,
     /// The first seed that finds it, and the property that does not hold then.
     pub found: Option<(u64, &'static str)>,
+    /// Whether one of its worlds has failed without any flaw.
+    pub has_red_seed: bool,
     /// How long a core has worked on its worlds, and on its part of those without any flaw.
     pub took: Duration,
 }
@@ -47,7 +49,7 @@ const NOTICED_WITHIN: u64 = 12;
 impl Search {
     /// A search in so many seeds that has not begun.
     pub fn new(flaw: Flaw, seeds: u64) -> Self {
-        Self { flaw, seeds, met: 0, differs: None, found: None, took: Duration::ZERO }
+        Self { flaw, seeds, met: 0, differs: None, found: None, has_red_seed: false, took: Duration::ZERO }
     }
 
     /// Whether a seed could say more than is known.
@@ -76,14 +78,14 @@ impl Flaw {
     /// What it is called.
     pub fn name(self) -> &'static str {
         match self {
-            Self::Planted(plant) => plant.name,
+            Self::Planted(plant) => plant.name(),
             Self::SwitchedOff(refusal) => refusal,
         }
     }
 
     fn is_met(self) -> bool {
         match self {
-            Self::Planted(plant) => has_met(plant.bug),
+            Self::Planted(plant) => has_met(plant),
             Self::SwitchedOff(refusal) => refusals_met().contains(refusal),
         }
     }
@@ -132,6 +134,17 @@ fn run_flawed(seed: u64, from: u64, variation: &Variation, searches: &Mutex<Vec<
     if wanted.is_empty() {
         return false;
     }
+    // The last bug shares the sound world with no other: that is needed only to see that a failure is the bug's.
+    if let [(at, flaw @ Flaw::Planted(_))] = wanted[..] {
+        forget_met();
+        let began = worked();
+        let holds = flaw.run(seed, variation).violation.is_none();
+        lock()[at].took += worked() - began;
+        if holds {
+            lock()[at].met += u64::from(flaw.is_met());
+            return true;
+        }
+    }
     forget_met();
     let began = worked();
     let sound = run_seed(seed, variation, None);
@@ -139,6 +152,7 @@ fn run_flawed(seed: u64, from: u64, variation: &Variation, searches: &Mutex<Vec<
     if let Some(violation) = &sound.violation {
         eprintln!("seed {seed} fails without any flaw: {}: {}", violation.property, violation.witness);
         eprintln!("{}", how_to_replay(format_args!("{seed}{variation}")));
+        wanted.iter().for_each(|(at, _)| lock()[*at].has_red_seed = true);
         return true;
     }
     let met: Vec<bool> = wanted.iter().map(|(_, flaw)| flaw.is_met()).collect();

@@ -9,26 +9,23 @@ mod table;
 
 use std::process::ExitCode;
 
-use highwater_sim::plant::Plant;
+use highwater_sim::plant::Bug;
 
 /// Searches for each planted bug, and writes into docs/planted-bugs.md how many seeds that takes.
 ///
-/// Each search has worlds of its own. Bugs whose row is oldest come first; each row is written as soon as it is known, and the others
-/// stay as they are. A bug gets its first row when `--only` names it.
+/// Each search has worlds of its own. Then each bug is searched for without one class of faults at a time, to learn which it needs. Rows
+/// are written as they become known, the oldest first. The exit code is 1 if a search gave up, or a world failed without any bug.
 #[derive(Debug, clap::Args)]
 pub struct Hunt {
-    /// Only these bugs, whether or not the table has them.
+    /// Only these bugs.
     #[arg(long, value_delimiter = ',', value_name = "NAME,...")]
-    only: Vec<Plant>,
+    only: Vec<Bug>,
     /// In how many seeds a search gives up.
-    #[arg(long, default_value_t = 2000, value_parser = clap::value_parser!(u64).range(1..=SEEDS_MAX))]
+    #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u64).range(1..=SEEDS_MAX))]
     seeds: u64,
     /// How often each bug is searched for.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=100))]
     searches: u64,
-    /// Search once more without each class of faults that was there whenever the bug was found, to learn which it needs.
-    #[arg(long)]
-    classes: bool,
     /// Begin with no other bug after so many minutes, and give up those that are not found by then.
     #[arg(long)]
     minutes: Option<f64>,
@@ -55,7 +52,7 @@ impl Hunt {
         eprintln!("builds a simulator with planted bugs in {}", target.display());
         let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let mut build = Command::new(cargo);
-        build.args(["build", "--release", "--package", "highwater-sim", "--bin", "sim", "--target-dir"]).arg(&target);
+        build.args(["build", "--release", "--bin", "sim", "--target-dir"]).arg(&target);
         match build.env("RUSTFLAGS", flags.trim_start()).current_dir(root).status() {
             Ok(status) if status.success() => {}
             Ok(status) => return refuse(&format!("cargo has not built it: {status}")),

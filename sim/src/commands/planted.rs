@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use highwater_core::planted::Bug;
-use highwater_sim::options::Variation;
-use highwater_sim::plant::Plant;
+use highwater_sim::options::{Kind, Variation};
+use highwater_sim::plant::Bug;
 
 use super::flaws::{Flaw, Search, search};
 use super::sources::{in_project, quoted_in};
@@ -22,12 +21,12 @@ pub struct Planted {
     from: u64,
     /// Only these bugs.
     #[arg(long, value_delimiter = ',')]
-    only: Vec<Plant>,
+    only: Vec<Bug>,
 }
 
 impl Planted {
     pub fn run(&self) -> ExitCode {
-        let wanted = Plant::all().filter(|plant| self.only.is_empty() || self.only.contains(plant));
+        let wanted = Bug::ALL.iter().copied().filter(|plant| self.only.is_empty() || self.only.contains(plant));
         let mut searches = Vec::new();
         for (variation, plants) in by_worlds(wanted) {
             let begun = plants.into_iter().map(|plant| Search::new(Flaw::Planted(plant), self.seeds)).collect();
@@ -43,27 +42,75 @@ impl Planted {
         if searches.iter().all(|search| search.found.is_some()) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
     }
 
-    fn print(&self, Search { flaw, met, differs, found, .. }: &Search) {
+    fn print(&self, Search { flaw, met, found, .. }: &Search) {
         let name = flaw.name();
         match found {
-            Some((seed, property)) => println!("{name:<36} {:>8}  {property}", seed - self.from + 1),
+            Some((seed, property)) => {
+                println!("{name:<36} {:>8}  {property}, met in {met} worlds", seed - self.from + 1)
+            }
             None => {
                 let sought = format!("> {}", self.seeds);
-                println!(
-                    "{name:<36} {sought:>8}  not found: met in {met} worlds, first seed that it changes: {differs:?}"
-                );
+                println!("{name:<36} {sought:>8}  not found: met in {met} worlds");
             }
         }
     }
 }
 
-/// The worlds in which each bug is searched for: as they are drawn if one broker shows it, else those of three, or of five where a
-/// broker without a vote is needed.
-pub fn by_worlds(plants: impl Iterator<Item = Plant>) -> [(Variation, Vec<Plant>); 3] {
-    let (alone, others): (_, Vec<_>) = plants.partition(|plant| Bug::ALL.iter().any(|(name, _)| *name == plant.name));
-    let (among_five, among_three) = others.into_iter().partition(|plant| plant.bug == Bug::SilentVoterKept);
-    let of_five = Variation { brokers: Some(5), ..Variation::default() };
-    [(Variation::default(), alone), (of_three(), among_three), (of_five, among_five)]
+/// The bugs by the worlds in which they are searched for.
+pub fn by_worlds(bugs: impl Iterator<Item = Bug>) -> Vec<(Variation, Vec<Bug>)> {
+    let mut sets: Vec<(Variation, Vec<Bug>)> = Vec::new();
+    for bug in bugs {
+        match sets.iter_mut().find(|(variation, _)| *variation == worlds_of(bug)) {
+            Some((_, set)) => set.push(bug),
+            None => sets.push((worlds_of(bug), vec![bug])),
+        }
+    }
+    sets
+}
+
+/// The worlds in which a bug is searched for. Seeds draw all of these by themselves; leaving out the others saves time.
+pub fn worlds_of(bug: Bug) -> Variation {
+    let (brokers, kind) = match bug {
+        Bug::AckBeforeSync
+        | Bug::RecoveryWithoutChecksum
+        | Bug::TornTailKept
+        | Bug::RecoveredCountsAsSynced
+        | Bug::ServeBeforeLoaded
+        | Bug::CommitAnsweredBeforeDurable
+        | Bug::CompactionDropsNewest
+        | Bug::TwoOwners
+        | Bug::FailedSyncIgnored
+        | Bug::NewPartitionsUnassigned
+        | Bug::AppendAfterFailedAppend
+        | Bug::JoinNeverCompletes
+        | Bug::SilenceMeansGivenUp
+        | Bug::AgeOfFirstRecord
+        | Bug::AnswersBeforeShardsKnow
+        | Bug::Canary
+        | Bug::HashMapIterated => (1, None),
+        Bug::EpochEndWithoutEpoch
+        | Bug::TruncationSkippedForSameLeader
+        | Bug::TruncationAfterUnfollow
+        | Bug::StalePartitionEpoch
+        | Bug::StaleBrokerEpoch
+        | Bug::RegistrationUnchecked
+        | Bug::JoinsBeforeEpochStart
+        | Bug::ProposedNotWaitedFor
+        | Bug::CutBelowStart
+        | Bug::EpochsKeptBehindCut
+        | Bug::ProducersCompactedAway
+        | Bug::EarlierLifeCounts
+        | Bug::SecondClusterFounded
+        | Bug::CheckpointAheadOfSync
+        | Bug::JoinsWithDeletedRecords
+        | Bug::WipedVoterVotes => (3, Some(Kind::Ambushed)),
+        Bug::EpochStartsGuessed | Bug::TombstonesWaitForNobody => (3, Some(Kind::Forgetting)),
+        Bug::LateJoinTakesPlace | Bug::CommitWrittenAhead | Bug::LateRegistrationEvicts => (3, Some(Kind::Replaced)),
+        Bug::HungDiskIgnored => (3, Some(Kind::Lasting)),
+        Bug::SilentVoterKept => (5, Some(Kind::Lasting)),
+        _ => (3, None),
+    };
+    Variation { brokers: Some(brokers), kind, ..Variation::default() }
 }
 
 /// Worlds of three brokers.

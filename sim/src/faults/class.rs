@@ -53,7 +53,7 @@ classes! {
     Partition,
     /// `Fault::Partition` in one direction.
     OneWayPartition,
-    /// `Fault::PartialPartition`.
+    /// `Fault::PartialPartition` and `Fault::Apart`.
     PartialPartition,
     /// `Fault::SlowLinks`.
     SlowLinks,
@@ -79,6 +79,8 @@ classes! {
     NarrowLink,
     /// `Worse::Echo`.
     Echo,
+    /// `Worse::Repeat`.
+    Repeat,
 }
 
 impl FaultClass {
@@ -105,14 +107,14 @@ impl FaultClass {
 
     /// Whether so few worlds draw it that five hundred seeds may pass without it.
     pub(crate) fn is_rare(self) -> bool {
-        self.is_unseen() || matches!(self, Self::NarrowLink | Self::Echo)
+        self.is_unseen() || matches!(self, Self::NarrowLink | Self::Echo | Self::Repeat)
     }
 
     /// How many brokers a world must have for it to strike.
     pub(crate) fn brokers_min(self) -> usize {
         match self {
             // Only what others make up for is lost.
-            Self::Wipe | Self::NarrowLink | Self::Echo => 3,
+            Self::Wipe | Self::NarrowLink | Self::Echo | Self::Repeat => 3,
             Self::LostDirectory | Self::OldCopy => 2,
             Self::Blackout => 2,
             _ => 1,

@@ -47,7 +47,7 @@ impl Strike {
     pub(crate) fn broker_last(mut self) -> Option<usize> {
         let struck = match self.whom {
             Whom::Broker(index) => Some(index),
-            Whom::LeaderOf(..) | Whom::Everybody => None,
+            Whom::LeaderOf(..) | Whom::Next(_) | Whom::Everybody => None,
         };
         let cut = self.fault.cut_mut().map(|cut| [cut.from, cut.to]).into_iter().flatten();
         let divided = cut.flat_map(Nodes::iter).filter_map(|node| match node {
@@ -102,6 +102,7 @@ impl Fault {
         match self {
             Self::Death { down: lasting, .. }
             | Self::Stall(lasting)
+            | Self::Apart(lasting)
             | Self::Partition(_, lasting)
             | Self::PartialPartition(_, lasting)
             | Self::Isolation { lasting, .. }

@@ -7,7 +7,7 @@ use std::fmt::{self, Debug, Display};
 use std::time::Duration;
 
 use super::worse::{Measure, Worse};
-use super::{Copied, Death, Directory, Fault, Rot, Strike, Whom};
+use super::{Copied, Death, Directory, Fault, Moment, Rot, Strike, Whom};
 use crate::clock::SimTime;
 use crate::cut::{BROKERS_MAX, Cut, Node, Nodes};
 use crate::disk::Hang;
@@ -71,10 +71,15 @@ impl Whom {
         let found = match word.split_once('-') {
             None if word == "everybody" => Some(Self::Everybody),
             Some(("broker", number)) => broker(number).map(|number| Self::Broker(number - 1)),
+            Some(("next", what)) => {
+                Moment::ALL.into_iter().find(|moment| what == format!("that-{moment:?}")).map(Self::Next)
+            }
             Some(("leader", place)) => place.strip_prefix("of-topic-").and_then(leader),
             _ => None,
         };
-        found.ok_or_else(|| format!("`{word}` is not broker-1, leader-of-topic-0/1, everybody or network"))
+        found.ok_or_else(|| {
+            format!("`{word}` is not broker-1, leader-of-topic-0/1, next-that-Leads, everybody or network")
+        })
     }
 }
 
@@ -83,6 +88,7 @@ impl Display for Whom {
         match self {
             Self::Broker(index) => write!(f, "broker-{}", index + 1),
             Self::LeaderOf(topic, partition) => write!(f, "leader-of-topic-{topic}/{partition}"),
+            Self::Next(moment) => write!(f, "next-that-{moment:?}"),
             Self::Everybody => f.write_str("everybody"),
         }
     }
@@ -97,6 +103,7 @@ impl Fault {
             "Wipe" => fields.death(Death::Wipe)?,
             "Stall" => Self::Stall(fields.lasting()?),
             "Resets" => Self::Resets,
+            "Apart" => Self::Apart(fields.lasting()?),
             "Partition" => Self::Partition(fields.cut()?, fields.lasting()?),
             "PartialPartition" => Self::PartialPartition(fields.cut()?, fields.lasting()?),
             "Isolation" => {
@@ -141,6 +148,7 @@ impl Display for Fault {
                 write!(f, "{what:?} {}={much} lasting={lasting:?}", what.row().measure.key())
             }
             Self::Resets => f.write_str("Resets"),
+            Self::Apart(lasting) => write!(f, "Apart lasting={lasting:?}"),
             Self::Partition(cut, lasting) => write!(f, "Partition {cut} lasting={lasting:?}"),
             Self::PartialPartition(cut, lasting) => write!(f, "PartialPartition {cut} lasting={lasting:?}"),
             Self::Isolation { hears, is_heard, lasting } => {
@@ -319,7 +327,10 @@ mod tests {
         for (line, reason) in [
             ("", "when is missing"),
             ("soon broker-1 Resets", "`soon` is not a duration such as 300ms or 1.5s"),
-            ("1s broker-0 Resets", "`broker-0` is not broker-1, leader-of-topic-0/1, everybody or network"),
+            (
+                "1s broker-0 Resets",
+                "`broker-0` is not broker-1, leader-of-topic-0/1, next-that-Leads, everybody or network",
+            ),
             ("1s broker-1 Fire", "there is no fault `Fire`"),
             ("1s broker-1 Kill", "`down=` is missing, a duration such as 300ms or 1.5s"),
             ("1s broker-1 Kill down=1s loud", "`loud` says nothing here"),

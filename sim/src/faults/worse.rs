@@ -77,6 +77,8 @@ rows! {
     NarrowLink: Rate 5 to 50, is_of_network: false, "records arrive at {} bytes a second";
     /// Requests of a broker's earlier life arrive while the next one runs.
     Echo: PerMille 100 to 700, is_of_network: false, "{} of 1,000 requests are followed by one of an earlier life";
+    /// Raft's messages and proposals of ISRs arrive a second time, up to seconds later.
+    Repeat: PerMille 100 to 700, is_of_network: true, "{} of 1,000 requests among brokers arrive once more";
 }
 
 impl Worse {

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{Options, TopicOptions};
+use super::{Kind, Options, TopicOptions};
 use crate::clock::SimTime;
 use crate::faults::{Death, Directory, Fault, Strike, Whom};
 use crate::rng::{Concern, Stream};
@@ -49,9 +49,9 @@ const OF_BROKERS: [&str; 3] =
 
 impl Options {
     /// Lets topics forget quickly in some worlds, and brokers come back from long ago.
-    pub(super) fn with_forgetting(mut self, seed: u64) -> Self {
+    pub(super) fn with_forgetting(mut self, seed: u64, wanted: Option<Kind>) -> Self {
         let rng = &mut Stream::new(seed, Concern::Ageing, 1);
-        if self.is_ageing || self.has_witness || !rng.chance(PER_MILLE) {
+        if !self.becomes(Kind::Forgetting, wanted, rng.chance(PER_MILLE)) {
             return self;
         }
         self.forgets = true;

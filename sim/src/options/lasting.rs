@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Options;
+use super::{Kind, Options};
 use crate::clock::SimTime;
 use crate::disk::Hang;
 use crate::faults::{Death, Fault, Strike, Whom, Worse};
@@ -30,26 +30,22 @@ const LAG_MS_MAX: u64 = 1000;
 
 impl Options {
     /// Lets something break for good in some worlds, and nothing else.
-    pub(super) fn with_lasting_fault(mut self, seed: u64) -> Self {
+    pub(super) fn with_lasting_fault(mut self, seed: u64, wanted: Option<Kind>) -> Self {
         let rng = &mut Stream::new(seed, Concern::Cluster, 2);
         let breaks = rng.chance(PER_MILLE);
         let is_narrow = !breaks && rng.chance(NARROW_PER_MILLE);
-        if self.brokers.len() < ONE_OF || !(breaks || is_narrow) {
+        if self.brokers.len() < ONE_OF || !self.becomes(Kind::Lasting, wanted, breaks || is_narrow) {
             return self;
         }
         self.heal_at = SimTime(0) + HEALED_AT;
         self.has_witness = true;
         let session = rng.between(500, SESSION_MS_MAX);
-        let configs = [
+        self.configure_brokers(&[
             ("controller.quorum.election.timeout.ms", ELECTION_TIMEOUT_MS),
             ("broker.session.timeout.ms", session),
             ("broker.heartbeat.interval.ms", session / 5),
             ("replica.lag.time.max.ms", rng.between(300, LAG_MS_MAX)),
-        ];
-        for broker in &mut self.brokers {
-            broker.configs.retain(|(key, _)| configs.iter().all(|(known, _)| known != key));
-            broker.configs.extend(configs.map(|(key, value)| (key, value.to_string())));
-        }
+        ]);
         let first = rng.index(self.brokers.len());
         let whom = if rng.chance(500) { Whom::LeaderOf(0, 0) } else { Whom::Broker(first) };
         self.faults = vec![self.lasting(whom, rng)];

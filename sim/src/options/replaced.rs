@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::Options;
+use super::{Kind, Options};
 use crate::clock::SimTime;
 use crate::faults::{Death, Fault, Strike, Whom, Worse};
 use crate::rng::{Concern, Stream};
@@ -30,10 +30,9 @@ const JOINS_WITHIN: Duration = Duration::from_secs(4);
 
 impl Options {
     /// Replaces a machine several times in some worlds.
-    pub(super) fn with_replaced_machine(mut self, seed: u64) -> Self {
+    pub(super) fn with_replaced_machine(mut self, seed: u64, wanted: Option<Kind>) -> Self {
         let rng = &mut Stream::new(seed, Concern::Ageing, 2);
-        let is_apart = self.is_ageing || self.has_witness || self.forgets;
-        if is_apart || self.brokers.len() < COPIES || !rng.chance(PER_MILLE) {
+        if self.brokers.len() < COPIES || !self.becomes(Kind::Replaced, wanted, rng.chance(PER_MILLE)) {
             return self;
         }
         self.topics.iter_mut().for_each(|topic| topic.replicate(COPIES as i16, 2));

@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use super::Judge;
+use super::{Judge, Kind};
 use crate::cut::BROKERS_MAX;
 use crate::faults::FaultClass;
-use crate::plant::Plant;
+use crate::plant::Bug;
 use crate::scenario::Told;
 
 /// What is otherwise than the seed says: nothing, by default.
@@ -23,6 +23,9 @@ pub struct Variation {
     /// In every world hours pass, or days.
     #[arg(long, conflicts_with = "steady")]
     pub ageing: bool,
+    /// Every world that has enough brokers is of this kind.
+    #[arg(long, conflicts_with_all = ["story", "steady", "ageing"])]
+    pub kind: Option<Kind>,
     /// Nothing breaks before the end.
     #[arg(long)]
     pub calm: bool,
@@ -37,7 +40,7 @@ pub struct Variation {
     pub without: Vec<FaultClass>,
     /// This bug is planted.
     #[arg(long, value_name = "NAME", hide = cfg!(not(planted)))]
-    pub plant: Option<Plant>,
+    pub plant: Option<Bug>,
 }
 
 impl Variation {
@@ -68,7 +71,7 @@ impl Variation {
     /// Whether many worlds must meet faults of a class.
     pub fn expects(&self, class: FaultClass) -> bool {
         let is_told = self.story.is_none_or(|story| story.scenario().classes().any(|told| told == class));
-        let is_drawn = !class.is_rare() || self.with.contains(&class);
+        let is_drawn = !class.is_rare() && self.kind.is_none() || self.with.contains(&class);
         is_told && is_drawn && self.allows(class) && self.brokers.is_none_or(|brokers| brokers >= class.brokers_min())
     }
 }
@@ -87,6 +90,9 @@ impl fmt::Display for Variation {
         }
         if self.ageing {
             f.write_str(" --ageing")?;
+        }
+        if let Some(kind) = self.kind {
+            write!(f, " --kind {kind}")?;
         }
         if self.calm {
             f.write_str(" --calm")?;

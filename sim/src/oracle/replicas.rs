@@ -9,17 +9,19 @@
 //! * **LeaderCandidateCompleteness**: so has everybody else who may be elected: the eligible leader replicas.
 //! * **ReplicationQuorumSuperset**: a leader waits for everybody who may be elected: its maximal ISR holds ISR and ELR of the newest
 //!   image, while that ISR is large enough for the high watermark to move.
+//! * **JoinsAsItIs**: a leader proposes no incarnation of a follower that it knows to be over.
 //! * **WatermarkGrows**: in one life of a broker and one leader epoch, the high watermark does not go back, unless the copy begins
 //!   anew behind all that it had.
 //! * **RetentionAsSet**: a copy loses its beginning only to what retention may take, by size or by age, to somebody who has asked to
 //!   delete it, or after its leader. Nobody judges that of compacted copies.
-//! * **DeletedEverywhere**: when somebody hears that records are deleted, no replica in sync has them any more.
+//! * **DeletedEverywhere**: when somebody hears that records are deleted, no replica in sync has them any more, nor one that joins them.
 //!
 //! What counts on the page cache may be lost, but only when everybody who had all of it has lost power before one of them was
 //! complete again; and what an unclean election gives up is lost. From then on the copies have another history.
 
 mod committed;
 mod compacted;
+mod terms;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -34,7 +36,9 @@ use highwater_core::partition::{Partitions, ReplicaView};
 use highwater_wire::records::Codecs;
 
 use self::committed::Committed;
+use self::terms::Terms;
 use super::Violation;
+use super::decisions::Decisions;
 use crate::clock::SimTime;
 use crate::disk::SimDisk;
 
@@ -43,6 +47,7 @@ use crate::disk::SimDisk;
 pub struct Replicas {
     committed: BTreeMap<PartitionId, Committed>,
     seen: BTreeMap<(usize, PartitionId), Seen>,
+    terms: Terms,
     clocks: Clocks,
     codecs: Codecs,
 }
@@ -52,6 +57,8 @@ pub struct Replicas {
 struct Seen {
     life: u64,
     leads: bool,
+    /// Since when it leads, or does not.
+    role_since: SimTime,
     epoch: LeaderEpoch,
     high_watermark: Offset,
     log_start: Offset,
@@ -127,15 +134,24 @@ impl Replicas {
         (broker, life): (usize, u64),
         partitions: &Partitions<SimDisk>,
         newest: Option<&Arc<Image>>,
+        decisions: &mut Decisions,
     ) -> Result<(), Violation> {
         let is_alone = newest.is_none_or(|image| image.brokers().nth(1).is_none());
         let latest_ms = self.clocks.latest_ms(broker, at, now, is_alone);
+        let Some(adopted) = partitions.adopted() else { return Ok(()) };
         for view in partitions.copies() {
+            for member in decisions.look(&view) {
+                self.judge_joining((broker, *member), &view, adopted)
+                    .map_err(|failure| violation(*member, view.partition, failure))?;
+            }
             let seen = self.seen.entry((broker, view.partition)).or_default();
-            let before = seen.turn_to(&view, life);
+            let before = seen.turn_to(&view, life, at);
             if *seen == before {
                 continue;
             }
+            self.terms
+                .look(&view, adopted, &before, seen)
+                .map_err(|failure| violation(broker, view.partition, failure))?;
             let committed = self.committed.entry(view.partition).or_default();
             let row = newest.and_then(|image| image.partition(view.partition));
             if !committed.binds(broker, &view, row) {
@@ -151,6 +167,27 @@ impl Replicas {
             }
         }
         Ok(())
+    }
+
+    /// Whether a leader may propose a member for the ISR. `adopted` is the image that it works by.
+    fn judge_joining(
+        &self,
+        (leader, member): (usize, usize),
+        view: &ReplicaView<'_>,
+        adopted: &Image,
+    ) -> Result<(), Failure> {
+        let id = BrokerId(member as i32 + 1);
+        if view.proposed.map(|isr| isr[&id]) < adopted.broker(id).map(|broker| broker.epoch) {
+            return Err(("JoinsAsItIs", "it is proposed for what it had before it started anew".to_owned()));
+        }
+        let seen = |broker| self.seen.get(&(broker, view.partition));
+        let start = seen(leader).map_or(Offset(0), |seen| seen.log_start);
+        match seen(member).filter(|seen| seen.log_start < start && start <= seen.log_end) {
+            Some(seen) => {
+                Err(("DeletedEverywhere", format!("it is proposed with what was deleted before {start}: {seen:?}")))
+            }
+            None => Ok(()),
+        }
     }
 
     /// The newest image is another one: looks at everybody whom it concerns. By the one before, the topics in `unclean` have let
@@ -239,6 +276,16 @@ impl Replicas {
         self.committed.get(&partition).map_or(Offset(0), |committed| committed.start)
     }
 
+    /// The leader epoch that a broker's copy of a partition is in.
+    pub fn epoch_at(&self, broker: usize, partition: PartitionId) -> Option<LeaderEpoch> {
+        self.seen.get(&(broker, partition)).map(|seen| seen.epoch)
+    }
+
+    /// Whether a broker has done nothing but follow in a partition since before a time.
+    pub fn has_followed_since(&self, broker: usize, partition: PartitionId, at: SimTime) -> bool {
+        self.seen.get(&(broker, partition)).is_some_and(|seen| !seen.leads && seen.role_since < at)
+    }
+
     /// Lets everything be compared again, as soon as it is looked at.
     pub fn compare_again(&mut self) {
         self.seen.values_mut().for_each(|seen| (seen.compared, seen.is_due) = (Offset(0), true));
@@ -291,9 +338,10 @@ impl fmt::Debug for Brokers {
 
 impl Seen {
     /// Takes note of how the copy is now; returns how it was. In a new life nothing of it was compared.
-    fn turn_to(&mut self, view: &ReplicaView<'_>, life: u64) -> Self {
+    fn turn_to(&mut self, view: &ReplicaView<'_>, life: u64, at: SimTime) -> Self {
         let before = *self;
-        let compared = if before.life == life && before.leads == view.leads { before.compared } else { Offset(0) };
+        let is_same = before.life == life && before.leads == view.leads;
+        let (compared, role_since) = if is_same { (before.compared, before.role_since) } else { (Offset(0), at) };
         let (epoch, high_watermark) = (view.state.leader_epoch, view.high_watermark);
         let (log_start, log_end) = (view.log.start_offset(), view.log.end_offset());
         let maximal_isr = match view.leads {
@@ -303,6 +351,7 @@ impl Seen {
         *self = Self {
             life,
             leads: view.leads,
+            role_since,
             epoch,
             high_watermark,
             log_start,

@@ -26,6 +26,7 @@ pub fn describe(fault: Fault, broker: usize, everybody: &[Node]) -> Vec<(Option<
         Fault::Stall(_) => here("stands still".to_owned()),
         Fault::Worse(what, much, _) if what.is_of_network() => vec![(None, what.tell(much))],
         Fault::Worse(what, much, _) => here(what.tell(much)),
+        Fault::Apart(_) => here("cut off from the other brokers".to_owned()),
         Fault::Resets => here("all connections break".to_owned()),
         Fault::ClockStep(by_ms) => here(format!("wall clock is set {}", off(by_ms))),
         Fault::ClockLeap(by_ms, _) => here(format!("wall clock is {}", off(by_ms))),

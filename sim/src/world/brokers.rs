@@ -18,7 +18,7 @@ use crate::boot::boot;
 use crate::broker::Process;
 use crate::clock::SimTime;
 use crate::disk::INJECTED;
-use crate::faults::{Death, FaultClass};
+use crate::faults::{Death, FaultClass, Moment};
 use crate::options::GroupProtocol;
 use crate::oracle::{GroupHistory, Violation};
 
@@ -185,6 +185,10 @@ impl World {
         if let Some(due) = due {
             self.wake_at(index, shard, due);
         }
+        for member in self.oracle.take_proposed() {
+            self.maybe_ambush(Moment::Proposes, index);
+            self.maybe_ambush(Moment::IsProposed, member);
+        }
         // Before the events: a broker may go by what this very step has committed.
         if let Some(image) = &image {
             self.oracle.image_shown(index, self.brokers[index].life, image);
@@ -304,6 +308,9 @@ impl World {
         let at = self.queue.now();
         self.trace.tell(at, format_args!("broker {}/{shard}", index + 1), || format!("{event:?}"));
         self.trace.record(|recorder| recorder.core_event(at, index, event));
+        if let Some(moment) = Moment::of(event) {
+            self.maybe_ambush(moment, index);
+        }
         let Some(process) = &mut self.brokers[index].process else { return };
         match event {
             CoreEvent::Ready => process.ready += 1,
@@ -328,7 +335,11 @@ impl World {
             CoreEvent::MembershipLost => self.outcome.branch("metadata log lost"),
             CoreEvent::OldDirectoryRemoved { .. } => self.outcome.branch("old directory removed"),
             CoreEvent::StrayDirectory { .. } => self.outcome.branch("stray directory"),
-            CoreEvent::CoordinatorLoaded { .. } => self.outcome.branch("group coordinator loaded"),
+            CoreEvent::CoordinatorLoaded { .. } => {
+                self.outcome.branch("group coordinator loaded");
+                // Its predecessor may have run on this very broker until now, in an epoch that was over.
+                self.oracle.coordinators_died();
+            }
             CoreEvent::Group(event) => self.group_event(index, event),
             CoreEvent::Quorum(event) => self.quorum_event(event),
             CoreEvent::Controller(_) => {}
@@ -344,11 +355,13 @@ impl World {
                 self.judge_leaving(index);
                 self.stop_process(index);
             }
-            CoreEvent::ClusterFounded { .. }
-            | CoreEvent::LogRecovered { .. }
-            | CoreEvent::BecameLeader { .. }
-            | CoreEvent::BecameFollower { .. }
-            | CoreEvent::ReplicaLeft { .. } => {}
+            CoreEvent::ReplicaLeft { partition, .. } => _ = process.left.insert(*partition),
+            CoreEvent::BecameFollower { partition, .. } => {
+                if process.left.remove(partition) {
+                    self.judge_return(index, *partition);
+                }
+            }
+            CoreEvent::ClusterFounded { .. } | CoreEvent::LogRecovered { .. } | CoreEvent::BecameLeader { .. } => {}
         }
     }
 

@@ -1,4 +1,4 @@
-//! Requests that outlive the process that sent them.
+//! Requests that arrive a second time, or outlive the process that sent them.
 //!
 //! A broker repeats a request to the controller on a new connection when the answer is late. The first one may lie in a proxy or in a
 //! socket's buffer meanwhile, and be read when its sender is dead and its successor runs. The other faults need much luck to bring that
@@ -20,6 +20,9 @@ const REPEATED: [ApiKey; 4] =
 
 /// How long after the successor's request the copy sets out.
 const AFTER_US: (u64, u64) = (100, 300_000);
+
+/// How long after a request of a living broker its copy does.
+const REPEATED_AFTER_US: (u64, u64) = (500, 3_000_000);
 
 /// One request, the life of a broker that sent it, and the broker and listener that it goes to.
 #[derive(Debug)]
@@ -49,6 +52,19 @@ impl World {
                 self.last_words.remove(&(broker, api, life));
             }
         }
+    }
+
+    /// A broker sends a request, which may be one that it has sent before and given up: that one arrives later.
+    pub(super) fn maybe_repeat(&mut self, broker: usize, id: ConnectionId, frame: &Bytes) {
+        let is_repeated = self.repeats_per_mille > 0
+            && matches!(api_of(frame), Some(ApiKey::RaftMessages | ApiKey::AlterPartition))
+            && self.fault_rng.chance(self.repeats_per_mille);
+        let Some(connection) = self.network.find(id).filter(|_| is_repeated) else { return };
+        // No process has this life, so none hears the answer.
+        let echo = Echo { frame: frame.clone(), broker, life: 0, to: (connection.broker, connection.listener) };
+        let after = Duration::from_micros(self.fault_rng.skewed(REPEATED_AFTER_US.0, REPEATED_AFTER_US.1));
+        let life = self.brokers[broker].life;
+        self.queue.schedule(self.before_heal(self.queue.now() + after), Event::Repeat { broker, life, echo });
     }
 
     pub(super) fn echo(&mut self, Echo { frame, broker, life, to }: Echo) {

@@ -1,5 +1,9 @@
 //! Breaking things by the schedule, and mending them.
 
+use std::time::Duration;
+
+use highwater_core::planted::{self, Bug};
+
 use super::{Event, World};
 use crate::clock::SimTime;
 use crate::cut::{Cut, Node, Nodes};
@@ -9,33 +13,34 @@ use crate::oracle::Place;
 
 impl World {
     pub(super) fn begin_fault(&mut self, index: usize) {
+        let struck = match self.options.faults[index].whom {
+            Whom::Broker(broker) => vec![broker],
+            Whom::LeaderOf(topic, partition) => vec![self.oracle.leader(Place { topic, partition }).unwrap_or(0)],
+            Whom::Everybody => (0..self.brokers.len()).collect(),
+            Whom::Next(moment) => return self.ambushes.lay(moment, index),
+        };
+        self.strike_all(index, &struck);
+    }
+
+    /// Lets a fault of the schedule strike these brokers, as far as the budget allows.
+    pub(super) fn strike_all(&mut self, index: usize, struck: &[usize]) {
         let now = self.queue.now();
         if now < self.quiet_until {
             return;
         }
         let strike = self.options.faults[index];
-        let Strike { whom, fault, .. } = strike;
+        let Strike { fault, .. } = strike;
         self.trace.event(now, "fault", index as u64);
         self.trace.tell(now, "fault", || format!("strikes: {strike}"));
-        let struck = self.struck(whom);
         match fault {
-            Fault::Death { death: Death::Wipe, .. } if !self.may_wipe(&struck) => return,
+            Fault::Death { death: Death::Wipe, .. } if !self.may_wipe(struck) => return,
             // Deaths are counted when they happen, which one death in a row may do several times.
             Fault::Death { .. } if strike.class() != FaultClass::Blackout => {}
             // And damage is, when there is something that may be damaged.
             Fault::Rot(_) | Fault::LostDirectory(_) | Fault::OldCopy(..) => {}
             _ => self.outcome.fault(strike.class()),
         }
-        struck.into_iter().for_each(|broker| self.strike(index, broker, fault));
-    }
-
-    /// The brokers that something strikes now.
-    fn struck(&self, whom: Whom) -> Vec<usize> {
-        match whom {
-            Whom::Broker(broker) => vec![broker],
-            Whom::LeaderOf(topic, partition) => vec![self.oracle.leader(Place { topic, partition }).unwrap_or(0)],
-            Whom::Everybody => (0..self.brokers.len()).collect(),
-        }
+        struck.iter().for_each(|broker| self.strike(index, *broker, fault));
     }
 
     fn strike(&mut self, index: usize, broker: usize, fault: Fault) {
@@ -78,6 +83,11 @@ impl World {
             Fault::Isolation { hears, is_heard, lasting } => {
                 self.isolate(broker, (hears, is_heard), self.before_heal(now + lasting));
             }
+            Fault::Apart(lasting) => {
+                let from = Nodes::of([Node::Broker(broker)]);
+                let to = Nodes::all(self.brokers.len(), 0).without(from);
+                self.network.clog(Cut { from, to, both_ways: true }, self.before_heal(now + lasting));
+            }
             Fault::SlowLinks(cut, times, lasting) => {
                 self.network.slow_down(cut, times, self.before_heal(now + lasting));
             }
@@ -103,6 +113,9 @@ impl World {
 
     /// What is clogged flows again, and who hangs goes on, at a time that is known from the start, which is not after the heal.
     pub(super) fn before_heal(&self, until: SimTime) -> SimTime {
+        if until > self.options.heal_at && planted::is(Bug::HealLeftOut) {
+            return until + Duration::from_hours(24);
+        }
         until.min(self.options.heal_at)
     }
 
@@ -129,6 +142,7 @@ impl World {
             Worse::SlowSync => broker.sync_slowness = times,
             Worse::Noise => broker.noise_per_mille = times,
             Worse::Echo => broker.echo_per_mille = times,
+            Worse::Repeat => self.repeats_per_mille = times,
             Worse::NarrowLink => broker.record_bytes_per_s = Some(much),
             Worse::SlowNetwork => self.network.slowness = times,
             Worse::LostPackets => self.network.lost_per_mille = times,
@@ -145,6 +159,7 @@ impl World {
             Worse::SlowSync => broker.sync_slowness = 1,
             Worse::Noise => broker.noise_per_mille = 0,
             Worse::Echo => broker.echo_per_mille = 0,
+            Worse::Repeat => self.repeats_per_mille = 0,
             Worse::NarrowLink => broker.record_bytes_per_s = None,
             Worse::SlowNetwork => self.network.slowness = 1,
             Worse::LostPackets => self.network.lost_per_mille = 0,
@@ -153,7 +168,11 @@ impl World {
 
     /// Nothing is broken from now on.
     pub(super) fn mend_everything(&mut self) {
+        if planted::is(Bug::HealLeftOut) {
+            return;
+        }
         self.network.mend();
+        self.repeats_per_mille = 0;
         for broker in &mut self.brokers {
             broker.set_disk_faults(DiskFaults::default());
             broker.sync_slowness = 1;

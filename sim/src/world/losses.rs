@@ -3,7 +3,8 @@
 //! A broker cannot tell a disk that is as it was some time ago from a sound one, not even by its votes. So somebody who puts an old
 //! one back does what `docs/recovery.md` says: he moves away what speaks for the rest.
 //!
-//! Property:
+//! Properties:
+//! * **NoStaleClaim**: a partition that comes back to a broker gets its new log only when the disk claims nothing of the old one.
 //! * **NoFalseLoss**: a broker reports a lost log only if a directory was taken from it. A false report costs a whole replica its place
 //!   in ISR and ELR.
 
@@ -39,6 +40,20 @@ impl World {
         self.oracle.require(self.brokers[index].has_lost_directory, "NoFalseLoss", || {
             format!("broker {} misses its log of {partition}, and nothing was taken from its disk", index + 1)
         });
+    }
+
+    /// A partition that had left a broker has a new log there.
+    pub(super) fn judge_return(&mut self, index: usize, partition: PartitionId) {
+        let point = self.durable_point(index, partition).unwrap_or_default();
+        self.oracle.require(point == Offset(0), "NoStaleClaim", || {
+            format!("broker {} begins {partition} anew, and would miss up to {point} after a crash", index + 1)
+        });
+    }
+
+    /// The recovery point of a partition that a broker would find after a loss of power.
+    fn durable_point(&self, index: usize, partition: PartitionId) -> Option<Offset> {
+        let mut disk = self.brokers[index].disk.durable(self.damage_rng.clone());
+        RecoveryPoints::read(&mut disk).ok()?.get(&partition).copied()
     }
 
     /// A broker stops, and one of its directories is gone, if one may be lost.
@@ -111,8 +126,7 @@ impl World {
 
     /// Whether a copy ends before the recovery point. One that only lacks what was synced last is like a torn one.
     fn lacks_what_was_durable(&self, index: usize, partition: PartitionId, (copy, dir): (&SimDisk, &LogPath)) -> bool {
-        let mut disk = self.brokers[index].disk.durable(self.damage_rng.clone());
-        let point = RecoveryPoints::read(&mut disk).ok().and_then(|points| points.get(&partition).copied());
+        let point = self.durable_point(index, partition);
         let copied = inspect::verify(&mut copy.clone(), dir, Offset(0), |_| {});
         copied.is_ok_and(|copied| point.is_some_and(|point| copied.end_offset < point))
     }

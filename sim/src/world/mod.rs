@@ -4,6 +4,7 @@
 //! every client must get what it asked for; then every group must get to the end; then every acknowledged record is read
 //! back, all brokers end once more, and every record is read back again.
 
+mod ambushes;
 mod availability;
 mod brokers;
 mod budget;
@@ -29,6 +30,7 @@ use bytes::Bytes;
 use highwater_core::ids::{ConnectionId, JobId, ShardId};
 use highwater_core::message::ShardMessage;
 use highwater_core::outbox::{Job, Reply};
+use highwater_core::planted::{self, Bug};
 use highwater_wire::ApiKey;
 
 use crate::broker::Broker;
@@ -72,6 +74,9 @@ pub struct World {
     bereft: BTreeMap<usize, Loss>,
     /// What each broker has asked a controller last, by API and life.
     last_words: BTreeMap<(usize, ApiKey, u64), Bytes>,
+    /// How many of a thousand requests among brokers arrive once more.
+    repeats_per_mille: u32,
+    ambushes: ambushes::Ambushes,
     /// Nothing new goes wrong before.
     quiet_until: SimTime,
     /// When the newest controller was elected.
@@ -103,7 +108,9 @@ enum Event {
     Wake { client: usize },
     /// A fault of the schedule begins.
     Fault { index: usize },
-    /// And ends.
+    /// One that has waited strikes.
+    Ambush { index: usize, broker: usize },
+    /// A fault ends.
     FaultEnds { index: usize, broker: usize },
     /// The driver of a process looks whether its disk answers, if it is still the same.
     DiskWatch { broker: usize, life: u64 },
@@ -113,6 +120,8 @@ enum Event {
     Repair { broker: usize },
     /// A request of an earlier life of a broker is on its way once more.
     Echo(Echo),
+    /// So is one of a process, if it still runs: it is a sign of life.
+    Repeat { broker: usize, life: u64, echo: Echo },
     /// Somebody looks at who is healthy.
     Look,
     /// Everything is healed.
@@ -177,6 +186,8 @@ impl World {
             damage_rng: Stream::new(seed, Concern::Damage, DAMAGE_STREAM),
             bereft: BTreeMap::new(),
             last_words: BTreeMap::new(),
+            repeats_per_mille: 0,
+            ambushes: ambushes::Ambushes::default(),
             quiet_until: SimTime::default(),
             controller_since: SimTime::default(),
             phase: Phase::Chaos,
@@ -207,6 +218,8 @@ impl World {
             let phase = self.phase;
             self.oracle.require(false, "Liveness", || format!("nothing will ever happen again in {phase:?}"));
         }
+        let is_canary = self.trace.hash().is_multiple_of(100) && planted::is(Bug::Canary);
+        self.oracle.require(!is_canary, "Canary", || "one world in a hundred fails".to_owned());
         self.judge_history();
         self.finish()
     }
@@ -252,6 +265,7 @@ impl World {
                 }
             }
             Event::Fault { index } => self.begin_fault(index),
+            Event::Ambush { index, broker } => self.strike_all(index, &[broker]),
             Event::FaultEnds { index, broker } => self.end_fault(index, broker),
             Event::DiskWatch { broker, life } => {
                 if self.lives(broker, life) {
@@ -261,6 +275,11 @@ impl World {
             Event::PutBack { broker, copy } => self.put_back(broker, &copy),
             Event::Repair { broker } => self.repair(broker),
             Event::Echo(echo) => self.echo(echo),
+            Event::Repeat { broker, life, echo } => {
+                if self.lives(broker, life) {
+                    self.echo(echo);
+                }
+            }
             Event::Look => self.look_at_health(),
             Event::Heal => self.heal(),
             Event::Deadline { phase } => self.deadline(phase),

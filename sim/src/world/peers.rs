@@ -28,6 +28,7 @@ impl World {
                 if let Some(id) = self.network.made_by(named(connection)) {
                     self.tell_of_request(index, shard, id, &frame);
                     self.maybe_echo(index, id, &frame);
+                    self.maybe_repeat(index, id, &frame);
                     self.send(id, frame);
                 }
             }

@@ -34,8 +34,8 @@ pub(super) fn decide_heartbeat(
     let broker = draft.image().broker(id).expect("a heartbeat does not remove its broker");
     let heard =
         Soft::Heard { broker: id, epoch: broker.epoch, deadline: deadline(draft.image(), now), metadata_offset };
-    let may_go = planted::is(Bug::GoesBeforeOthersKnow)
-        || broker.stopping_since.is_none_or(|since| liveness.have_all_reached(draft.image(), since, id));
+    let may_go = broker.stopping_since.is_none_or(|since| liveness.have_all_reached(draft.image(), since, id))
+        || planted::is(Bug::GoesBeforeOthersKnow);
     let response = BrokerHeartbeatResponse {
         is_caught_up,
         is_fenced: broker.is_fenced,

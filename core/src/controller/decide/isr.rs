@@ -112,7 +112,7 @@ fn check_members(
 fn is_eligible(image: &Image, partition: &Partition, member: &BrokerState) -> bool {
     let id = BrokerId(member.broker_id);
     let is_known = image.broker(id).is_some_and(|broker| broker.epoch == member.broker_epoch);
-    (is_known || planted::is(Bug::StaleBrokerEpoch)) && (image.is_active(id) || partition.isr.contains(&id))
+    (image.is_active(id) || partition.isr.contains(&id)) && (is_known || planted::is(Bug::StaleBrokerEpoch))
 }
 
 fn members(proposal: &PartitionData) -> impl Iterator<Item = BrokerId> {

@@ -180,12 +180,12 @@ impl<'a> Transition<'a> {
 
     /// Who may lead although it may lack something, if that is allowed: best who led last.
     fn any(&self) -> Option<BrokerId> {
-        let is_allowed = self.election == Election::Unclean
-            || self.topic.config.unclean_leader_election_enable
-            || planted::is(Bug::UncleanElection);
+        let is_allowed = self.election == Election::Unclean || self.topic.config.unclean_leader_election_enable;
         let candidates = self.candidates(&self.after.replicas);
         let last = self.before.leader.or(self.before.last_known_leader).filter(|last| self.lost != Some(*last));
-        last.filter(|last| candidates.contains(last)).or_else(|| self.best(&candidates)).filter(|_| is_allowed)
+        last.filter(|last| candidates.contains(last))
+            .or_else(|| self.best(&candidates))
+            .filter(|_| is_allowed || planted::is(Bug::UncleanElection))
     }
 
     fn candidates(&self, brokers: &[BrokerId]) -> Vec<BrokerId> {
@@ -291,7 +291,7 @@ pub(super) fn first_state(
 /// How many replicas must be in sync: what was set, else two of the three that there are, or were before a reassignment. What cannot
 /// be reached while a partition has fewer replicas, before or after a reassignment, does not count.
 fn minimum(image: &Image, topic: &Topic, partition: &Partition) -> usize {
-    let factor = match planted::is(Bug::MinimumOfAllReplicas) {
+    let factor = match partition.is_reassigning() && planted::is(Bug::MinimumOfAllReplicas) {
         true => partition.replicas.len(),
         false => partition.replicas_before().count().min(partition.replicas_after().count()),
     };

@@ -91,8 +91,14 @@ impl Quorum {
         is_usable: impl FnOnce(u64, &[u8]) -> Result<(), String>,
     ) -> io::Result<()> {
         match self.read_message(from, message, is_usable) {
-            // The library refuses answers of those it does not know, which is well.
-            Ok(message) => _ = self.node.step(message),
+            Ok(message) => {
+                #[cfg(planted)]
+                super::planted::maybe_take_again(&mut self.node.raft, &message);
+                // The library refuses answers of those it does not know, which is well.
+                _ = self.node.step(message);
+                #[cfg(planted)]
+                super::planted::maybe_commit_early(&mut self.node.raft);
+            }
             Err(reason) => self.events.push(QuorumEvent::MessageRefused { from, reason }),
         }
         self.pump(disk, now)

@@ -307,7 +307,7 @@ impl Journal {
             return Ok(());
         }
         let synced = u64::try_from(self.log.synced_offset().0).unwrap_or(0).saturating_sub(1);
-        let synced = if planted::is(Bug::CommitWrittenAhead) { state.commit } else { synced };
+        let synced = if state.commit > synced && planted::is(Bug::CommitWrittenAhead) { state.commit } else { synced };
         let commit = state.commit.min(synced).max(self.written_commit);
         HardState { commit, ..state }.write(disk, self.log.dir())?;
         self.written_commit = commit;

@@ -29,6 +29,8 @@ mod journal;
 mod look;
 mod members;
 mod open;
+#[cfg(planted)]
+mod planted;
 mod pump;
 mod store;
 #[cfg(test)]
@@ -56,7 +58,7 @@ use crate::disk::{Disk, LogPath};
 use crate::ids::{Offset, RaftId};
 use crate::limits::{QUORUM_MESSAGE_BYTES, QUORUM_MESSAGES_IN_FLIGHT_MAX, QUORUM_UNCOMMITTED_BYTES_MAX};
 use crate::log::Recovery;
-use crate::planted::{self, Bug};
+use crate::planted::Bug;
 use crate::time::{Instant, Now};
 
 /// Ticks of silence from the leader after which somebody else wants to lead; up to twice as many, by lot.
@@ -446,7 +448,7 @@ fn raft_config_of(id: RaftId, applied: u64) -> raft::Config {
         election_tick: ELECTION_TICKS,
         heartbeat_tick: HEARTBEAT_TICKS,
         pre_vote: true,
-        check_quorum: !planted::is(Bug::NoCheckQuorum),
+        check_quorum: !crate::planted::is(Bug::NoCheckQuorum),
         max_size_per_msg: QUORUM_MESSAGE_BYTES,
         max_inflight_msgs: QUORUM_MESSAGES_IN_FLIGHT_MAX,
         // Raft counts what is proposed only: ours strikes first.

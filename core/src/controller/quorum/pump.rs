@@ -80,8 +80,8 @@ impl Quorum {
         }
         let mut messages = ready.take_persisted_messages();
         let at_once = ready.take_messages();
-        let is_term_durable = !has_term && self.journal.is_term_durable() || planted::is(Bug::MessagesBeforeTerm);
-        if is_term_durable {
+        let is_term_durable = !has_term && self.journal.is_term_durable();
+        if is_term_durable || !at_once.is_empty() && planted::is(Bug::MessagesBeforeTerm) {
             self.send(at_once);
         } else {
             messages.extend(at_once);

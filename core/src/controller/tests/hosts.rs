@@ -246,7 +246,7 @@ fn a_controller_that_loses_the_lead_takes_back_what_nobody_has_seen() {
 }
 
 #[test]
-pub(super) fn a_new_controller_decides_on_all_that_its_log_holds() {
+fn a_new_controller_decides_on_all_that_its_log_holds() {
     let mut hosts = Hosts::new();
     // The entry reaches another member, whose answer does not come back.
     let now = hosts.now;

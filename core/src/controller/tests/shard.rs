@@ -287,7 +287,7 @@ fn a_full_disk_keeps_a_broker_from_starting() {
 }
 
 #[test]
-pub(super) fn a_failed_sync_halts_the_broker() {
+fn a_failed_sync_halts_the_broker() {
     let mut driver = Driver::open(&MemoryDisk::new(), 1);
     driver.begin();
     let token = driver.syncs.remove(0);

@@ -19,6 +19,7 @@ use super::gather::Gather;
 use crate::group::{GroupCall, GroupResponse};
 use crate::ids::{PartitionId, PartitionIndex, ShardId, Ticket};
 use crate::metadata::{Image, OFFSETS_TOPIC};
+use crate::planted::{self, Bug};
 
 /// A request in progress.
 pub(super) struct GroupsCall {
@@ -98,7 +99,8 @@ impl GroupsCall {
 fn coordinator_of(context: &Context<'_>, group: &str) -> Result<PartitionId, ErrorCode> {
     let partition = coordinator_partition(context.image, group).ok_or(ErrorCode::NotCoordinator)?;
     let leader = context.image.partition(partition).and_then(|state| state.leader);
-    if leader == Some(context.config.node_id) { Ok(partition) } else { Err(ErrorCode::NotCoordinator) }
+    let is_here = leader == Some(context.config.node_id) || planted::is(Bug::DeposedCoordinatorAnswers);
+    if is_here { Ok(partition) } else { Err(ErrorCode::NotCoordinator) }
 }
 
 /// The partition of `__consumer_offsets` that a group belongs to; none before the topic is there.

@@ -8,6 +8,7 @@ use crate::group::event::GroupEvent;
 use crate::group::request::{GroupResponse, join_error, member_response, sync_error};
 use crate::group::timers::GroupTimer;
 use crate::group::{GroupId, MemberId};
+use crate::planted::{self, Bug};
 use crate::replicated::Origin;
 
 impl Classic<'_, '_> {
@@ -53,6 +54,9 @@ impl Classic<'_, '_> {
         match self.group.member(id) {
             // The answer to its request begins the session anew.
             Some(member) if member.is_heard_of() => return,
+            Some(_) if self.group.state == State::PreparingRebalance(None) && planted::is(Bug::JoinNeverCompletes) => {
+                return;
+            }
             Some(_) => {}
             None if self.group.pending_join.contains(id) => {}
             None => return,

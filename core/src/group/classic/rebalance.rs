@@ -8,6 +8,7 @@ use super::{Classic, Initial, State};
 use crate::group::MemberId;
 use crate::group::request::{GroupResponse, sync_error};
 use crate::group::timers::GroupTimer;
+use crate::planted::{self, Bug};
 
 /// How long a new member may wait for its first generation.
 pub(super) const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
@@ -84,6 +85,7 @@ impl Classic<'_, '_> {
                 self.group.state = State::PreparingRebalance(Some(initial));
                 self.draft.set_timer(&self.id, GroupTimer::Join, delay);
             }
+            None if planted::is(Bug::JoinNeverCompletes) => {}
             _ => self.complete_join(),
         }
     }

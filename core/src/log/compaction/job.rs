@@ -243,9 +243,9 @@ impl Rules {
 
     /// Whether a tombstone or a marker may go.
     fn is_over(&self, header: &BatchHeader, offset: Offset) -> bool {
-        let is_everywhere = offset < self.tombstones_until || planted::is(Bug::TombstonesWaitForNobody);
         let is_old = header.delete_horizon().is_some_and(|horizon| self.now >= horizon);
-        is_everywhere && (is_old || planted::is(Bug::TombstonesGoAtOnce))
+        (is_old || planted::is(Bug::TombstonesGoAtOnce))
+            && (offset < self.tombstones_until || planted::is(Bug::TombstonesWaitForNobody))
     }
 
     /// A marker stays as long as a record of its transaction, and then until its horizon.

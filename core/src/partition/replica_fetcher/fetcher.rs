@@ -13,7 +13,6 @@ use highwater_wire::{ErrorCode, Uuid};
 use super::{FetchNumber, FetchedRow, Identity, Position};
 use crate::config::FetcherConfig;
 use crate::ids::{LeaderEpoch, PartitionId, PartitionIndex, TopicId};
-use crate::planted::{self, Bug};
 use crate::time::Instant;
 
 /// A fetch loop.
@@ -182,7 +181,7 @@ impl Fetcher {
         backoff: Duration,
     ) -> Vec<FetchedRow> {
         let is_late = self.in_flight.as_ref().is_none_or(|fetch| fetch.number != number);
-        if is_late && !planted::is(Bug::LateFetchApplied) {
+        if is_late {
             return Vec::new();
         }
         let is_full = self.in_flight.take().is_some_and(|fetch| fetch.is_full);
@@ -220,8 +219,7 @@ impl Fetcher {
     /// Where a partition stood when it was asked for, if it is still followed in that leader epoch.
     fn asked(&self, partition: PartitionId) -> Option<Position> {
         let entry = self.partitions.get(&partition)?;
-        let is_same = |sent: &Position| sent.leader_epoch == entry.leader_epoch || planted::is(Bug::LateFetchApplied);
-        entry.told.filter(is_same)
+        entry.told.filter(|sent| sent.leader_epoch == entry.leader_epoch)
     }
 
     /// A request will not be answered: what the other side knows is unknown.

@@ -18,10 +18,26 @@ fn search() -> (Option<(u64, String)>, Vec<&'static str>) {
 #[test]
 fn every_bug_of_replication_is_found() {
     std::panic::set_hook(Box::new(|_| {}));
-    let of_logs =
-        [("recovered-counts-as-synced", Bug::RecoveredCountsAsSynced), ("ack-before-sync", Bug::AckBeforeSync)];
+    let bugs = [
+        Bug::TruncateToHighWatermark,
+        Bug::EpochEndWithoutEpoch,
+        Bug::FetchWithoutFencing,
+        Bug::FollowerAtOldEpochCounts,
+        Bug::LateFetchApplied,
+        Bug::HighWatermarkBelowMinimum,
+        Bug::TruncationSkippedForSameLeader,
+        Bug::TruncationAfterUnfollow,
+        Bug::HighWatermarkStuckAfterShrink,
+        Bug::FetchBeforeSync,
+        Bug::ParkedAcrossEpochs,
+        Bug::AckOnLocalAppend,
+        Bug::FetchToLogEnd,
+        Bug::RecoveredCountsAsSynced,
+        Bug::AckBeforeSync,
+    ];
     let mut missed = Vec::new();
-    for (name, bug) in Bug::REPLICATION.into_iter().chain(of_logs) {
+    for bug in bugs {
+        let name = bug.name();
         plant(Some(bug));
         let (history, stories) = search();
         plant(None);

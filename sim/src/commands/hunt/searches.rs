@@ -7,15 +7,27 @@ use std::time::{Duration, Instant};
 
 use highwater_sim::case::{Case, FaultClass};
 use highwater_sim::options::Variation;
-use highwater_sim::plant::Plant;
+use highwater_sim::plant::Bug;
+use highwater_sim::runner::run_seed;
 
 use super::table::{Row, Table};
 use super::{Hunt, SEEDS_MAX};
 use crate::commands::flaws::{Flaw, Search, search};
 use crate::commands::planted::by_worlds;
 
-/// Bugs that share the worlds in which nothing is planted.
-const TOGETHER: usize = 8;
+/// Bugs that no world is known to show: they are searched for only by name.
+const UNFOUND: &[Bug] = &[
+    Bug::LaggingMemberKept,
+    Bug::EpochNotEnded,
+    Bug::RecoveryPointKept,
+    Bug::SameTermAfterMove,
+    Bug::UnfencedBeforeCaughtUp,
+    Bug::CleanStopOfAnyStart,
+    Bug::ExpiresWhileUsed,
+    Bug::FailureToldOnce,
+    Bug::LackNotTold,
+    Bug::CachedRecordsForgotten,
+];
 
 /// How many times the median number of seeds a bug is searched for without a class of faults.
 const WITHOUT_CLASS_TIMES: u64 = 10;
@@ -27,19 +39,14 @@ const WITHOUT_CLASS_TIMES: u64 = 10;
 pub fn run(hunt: &Hunt) -> io::Result<ExitCode> {
     let until = hunt.minutes.map(|minutes| Instant::now() + Duration::from_secs_f64(minutes * 60.0));
     let mut table = Table::read()?;
-    let is_wanted = |plant: &Plant| match hunt.only.is_empty() {
-        true => table.last_run(*plant).is_some(),
+    let is_wanted = |plant: &Bug| match hunt.only.is_empty() {
+        true => !UNFOUND.contains(plant),
         false => hunt.only.contains(plant),
     };
-    let mut wanted: Vec<Plant> = Plant::all().filter(is_wanted).collect();
+    let mut wanted: Vec<Bug> = Bug::ALL.iter().copied().filter(is_wanted).collect();
     wanted.sort_by_key(|plant| table.last_run(*plant));
     let mut all_found = true;
-    let mut sets: Vec<(Variation, Vec<Plant>)> = Vec::new();
     for (variation, plants) in by_worlds(wanted.into_iter()) {
-        sets.extend(plants.chunks(TOGETHER).map(|plants| (variation.clone(), plants.to_vec())));
-    }
-    sets.sort_by_key(|(_, plants)| table.last_run(plants[0]));
-    for (variation, plants) in sets {
         let Some(hunted) = hunt_together(hunt, &plants, &variation, until) else {
             println!("the time is up: the other rows stay as they are");
             return Ok(ExitCode::FAILURE);
@@ -47,9 +54,9 @@ pub fn run(hunt: &Hunt) -> io::Result<ExitCode> {
         // Another hunt may have written rows meanwhile.
         table = Table::read()?;
         for hunted in hunted {
-            let row = hunted.row(&table);
+            let row = hunted.row(&variation);
             println!("{row}");
-            all_found &= hunted.median().is_some();
+            all_found &= !hunted.has_red_seed && hunted.seeds().iter().all(Option::is_some);
             table.set(row);
         }
         table.write()?;
@@ -59,19 +66,26 @@ pub fn run(hunt: &Hunt) -> io::Result<ExitCode> {
 
 /// What all searches for one bug have found.
 struct Hunted {
-    plant: Plant,
+    plant: Bug,
     searches: Vec<Search>,
-    /// The classes of faults without which it was not found, if somebody has looked.
-    needs: Option<BTreeSet<FaultClass>>,
+    /// The classes of faults without which it was not found.
+    needs: BTreeSet<FaultClass>,
+    has_red_seed: bool,
     took: Duration,
 }
 
 /// Searches for some bugs as often as somebody wants. None if the time is up before.
-fn hunt_together(hunt: &Hunt, plants: &[Plant], variation: &Variation, until: Option<Instant>) -> Option<Vec<Hunted>> {
+fn hunt_together(hunt: &Hunt, plants: &[Bug], variation: &Variation, until: Option<Instant>) -> Option<Vec<Hunted>> {
     let is_late = || until.is_some_and(|until| Instant::now() >= until);
     let mut hunted: Vec<Hunted> = plants
         .iter()
-        .map(|plant| Hunted { plant: *plant, searches: Vec::new(), needs: None, took: Duration::ZERO })
+        .map(|plant| Hunted {
+            plant: *plant,
+            searches: Vec::new(),
+            needs: BTreeSet::new(),
+            has_red_seed: false,
+            took: Duration::ZERO,
+        })
         .collect();
     for number in 0..hunt.searches {
         let begun = plants.iter().map(|plant| Search::new(Flaw::Planted(*plant), hunt.seeds)).collect();
@@ -81,28 +95,24 @@ fn hunt_together(hunt: &Hunt, plants: &[Plant], variation: &Variation, until: Op
         }
         hunted.iter_mut().zip(done).for_each(|(hunted, search)| hunted.add(search));
     }
-    if hunt.classes {
-        learn_classes(&mut hunted, variation, until);
-    }
+    learn_classes(&mut hunted, variation, until);
     (!is_late()).then_some(hunted)
 }
 
 /// Searches once more without each class of faults that a bug may need.
 fn learn_classes(hunted: &mut [Hunted], variation: &Variation, until: Option<Instant>) {
-    let suspects: Vec<BTreeSet<FaultClass>> = hunted.iter().map(|hunted| hunted.suspects(variation)).collect();
-    hunted.iter_mut().for_each(|hunted| hunted.needs = hunted.median().map(|_| BTreeSet::new()));
     for class in FaultClass::ALL {
-        let may_need = |index: &usize| suspects[*index].contains(&class);
-        let asked: Vec<usize> = (0..hunted.len()).filter(may_need).collect();
-        let begun = asked.iter().map(|index| {
-            let seeds = hunted[*index].median().unwrap_or_default() * WITHOUT_CLASS_TIMES;
-            Search::new(Flaw::Planted(hunted[*index].plant), seeds)
-        });
         let without = Variation { without: vec![class], ..variation.clone() };
-        for (index, search) in asked.iter().zip(search(begun.collect(), 0, &without, until)) {
-            hunted[*index].took += search.took;
+        let asked: Vec<&mut Hunted> =
+            hunted.iter_mut().filter(|hunted| hunted.may_need(class, variation, &without)).collect();
+        let begun = asked.iter().map(|hunted| {
+            Search::new(Flaw::Planted(hunted.plant), hunted.median().unwrap_or_default() * WITHOUT_CLASS_TIMES)
+        });
+        let done = search(begun.collect(), 0, &without, until);
+        for (hunted, search) in asked.into_iter().zip(done) {
+            hunted.account(&search);
             if search.found.is_none() {
-                hunted[*index].needs.get_or_insert_default().insert(class);
+                hunted.needs.insert(class);
             }
         }
     }
@@ -110,8 +120,13 @@ fn learn_classes(hunted: &mut [Hunted], variation: &Variation, until: Option<Ins
 
 impl Hunted {
     fn add(&mut self, search: Search) {
-        self.took += search.took;
+        self.account(&search);
         self.searches.push(search);
+    }
+
+    fn account(&mut self, search: &Search) {
+        self.took += search.took;
+        self.has_red_seed |= search.has_red_seed;
     }
 
     /// How many seeds each search took, the fewest first; those that found nothing come last.
@@ -128,30 +143,33 @@ impl Hunted {
         *seeds.get(seeds.len().checked_sub(1)? / 2)?
     }
 
-    /// The classes that struck in every world that has found the bug: the others it can do without.
-    fn suspects(&self, variation: &Variation) -> BTreeSet<FaultClass> {
-        let found = self.searches.iter().filter_map(|search| search.found);
-        let classes = found.map(|(seed, _)| Case::of_seed(seed, variation).classes());
-        classes.reduce(|all, classes| &all & &classes).unwrap_or_default()
+    /// The seeds that have found the bug.
+    fn finds(&self) -> impl Iterator<Item = u64> {
+        self.searches.iter().filter_map(|search| Some(search.found?.0))
     }
 
-    fn row(&self, table: &Table) -> Row {
+    /// Whether every world that has found the bug has faults of a class, and holds without them.
+    fn may_need(&self, class: FaultClass, variation: &Variation, without: &Variation) -> bool {
+        let flawed = Variation { plant: Some(self.plant), ..without.clone() };
+        self.median().is_some()
+            && self.finds().all(|seed| Case::of_seed(seed, variation).classes().contains(&class))
+            && self.finds().all(|seed| run_seed(seed, &flawed, None).violation.is_none())
+    }
+
+    fn row(&self, variation: &Variation) -> Row {
         let properties: BTreeSet<&str> = self.searches.iter().filter_map(|search| Some(search.found?.1)).collect();
         let most = self.searches.iter().map(|search| search.seeds).max().unwrap_or_default();
         let seeds = |found: Option<u64>| found.map_or_else(|| format!("> {most}"), |seeds| seeds.to_string());
-        let needs = self.needs.as_ref().map(|needs| match needs.is_empty() {
-            true => "none".to_owned(),
-            false => needs.iter().map(FaultClass::to_string).collect::<Vec<_>>().join(", "),
-        });
         Row {
             plant: self.plant,
             properties: properties.into_iter().collect::<Vec<_>>().join(", "),
-            needs: needs.unwrap_or_else(|| table.needs(self.plant)),
+            needs: self.needs.iter().map(FaultClass::to_string).collect::<Vec<_>>().join(", "),
+            world: self.finds().next().map(|seed| format!("`{seed}{variation}`")).unwrap_or_default(),
             median: seeds(self.median()),
             worst: seeds(self.seeds().last().copied().flatten()),
             searches: self.searches.len() as u64,
             last_run: super::table::today(),
-            seconds: Some(self.took.as_secs().max(1)),
+            seconds: self.took.as_secs().max(1),
         }
     }
 }

@@ -5,7 +5,8 @@ use std::io;
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use highwater_sim::plant::Plant;
+use highwater_sim::case::FaultClass;
+use highwater_sim::plant::Bug;
 
 use crate::commands::planted::properties;
 use crate::commands::sources::in_project;
@@ -14,21 +15,15 @@ const BEGIN: &str = "<!-- written by `sim hunt` from here -->\n";
 const END: &str = "<!-- to here -->\n";
 
 const HEAD: &str = "\
-| planted bug | what notices | faults that it needs | seeds: median | worst | searches | last run | seconds |
-|---|---|---|---|---|---|---|---|
+| planted bug | what notices | faults that it needs | seeds: median | worst | searches | a world that finds it | last run | seconds |
+|---|---|---|---|---|---|---|---|---|
 ";
-
-/// What nobody has looked for yet.
-const UNKNOWN: &str = "?";
-
-/// What the core's sources say of each bug.
-const BUGS: &str = include_str!("../../../../core/src/planted.rs");
 
 /// One bug, and what came of the searches for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
     /// The bug.
-    pub plant: Plant,
+    pub plant: Bug,
     /// The properties that were violated.
     pub properties: String,
     /// The classes of faults without which it is not found.
@@ -39,10 +34,12 @@ pub struct Row {
     pub worst: String,
     /// How many searches there were.
     pub searches: u64,
-    /// The day of the last one.
+    /// A seed that finds it, and the options of all searches.
+    pub world: String,
+    /// The day of the last search.
     pub last_run: String,
-    /// How long their worlds took one after another, if somebody has looked.
-    pub seconds: Option<u64>,
+    /// How long their worlds took one after another.
+    pub seconds: u64,
 }
 
 /// The page, and the table in it.
@@ -89,22 +86,19 @@ impl Table {
     pub fn set(&mut self, row: Row) {
         self.rows.retain(|known| known.plant != row.plant);
         self.rows.push(row);
-        let place = |row: &Row| Plant::all().position(|plant| plant == row.plant);
+        let place = |row: &Row| Bug::ALL.iter().copied().position(|plant| plant == row.plant);
         self.rows.sort_by_key(place);
     }
 
     /// The day on which a bug was searched for last.
-    pub fn last_run(&self, plant: Plant) -> Option<String> {
-        self.row(plant).map(|row| row.last_run.clone())
+    pub fn last_run(&self, plant: Bug) -> Option<String> {
+        self.rows.iter().find(|row| row.plant == plant).map(|row| row.last_run.clone())
     }
 
-    /// What is known of the classes of faults that a bug needs.
-    pub fn needs(&self, plant: Plant) -> String {
-        self.row(plant).map_or_else(|| UNKNOWN.to_owned(), |row| row.needs.clone())
-    }
-
-    fn row(&self, plant: Plant) -> Option<&Row> {
-        self.rows.iter().find(|row| row.plant == plant)
+    /// The names that no row has in a column.
+    fn unnamed(&self, mut names: Vec<String>, column: fn(&Row) -> &str) -> String {
+        names.retain(|name| !self.rows.iter().any(|row| column(row).split(", ").any(|named| named == name)));
+        names.join(", ")
     }
 }
 
@@ -112,15 +106,17 @@ impl Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rows = String::new();
         self.rows.iter().try_for_each(|row| writeln!(rows, "{row}"))?;
-        let (bugs, seconds) = (self.rows.len(), self.rows.iter().filter_map(|row| row.seconds).sum::<u64>());
+        let (bugs, seconds) = (self.rows.len(), self.rows.iter().map(|row| row.seconds).sum::<u64>());
         let missed = self.rows.iter().filter(|row| row.median.starts_with('>')).count();
         let sum = format!(
             "\n{bugs} bugs, {missed} of them not found by most searches; all searches together took {} minutes on one core.\n",
             seconds.div_ceil(60)
         );
-        let mut idle = properties();
-        idle.retain(|name| !self.rows.iter().any(|row| row.properties.split(", ").any(|tripped| tripped == name)));
-        let idle = format!("\nProperties that none of these bugs trips first: {}.\n", idle.join(", "));
+        let idle = format!(
+            "\nClasses of faults that none of these bugs needs: {}.\n\nProperties that none trips first: {}.\n",
+            self.unnamed(FaultClass::ALL.map(|class| class.to_string()).into(), |row| &row.needs),
+            self.unnamed(properties(), |row| &row.properties)
+        );
         write!(f, "{}{BEGIN}{HEAD}{rows}{sum}{idle}{END}{}", self.before, self.after)
     }
 }
@@ -129,7 +125,9 @@ impl Row {
     /// Reads a row. Others than those of known bugs are none.
     fn parse(line: &str) -> Option<Self> {
         let cells: Vec<&str> = line.strip_prefix('|')?.strip_suffix('|')?.split('|').map(str::trim).collect();
-        let [bug, properties, needs, median, worst, searches, last_run, seconds] = cells[..] else { return None };
+        let [bug, properties, needs, median, worst, searches, world, last_run, seconds] = cells[..] else {
+            return None;
+        };
         Some(Self {
             plant: bug.rsplit('`').nth(1)?.parse().ok()?,
             properties: properties.to_owned(),
@@ -137,32 +135,22 @@ impl Row {
             median: median.to_owned(),
             worst: worst.to_owned(),
             searches: searches.parse().ok()?,
+            world: world.to_owned(),
             last_run: last_run.to_owned(),
-            seconds: seconds.parse().ok(),
+            seconds: seconds.parse().ok()?,
         })
     }
 }
 
 impl Display for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { plant, properties, needs, median, worst, searches, last_run, seconds } = self;
-        let what = describe(*plant);
-        let seconds = seconds.map_or_else(|| UNKNOWN.to_owned(), |seconds| seconds.to_string());
+        let Self { plant, properties, needs, median, worst, searches, world, last_run, seconds } = self;
+        let what = plant.description().trim_end_matches('.');
         write!(
             f,
-            "| {what} (`{plant}`) | {properties} | {needs} | {median} | {worst} | {searches} | {last_run} | {seconds} |"
+            "| {what} (`{plant}`) | {properties} | {needs} | {median} | {worst} | {searches} | {world} | {last_run} | {seconds} |"
         )
     }
-}
-
-/// What the core's sources say that a bug is.
-fn describe(plant: Plant) -> String {
-    let name = format!("{:?},", plant.bug);
-    let lines: Vec<&str> = BUGS.lines().map(str::trim).collect();
-    let at = lines.iter().position(|line| *line == name).unwrap_or_default();
-    let mut said: Vec<&str> = lines[..at].iter().rev().map_while(|line| line.strip_prefix("/// ")).collect();
-    said.reverse();
-    said.join(" ").trim_end_matches('.').to_owned()
 }
 
 /// The day, as in 2026-12-21.
@@ -192,12 +180,13 @@ mod tests {
         Row {
             plant: name.parse().unwrap(),
             properties: "StrongIsr".to_owned(),
-            needs: UNKNOWN.to_owned(),
+            needs: String::new(),
+            world: "`7 --brokers 3`".to_owned(),
             median: median.to_owned(),
             worst: "9".to_owned(),
             searches: 5,
             last_run: date(0),
-            seconds: Some(61),
+            seconds: 61,
         }
     }
 
@@ -212,17 +201,6 @@ mod tests {
         read.set(row("two-owners", "> 20"));
         assert_eq!(read.rows, [row("ack-before-sync", "3"), row("two-owners", "> 20")]);
         assert!(read.to_string().starts_with("before\n") && read.to_string().ends_with("after\n"));
-    }
-
-    #[test]
-    fn every_bug_is_described() {
-        for plant in Plant::all() {
-            assert!(describe(plant).len() > 10, "{plant}: {}", describe(plant));
-        }
-        assert_eq!(
-            describe("two-owners".parse().unwrap()),
-            "A member of a consumer group gets partitions that others have not given up"
-        );
     }
 
     #[test]

@@ -35,13 +35,12 @@ mod planted_bugs {
 
     /// Worlds until a bug is found, or that its story finds it, and what notices.
     fn search(bug: Bug) -> Option<String> {
-        let world = |seed: u64| failure(|| run(seed, if seed % 2 == 0 { 3 } else { 5 }, Faults::all()));
+        let world = |seed: u64| failure(|| run(seed, if seed.is_multiple_of(2) { 3 } else { 5 }, Faults::all()));
         let story: fn() = match bug {
             Bug::MessagesBeforeTerm => stories::a_leader_tells_nobody_of_a_term_that_it_may_forget,
             Bug::SnapshotCountsUnsynced => stories::what_a_snapshot_covers_stays_until_the_snapshot_is_durable,
             Bug::NoCheckQuorum => stories::a_leader_that_nobody_hears_steps_down_and_another_one_leads,
-            Bug::DecideOnCommitted => crate::controller::host_tests::a_new_controller_decides_on_all_that_its_log_holds,
-            Bug::FailedSyncIgnored => crate::controller::shard_tests::a_failed_sync_halts_the_broker,
+
             _ => return (0..3000).find_map(|seed| Some(format!("{} worlds: {}", seed + 1, world(seed)?))),
         };
         failure(story).map(|what| format!("its story: {what}"))
@@ -50,10 +49,19 @@ mod planted_bugs {
     #[test]
     fn every_bug_of_a_quorum_is_found() {
         std::panic::set_hook(Box::new(|_| {}));
-        let of_logs =
-            [("recovery-without-checksum", Bug::RecoveryWithoutChecksum), ("torn-tail-kept", Bug::TornTailKept)];
+        let bugs = [
+            Bug::PersistedBeforeSync,
+            Bug::VoteNotPersisted,
+            Bug::MessagesBeforeTerm,
+            Bug::NoCheckQuorum,
+            Bug::CutTooMuch,
+            Bug::SnapshotCountsUnsynced,
+            Bug::RecoveryWithoutChecksum,
+            Bug::TornTailKept,
+        ];
         let mut missed = Vec::new();
-        for (name, bug) in Bug::QUORUM.into_iter().chain(of_logs) {
+        for bug in bugs {
+            let name = bug.name();
             plant(Some(bug));
             let found = search(bug);
             plant(None);

@@ -1,0 +1,131 @@
+//! Worlds in which leaders change all the time, and faults wait for the moments in which they do most harm.
+//!
+//! A world draws a few tactics, each a moment and a fault, and repeats them. So it happens several times in a row that a new leader is
+//! cut off, or that a follower dies when it is about to join the ISR.
+
+use std::time::Duration;
+
+use super::{FAULTS_FROM, Kind, Options, Variation};
+use crate::clock::SimTime;
+use crate::disk::Hang;
+use crate::faults::{Death, Fault, Moment, Strike, Whom, Worse};
+use crate::rng::{Concern, Stream};
+
+/// Worlds in a thousand of those that have enough brokers.
+const PER_MILLE: u32 = 250;
+
+/// With fewer brokers, nothing is decided while one is struck.
+const BROKERS_MIN: usize = 3;
+
+/// How often a tactic is one for both ends of a moment: leader and follower.
+const BOTH_PER_MILLE: u32 = 600;
+
+/// Such worlds in a thousand in which disks are lost.
+const LOSES_DISKS_PER_MILLE: u32 = 250;
+
+impl Options {
+    /// Lays ambushes in some worlds. Of the faults that were drawn, only those stay that the variation asks for.
+    pub(super) fn with_ambushes(mut self, seed: u64, variation: &Variation) -> Self {
+        let is_drawn = Stream::new(seed, Concern::Ambushes, 0).chance(PER_MILLE);
+        if self.brokers.len() < BROKERS_MIN || !self.becomes(Kind::Ambushed, variation.kind, is_drawn) {
+            return self;
+        }
+        let rng = &mut Stream::new(seed, Concern::Ambushes, 1);
+        // A long session outlasts every cut: what the broker has sent meanwhile arrives late, and still counts.
+        let session = if rng.chance(300) { 1_500 } else { rng.between(200, 500) };
+        self.configure_brokers(&[
+            ("controller.quorum.election.timeout.ms", rng.between(300, 500)),
+            ("broker.session.timeout.ms", session),
+            ("broker.heartbeat.interval.ms", session.min(400) / 4),
+            ("replica.lag.time.max.ms", rng.between(200, 1_000)),
+        ]);
+        let loses_disks = rng.chance(LOSES_DISKS_PER_MILLE);
+        for topic in &mut self.topics {
+            // The fault budget lets a disk go only while every record counts on two.
+            let insync_min = if loses_disks { 2 } else { rng.between(1, 2) };
+            topic.replicate(rng.between(2, 3) as i16, insync_min as i16);
+            topic.delete_records |= rng.chance(300);
+        }
+        // They write until the end.
+        self.producers.iter_mut().for_each(|producer| producer.think = producer.think.slowed(2));
+        self.faults.retain(|strike| variation.with.contains(&strike.class()));
+        let (stirs, faults): (&[Draw], &[Draw]) = match loses_disks {
+            true => (&[kill, apart, wipe], &[wipe, apart, unheard]),
+            false => (&[kill, apart], &[kill, power_loss, apart, unheard, slow_disk]),
+        };
+        let stir = *rng.pick(stirs);
+        let tactics: Vec<_> = draw_moments(rng).into_iter().map(|moment| (moment, *rng.pick(faults))).collect();
+        let mut at = FAULTS_FROM + Duration::from_millis(rng.below(500));
+        while at < self.heal_at {
+            self.faults.push(Strike { at, whom: Whom::LeaderOf(0, 0), fault: stir(rng) });
+            self.faults.extend(tactics.iter().map(|(moment, draw)| Strike {
+                at,
+                whom: Whom::Next(*moment),
+                fault: draw(rng),
+            }));
+            at = at + Duration::from_millis(rng.between(500, 1_500));
+        }
+        if rng.chance(300) {
+            let fault = Worse::Repeat.draw(self.heal_at.since(SimTime(0)), rng);
+            self.faults.push(Strike { at: SimTime(0), whom: Whom::Broker(0), fault });
+        }
+        self.faults.sort_by_key(|strike| strike.at);
+        self
+    }
+}
+
+/// Draws one fault of a kind.
+type Draw = fn(&mut Stream) -> Fault;
+
+fn draw_moments(rng: &mut Stream) -> Vec<Moment> {
+    let mut moments = Vec::new();
+    for _ in 0..rng.between(1, 2) {
+        let moment = *rng.pick(&Moment::ALL);
+        let other_end = match moment {
+            Moment::Leads => Some(Moment::Follows),
+            Moment::Follows => Some(Moment::Leads),
+            Moment::Proposes => Some(Moment::IsProposed),
+            Moment::IsProposed => Some(Moment::Proposes),
+            Moment::Truncates | Moment::DropsLog | Moment::Rolls | Moment::Controls => None,
+        };
+        moments.push(moment);
+        moments.extend(other_end.filter(|_| rng.chance(BOTH_PER_MILLE)));
+    }
+    moments
+}
+
+fn lasting(rng: &mut Stream) -> Duration {
+    Duration::from_millis(rng.between(100, 1_000))
+}
+
+fn death(death: Death, rng: &mut Stream) -> Fault {
+    let is_silent = death != Death::Kill && rng.chance(300);
+    Fault::Death { death, down: Duration::from_millis(rng.skewed(10, 1_000)), again: 0, is_silent }
+}
+
+fn kill(rng: &mut Stream) -> Fault {
+    death(Death::Kill, rng)
+}
+
+fn power_loss(rng: &mut Stream) -> Fault {
+    death(Death::PowerLoss, rng)
+}
+
+fn wipe(rng: &mut Stream) -> Fault {
+    death(Death::Wipe, rng)
+}
+
+fn apart(rng: &mut Stream) -> Fault {
+    Fault::Apart(lasting(rng))
+}
+
+fn unheard(rng: &mut Stream) -> Fault {
+    Fault::Isolation { hears: true, is_heard: false, lasting: lasting(rng) }
+}
+
+fn slow_disk(rng: &mut Stream) -> Fault {
+    match rng.chance(500) {
+        true => Fault::HungDisk(Hang::Syncs, lasting(rng)),
+        false => Worse::SlowSync.draw(lasting(rng), rng),
+    }
+}

@@ -1,0 +1,97 @@
+//! What one decision of the controller may change. A wrong step is seen here at once; a record is lost by it only with more bad luck.
+//!
+//! Properties:
+//! * **IsrAsProposed**: a broker joins the ISR of a leader only if that leader has proposed this incarnation of it, for this partition
+//!   epoch (KIP-497, KIP-903).
+//! * **MovedWhenInSync**: a move ends with all of its new replicas in sync.
+//! * **RivalRefused**: a broker that is not fenced keeps its id against a process with another data directory.
+//!
+//! Deliberately absent: decisions that were committed together, so that no broker has shown the image between them.
+
+use std::collections::BTreeSet;
+
+use highwater_core::ids::{BrokerId, PartitionEpoch, PartitionId};
+use highwater_core::metadata::{Image, Partition};
+use highwater_core::partition::ReplicaView;
+
+use super::Violation;
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub struct Decisions {
+    /// Every new member that was ever proposed, with its broker epoch.
+    proposed: BTreeSet<(PartitionId, PartitionEpoch, BrokerId, i64)>,
+    /// The brokers among them that nobody has asked for yet.
+    news: Vec<usize>,
+}
+
+impl Decisions {
+    /// Takes note of what the leader of a copy proposes. Returns the brokers that it had not proposed before.
+    pub fn look(&mut self, view: &ReplicaView<'_>) -> &[usize] {
+        let known = self.news.len();
+        for (member, epoch) in
+            view.proposed.into_iter().flatten().filter(|(member, _)| !view.state.isr.contains(member))
+        {
+            if self.proposed.insert((view.partition, view.state.partition_epoch, *member, *epoch)) {
+                self.news.push(member.0 as usize - 1);
+            }
+        }
+        &self.news[known..]
+    }
+
+    /// The brokers that were proposed since this was asked last.
+    pub fn take_proposed(&mut self) -> Vec<usize> {
+        std::mem::take(&mut self.news)
+    }
+
+    /// Judges the step from one image to another, if it is one decision.
+    ///
+    /// # Errors
+    /// The first property that does not hold.
+    pub fn judge(&self, before: &Image, after: &Image) -> Result<(), Violation> {
+        if before.offset().advanced(1) != after.offset() {
+            return Ok(());
+        }
+        for (topic, index, row) in after.partitions() {
+            let id = PartitionId { topic: topic.id, index };
+            let Some(was) = before.partition(id) else { continue };
+            let unproposed =
+                self.unproposed(after, id, was, row).map(|broker| ("IsrAsProposed", broker, "in sync unproposed"));
+            let early = moved_to_early(was, row).map(|broker| ("MovedWhenInSync", broker, "moved to, and not in sync"));
+            if let Some((property, broker, what)) = unproposed.or(early) {
+                let witness = format!("broker {broker}, partition {id}: it is {what}: {was:?} becomes {row:?}");
+                return Err(Violation { property, witness });
+            }
+        }
+        has_no_rival(before, after)
+    }
+
+    /// A new member of the ISR that was neither proposed nor elected.
+    fn unproposed(&self, image: &Image, id: PartitionId, was: &Partition, row: &Partition) -> Option<BrokerId> {
+        let is_proposed = |member| {
+            image
+                .broker(member)
+                .is_some_and(|broker| self.proposed.contains(&(id, was.partition_epoch, member, broker.epoch)))
+        };
+        row.isr
+            .iter()
+            .copied()
+            .find(|&member| !was.isr.contains(&member) && row.leader != Some(member) && !is_proposed(member))
+    }
+}
+
+/// A new replica that is not in sync, although its move is over.
+fn moved_to_early(was: &Partition, row: &Partition) -> Option<BrokerId> {
+    row.replicas_before().find(|replica| was.replicas_before().all(|old| old != *replica) && !row.isr.contains(replica))
+}
+
+fn has_no_rival(before: &Image, after: &Image) -> Result<(), Violation> {
+    // The controller's own broker is never fenced, and knows that it has no rival.
+    for broker in after.brokers().filter(|broker| broker.is_fenced) {
+        if before.broker(broker.id).is_some_and(|was| !was.is_fenced && was.directory_id != broker.directory_id) {
+            let witness = format!("broker {} is not fenced, and its id goes to another directory", broker.id);
+            return Err(Violation { property: "RivalRefused", witness });
+        }
+    }
+    Ok(())
+}

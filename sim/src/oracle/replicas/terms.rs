@@ -1,0 +1,65 @@
+//! What leaders and followers may do within one leader epoch, above the high watermark too.
+//!
+//! Properties:
+//! * **OneLifeLeads**: one life of one broker leads in an epoch. The next life may have lost what followers have of it.
+//! * **LeaderAppendOnly**: a leader's log does not get shorter.
+//! * **CopiesItsLeader**: a follower takes no record of an earlier epoch that lies beyond where its leader's epoch begins.
+//! * **WatermarkKeepsUp**: a leader that has nobody to wait for shows all that it has synced.
+
+use std::collections::BTreeMap;
+
+use highwater_core::ids::{LeaderEpoch, Offset, PartitionId};
+use highwater_core::metadata::Image;
+use highwater_core::partition::ReplicaView;
+
+use super::{Failure, Seen};
+
+/// Every leader epoch in which a broker was seen to lead.
+#[derive(Debug, Default)]
+pub struct Terms(BTreeMap<(PartitionId, LeaderEpoch), Term>);
+
+#[derive(Clone, Copy, Debug)]
+struct Term {
+    /// The life of its leader.
+    life: u64,
+    /// No record of an earlier epoch lies beyond.
+    start: Offset,
+}
+
+impl Terms {
+    /// Looks at a copy that has changed. `adopted` is the image that its shard works by.
+    ///
+    /// # Errors
+    /// The first property that does not hold.
+    pub fn look(&mut self, view: &ReplicaView<'_>, adopted: &Image, before: &Seen, seen: &Seen) -> Result<(), Failure> {
+        let (key, epoch, end) = ((view.partition, seen.epoch), seen.epoch, seen.log_end);
+        let goes_on = (before.life, before.epoch) == (seen.life, epoch);
+        if !view.leads {
+            let has_taken = goes_on && end > before.log_end.max(seen.log_start);
+            let is_earlier = view.log.latest_epoch().is_some_and(|latest| latest < epoch);
+            return match has_taken && is_earlier && self.0.get(&key).is_some_and(|term| end > term.start) {
+                true => {
+                    Err(("CopiesItsLeader", format!("it takes records up to {end}, which the leader of {epoch} lacks")))
+                }
+                false => Ok(()),
+            };
+        }
+        if self.0.entry(key).or_insert(Term { life: seen.life, start: end }).life != seen.life {
+            return Err(("OneLifeLeads", format!("it leads in {epoch}, as it did before it started anew")));
+        }
+        if goes_on && end < before.log_end {
+            return Err(("LeaderAppendOnly", format!("it leads, and cuts its log from {} to {end}", before.log_end)));
+        }
+        keeps_up(view, adopted)
+    }
+}
+
+fn keeps_up(view: &ReplicaView<'_>, adopted: &Image) -> Result<(), Failure> {
+    let (state, shown, synced) = (view.state, view.high_watermark, view.log.synced_offset());
+    let is_alone =
+        || state.replicas.iter().all(|&replica| state.leader == Some(replica) || !adopted.is_unfenced(replica));
+    match shown < synced && state.isr_min == 1 && view.proposed.is_none() && is_alone() {
+        true => Err(("WatermarkKeepsUp", format!("it is alone, has synced up to {synced}, and shows up to {shown}"))),
+        false => Ok(()),
+    }
+}
