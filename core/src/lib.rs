@@ -30,6 +30,7 @@ pub mod partition;
 pub mod peer;
 pub mod planted;
 pub mod replicated;
+pub mod service;
 pub mod shard;
 pub mod time;
 
