@@ -19,6 +19,7 @@ pub mod controller;
 pub mod disk;
 pub mod event;
 pub mod gateway;
+pub mod gauge;
 pub mod group;
 pub mod ids;
 pub mod limits;

@@ -14,6 +14,7 @@ use highwater_wire::GroupRecord;
 use crate::client::Effect;
 use crate::disk::{FileSlice, LogPath, Pin};
 use crate::event::Event;
+use crate::gauge::Gauge;
 use crate::ids::{ConnectionId, JobId, ShardId, SyncToken};
 use crate::message::ShardMessage;
 use crate::replicated::{Replay, ReplayError};
@@ -54,6 +55,8 @@ pub enum Input {
     },
     /// The time of `poll_timeout` has come.
     Timeout,
+    /// The driver wants [`Outbox::gauges`]. Nothing else comes of it.
+    Measure,
     /// For so long the disk has kept a thread of this process waiting, in one call; for no time, once it answers again. Only the
     /// controller's shard is told, several times in a session of a broker.
     DiskWait(Duration),
@@ -113,6 +116,8 @@ pub struct Outbox {
     pub halt: Option<Halt>,
     /// What people and metrics may want to know.
     pub events: Vec<Event>,
+    /// The answer to [`Input::Measure`].
+    pub gauges: Vec<(Gauge, usize)>,
 }
 
 impl Outbox {
@@ -131,6 +136,7 @@ impl Outbox {
             && self.flow.is_empty()
             && self.halt.is_none()
             && self.events.is_empty()
+            && self.gauges.is_empty()
     }
 }
 

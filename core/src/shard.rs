@@ -202,6 +202,9 @@ impl<D: Disk> Machine for Shard<D> {
                 self.handle_leaders(now, events, out);
                 self.partitions.handle_timeout(now, out);
             }
+            Input::Measure => {
+                return out.gauges.extend(self.gateway.gauges().into_iter().chain(self.partitions.gauges()));
+            }
             Input::Stop => {
                 self.gateway.handle_stop(now, out);
                 self.partitions.handle_stop(now, out);

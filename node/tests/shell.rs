@@ -75,8 +75,12 @@ impl Machine for Echo {
             }
             Input::Leave => out.events.push(Event::Left),
             Input::Stop => out.halt(Halt::Stopped),
-            Input::Connection(..) | Input::Peer(..) | Input::Shard(..) | Input::JobDone { .. } | Input::DiskWait(_) => {
-            }
+            Input::Connection(..)
+            | Input::Peer(..)
+            | Input::Shard(..)
+            | Input::JobDone { .. }
+            | Input::DiskWait(_)
+            | Input::Measure => {}
         }
     }
 

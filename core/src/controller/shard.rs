@@ -28,6 +28,7 @@ use crate::config::BrokerConfig;
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::{Disk, LogPath, Pin};
 use crate::event::Event;
+use crate::gauge::Gauge;
 use crate::ids::{BootId, Incarnation, Offset, RaftId, ShardId, SyncToken};
 use crate::limits::RESERVE_INTERVAL;
 use crate::log::{RecoveryPoints, RecoveryPointsError};
@@ -523,6 +524,10 @@ impl<D: Disk> Machine for ControllerShard<D> {
             Input::DiskWait(wait) => {
                 let (cluster, mut local) = self.split();
                 cluster.note_disk_wait(now, &mut local, wait, out)
+            }
+            Input::Measure => {
+                let leads = self.host.quorum().leading_term().is_some();
+                return out.gauges.push((Gauge::ActiveController, leads.into()));
             }
             Input::Leave => {
                 self.cluster.leave(now, &self.host);

@@ -44,6 +44,7 @@ pub use groups::coordinator_partition;
 use crate::config::BrokerConfig;
 use crate::controller::ControllerResponse;
 use crate::event::Event;
+use crate::gauge::Gauge;
 use crate::group::GroupResponse;
 use crate::ids::{ConnectionId, ShardId, Ticket};
 use crate::message::PartitionResponse;
@@ -194,6 +195,11 @@ impl Gateway {
         for connection in self.connections.values_mut() {
             connection.close(CloseReason::Stopping, out);
         }
+    }
+
+    /// Its state in numbers.
+    pub fn gauges(&self) -> [(Gauge, usize); 2] {
+        [(Gauge::Connections, self.connections.len()), (Gauge::RequestBytesInProgress, self.bytes_in_progress)]
     }
 
     /// Asserts the invariants of everything in here.

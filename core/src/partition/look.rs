@@ -7,6 +7,7 @@ use super::Partitions;
 use super::leader::Leader;
 use super::replica::PartitionState;
 use crate::disk::Disk;
+use crate::gauge::Gauge;
 use crate::ids::{BrokerId, Offset, PartitionId};
 use crate::log::Log;
 use crate::metadata::Image;
@@ -31,6 +32,17 @@ impl<D: Disk> Partitions<D> {
     /// The image that the shard works by.
     pub fn adopted(&self) -> Option<&Arc<Image>> {
         self.image.as_ref()
+    }
+
+    /// Their state in numbers.
+    pub fn gauges(&self) -> [(Gauge, usize); 4] {
+        let led = || self.replicas.leaders.values().map(Leader::state);
+        [
+            (Gauge::Replicas, led().len() + self.replicas.followers.len()),
+            (Gauge::Leaders, led().len()),
+            (Gauge::UnderReplicated, led().filter(|state| state.isr.len() < state.replicas.len()).count()),
+            (Gauge::UnderMinIsr, led().filter(|state| state.isr.len() < state.isr_min).count()),
+        ]
     }
 
     /// The copies of partitions that are open, for a driver that wants to look.

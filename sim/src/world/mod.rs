@@ -15,6 +15,7 @@ mod echoes;
 mod faults;
 mod growth;
 mod judgement;
+mod leaks;
 mod leaving;
 mod losses;
 mod membership;

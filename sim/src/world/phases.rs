@@ -93,6 +93,7 @@ impl World {
             Phase::Settle => self.catch_up(),
             Phase::CatchUp => self.audit(Phase::Audit),
             Phase::Audit => {
+                self.judge_leaks();
                 let death = self.options.last_death;
                 (0..self.brokers.len()).for_each(|broker| self.last_death(broker, death));
                 self.audit(Phase::LastAudit);

@@ -21,6 +21,18 @@ fn consumer(offset: i64) -> FetchTarget {
 }
 
 #[test]
+fn a_leaders_gauges_tell_of_missing_replicas_and_then_of_too_few() {
+    let mut world = World::new(3, 2);
+    assert_eq!([world.node(1).gauges(), world.node(2).gauges()], [[1, 1, 0, 0], [1, 0, 0, 0]]);
+    for (gone, expected) in [(3, [1, 1, 1, 0]), (2, [1, 1, 1, 1])] {
+        world.kill(gone, false);
+        world.fence(gone);
+        world.settle();
+        assert_eq!(world.node(1).gauges(), expected);
+    }
+}
+
+#[test]
 fn a_record_is_acknowledged_when_every_member_of_the_isr_has_synced_it() {
     let mut world = World::new(3, 2);
     world.stuck_disks = vec![3];
