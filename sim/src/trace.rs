@@ -6,6 +6,9 @@ use std::fmt;
 use std::io::{self, Write};
 use std::rc::Rc;
 
+use highwater_core::event::Event;
+use highwater_core::ids::ShardId;
+
 use crate::clock::SimTime;
 use crate::digest::Digest;
 use crate::report::Outcome;
@@ -127,6 +130,12 @@ impl Trace {
         if let Some(story) = &self.story {
             story.tell(at, &who.to_string(), what());
         }
+    }
+
+    /// Tells what a shard of a broker reports.
+    pub fn core_event(&mut self, at: SimTime, (broker, shard): (usize, ShardId), event: &Event) {
+        self.tell(at, format_args!("broker {}/{shard}", broker + 1), || format!("{event:?}"));
+        self.record(|recorder| recorder.core_event(at, broker, event));
     }
 
     /// Lets whoever records the run take note of something, if anybody does.

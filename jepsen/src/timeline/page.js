@@ -33,7 +33,13 @@ function look(from, to) {
   keepInAddress();
 }
 
-function zoom(times, around = (view.from + view.to) / 2) {
+/// The time of the selected event if that is in sight, else the middle of the view.
+function centre() {
+  const at = run.starts[view.selected];
+  return at >= view.from && at <= view.to ? at : (view.from + view.to) / 2;
+}
+
+function zoom(times, around = centre()) {
   look(around - (around - view.from) * times, around + (view.to - around) * times);
 }
 

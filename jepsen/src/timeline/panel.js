@@ -93,7 +93,7 @@ function standingOf(lane, time, sets) {
   const down = lastOf(lane, [KIND.down], time, sets);
   if (holds(down)) return textOf(down);
   const role = lastOf(lane, [KIND.leads, KIND.follows], time, sets);
-  if (!holds(role)) return "has no copy";
+  if (!holds(role)) return "has no log open";
   const watermark = lastOf(lane, [KIND.watermark], time, sets);
   return watermark === NONE ? textOf(role) : `${textOf(role)}; ${textOf(watermark)}`;
 }

@@ -102,7 +102,7 @@ fn of_controller(event: &ControllerEvent) -> String {
         ControllerEvent::BrokerRegistered { broker, broker_epoch } => {
             format!("registers broker {broker} in epoch {broker_epoch}")
         }
-        ControllerEvent::BrokerUnfenced { broker } => format!("lets broker {broker} lead and be in sync"),
+        ControllerEvent::BrokerUnfenced { broker } => format!("unfences broker {broker}, which counts as alive again"),
         ControllerEvent::BrokerFenced { broker } => format!("fences broker {broker}, which is silent"),
         ControllerEvent::BrokerUnregistered { broker } => format!("forgets broker {broker}"),
         ControllerEvent::UncleanLeaderElected { topic, partition: id, leader, .. } => {

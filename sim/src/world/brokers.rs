@@ -170,6 +170,10 @@ impl World {
         let outbox = match broker.pace.returns(made, at) {
             None => Some(outbox),
             Some(returns) => {
+                if self.oracle.violation().is_some() {
+                    // The world ends before the calls return, and these events tell what the shard has done wrong.
+                    outbox.events.iter().for_each(|event| self.trace.core_event(at, (index, shard), event));
+                }
                 hosted.held = Some((returns, outbox));
                 let event = Event::Inside { broker: index, life: broker.life, shard, what: Inside::CallsReturn };
                 self.queue.schedule(returns, event);
@@ -305,9 +309,7 @@ impl World {
     }
 
     fn core_event(&mut self, index: usize, shard: ShardId, event: &CoreEvent) {
-        let at = self.queue.now();
-        self.trace.tell(at, format_args!("broker {}/{shard}", index + 1), || format!("{event:?}"));
-        self.trace.record(|recorder| recorder.core_event(at, index, event));
+        self.trace.core_event(self.queue.now(), (index, shard), event);
         if let Some(moment) = Moment::of(event) {
             self.maybe_ambush(moment, index);
         }
