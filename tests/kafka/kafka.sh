@@ -5,6 +5,7 @@
 #                              KAFKA_JAVA_FLAGS are more flags for it
 #   kafka_start DIR PORT       a broker on 127.0.0.1:PORT with its data in DIR; sets KAFKA_PID and KAFKA_ADDRESS once it
 #                              answers. KAFKA_PROPERTIES are more lines for its server.properties
+#   kafka_format, kafka_launch, kafka_await     its three steps, for brokers that wait for each other
 #   kafka_stop                 ends it and waits
 
 KAFKA_HOME=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -23,8 +24,13 @@ kafka_jars() {
 kafka_java() { java ${KAFKA_JAVA_FLAGS:-} -cp "$KAFKA_CLASSPATH" "-Dlog4j2.configurationFile=$KAFKA_HOME/log4j2.yaml" "$@"; }
 
 kafka_start() {
-  local dir=$1 port=$2 controller_port
-  controller_port=$(free_port)
+  kafka_format "$1" "$2" "$(free_port)"
+  kafka_launch "$1"
+  kafka_await "$1" "$2"
+}
+
+kafka_format() {
+  local dir=$1 port=$2 controller_port=$3
   mkdir -p "$dir"
   cat > "$dir/server.properties" << PROPERTIES
 process.roles=broker,controller
@@ -41,14 +47,21 @@ group.initial.rebalance.delay.ms=0
 ${KAFKA_PROPERTIES:-}
 PROPERTIES
   kafka_java kafka.tools.StorageTool format -t highwaterComparison00w -c "$dir/server.properties" > "$dir/format.log"
+}
+
+kafka_launch() {
+  local dir=$1
   # The heap and collector flags are those of Kafka's own start script.
   java -Xms1G -Xmx1G -server -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 \
     -XX:+ExplicitGCInvokesConcurrent -Djava.awt.headless=true -cp "$KAFKA_CLASSPATH" \
     "-Dlog4j2.configurationFile=$KAFKA_HOME/log4j2.yaml" kafka.Kafka "$dir/server.properties" \
     > "$dir/broker.log" 2>&1 < /dev/null &
   KAFKA_PID=$!
+}
+
+kafka_await() {
+  local dir=$1 port=$2 _
   KAFKA_ADDRESS=127.0.0.1:$port
-  local _
   # Java takes a while to start where others keep the machine busy.
   for _ in $(seq 900); do
     (exec 3<> "/dev/tcp/127.0.0.1/$port") 2> /dev/null && return
