@@ -103,7 +103,9 @@ pub fn worlds_of(bug: Bug) -> Variation {
         | Bug::SecondClusterFounded
         | Bug::CheckpointAheadOfSync
         | Bug::JoinsWithDeletedRecords
-        | Bug::WipedVoterVotes => (3, Some(Kind::Ambushed)),
+        | Bug::WipedVoterVotes
+        | Bug::OldSnapshotInstalled
+        | Bug::DuplicateAppendTruncates => (3, Some(Kind::Ambushed)),
         Bug::EpochStartsGuessed | Bug::TombstonesWaitForNobody => (3, Some(Kind::Forgetting)),
         Bug::LateJoinTakesPlace | Bug::CommitWrittenAhead | Bug::LateRegistrationEvicts => (3, Some(Kind::Replaced)),
         Bug::HungDiskIgnored => (3, Some(Kind::Lasting)),

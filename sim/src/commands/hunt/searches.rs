@@ -15,8 +15,9 @@ use super::{Hunt, SEEDS_MAX};
 use crate::commands::flaws::{Flaw, Search, search};
 use crate::commands::planted::by_worlds;
 
-/// Bugs that no world is known to show: they are searched for only by name.
+/// Bugs that worlds show too seldom, if at all: they are searched for only by name.
 const UNFOUND: &[Bug] = &[
+    Bug::SnapshotCountsUnsynced,
     Bug::LaggingMemberKept,
     Bug::EpochNotEnded,
     Bug::RecoveryPointKept,
