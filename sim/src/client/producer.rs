@@ -56,8 +56,8 @@ struct Queue {
     next_sequence: i32,
     /// The partition's era when the first of them was made.
     era: u32,
-    /// Where the last one begins that was acknowledged in its turn.
-    acked_at: i64,
+    /// Where those begin that were acknowledged, by their numbers.
+    acked_at: BTreeMap<u64, i64>,
     /// How many are on their way.
     in_flight: usize,
     /// Whether one may have come before the first: the log has taken it for the producer's first then.
@@ -324,10 +324,8 @@ impl Producer {
                 }
                 self.settle(place, number);
                 if let Some(queue) = self.queues.get_mut(&place) {
-                    match oldest {
-                        true => queue.acked_at = queue.acked_at.max(at),
-                        false => queue.overtaken = true,
-                    }
+                    queue.acked_at.insert(number, at);
+                    queue.overtaken |= !oldest;
                 }
             }
             Ok(ErrorCode::DuplicateSequenceNumber) if self.options.idempotent => self.settle(place, number),
@@ -350,7 +348,8 @@ impl Producer {
                 // A log lets a producer of which it knows nothing begin with any batch, be it the second (KIP-360).
                 let was_too_late = number == FIRST && queue.overtaken;
                 // Who has begun where a log starts now knows nothing of what was deleted from it; old versions do not say where.
-                let is_behind = answer.log_start_offset < 0 || answer.log_start_offset > queue.acked_at;
+                let previous_at = queue.acked_at.range(..number).next_back().map_or(0, |(_, at)| *at);
+                let is_behind = answer.log_start_offset < 0 || answer.log_start_offset > previous_at;
                 let may_be_deleted = context.oracle.loses_records(place) && is_behind;
                 let excused = !oldest || was_too_late || may_be_deleted || context.oracle.era(place) != queue.era;
                 context.oracle.require(excused, "Idempotence", || {

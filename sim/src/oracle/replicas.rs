@@ -30,6 +30,7 @@ use std::sync::Arc;
 use highwater_core::Now;
 use highwater_core::config::Flush;
 use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, TopicId};
+use highwater_core::limits::CLOCK_TRUSTED_FOR;
 use highwater_core::log::LogConfig;
 use highwater_core::metadata::{Image, Partition, Topic};
 use highwater_core::partition::{Partitions, ReplicaView};
@@ -136,7 +137,10 @@ impl Replicas {
         newest: Option<&Arc<Image>>,
         decisions: &mut Decisions,
     ) -> Result<(), Violation> {
-        let is_alone = newest.is_none_or(|image| image.brokers().nth(1).is_none());
+        // Only followers tell a shard the time: without any, it goes by its own clock after a while.
+        let has_followers = || partitions.copies().any(|view| view.leads && view.state.replicas.len() > 1);
+        let is_alone = newest.is_none_or(|image| image.brokers().nth(1).is_none())
+            || at.since(SimTime(0)) >= CLOCK_TRUSTED_FOR && !has_followers();
         let latest_ms = self.clocks.latest_ms(broker, at, now, is_alone);
         let Some(adopted) = partitions.adopted() else { return Ok(()) };
         for view in partitions.copies() {
@@ -227,12 +231,15 @@ impl Replicas {
             let partition = PartitionId { topic: topic.id, index };
             let mut complete = row.isr.iter().chain(&row.elr);
             let committed = self.committed.entry(partition).or_default();
-            if complete.clone().any(|member| *member == id) {
+            // A replica outside of the ISR may have been proposed for it already.
+            if row.replicas.contains(&id) {
                 committed.lossy.insert(id, epoch);
-                if complete.all(|member| committed.lossy.contains_key(member)) {
-                    lost.push(partition);
-                    committed.forget_before(LeaderEpoch(row.leader_epoch.0 + 1));
-                }
+            }
+            if complete.clone().any(|member| *member == id)
+                && complete.all(|member| committed.lossy.contains_key(member))
+            {
+                lost.push(partition);
+                committed.forget_before(LeaderEpoch(row.leader_epoch.0 + 1));
             }
         }
         lost

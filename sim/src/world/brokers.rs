@@ -358,12 +358,12 @@ impl World {
                 self.stop_process(index);
             }
             CoreEvent::ReplicaLeft { partition, .. } => _ = process.left.insert(*partition),
-            CoreEvent::BecameFollower { partition, .. } => {
+            CoreEvent::BecameFollower { partition, .. } | CoreEvent::BecameLeader { partition, .. } => {
                 if process.left.remove(partition) {
                     self.judge_return(index, *partition);
                 }
             }
-            CoreEvent::ClusterFounded { .. } | CoreEvent::LogRecovered { .. } | CoreEvent::BecameLeader { .. } => {}
+            CoreEvent::ClusterFounded { .. } | CoreEvent::LogRecovered { .. } => {}
         }
     }
 
