@@ -293,7 +293,7 @@ pub struct FetchingReplica {
 pub enum ProbeOutcome {
     /// About so many bytes can be read; 0 only if there are none.
     Bytes(u64),
-    /// The same, and the reader, a replica, does not know the high watermark yet: there is nothing to wait for.
+    /// The same, and the reader, a replica, does not know the high watermark yet, or is called: there is nothing to wait for.
     News(u64),
     /// Reading will answer an error or a divergence: there is nothing to wait for.
     Refused,

@@ -249,6 +249,8 @@ bugs! {
     SequenceGapAccepted = "sequence-gap-accepted",
     /// A coordinator goes on answering when another broker leads its partition.
     DeposedCoordinatorAnswers = "deposed-coordinator-answers",
+    /// A coordinator tells stable offsets without asking its followers whether it still leads.
+    ReadWithoutRollCall = "read-without-roll-call",
     /// A rebalance waits for ever for a member that is gone.
     JoinNeverCompletes = "join-never-completes",
     /// A voter that has lost its disk comes back as the same member.

@@ -61,6 +61,8 @@ pub struct GroupAsk {
     pub client: Client,
     /// Whether the client still waits for the answer to something that it has asked before: then it must see what becomes of that.
     pub is_behind: bool,
+    /// Whether the client would rather wait than be told offsets that a successor of this coordinator has replaced.
+    pub requires_stable: bool,
     /// What it asks.
     pub call: Box<GroupCall>,
 }

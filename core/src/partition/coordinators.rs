@@ -4,7 +4,7 @@
 //! log says is read in jobs, a slice at a time, and until that is done every request is told to come back. A new epoch,
 //! or the end of the leadership, ends the coordinator and refuses all that waits in it.
 //!
-//! Who only looks is answered at once from what is committed; who changes something waits for the replicas, but not for ever.
+//! A read is answered at once from what is committed, unless it must be [`confirmed`]. A change waits for the replicas, but not for ever.
 //!
 //! Invariants, asserted by [`Partitions::check`]:
 //! * Only partitions that are led have a coordinator.
@@ -12,13 +12,14 @@
 //!
 //! Source: Kafka's coordinator runtime, KIP-848. Deliberately absent: offsets that are committed in transactions.
 
+mod confirmed;
 #[cfg(planted)]
 mod deposed;
 mod groups;
 mod machine;
 
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,6 +71,7 @@ struct Hosting<M: Coordinator> {
     phase: Phase,
     /// Requests without an answer so far.
     unanswered: BTreeMap<Origin, M::Request>,
+    unconfirmed: VecDeque<confirmed::Unconfirmed<M>>,
     /// Whether the machine has to be told of the newest image.
     image_is_new: bool,
     /// When it is told again, if it had no time for that.
@@ -169,7 +171,8 @@ impl<M: Coordinator> Hosting<M> {
 
     fn poll_timeout(&self, patience: Duration) -> Option<(Instant, Reason)> {
         let late = self.hosted.waiting_since().map(|since| (since + patience, "an answer that is not replicated"));
-        late.into_iter().chain(self.next_decision()).min()
+        let unconfirmed = self.unconfirmed.front().map(|read| (read.deadline, "a roll call of followers"));
+        late.into_iter().chain(self.next_decision()).chain(unconfirmed).min()
     }
 
     /// When the machine has to decide something by itself.
@@ -263,6 +266,7 @@ impl<D: Disk> Partitions<D> {
         let patience = M::patience(&hosted.config);
         for hosting in hosted.by_partition.values_mut() {
             hosting.refuse_late(now.mono, patience, out);
+            hosting.refuse_unconfirmed(|deadline| deadline <= now.mono, out);
         }
         let is_due = |hosting: &Hosting<M>| hosting.next_decision().is_some_and(|(at, _)| at <= now.mono);
         let all = hosted.by_partition.iter();
@@ -297,6 +301,7 @@ impl<D: Disk> Partitions<D> {
             hosted: Hosted::new(M::begin(&hosted.config, image), leader.high_watermark()),
             phase: Phase::Loading { next, end, job: None, skipped: 0 },
             unanswered: BTreeMap::new(),
+            unconfirmed: VecDeque::new(),
             image_is_new: false,
             image_retry_at: Instant(0),
             retry_at: Instant(0),
@@ -315,6 +320,7 @@ impl<D: Disk> Partitions<D> {
         #[cfg(planted)]
         self.maybe_coordinate_on::<M>(id);
         let Some(mut hosting) = M::hosted_mut(&mut self.coordinators).by_partition.remove(&id) else { return };
+        hosting.refuse_unconfirmed(|_| true, out);
         for request in hosting.unanswered.values() {
             hosting.hosted.refuse(request, Refusal::Deposed);
         }
@@ -327,7 +333,9 @@ impl<D: Disk> Partitions<D> {
     }
 
     fn stop_those<M: Coordinator>(&mut self, out: &mut Outbox) {
-        for Hosting { hosted, unanswered, .. } in M::hosted_mut(&mut self.coordinators).by_partition.values_mut() {
+        for hosting in M::hosted_mut(&mut self.coordinators).by_partition.values_mut() {
+            hosting.refuse_unconfirmed(|_| true, out);
+            let Hosting { hosted, unanswered, .. } = hosting;
             let parked: BTreeSet<Origin> = hosted.parked_origins().collect();
             for (_, request) in unanswered.extract_if(.., |origin, _| !parked.contains(origin)) {
                 hosted.refuse(&request, Refusal::Stopping);
@@ -370,8 +378,9 @@ impl<D: Disk> Partitions<D> {
     }
 
     /// Takes note of how far a partition is committed now.
-    pub(super) fn release_coordinated(&mut self, id: PartitionId, out: &mut Outbox) {
+    pub(super) fn release_coordinated(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
         self.release_this::<GroupCoordinator>(id, out);
+        self.release_confirmed::<GroupCoordinator>(now, id, out);
     }
 
     fn release_this<M: Coordinator>(&mut self, id: PartitionId, out: &mut Outbox) {

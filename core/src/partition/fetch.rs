@@ -115,11 +115,18 @@ impl<D: Disk> Partitions<D> {
         self.replicas.leaders.get(&target.partition)?.can_serve(nearby, target).then_some(nearby)
     }
 
+    /// Whether a roll call waits for this fetch to be answered.
+    fn is_called(&self, target: &FetchTarget) -> bool {
+        let is_due =
+            |reader: FetchingReplica| self.replicas.leaders[&target.partition].roll_calls.is_due(reader.broker);
+        target.replica.is_some_and(is_due)
+    }
+
     fn probe(&self, targets: &[FetchTarget]) -> Vec<ProbeOutcome> {
         let probe = |target: &FetchTarget| match self.reader(target) {
             // There is nothing to wait for here.
             Ok(_) if self.preferred_replica(target).is_some() || self.must_start_over(target) => ProbeOutcome::Refused,
-            Ok((replica, end)) => replica.probe(target, end),
+            Ok((replica, end)) => replica.probe(target, end, self.is_called(target)),
             Err(_) => ProbeOutcome::Refused,
         };
         targets.iter().map(probe).collect()
@@ -184,6 +191,9 @@ impl<D: Disk> Partitions<D> {
             Ok(outcome) => {
                 if let Some(reader) = target.replica {
                     self.note_given(now, target.partition, reader.broker, outcome.bytes());
+                    if let Some(leader) = self.replicas.leaders.get_mut(&target.partition) {
+                        leader.roll_calls.note_told(reader.broker);
+                    }
                 }
                 outcome
             }
@@ -253,13 +263,13 @@ impl Watches {
 
 impl Replica {
     /// How much a reader at `target`, who may read up to `end`, would get.
-    fn probe(&self, target: &FetchTarget, end: Offset) -> ProbeOutcome {
+    fn probe(&self, target: &FetchTarget, end: Offset, is_called: bool) -> ProbeOutcome {
         if self.position(target).is_err() {
             return ProbeOutcome::Refused;
         }
         let bytes = self.log.bytes_between(target.offset, end);
         match target.replica {
-            Some(replica) if self.has_news_for(&replica, end) => ProbeOutcome::News(bytes),
+            Some(replica) if is_called || self.has_news_for(&replica, end) => ProbeOutcome::News(bytes),
             Some(_) | None => ProbeOutcome::Bytes(bytes),
         }
     }

@@ -13,6 +13,7 @@
 
 mod isr;
 mod progress;
+mod roll_call;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -34,10 +35,13 @@ use crate::time::{Instant, Now, WallMs};
 use isr::Pending;
 pub(super) use isr::{Proposal, Verdict};
 use progress::Followers;
+pub(super) use roll_call::RollCall;
+use roll_call::RollCalls;
 
 /// A partition that this broker leads.
 pub(super) struct Leader {
     pub(super) replica: Replica,
+    pub(super) roll_calls: RollCalls,
     me: BrokerId,
     /// How long a member of the ISR may go without having caught up (`replica.lag.time.max.ms`).
     lag_max: Duration,
@@ -76,6 +80,7 @@ impl Leader {
             replica,
             me,
             lag_max,
+            roll_calls: RollCalls::default(),
             followers: Followers::default(),
             pending: Pending::default(),
             waiting_for_watermark: BTreeMap::new(),
@@ -252,7 +257,19 @@ impl Leader {
             return false;
         }
         let leader_end = self.replica.log.end_offset();
-        self.followers.note_fetch(now, image, replica, target.offset, leader_end)
+        let is_noted = self.followers.note_fetch(now, image, replica, target.offset, leader_end);
+        if is_noted {
+            self.roll_calls.note_fetch(replica.broker);
+        }
+        is_noted
+    }
+
+    /// Whether every replica that could have been elected has answered a roll call. Below the minimum, some of them are out of sync.
+    pub(super) fn is_confirmed(&self, call: RollCall) -> bool {
+        let proposed = self.proposal().into_iter().flat_map(|proposal| proposal.isr.keys());
+        let mut members = self.state().isr.iter().chain(proposed);
+        !self.is_under_minimum()
+            && members.all(|&member| member == self.me || self.roll_calls.has_answered(member, call))
     }
 
     /// Up to where tombstones may go: every replica has them, or was not heard of for too long.

@@ -416,7 +416,7 @@ impl<D: Disk> Partitions<D> {
             self.watches.mark_changed(&leader.replica.watchers);
         }
         self.produces.release(released, out);
-        self.release_coordinated(id, out);
+        self.release_coordinated(now, id, out);
     }
 
     /// Removes segments. What is too old or too much, only the leader decides; followers hear of it by where its log starts.

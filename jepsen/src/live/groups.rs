@@ -118,7 +118,7 @@ pub fn store(
 /// What is stored, if the coordinator says so; an offset is negative where there is none.
 fn load(client: &mut Client, coordinator: BrokerId, topic: Uuid) -> Option<Vec<(i32, i64)>> {
     let group = OffsetFetchRequestGroup { group_id: GROUP.to_owned(), topics: None, ..Default::default() };
-    let request = OffsetFetchRequest { groups: vec![group], ..Default::default() };
+    let request = OffsetFetchRequest { groups: vec![group], require_stable: true, ..Default::default() };
     let response = client.call(Target::Broker(coordinator), request).ok()?;
     let group = response.groups.into_iter().next().filter(|group| group.error_code == 0)?;
     let is_meant = |name: &str, id: Uuid| name == QUEUE || id == topic;

@@ -104,6 +104,7 @@ pub fn worlds_of(bug: Bug) -> Variation {
         | Bug::CheckpointAheadOfSync
         | Bug::JoinsWithDeletedRecords
         | Bug::WipedVoterVotes
+        | Bug::ReadWithoutRollCall
         | Bug::OldSnapshotInstalled
         | Bug::DuplicateAppendTruncates => (3, Some(Kind::Ambushed)),
         Bug::EpochStartsGuessed | Bug::TombstonesWaitForNobody => (3, Some(Kind::Forgetting)),

@@ -136,7 +136,7 @@ impl Membership {
             |(name, partition_indexes)| OffsetFetchRequestTopics { name, partition_indexes, ..Default::default() };
         let topics = Some(topics.into_iter().map(topic).collect());
         let group = OffsetFetchRequestGroup { group_id: self.group.clone(), topics, ..Default::default() };
-        OffsetFetchRequest { groups: vec![group], ..Default::default() }.into()
+        OffsetFetchRequest { groups: vec![group], require_stable: true, ..Default::default() }.into()
     }
 
     pub(super) fn heartbeat_request(&self) -> AnyRequest {

@@ -26,6 +26,7 @@ pub(super) struct GroupsCall {
     answers: Gather<GroupResponse>,
     asked: usize,
     assemble: Assemble,
+    requires_stable: bool,
 }
 
 /// How the coordinators' answers become the answer to the request.
@@ -44,7 +45,7 @@ enum Assemble {
 
 impl GroupsCall {
     fn new(assemble: Assemble, asks: usize) -> Self {
-        Self { answers: Gather::new(asks), asked: 0, assemble }
+        Self { answers: Gather::new(asks), asked: 0, assemble, requires_stable: false }
     }
 
     /// Asks the coordinator of a group.
@@ -60,7 +61,7 @@ impl GroupsCall {
         match at {
             Ok(partition) => {
                 let shard = ShardId::owner_of(partition, context.shards);
-                let ticket = context.ask_group(shard, partition, call);
+                let ticket = context.ask_group(shard, partition, call, self.requires_stable);
                 self.answers.expect(ticket, vec![index]);
             }
             Err(code) => self.answers.set(index, call.error_response(code)),

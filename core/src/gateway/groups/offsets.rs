@@ -85,6 +85,7 @@ impl GroupsCall {
 
     /// Looks offsets up, for one group or several.
     pub(in crate::gateway) fn fetch(context: &mut Context<'_>, request: OffsetFetchRequest) -> Self {
+        let requires_stable = request.require_stable;
         let groups = if context.version >= SEVERAL_GROUPS_VERSION { request.groups } else { vec![only_group(request)] };
         let mut asks = Vec::with_capacity(groups.len());
         let mut unknown = Vec::with_capacity(groups.len());
@@ -93,7 +94,7 @@ impl GroupsCall {
             asks.push(ask);
             unknown.push(without);
         }
-        let mut call = Self::new(Assemble::Fetch(Fetch(unknown)), asks.len());
+        let mut call = Self { requires_stable, ..Self::new(Assemble::Fetch(Fetch(unknown)), asks.len()) };
         for ask in asks {
             let group = ask.group_id.clone();
             call.ask(context, &group, GroupCall::OffsetFetch(ask));

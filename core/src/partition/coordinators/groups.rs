@@ -16,15 +16,19 @@ use crate::message::ShardMessage;
 use crate::metadata::{Image, OFFSETS_TOPIC};
 use crate::outbox::{Job, Outbox};
 use crate::partition::Partitions;
+use crate::planted::{self, Bug};
 use crate::replicated::Origin;
 use crate::time::Now;
 
 impl<D: Disk> Partitions<D> {
     /// Takes a client's request to the coordinator in one partition.
     pub fn handle_group_request(&mut self, now: Now, origin: Origin, id: PartitionId, ask: GroupAsk, out: &mut Outbox) {
-        let GroupAsk { client, is_behind, call } = ask;
+        let GroupAsk { client, is_behind, requires_stable, call } = ask;
         let request = GroupRequest::Call { origin, entropy: self.coordinators.entropy(), client, call };
-        self.ask_coordinator::<GroupCoordinator>(now, id, (origin, request), is_behind, out);
+        match requires_stable && !planted::is(Bug::ReadWithoutRollCall) {
+            true => self.ask_confirmed::<GroupCoordinator>(now, id, (origin, request), is_behind, out),
+            false => self.ask_coordinator::<GroupCoordinator>(now, id, (origin, request), is_behind, out),
+        }
     }
 }
 

@@ -12,6 +12,9 @@ use crate::oracle::{CommitAnswer, Place};
 /// The first version of OffsetCommit and OffsetFetch that members of the consumer protocol may use.
 const EPOCHS_FROM: u64 = 9;
 
+/// The first version of OffsetFetch that can ask for stable offsets, which no former coordinator may answer.
+const STABLE_FROM: i16 = 7;
+
 impl Member {
     /// Looks up where the group has got to, or commits, if there is anything to be looked up or committed.
     pub(super) fn tend_offsets(&mut self, context: &mut Context<'_>) {
@@ -51,19 +54,27 @@ impl Member {
         let newest = newest_version(places.iter(), context.oracle);
         let first = if self.options.commits_by_id { newest } else { first };
         let version = self.rng.between(first, newest) as i16;
-        let request = offset_fetch(&self.group_options.name, member, &places, version, context.oracle);
+        let mut request = offset_fetch(&self.group_options.name, member, &places, version, context.oracle);
+        let is_stable = version >= STABLE_FROM;
+        request.require_stable = is_stable;
         let asked = context.oracle.group(self.group).tick();
         let group = (self.group, self.group_options.name.as_str());
         context.notes.looks_up(context.now, self.coordinator.name(), group, asked);
-        self.coordinator.ask(request, version, Asked::Offsets(asked), context);
+        self.coordinator.ask(request, version, Asked::Offsets(asked, is_stable), context);
     }
 
-    pub(super) fn looked_up(&mut self, asked: u64, response: &OffsetFetchResponse, context: &mut Context<'_>) {
+    pub(super) fn looked_up(
+        &mut self,
+        asked: u64,
+        is_stable: bool,
+        response: &OffsetFetchResponse,
+        context: &mut Context<'_>,
+    ) {
         let found = match fetched_offsets(response, context.oracle) {
             Ok(found) => found,
             Err(error) => return self.failed("OffsetFetch", error, context),
         };
-        if context.oracle.coordinates(self.coordinator.broker(), self.group) {
+        if is_stable || context.oracle.coordinates(self.coordinator.broker(), self.group) {
             tell_offsets(self.group, asked, &found, context);
         }
         for (place, offset, _) in found {
