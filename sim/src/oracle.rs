@@ -642,6 +642,14 @@ impl Oracle {
         usize::try_from(leader.0 - 1).ok()
     }
 
+    /// The epoch in which another broker than this one has begun to coordinate a group, if one has.
+    pub fn successor(&self, broker: Option<usize>, group: usize) -> Option<LeaderEpoch> {
+        let (image, name) = (self.images.newest()?, &self.groups[group].name);
+        let (log, other) = (coordinator_partition(image, name)?, self.coordinator(name)?);
+        let epoch = image.partition(log)?.leader_epoch;
+        (other != broker? && self.replicas.epoch_at(other, log) == Some(epoch)).then_some(epoch)
+    }
+
     /// Whether a broker coordinates a group. One that did and is cut off, or waits for its disk, answers from what it knows until it hears
     /// of its successor: what it says then counts for nobody else.
     pub fn coordinates(&self, broker: Option<usize>, group: usize) -> bool {

@@ -8,7 +8,8 @@
 //!   unless the group was removed meanwhile: its next life begins at the first generation again.
 //! * **MemberKept**: a member of the classic protocol whose heartbeat was answered is not put out for its silence before its session
 //!   is over.
-//! * **CoordinatorLeads**: a broker that knows that it does not lead a group's partition accepts no heartbeat of it.
+//! * **CoordinatorLeads**: a broker that knows that it does not lead a group's partition accepts no heartbeat of it. One that has a
+//!   successor tells no stable offsets, whether it knows or not.
 //! * **FencedCommit**: what a member asks to commit after it was put out is refused.
 //! * **CommitRegression**: what is looked up is the last commit that is known to have happened, or one that was concurrent
 //!   with it or came later. A commit that was refused has not happened.

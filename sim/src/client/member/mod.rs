@@ -109,8 +109,7 @@ enum Asked {
     /// And when.
     Heartbeat(SimTime),
     Beat(Beat),
-    /// And when, and whether for stable ones.
-    Offsets(u64, bool),
+    Offsets(offsets::LookUp),
     /// Offsets, with the numbers of their commits.
     Commit(Vec<(Place, i64, usize)>),
     Leave,
@@ -374,9 +373,7 @@ impl Member {
                 }
                 error => self.failed("Heartbeat", error, context),
             },
-            (Asked::Offsets(asked, is_stable), AnyResponse::OffsetFetch(response)) => {
-                self.looked_up(asked, is_stable, &response, context)
-            }
+            (Asked::Offsets(asked), AnyResponse::OffsetFetch(response)) => self.looked_up(asked, &response, context),
             (Asked::Commit(commits), AnyResponse::OffsetCommit(response)) => {
                 self.committed(commits, &response, context);
             }

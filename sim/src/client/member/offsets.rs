@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use highwater_core::ids::LeaderEpoch;
 use highwater_wire::{ErrorCode, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchResponse};
 
 use super::requests::{Committed, commit_errors, committed_topics, fetched_offsets, newest_version, offset_fetch};
@@ -14,6 +15,16 @@ const EPOCHS_FROM: u64 = 9;
 
 /// The first version of OffsetFetch that can ask for stable offsets, which no former coordinator may answer.
 const STABLE_FROM: i16 = 7;
+
+/// A look-up that is under way.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LookUp {
+    /// When it was sent.
+    asked: u64,
+    is_stable: bool,
+    /// The epoch in which another broker coordinated by then.
+    successor: Option<LeaderEpoch>,
+}
 
 impl Member {
     /// Looks up where the group has got to, or commits, if there is anything to be looked up or committed.
@@ -60,13 +71,13 @@ impl Member {
         let asked = context.oracle.group(self.group).tick();
         let group = (self.group, self.group_options.name.as_str());
         context.notes.looks_up(context.now, self.coordinator.name(), group, asked);
-        self.coordinator.ask(request, version, Asked::Offsets(asked, is_stable), context);
+        let successor = context.oracle.successor(self.coordinator.broker(), self.group).filter(|_| is_stable);
+        self.coordinator.ask(request, version, Asked::Offsets(LookUp { asked, is_stable, successor }), context);
     }
 
     pub(super) fn looked_up(
         &mut self,
-        asked: u64,
-        is_stable: bool,
+        LookUp { asked, is_stable, successor }: LookUp,
         response: &OffsetFetchResponse,
         context: &mut Context<'_>,
     ) {
@@ -74,6 +85,11 @@ impl Member {
             Ok(found) => found,
             Err(error) => return self.failed("OffsetFetch", error, context),
         };
+        let is_deposed =
+            successor.is_some() && successor == context.oracle.successor(self.coordinator.broker(), self.group);
+        context.oracle.require(!is_deposed, "CoordinatorLeads", || {
+            format!("{} is told stable offsets by a former coordinator", self.coordinator.name())
+        });
         if is_stable || context.oracle.coordinates(self.coordinator.broker(), self.group) {
             tell_offsets(self.group, asked, &found, context);
         }
