@@ -194,10 +194,10 @@ impl Run {
         chronicle.write_page(&page, (&history, &report), command)?;
         let mut out = io::stdout().lock();
         for (fault, tally) in tallies {
-            let Tally { strikes, acknowledged } = tally;
+            let Tally { strikes, acknowledged, meanwhile } = tally;
             writeln!(
                 out,
-                "{:<10} {strikes:>4} times, {acknowledged:>8} operations acknowledged meanwhile",
+                "{:<10} {strikes:>4} times, {acknowledged:>8} operations acknowledged until the next fault, {meanwhile:>8} while it lasted",
                 fault.name()
             )?;
         }

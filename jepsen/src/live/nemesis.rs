@@ -54,7 +54,10 @@ pub enum Fault {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tally {
     pub strikes: u64,
+    /// From each strike to the next fault: this shows that the cluster has come back.
     pub acknowledged: u64,
+    /// Those of them before the fault was mended; none, where all brokers were dead.
+    pub meanwhile: u64,
 }
 
 /// How long a fault lasts, and how long nothing is wrong then, in milliseconds.
@@ -153,12 +156,14 @@ impl<'a> Nemesis<'a> {
             }
             let broken = fault.describe(other).map(|what| self.cluster.chronicle().broke(struck_at, broker, what));
             thread::sleep(lasts);
-            let tally = self.tallies.entry(fault).or_default();
-            (tally.strikes, tally.acknowledged) =
-                (tally.strikes + 1, tally.acknowledged + world.acknowledged() - before);
+            let meanwhile = world.acknowledged() - before;
             self.mend(fault, (broker, other))?;
             broken.into_iter().for_each(|broken| self.cluster.chronicle().mended(broken));
             thread::sleep(self.draw(CALM_MS));
+            let tally = self.tallies.entry(fault).or_default();
+            tally.strikes += 1;
+            tally.meanwhile += meanwhile;
+            tally.acknowledged += world.acknowledged() - before;
             for broker in 0..self.cluster.len() {
                 if let Some(status) = self.cluster.ended(broker)? {
                     self.cluster.reap(broker, "has ended by itself")?;
