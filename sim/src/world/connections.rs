@@ -27,6 +27,8 @@ impl World {
             OnConnection::ClosedByBroker => {
                 self.trace.record(|recorder| recorder.hangs_up(self.queue.now(), id));
                 self.tell_dialler(id, "closed", ClientEvent::Closed(id));
+                // One that was reset while it was being made may have been accepted since.
+                self.end_at_broker(id);
                 self.network.forget(id);
             }
         }
