@@ -62,6 +62,8 @@ pub struct Broker {
     pub started_at: SimTime,
     /// When it was asked to stop last.
     pub leaves_since: SimTime,
+    /// When a controller fenced it last.
+    pub fenced_at: SimTime,
     /// How many times longer syncs take now.
     pub sync_slowness: u32,
     /// How long other calls take, and whether the disk answers at all.
@@ -166,6 +168,7 @@ impl Broker {
             life: 0,
             started_at: SimTime::default(),
             leaves_since: SimTime::default(),
+            fenced_at: SimTime::default(),
             sync_slowness: 1,
             pace: Pace::new(options.disk_call),
             votes: false,

@@ -31,7 +31,7 @@ fn seeds_that_once_failed_hold() {
 /// index that came back with the power, in place of the one that a checkpoint counted on; a follower's cut that power loss undid below
 /// the next segment; a broker that was forgotten while it ran, and one without a vote that was cut off by then: neither came back; a
 /// reassignment that dropped the only whole copy, which the one before had added; a follower that joined the ISR with deleted
-/// records; checks that did not allow for a producer whose batches were deleted, a shard that nobody tells the time, or a page cache
+/// records; checks that did not allow for a producer whose batches were deleted, a shard that nobody tells the time, a fence that no image shows, or a page cache
 /// lost while its replica was proposed.
 #[test]
 fn seeds_of_clusters_that_once_failed_hold() {
@@ -51,6 +51,7 @@ fn seeds_of_clusters_that_once_failed_hold() {
         (3, 1010849),
         (3, 1007019),
         (3, 1008190),
+        (3, 2000303),
     ] {
         let variation = Variation { brokers: Some(brokers), ..Variation::default() };
         run_seed(seed, &variation, None).assert_holds(&variation);

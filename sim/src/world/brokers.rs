@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_core::Input;
+use highwater_core::controller::ControllerEvent;
 use highwater_core::controller::quorum::{QuorumEvent, Role};
 use highwater_core::event::Event as CoreEvent;
 use highwater_core::group::GroupEvent;
@@ -344,6 +345,9 @@ impl World {
             }
             CoreEvent::Group(event) => self.group_event(index, event),
             CoreEvent::Quorum(event) => self.quorum_event(event),
+            CoreEvent::Controller(ControllerEvent::BrokerFenced { broker }) => {
+                self.brokers[broker.0 as usize - 1].fenced_at = self.queue.now();
+            }
             CoreEvent::Controller(_) => {}
             CoreEvent::DiskHangs { .. } => self.outcome.branch("disk found hanging"),
             CoreEvent::DiskAnswers => self.outcome.branch("disk answers again"),

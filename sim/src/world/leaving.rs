@@ -47,6 +47,8 @@ impl World {
             let serves = broker.process.is_some() && broker.started_at < leaves_since;
             // Who was fenced when the others could lead instead may be let in by the very decision that lets this one go.
             let serves = serves && stays && self.oracle.was_active_since(*other, since);
+            // No image shows a fence that was committed together with its end.
+            let serves = serves && broker.fenced_at < leaves_since;
             let shown = self.oracle.shown_by(*other, broker.life);
             serves && shown.is_some_and(|offset| offset < since)
         });
