@@ -268,6 +268,7 @@ mod tests {
         assert!(joining.handle_answer(Instant::default(), Some(&taken)).is_ok());
         assert!(joining.handle_answer(Instant::default() + PATIENCE, Some(&taken)).is_ok());
         let too_late = Instant::default() + PATIENCE + RETRY;
+        joining.next(too_late, Some(Peer::Broker(BrokerId(1))), None).unwrap();
         assert!(joining.handle_answer(too_late, Some(&taken)).is_err());
         assert!(joining.handle_answer(too_late, Some(&answer(ErrorCode::None))).is_ok());
         assert!(joining.handle_answer(too_late, Some(&taken)).is_ok(), "somebody has taken it anew");
