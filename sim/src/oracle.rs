@@ -347,8 +347,12 @@ impl Oracle {
     pub fn delete_asked(&mut self, place: Place, offset: i64) {
         let partition = self.partitions.entry(place).or_default();
         partition.delete_asked = partition.delete_asked.max(offset);
-        if let Some(id) = self.partition_id(place) {
-            self.replicas.delete_asked(id, Offset(offset));
+        // The request has only the topic's name, and a broker that is cut off may still lead a deleted topic of that name.
+        for topic in 0..=place.topic {
+            let is_namesake = self.topics[topic].name == self.topics[place.topic].name;
+            if let Some(id) = self.partition_id(Place { topic, ..place }).filter(|_| is_namesake) {
+                self.replicas.delete_asked(id, Offset(offset));
+            }
         }
     }
 
