@@ -164,6 +164,9 @@ impl Member {
 
 /// Tells everybody who judges what a group has committed, as a question says that was asked at `asked`.
 pub fn tell_offsets(group: usize, asked: u64, found: &[Committed], context: &mut Context<'_>) {
+    // A topic may be deleted, and its offsets with it, while the question waits.
+    let found: Vec<_> =
+        found.iter().filter(|(place, offset, _)| *offset >= 0 || context.oracle.exists(*place)).collect();
     let name = context.oracle.group(group).name.clone();
     let offsets = found.iter().map(|(place, offset, _)| (*place, *offset));
     context.notes.has_looked_up(context.now, (group, &name), asked, offsets);
