@@ -715,6 +715,15 @@ fn a_new_replica_that_leads_at_the_end_of_a_move_is_not_reported_as_unclean() {
 }
 
 #[test]
+fn a_controller_that_has_slept_gives_no_id_away_before_it_has_fenced_its_broker() {
+    let mut cluster = Cluster::new(2);
+    cluster.now = cluster.now + Duration::from_secs(10);
+    assert_eq!(cluster.register(2, Start::Directory(77), None).0, ErrorCode::DuplicateBrokerRegistration);
+    cluster.kill(&[2]);
+    assert_eq!(cluster.register(2, Start::Directory(77), None).0, ErrorCode::None);
+}
+
+#[test]
 fn an_unclean_election_is_told_of() {
     let mut cluster = Cluster::with(2, &[("unclean.leader.election.enable", "true")]);
     cluster.create("t", &[1, 2]);

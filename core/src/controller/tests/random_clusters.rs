@@ -223,8 +223,8 @@ impl World {
         self.incarnations += 1;
         if matches!(how, Restart::Wiped | Restart::Doubted) {
             self.directories.insert(broker, 1000 + self.incarnations);
-            // Who looks the same is its predecessor: a wiped broker is let in when that is known to be gone.
-            self.now = self.now + Duration::from_secs(2);
+            // Who looks the same is its predecessor: a wiped broker is let in when that is fenced.
+            self.pass(2000, broker);
         }
         let before = self.image();
         let previous = before.broker(BrokerId(broker));
