@@ -270,8 +270,9 @@ impl Cluster {
         let mut response = JoinQuorumResponse { error_code: ErrorCode::NotController.code(), ..Default::default() };
         if local.host.may_decide() {
             let host = &*local.host;
+            // A fence counts before it is committed: without a quorum that can take longer than the node's patience.
             let (decided, changes) =
-                decide_join(host.quorum(), host.view(), request, |member| host.hears_of(member, now));
+                decide_join(host.quorum(), host.machine().image(), request, |member| host.hears_of(member, now));
             if !changes.is_empty() {
                 // What cannot be done now is asked for again.
                 let _ = local.host.propose_members(local.disk, now, &changes)?;
