@@ -127,20 +127,9 @@ impl Context<'_> {
     }
 
     /// Asks the group coordinator in a partition. The answer comes to this call.
-    pub(super) fn ask_group(
-        &mut self,
-        shard: ShardId,
-        partition: PartitionId,
-        call: GroupCall,
-        requires_stable: bool,
-    ) -> Ticket {
+    pub(super) fn ask_group(&mut self, shard: ShardId, partition: PartitionId, call: GroupCall) -> Ticket {
         let ticket = self.tickets.issue(self.call);
-        let ask = GroupAsk {
-            client: self.caller.client(),
-            is_behind: self.caller.is_behind,
-            requires_stable,
-            call: Box::new(call),
-        };
+        let ask = GroupAsk { client: self.caller.client(), is_behind: self.caller.is_behind, call: Box::new(call) };
         self.out.shards.push((shard, ShardMessage::GroupRequest { ticket, partition, ask }));
         ticket
     }

@@ -69,7 +69,7 @@ fn decide_call(draft: &mut Draft<'_>, origin: Origin, entropy: u128, client: &Cl
             let heartbeat = Heartbeat { origin, entropy, client, version: *version, request };
             return consumer::decide_heartbeat(draft, &heartbeat);
         }
-        GroupCall::OffsetFetch(_)
+        GroupCall::OffsetFetch { .. }
         | GroupCall::DescribeGroups { .. }
         | GroupCall::ListGroups(_)
         | GroupCall::ConsumerGroupDescribe(_) => unreachable!("it was answered above"),

@@ -26,7 +26,7 @@ impl KnownGroups {
     /// The answer to a call that changes nothing; none to others.
     pub fn read(&self, call: &GroupCall) -> Option<GroupResponse> {
         Some(match call {
-            GroupCall::OffsetFetch(group) => GroupResponse::OffsetFetch(offsets::fetch(self, group)),
+            GroupCall::OffsetFetch { group, .. } => GroupResponse::OffsetFetch(offsets::fetch(self, group)),
             GroupCall::DescribeGroups { version, groups: ids } => {
                 GroupResponse::DescribeGroups(groups::describe(self, *version, ids))
             }

@@ -61,8 +61,6 @@ pub struct GroupAsk {
     pub client: Client,
     /// Whether the client still waits for the answer to something that it has asked before: then it must see what becomes of that.
     pub is_behind: bool,
-    /// Whether the client would rather wait than be told offsets that a successor of this coordinator has replaced.
-    pub requires_stable: bool,
     /// What it asks.
     pub call: Box<GroupCall>,
 }
@@ -92,7 +90,12 @@ pub enum GroupCall {
         request: OffsetCommitRequest,
     },
     /// Looks offsets up; topics have their names and, where they exist, their ids.
-    OffsetFetch(OffsetFetchRequestGroup),
+    OffsetFetch {
+        /// The group, and its topics.
+        group: OffsetFetchRequestGroup,
+        /// Whether the client would rather wait than be told offsets that a successor of this coordinator has replaced.
+        requires_stable: bool,
+    },
     /// Forgets offsets.
     OffsetDelete(OffsetDeleteRequest),
     /// Describes groups as the classic protocol sees them.
@@ -156,7 +159,7 @@ impl GroupCall {
             Self::Heartbeat(_) => GroupResponse::Heartbeat(HeartbeatResponse { error_code, ..Default::default() }),
             Self::LeaveGroup(_) => GroupResponse::LeaveGroup(LeaveGroupResponse { error_code, ..Default::default() }),
             Self::OffsetCommit { request, .. } => GroupResponse::OffsetCommit(offsets::commit_error(request, error)),
-            Self::OffsetFetch(group) => GroupResponse::OffsetFetch(offsets::fetch_error(group, error)),
+            Self::OffsetFetch { group, .. } => GroupResponse::OffsetFetch(offsets::fetch_error(group, error)),
             Self::OffsetDelete(_) => {
                 GroupResponse::OffsetDelete(OffsetDeleteResponse { error_code, ..Default::default() })
             }

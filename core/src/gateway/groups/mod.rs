@@ -26,7 +26,6 @@ pub(super) struct GroupsCall {
     answers: Gather<GroupResponse>,
     asked: usize,
     assemble: Assemble,
-    requires_stable: bool,
 }
 
 /// How the coordinators' answers become the answer to the request.
@@ -45,7 +44,7 @@ enum Assemble {
 
 impl GroupsCall {
     fn new(assemble: Assemble, asks: usize) -> Self {
-        Self { answers: Gather::new(asks), asked: 0, assemble, requires_stable: false }
+        Self { answers: Gather::new(asks), asked: 0, assemble }
     }
 
     /// Asks the coordinator of a group.
@@ -61,7 +60,7 @@ impl GroupsCall {
         match at {
             Ok(partition) => {
                 let shard = ShardId::owner_of(partition, context.shards);
-                let ticket = context.ask_group(shard, partition, call, self.requires_stable);
+                let ticket = context.ask_group(shard, partition, call);
                 self.answers.expect(ticket, vec![index]);
             }
             Err(code) => self.answers.set(index, call.error_response(code)),

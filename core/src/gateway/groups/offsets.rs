@@ -94,10 +94,10 @@ impl GroupsCall {
             asks.push(ask);
             unknown.push(without);
         }
-        let mut call = Self { requires_stable, ..Self::new(Assemble::Fetch(Fetch(unknown)), asks.len()) };
+        let mut call = Self::new(Assemble::Fetch(Fetch(unknown)), asks.len());
         for ask in asks {
             let group = ask.group_id.clone();
-            call.ask(context, &group, GroupCall::OffsetFetch(ask));
+            call.ask(context, &group, GroupCall::OffsetFetch { group: ask, requires_stable });
         }
         call
     }

@@ -335,12 +335,13 @@ impl Runner {
             }
         };
         let topics: Vec<_> = words.partitions().map(topic).collect();
-        GroupCall::OffsetFetch(OffsetFetchRequestGroup {
+        let group = OffsetFetchRequestGroup {
             group_id: words.group(),
             member_id: None,
             member_epoch: -1,
             topics: (!topics.is_empty()).then_some(topics),
-        })
+        };
+        GroupCall::OffsetFetch { group, requires_stable: false }
     }
 
     fn delete_offsets(&self, words: &Words<'_>) -> GroupCall {

@@ -23,7 +23,8 @@ use crate::time::Now;
 impl<D: Disk> Partitions<D> {
     /// Takes a client's request to the coordinator in one partition.
     pub fn handle_group_request(&mut self, now: Now, origin: Origin, id: PartitionId, ask: GroupAsk, out: &mut Outbox) {
-        let GroupAsk { client, is_behind, requires_stable, call } = ask;
+        let GroupAsk { client, is_behind, call } = ask;
+        let requires_stable = matches!(*call, GroupCall::OffsetFetch { requires_stable: true, .. });
         let request = GroupRequest::Call { origin, entropy: self.coordinators.entropy(), client, call };
         match requires_stable && !planted::is(Bug::ReadWithoutRollCall) {
             true => self.ask_confirmed::<GroupCoordinator>(now, id, (origin, request), is_behind, out),
