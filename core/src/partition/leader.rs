@@ -266,8 +266,7 @@ impl Leader {
 
     /// Whether every replica that could have been elected has answered a roll call. Below the minimum, some of them are out of sync.
     pub(super) fn is_confirmed(&self, call: RollCall) -> bool {
-        let proposed = self.proposal().into_iter().flat_map(|proposal| proposal.isr.keys());
-        let mut members = self.state().isr.iter().chain(proposed);
+        let mut members = self.state().isr.iter().chain(self.proposed());
         !self.is_under_minimum()
             && members.all(|&member| member == self.me || self.roll_calls.has_answered(member, call))
     }
@@ -389,6 +388,10 @@ impl Leader {
         self.pending.proposal()
     }
 
+    fn proposed(&self) -> impl Iterator<Item = &BrokerId> {
+        self.proposal().into_iter().flat_map(|proposal| proposal.isr.keys())
+    }
+
     /// Takes the controller's answer to a proposal that was based on `partition_epoch`.
     pub(super) fn handle_isr_answer(
         &mut self,
@@ -426,8 +429,8 @@ impl Leader {
     /// told. `elr` are the partition's eligible leader replicas.
     pub(super) fn low_watermark(&self, image: &Image, elr: &[BrokerId]) -> Option<Offset> {
         let own = self.replica.log.start_offset();
-        let proposed = self.proposal().into_iter().flat_map(|proposal| proposal.isr.keys());
-        let electable: Vec<BrokerId> = elr.iter().chain(proposed).copied().collect();
+
+        let electable: Vec<BrokerId> = elr.iter().chain(self.proposed()).copied().collect();
         let lowest = self.followers.lowest_log_start(image, &electable)?;
         Some(if planted::is(Bug::DeletionNotFollowed) { own } else { lowest.min(own) })
     }
