@@ -54,6 +54,7 @@ use replicas::Replicas;
 
 use crate::clock::SimTime;
 use crate::disk::SimDisk;
+use crate::faults::Moment;
 use crate::options::{Judge, Options};
 use crate::records::{RecordId, Sent, Writer};
 
@@ -691,9 +692,9 @@ impl Oracle {
         self.note(result);
     }
 
-    /// The brokers that were proposed for an ISR since this was asked last.
-    pub fn take_proposed(&mut self) -> Vec<usize> {
-        self.decisions.take_proposed()
+    /// The moments that only a look into brokers shows, with the broker that has come to each, since this was asked last.
+    pub fn take_moments(&mut self) -> Vec<(Moment, usize)> {
+        std::mem::take(&mut self.replicas.moments)
     }
 
     /// Whether a broker knows that a leader epoch of a partition is over.

@@ -71,7 +71,12 @@ struct Clearing {
 impl Cuts {
     /// Whether a log is about to be cut, or gone.
     pub(super) fn contains(&self, id: PartitionId) -> bool {
-        self.truncations.contains_key(&id) || self.is_clearing(id)
+        self.is_truncating(id) || self.is_clearing(id)
+    }
+
+    /// Whether a log is about to be cut.
+    pub(super) fn is_truncating(&self, id: PartitionId) -> bool {
+        self.truncations.contains_key(&id)
     }
 
     /// Whether a partition's place is being cleared.
@@ -101,7 +106,7 @@ impl Cuts {
 
     /// Calls off a truncation.
     pub(super) fn call_off(&mut self, id: PartitionId) {
-        if self.truncations.contains_key(&id) && !planted::is(Bug::TruncationAfterUnfollow) {
+        if self.is_truncating(id) && !planted::is(Bug::TruncationAfterUnfollow) {
             self.truncations.remove(&id);
         }
     }

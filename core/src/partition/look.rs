@@ -24,6 +24,8 @@ pub struct ReplicaView<'a> {
     pub log: &'a Log,
     /// The end of what consumers may see.
     pub high_watermark: Offset,
+    /// Whether its log is to be cut when a sync has ended.
+    pub awaits_cut: bool,
     /// The ISR that its leader has proposed, with the members' broker epochs, while nobody knows what came of it.
     pub proposed: Option<&'a BTreeMap<BrokerId, i64>>,
 }
@@ -55,6 +57,7 @@ impl<D: Disk> Partitions<D> {
                 state: &replica.state,
                 log: &replica.log,
                 high_watermark: replica.high_watermark,
+                awaits_cut: self.cuts.is_truncating(id),
                 proposed: leader.and_then(Leader::proposal).map(|proposal| &proposal.isr),
             }
         })

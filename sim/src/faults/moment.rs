@@ -22,11 +22,13 @@ pub enum Moment {
     Rolls,
     /// It is elected controller.
     Controls,
+    /// It waits for the sync after which it cuts a log.
+    PreparesCut,
 }
 
 impl Moment {
     /// All of them.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Leads,
         Self::Follows,
         Self::Truncates,
@@ -35,6 +37,7 @@ impl Moment {
         Self::DropsLog,
         Self::Rolls,
         Self::Controls,
+        Self::PreparesCut,
     ];
 
     /// The moment that an event of the core reports, if any.

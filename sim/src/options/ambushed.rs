@@ -23,6 +23,21 @@ const BOTH_PER_MILLE: u32 = 600;
 /// Such worlds in a thousand in which disks are lost.
 const LOSES_DISKS_PER_MILLE: u32 = 250;
 
+/// Such worlds in a thousand in which disks hang while logs wait for their cuts.
+const HOLDS_CUTS_PER_MILLE: u32 = 200;
+
+/// The moments that go with any fault, each with its other end.
+const MOMENTS: [(Moment, Option<Moment>); 8] = [
+    (Moment::Leads, Some(Moment::Follows)),
+    (Moment::Follows, Some(Moment::Leads)),
+    (Moment::Truncates, None),
+    (Moment::Proposes, Some(Moment::IsProposed)),
+    (Moment::IsProposed, Some(Moment::Proposes)),
+    (Moment::DropsLog, None),
+    (Moment::Rolls, None),
+    (Moment::Controls, None),
+];
+
 impl Options {
     /// Lays ambushes in some worlds. Of the faults that were drawn, only those stay that the variation asks for.
     pub(super) fn with_ambushes(mut self, seed: u64, variation: &Variation) -> Self {
@@ -69,6 +84,11 @@ impl Options {
             let fault = Worse::Repeat.draw(self.heal_at.since(SimTime(0)), rng);
             self.faults.push(Strike { at: SimTime(0), whom: Whom::Broker(0), fault });
         }
+        if rng.chance(HOLDS_CUTS_PER_MILLE) {
+            // The leader that has asked for the cut is often gone when the disk answers again.
+            let fault = Fault::HungDisk(Hang::Syncs, Duration::from_millis(rng.between(500, 1_500)));
+            self.faults.push(Strike { at: FAULTS_FROM, whom: Whom::Next(Moment::PreparesCut), fault });
+        }
         self.faults.sort_by_key(|strike| strike.at);
         self
     }
@@ -80,14 +100,7 @@ type Draw = fn(&mut Stream) -> Fault;
 fn draw_moments(rng: &mut Stream) -> Vec<Moment> {
     let mut moments = Vec::new();
     for _ in 0..rng.between(1, 2) {
-        let moment = *rng.pick(&Moment::ALL);
-        let other_end = match moment {
-            Moment::Leads => Some(Moment::Follows),
-            Moment::Follows => Some(Moment::Leads),
-            Moment::Proposes => Some(Moment::IsProposed),
-            Moment::IsProposed => Some(Moment::Proposes),
-            Moment::Truncates | Moment::DropsLog | Moment::Rolls | Moment::Controls => None,
-        };
+        let (moment, other_end) = *rng.pick(&MOMENTS);
         moments.push(moment);
         moments.extend(other_end.filter(|_| rng.chance(BOTH_PER_MILLE)));
     }

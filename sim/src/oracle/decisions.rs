@@ -21,27 +21,16 @@ use super::Violation;
 pub struct Decisions {
     /// Every new member that was ever proposed, with its broker epoch.
     proposed: BTreeSet<(PartitionId, PartitionEpoch, BrokerId, i64)>,
-    /// The brokers among them that nobody has asked for yet.
-    news: Vec<usize>,
 }
 
 impl Decisions {
     /// Takes note of what the leader of a copy proposes. Returns the brokers that it had not proposed before.
-    pub fn look(&mut self, view: &ReplicaView<'_>) -> &[usize] {
-        let known = self.news.len();
-        for (member, epoch) in
-            view.proposed.into_iter().flatten().filter(|(member, _)| !view.state.isr.contains(member))
-        {
-            if self.proposed.insert((view.partition, view.state.partition_epoch, *member, *epoch)) {
-                self.news.push(member.0 as usize - 1);
-            }
-        }
-        &self.news[known..]
-    }
-
-    /// The brokers that were proposed since this was asked last.
-    pub fn take_proposed(&mut self) -> Vec<usize> {
-        std::mem::take(&mut self.news)
+    pub fn look(&mut self, view: &ReplicaView<'_>) -> Vec<usize> {
+        let new = view.proposed.into_iter().flatten().filter(|(member, epoch)| {
+            !view.state.isr.contains(member)
+                && self.proposed.insert((view.partition, view.state.partition_epoch, **member, **epoch))
+        });
+        new.map(|(member, _)| member.0 as usize - 1).collect()
     }
 
     /// Judges the step from one image to another, if it is one decision.

@@ -42,6 +42,7 @@ use super::Violation;
 use super::decisions::Decisions;
 use crate::clock::SimTime;
 use crate::disk::SimDisk;
+use crate::faults::Moment;
 
 /// Everything that was ever below a high watermark, and what was seen of every copy.
 #[derive(Debug, Default)]
@@ -49,6 +50,8 @@ pub struct Replicas {
     committed: BTreeMap<PartitionId, Committed>,
     seen: BTreeMap<(usize, PartitionId), Seen>,
     terms: Terms,
+    /// The moments that brokers have come to and no event reports, until the world takes them.
+    pub moments: Vec<(Moment, usize)>,
     clocks: Clocks,
     codecs: Codecs,
 }
@@ -64,6 +67,8 @@ struct Seen {
     high_watermark: Offset,
     log_start: Offset,
     log_end: Offset,
+    /// The leader epoch since which it waits for a cut.
+    cut_asked_in: Option<LeaderEpoch>,
     /// Whom its high watermark waits for, if it leads.
     maximal_isr: Brokers,
     /// What may be taken off its front.
@@ -145,13 +150,17 @@ impl Replicas {
         let Some(adopted) = partitions.adopted() else { return Ok(()) };
         for view in partitions.copies() {
             for member in decisions.look(&view) {
-                self.judge_joining((broker, *member), &view, adopted)
-                    .map_err(|failure| violation(*member, view.partition, failure))?;
+                self.moments.extend([(Moment::Proposes, broker), (Moment::IsProposed, member)]);
+                self.judge_joining((broker, member), &view, adopted)
+                    .map_err(|failure| violation(member, view.partition, failure))?;
             }
             let seen = self.seen.entry((broker, view.partition)).or_default();
             let before = seen.turn_to(&view, life, at);
             if *seen == before {
                 continue;
+            }
+            if before.cut_asked_in.is_none() && view.awaits_cut {
+                self.moments.push((Moment::PreparesCut, broker));
             }
             self.terms
                 .look(&view, adopted, &before, seen)
@@ -363,6 +372,7 @@ impl Seen {
             high_watermark,
             log_start,
             log_end,
+            cut_asked_in: view.awaits_cut.then(|| before.cut_asked_in.filter(|_| before.life == life).unwrap_or(epoch)),
             maximal_isr,
             retention: Retention::of(view.log.config()),
             compared,

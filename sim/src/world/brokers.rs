@@ -190,9 +190,8 @@ impl World {
         if let Some(due) = due {
             self.wake_at(index, shard, due);
         }
-        for member in self.oracle.take_proposed() {
-            self.maybe_ambush(Moment::Proposes, index);
-            self.maybe_ambush(Moment::IsProposed, member);
+        for (moment, broker) in self.oracle.take_moments() {
+            self.maybe_ambush(moment, broker);
         }
         // Before the events: a broker may go by what this very step has committed.
         if let Some(image) = &image {

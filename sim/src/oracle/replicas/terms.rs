@@ -4,6 +4,7 @@
 //! * **OneLifeLeads**: one life of one broker leads in an epoch. The next life may have lost what followers have of it.
 //! * **LeaderAppendOnly**: a leader's log does not get shorter.
 //! * **CopiesItsLeader**: a follower takes no record of an earlier epoch that lies beyond where its leader's epoch begins.
+//! * **CutByItsLeader**: a log is not cut on the word of a leader whose epoch it knows to be over. The next leader may count on what goes.
 //! * **WatermarkKeepsUp**: a leader that has nobody to wait for shows all that it has synced.
 
 use std::collections::BTreeMap;
@@ -34,6 +35,14 @@ impl Terms {
     pub fn look(&mut self, view: &ReplicaView<'_>, adopted: &Image, before: &Seen, seen: &Seen) -> Result<(), Failure> {
         let (key, epoch, end) = ((view.partition, seen.epoch), seen.epoch, seen.log_end);
         let goes_on = (before.life, before.epoch) == (seen.life, epoch);
+        if let Some(asked_in) =
+            before.cut_asked_in.filter(|asked_in| goes_on && *asked_in < epoch && end < before.log_end)
+        {
+            return Err((
+                "CutByItsLeader",
+                format!("in {epoch} it cuts its log to {end}, as it was told in {asked_in}"),
+            ));
+        }
         if !view.leads {
             let has_taken = goes_on && end > before.log_end.max(seen.log_start);
             let is_earlier = view.log.latest_epoch().is_some_and(|latest| latest < epoch);
