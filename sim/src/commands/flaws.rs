@@ -174,7 +174,7 @@ fn run_flawed(seed: u64, from: u64, variation: &Variation, searches: &Mutex<Vec<
 }
 
 /// For how long this thread has had a core: others may want it too.
-fn worked() -> Duration {
+pub fn worked() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }

@@ -13,8 +13,8 @@ use highwater_sim::plant::Bug;
 
 /// Searches for each planted bug, and writes into docs/planted-bugs.md how many seeds that takes.
 ///
-/// Each search has worlds of its own. Then each bug is searched for without one class of faults at a time, to learn which it needs. Rows
-/// are written as they become known, the oldest first. The exit code is 1 if a search gave up, or a world failed without any bug.
+/// Each search has worlds of its own. Then each bug is searched for without one class of faults at a time, to learn which it needs. Bugs
+/// that share their worlds get their rows together, the oldest rows first. The exit code is 1 if a search gave up, or a world failed without any bug.
 #[derive(Debug, clap::Args)]
 pub struct Hunt {
     /// Only these bugs.
@@ -26,7 +26,7 @@ pub struct Hunt {
     /// How often each bug is searched for.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=100))]
     searches: u64,
-    /// Begin with no other bug after so many minutes, and give up those that are not found by then.
+    /// Stop after so many minutes. Rows whose searches have not all ended by then stay as they are.
     #[arg(long)]
     minutes: Option<f64>,
 }

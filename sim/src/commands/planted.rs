@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
+use highwater_sim::case::FaultClass;
 use highwater_sim::options::{Kind, Variation};
 use highwater_sim::plant::Bug;
 
@@ -93,7 +94,6 @@ pub fn worlds_of(bug: Bug) -> Variation {
         | Bug::TruncationAfterUnfollow
         | Bug::StalePartitionEpoch
         | Bug::StaleBrokerEpoch
-        | Bug::RegistrationUnchecked
         | Bug::JoinsBeforeEpochStart
         | Bug::ProposedNotWaitedFor
         | Bug::CutBelowStart
@@ -108,12 +108,16 @@ pub fn worlds_of(bug: Bug) -> Variation {
         | Bug::OldSnapshotInstalled
         | Bug::DuplicateAppendTruncates => (3, Some(Kind::Ambushed)),
         Bug::EpochStartsGuessed | Bug::TombstonesWaitForNobody => (3, Some(Kind::Forgetting)),
-        Bug::LateJoinTakesPlace | Bug::CommitWrittenAhead | Bug::LateRegistrationEvicts => (3, Some(Kind::Replaced)),
+        Bug::LateJoinTakesPlace
+        | Bug::CommitWrittenAhead
+        | Bug::LateRegistrationEvicts
+        | Bug::RegistrationUnchecked => (3, Some(Kind::Replaced)),
         Bug::HungDiskIgnored => (3, Some(Kind::Lasting)),
         Bug::SilentVoterKept => (5, Some(Kind::Lasting)),
         _ => (3, None),
     };
-    Variation { brokers: Some(brokers), kind, ..Variation::default() }
+    let with = Vec::from_iter((bug == Bug::RegistrationUnchecked).then_some(FaultClass::LostDirectory));
+    Variation { brokers: Some(brokers), kind, with, ..Variation::default() }
 }
 
 /// Worlds of three brokers.

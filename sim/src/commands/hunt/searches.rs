@@ -12,11 +12,11 @@ use highwater_sim::runner::run_seed;
 
 use super::table::{Row, Table};
 use super::{Hunt, SEEDS_MAX};
-use crate::commands::flaws::{Flaw, Search, search};
+use crate::commands::flaws::{Flaw, Search, search, worked};
 use crate::commands::planted::by_worlds;
 
 /// Bugs that worlds show too seldom, if at all: they are searched for only by name.
-const UNFOUND: &[Bug] = &[
+const TOO_RARE: &[Bug] = &[
     Bug::SnapshotCountsUnsynced,
     Bug::LaggingMemberKept,
     Bug::EpochNotEnded,
@@ -28,12 +28,13 @@ const UNFOUND: &[Bug] = &[
     Bug::FailureToldOnce,
     Bug::LackNotTold,
     Bug::CachedRecordsForgotten,
+    Bug::ProducersCompactedAway,
 ];
 
 /// How many times the median number of seeds a bug is searched for without a class of faults.
 const WITHOUT_CLASS_TIMES: u64 = 10;
 
-/// Searches, and writes each row when it is known.
+/// Searches, and writes the rows of each set of worlds when its searches have ended.
 ///
 /// # Errors
 /// The table cannot be read or written.
@@ -41,12 +42,12 @@ pub fn run(hunt: &Hunt) -> io::Result<ExitCode> {
     let until = hunt.minutes.map(|minutes| Instant::now() + Duration::from_secs_f64(minutes * 60.0));
     let mut table = Table::read()?;
     let is_wanted = |plant: &Bug| match hunt.only.is_empty() {
-        true => !UNFOUND.contains(plant),
+        true => !TOO_RARE.contains(plant),
         false => hunt.only.contains(plant),
     };
     let mut wanted: Vec<Bug> = Bug::ALL.iter().copied().filter(is_wanted).collect();
     wanted.sort_by_key(|plant| table.last_run(*plant));
-    let mut all_found = true;
+    let mut is_green = true;
     for (variation, plants) in by_worlds(wanted.into_iter()) {
         let Some(hunted) = hunt_together(hunt, &plants, &variation, until) else {
             println!("the time is up: the other rows stay as they are");
@@ -57,12 +58,12 @@ pub fn run(hunt: &Hunt) -> io::Result<ExitCode> {
         for hunted in hunted {
             let row = hunted.row(&variation);
             println!("{row}");
-            all_found &= !hunted.has_red_seed && hunted.seeds().iter().all(Option::is_some);
+            is_green &= !hunted.has_red_seed && hunted.seeds().iter().all(Option::is_some);
             table.set(row);
         }
         table.write()?;
     }
-    Ok(if all_found { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if is_green { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// What all searches for one bug have found.
@@ -104,8 +105,10 @@ fn hunt_together(hunt: &Hunt, plants: &[Bug], variation: &Variation, until: Opti
 fn learn_classes(hunted: &mut [Hunted], variation: &Variation, until: Option<Instant>) {
     for class in FaultClass::ALL {
         let without = Variation { without: vec![class], ..variation.clone() };
-        let asked: Vec<&mut Hunted> =
-            hunted.iter_mut().filter(|hunted| hunted.may_need(class, variation, &without)).collect();
+        let asked: Vec<&mut Hunted> = hunted
+            .iter_mut()
+            .filter_map(|hunted| hunted.may_need(class, variation, &without).then_some(hunted))
+            .collect();
         let begun = asked.iter().map(|hunted| {
             Search::new(Flaw::Planted(hunted.plant), hunted.median().unwrap_or_default() * WITHOUT_CLASS_TIMES)
         });
@@ -150,11 +153,14 @@ impl Hunted {
     }
 
     /// Whether every world that has found the bug has faults of a class, and holds without them.
-    fn may_need(&self, class: FaultClass, variation: &Variation, without: &Variation) -> bool {
+    fn may_need(&mut self, class: FaultClass, variation: &Variation, without: &Variation) -> bool {
         let flawed = Variation { plant: Some(self.plant), ..without.clone() };
-        self.median().is_some()
+        let began = worked();
+        let may_need = self.median().is_some()
             && self.finds().all(|seed| Case::of_seed(seed, variation).classes().contains(&class))
-            && self.finds().all(|seed| run_seed(seed, &flawed, None).violation.is_none())
+            && self.finds().all(|seed| run_seed(seed, &flawed, None).violation.is_none());
+        self.took += worked() - began;
+        may_need
     }
 
     fn row(&self, variation: &Variation) -> Row {
