@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_core::ids::{ConnectionId, ShardId};
-use highwater_wire::ApiKey;
+use highwater_core::ids::{BrokerId, ConnectionId, PartitionId, PartitionIndex, ShardId, TopicId};
+use highwater_wire::{AnyRequest, ApiKey, decode_request};
 
 use super::peers::api_of;
 use super::{Event, OnConnection, World};
@@ -65,6 +65,24 @@ impl World {
         let after = Duration::from_micros(self.fault_rng.skewed(REPEATED_AFTER_US.0, REPEATED_AFTER_US.1));
         let life = self.brokers[broker].life;
         self.queue.schedule(self.before_heal(self.queue.now() + after), Event::Repeat { broker, life, echo });
+    }
+
+    /// Whether a request proposes an ISR that the controller could still adopt. That is not repeated behind its leader's back: a leader
+    /// knows when an attempt of its own may be on the way, and only then goes on waiting for a member that was refused.
+    pub(super) fn is_open_proposal(&self, echo: &Echo) -> bool {
+        let Ok((_, AnyRequest::AlterPartition(request))) = decode_request(&echo.frame.slice(size_of::<i32>()..)) else {
+            return false;
+        };
+        let Some(image) = self.oracle.newest_image() else { return false };
+        let runs_in = |broker, epoch| image.broker(BrokerId(broker)).is_some_and(|broker| broker.epoch == epoch);
+        request.topics.iter().any(|topic| {
+            topic.partitions.iter().any(|proposal| {
+                let id =
+                    PartitionId { topic: TopicId(topic.topic_id.0), index: PartitionIndex(proposal.partition_index) };
+                image.partition(id).is_some_and(|row| row.partition_epoch.0 == proposal.partition_epoch)
+                    && proposal.new_isr_with_epochs.iter().all(|member| runs_in(member.broker_id, member.broker_epoch))
+            })
+        })
     }
 
     pub(super) fn echo(&mut self, Echo { frame, broker, life, to }: Echo) {

@@ -277,7 +277,7 @@ impl World {
             Event::Repair { broker } => self.repair(broker),
             Event::Echo(echo) => self.echo(echo),
             Event::Repeat { broker, life, echo } => {
-                if self.lives(broker, life) {
+                if self.lives(broker, life) && !self.is_open_proposal(&echo) {
                     self.echo(echo);
                 }
             }
