@@ -16,12 +16,14 @@
 mod batch;
 mod builder;
 mod compression;
+mod marker;
 mod record;
 mod retain;
 
 pub use batch::{BatchError, BatchHeader, Batches, SoundBatches, TimestampType, crc32c, verify_crc};
 pub use builder::BatchBuilder;
 pub use compression::{Codecs, Compression, recompress};
+pub use marker::Marker;
 pub use record::{ControlType, Record, RecordIter, RecordSummary, records, records_with, walk};
 pub use retain::{Retained, StoredRecord, retain};
 
