@@ -4,7 +4,7 @@
 use crate::controller::ControllerEvent;
 use crate::controller::quorum::QuorumEvent;
 use crate::group::GroupEvent;
-use crate::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionId};
+use crate::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionId, ProducerId};
 use crate::log::Compacted;
 use crate::outbox::CloseReason;
 
@@ -104,6 +104,26 @@ pub enum Event {
         topic: String,
         /// Its members now.
         isr: Vec<BrokerId>,
+    },
+    /// A coordinator aborts a transaction that was open for too long.
+    TransactionTimedOut {
+        /// Its transactional id.
+        id: String,
+        /// Its producer.
+        producer: ProducerId,
+        /// How long it was allowed to take.
+        timeout_ms: i32,
+    },
+    /// A transaction has held a partition's last stable offset back for longer than any may be open.
+    TransactionHangs {
+        /// The partition.
+        partition: PartitionId,
+        /// Its topic's name.
+        topic: String,
+        /// The transaction's producer.
+        producer: ProducerId,
+        /// Where it begins.
+        first_offset: Offset,
     },
     /// A follower's log was cut to where it agrees with its leader's.
     ReplicaTruncated {

@@ -118,3 +118,22 @@ impl fmt::Display for PartitionId {
         write!(f, "{}-{}", self.topic, self.index)
     }
 }
+
+/// A producer id in one of its epochs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Producer {
+    /// The id.
+    pub id: ProducerId,
+    /// The epoch.
+    pub epoch: ProducerEpoch,
+}
+
+impl Producer {
+    /// What the wire has in the place of none.
+    pub const NONE: Self = Self::new(-1, -1);
+
+    /// From the two fields that the wire has.
+    pub const fn new(id: i64, epoch: i16) -> Self {
+        Self { id: ProducerId(id), epoch: ProducerEpoch(epoch) }
+    }
+}

@@ -28,12 +28,14 @@ pub mod message;
 pub mod metadata;
 pub mod outbox;
 pub mod partition;
+mod pattern;
 pub mod peer;
 pub mod planted;
 pub mod replicated;
 pub mod service;
 pub mod shard;
 pub mod time;
+pub mod txn;
 
 pub use disk::Disk;
 pub use outbox::{Input, Outbox};

@@ -187,3 +187,19 @@ pub const QUORUM_MEMBERS_MAX: usize = 1000;
 
 /// Terms that one message may be ahead: a faulty peer must not use up the numbers there are.
 pub const QUORUM_TERM_JUMP_MAX: u64 = 1_000_000;
+
+/// Aborted transactions whose records one log may have; past them it lets no transaction begin. Each takes 32 bytes of memory and of
+/// every checkpoint.
+pub const ABORTED_TRANSACTIONS_MAX: usize = 4_000_000;
+
+/// Bytes of the names and indexes of one transaction's partitions: its state is one record.
+pub const TRANSACTION_PARTITIONS_BYTES_MAX: usize = 512 * 1024;
+
+/// Writes that wait in one shard until a coordinator says that they belong to a transaction.
+pub const UNVERIFIED_WRITES_MAX: usize = 100_000;
+
+/// How long a transaction's coordinator waits for the replicas of its own log, and a marker for those of its partition.
+pub const TRANSACTION_WRITE_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// How long a request waits for the markers of its producer's last transaction, before it is told to come back.
+pub const TRANSACTION_END_WAIT_MAX: Duration = Duration::from_millis(500);

@@ -6,16 +6,19 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_wire::describe_producers::ProducerState;
+use highwater_wire::fetch::AbortedTransaction;
 use highwater_wire::{AnyResponse, ErrorCode, Isolation, JoinQuorumRequest, RaftMessagesRequest};
 
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::disk::{FileSlice, Space};
 use crate::group::{GroupAsk, GroupResponse};
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, Ticket};
-use crate::log::{History, RecordError};
+use crate::log::{History, RecordError, TransactionEnd};
 use crate::metadata::Image;
 use crate::replicated::Asker;
 use crate::time::{Instant, WallMs};
+use crate::txn::{TransactionalId, TxnCall, TxnResponse};
 
 /// A message between two shards. The driver only carries it.
 #[derive(Debug)]
@@ -87,6 +90,22 @@ pub enum ShardMessage {
         /// The answer.
         response: Box<GroupResponse>,
     },
+    /// Asks a coordinator of transactions.
+    TxnRequest {
+        /// Comes back with the answer.
+        ticket: Ticket,
+        /// The partition of `__transaction_state` that the coordinator is for.
+        partition: PartitionId,
+        /// About which id, and what.
+        ask: Box<(TransactionalId, TxnCall)>,
+    },
+    /// The answer to a [`ShardMessage::TxnRequest`]: what it tells is committed.
+    TxnResponse {
+        /// The request's ticket.
+        ticket: Ticket,
+        /// The answer.
+        response: TxnResponse,
+    },
     /// The answer to a [`PartitionRequest`], or one of several to [`PartitionRequest::Probe`].
     PartitionResponse {
         /// The request's ticket.
@@ -116,6 +135,15 @@ pub enum Acks {
     All,
 }
 
+/// What a write says of its transaction.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct InTransaction {
+    /// The transactional id.
+    pub id: TransactionalId,
+    /// Whether the write makes its partition part of the transaction (KIP-890). If not, the producer has done that before.
+    pub adds_partition: bool,
+}
+
 /// Something to do with partitions that one shard owns.
 #[derive(Debug)]
 pub enum PartitionRequest {
@@ -127,7 +155,13 @@ pub enum PartitionRequest {
         deadline: Instant,
         /// Each partition's batch, as the client sent it.
         batches: Vec<(PartitionId, Bytes)>,
+        /// The transaction that the client names.
+        transaction: Option<InTransaction>,
     },
+    /// End a transaction in each; in this leader epoch only, where one is named.
+    WriteMarkers(Vec<(PartitionId, Option<LeaderEpoch>, TransactionEnd)>),
+    /// Say what each knows of its producers.
+    DescribeProducers(Vec<PartitionId>),
     /// Say how much there is to read, now and again whenever that changes, until [`PartitionRequest::Read`] or
     /// [`PartitionRequest::Unwatch`].
     Probe {
@@ -170,8 +204,10 @@ pub enum PartitionRequest {
 /// Answers to [`PartitionRequest`]s: outcomes in the order of the request's partitions.
 #[derive(Debug)]
 pub enum PartitionResponse {
-    /// To `Produce`.
+    /// To `Produce` and `WriteMarkers`.
     Produced(Vec<ProduceOutcome>),
+    /// To `DescribeProducers`.
+    Producers(Vec<Result<Vec<ProducerState>, ErrorCode>>),
     /// To `Probe`.
     Probed(Vec<ProbeOutcome>),
     /// To `Read`.
@@ -316,6 +352,8 @@ pub struct ReadOutcome {
     pub preferred_replica: Option<BrokerId>,
     /// What a replica must know beside them.
     pub history: History,
+    /// The transactions among them that a `read_committed` reader must drop.
+    pub aborted: Vec<AbortedTransaction>,
     /// Whole batches.
     pub records: Vec<FileSlice>,
 }

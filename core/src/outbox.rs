@@ -19,6 +19,7 @@ use crate::ids::{ConnectionId, JobId, ShardId, SyncToken};
 use crate::message::ShardMessage;
 use crate::replicated::{Replay, ReplayError};
 use crate::time::{Instant, Now, Reason};
+use crate::txn::TxnRecord;
 
 /// A machine that a driver can run: the controller's shard and the shards that own partitions.
 pub trait Machine {
@@ -246,6 +247,8 @@ pub enum Job {
     FindTimestamp(crate::log::TimestampSearch),
     /// Read a part of a group coordinator's log, which lies in these slices.
     LoadGroups(Vec<FileSlice>),
+    /// The same for a coordinator of transactions.
+    LoadTransactions(Vec<FileSlice>),
     /// A step of a log's compaction.
     Compact(crate::log::CompactionStep),
 }
@@ -257,6 +260,8 @@ pub enum JobOutput {
     FoundTimestamp(io::Result<Option<crate::log::TimestampAndOffset>>),
     /// The answer to [`Job::LoadGroups`].
     GroupsLoaded(Result<Replay<GroupRecord>, ReplayError>),
+    /// The answer to [`Job::LoadTransactions`].
+    TransactionsLoaded(Result<Replay<TxnRecord>, ReplayError>),
     /// The end of [`Job::Compact`].
     Compacted(crate::log::CompactionStepDone),
 }
@@ -267,6 +272,7 @@ impl Job {
         match self {
             Self::FindTimestamp(search) => JobOutput::FoundTimestamp(search.run()),
             Self::LoadGroups(slices) => JobOutput::GroupsLoaded(Replay::read(&slices)),
+            Self::LoadTransactions(slices) => JobOutput::TransactionsLoaded(Replay::read(&slices)),
             Self::Compact(step) => JobOutput::Compacted(step.run()),
         }
     }

@@ -261,6 +261,7 @@ fn unreachable(completion: Completion) -> Option<Event> {
         | Completion::Assigned { .. }
         | Completion::Revoked
         | Completion::Left { .. }
+        | Completion::Transacted(_)
         | Completion::Answered { .. } => None,
     }
 }

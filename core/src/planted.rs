@@ -253,6 +253,28 @@ bugs! {
     ReadWithoutRollCall = "read-without-roll-call",
     /// A rebalance waits for ever for a member that is gone.
     JoinNeverCompletes = "join-never-completes",
+    /// A batch begins a transaction in its partition without the word of the coordinator (KIP-890).
+    ProduceUnverified = "produce-unverified",
+    /// The last stable offset lies one beyond the first record of an open transaction.
+    StableOffsetOffByOne = "stable-offset-off-by-one",
+    /// A marker that comes twice ends the next transaction too.
+    CompletedTwice = "completed-twice",
+    /// A transaction coordinator does not know from its log which transactions are open.
+    TransactionsOnlyInMemory = "transactions-only-in-memory",
+    /// An EndTxn that is repeated hears of an abort, although the transaction was committed.
+    CommitToldAsAbort = "commit-told-as-abort",
+    /// A marker that its partition has not taken is not sent again.
+    MarkersNotRetried = "markers-not-retried",
+    /// Markers are sent before the decision is committed.
+    MarkersBeforeDecision = "markers-before-decision",
+    /// Offsets of a transaction count before it commits.
+    PendingOffsetsVisible = "pending-offsets-visible",
+    /// Stable offsets are told while a transaction may still replace them (KIP-447).
+    UnstableOffsetsTold = "unstable-offsets-told",
+    /// A checkpoint does not hold the aborted transactions.
+    AbortsForgotten = "aborts-forgotten",
+    /// Compaction takes records of aborted transactions for committed ones.
+    AbortedRecordsCompacted = "aborted-records-compacted",
     /// A voter that has lost its disk comes back as the same member.
     WipedVoterVotes = "wiped-voter-votes",
     /// Raft: an append that arrives twice cuts off what came behind it.

@@ -3,12 +3,15 @@
 //! The gateway and the partitions talk by the same messages whether they are in one shard or in two; what a shard says
 //! to itself never leaves it.
 
+mod couriers;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_wire::FetchRequest;
 
+use self::couriers::Couriers;
 use crate::client::Address;
 use crate::config::BrokerConfig;
 use crate::disk::Disk;
@@ -30,7 +33,8 @@ pub struct Shard<D: Disk> {
     partitions: Partitions<D>,
     /// The connections to the leaders of what this shard follows.
     leaders: Peers<(BrokerId, FetchNumber)>,
-    /// Where those connections go.
+    couriers: Couriers,
+    /// Where all those connections go.
     addresses: BTreeMap<BrokerId, Address>,
 }
 
@@ -57,20 +61,23 @@ impl<D: Disk> Shard<D> {
             is_broker: config.is_broker,
             retention_check_interval: config.log_retention_check_interval,
             groups: Arc::clone(&config.groups),
+            transactions: config.transactions,
             cleaner: config.cleaner(shards),
             fetcher: config.fetcher(),
             replica_lag_max: config.replica_lag_time_max,
         };
+        let peers = PeersConfig {
+            client_id: format!("broker-{}", config.node_id),
+            bootstrap: Vec::new(),
+            request_timeout: fetch_timeout(&config),
+            seed: u64::from_le_bytes(seed[..8].try_into().expect("a seed has 32 bytes")),
+            first_connection: ConnectionId(0),
+        };
         Ok(Self {
             id,
             partitions: Partitions::open(partitions, disk, seed, now)?,
-            leaders: Peers::new(PeersConfig {
-                client_id: format!("broker-{}", config.node_id),
-                bootstrap: Vec::new(),
-                request_timeout: fetch_timeout(&config),
-                seed: u64::from_le_bytes(seed[..8].try_into().expect("a seed has 32 bytes")),
-                first_connection: ConnectionId(0),
-            }),
+            couriers: Couriers::new(config.node_id, &peers),
+            leaders: Peers::new(peers),
             addresses: BTreeMap::new(),
             gateway: Gateway::new(id, shards, Arc::clone(&config)),
             config,
@@ -103,6 +110,10 @@ impl<D: Disk> Shard<D> {
             ShardMessage::GroupResponse { ticket, response } => {
                 self.gateway.handle_group(now, ticket, *response, out);
             }
+            ShardMessage::TxnRequest { ticket, partition, ask } => {
+                self.partitions.handle_txn_request(now, Origin::client(from, ticket), partition, *ask, out);
+            }
+            ShardMessage::TxnResponse { ticket, response } => self.gateway.handle_txn(now, ticket, response, out),
             ShardMessage::ControllerResponse { asker, response } => match asker {
                 Asker::Gateway(ticket) => self.gateway.handle_controller(now, ticket, *response, out),
                 Asker::Partitions(ticket) => self.partitions.handle_controller(now, ticket, *response, out),
@@ -124,6 +135,9 @@ impl<D: Disk> Shard<D> {
 
     fn adopt(&mut self, now: Now, image: Arc<Image>, out: &mut Outbox) {
         self.follow_addresses(now, &image, out);
+        if let Some(before) = self.partitions.adopted() {
+            self.couriers.abandon_fenced(now.mono, before, &image, out);
+        }
         self.partitions.adopt(now, &image, out);
         let offset = image.offset();
         self.gateway.adopt(image);
@@ -138,6 +152,7 @@ impl<D: Disk> Shard<D> {
             others.filter_map(|broker| Some((broker.id, broker.endpoint(name)?.address()?))).collect();
         if addresses != self.addresses {
             let events = self.leaders.set_brokers(now.mono, &addresses, out);
+            self.couriers.each(|lane| lane.set_brokers(now.mono, &addresses, out));
             self.addresses = addresses;
             self.handle_leaders(now, events, out);
         }
@@ -168,9 +183,21 @@ impl<D: Disk> Shard<D> {
         }
     }
 
+    /// Sends the errands that are due, and brings back those that have ended.
+    fn run_errands(&mut self, now: Now, out: &mut Outbox) {
+        loop {
+            for errand in self.partitions.poll_errands(now, out) {
+                self.couriers.send(now, errand, &mut self.gateway, out);
+            }
+            let Some((purpose, response)) = self.couriers.take_ended(&mut self.gateway) else { return };
+            self.partitions.handle_errand(now, purpose, response, out);
+        }
+    }
+
     /// Carries what the shard says to itself, until nothing is left.
     fn deliver_local(&mut self, now: Now, out: &mut Outbox) {
         loop {
+            self.run_errands(now, out);
             let own = self.id;
             let local: Vec<ShardMessage> =
                 out.shards.extract_if(.., |(to, _)| *to == own).map(|(_, message)| message).collect();
@@ -189,6 +216,7 @@ impl<D: Disk> Machine for Shard<D> {
         match input {
             Input::Connection(id, input) => self.gateway.handle_connection(now, id, input, out),
             Input::Leave | Input::DiskWait(_) => unreachable!("only the controller's shard is told so"),
+            Input::Peer(id, input) if Couriers::has(id) => self.couriers.handle(now.mono, id, input, out),
             Input::Peer(id, input) => {
                 let events = self.leaders.handle(now.mono, id, input, out);
                 self.handle_leaders(now, events, out);
@@ -200,6 +228,7 @@ impl<D: Disk> Machine for Shard<D> {
                 self.gateway.handle_timeout(now, out);
                 let events = self.leaders.handle_timeout(now.mono, out);
                 self.handle_leaders(now, events, out);
+                self.couriers.each(|lane| lane.handle_timeout(now.mono, out));
                 self.partitions.handle_timeout(now, out);
             }
             Input::Measure => {
@@ -216,7 +245,8 @@ impl<D: Disk> Machine for Shard<D> {
 
     fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         let leaders = self.leaders.poll_timeout().map(|at| (at, "connection to a leader"));
-        [self.gateway.poll_timeout(), self.partitions.poll_timeout(), leaders].into_iter().flatten().min()
+        let errands = self.couriers.poll_timeout().map(|at| (at, "connection for transactions"));
+        [self.gateway.poll_timeout(), self.partitions.poll_timeout(), leaders, errands].into_iter().flatten().min()
     }
 }
 

@@ -70,6 +70,14 @@ pub fn log(log: &Logger, event: &Event) {
         Event::MembershipLost => {
             warn!(log, "metadata log is missing: this node joins its cluster anew");
         }
+        Event::TransactionTimedOut { id, producer, timeout_ms } => {
+            warn!(log, "transaction is aborted: its time is over"; "transactional_id" => id,
+                "producer_id" => producer.0, "timeout_ms" => timeout_ms);
+        }
+        Event::TransactionHangs { partition, topic, producer, first_offset } => {
+            warn!(log, "transaction holds readers back: see `highwater transaction find-hanging`"; "topic" => topic,
+                "partition" => partition.index.0, "producer_id" => producer.0, "offset" => first_offset.0);
+        }
         Event::ReplicaTruncated { partition, topic, from, to } => {
             info!(log, "log cut back to where it agrees with the leader's"; "topic" => topic,
                 "partition" => partition.index.0, "from" => from.0, "to" => to.0);

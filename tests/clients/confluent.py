@@ -267,19 +267,6 @@ def deleted_records(check):
     check.equal("what is left", [m.offset() for m in found], list(range(12, 20)))
 
 
-def transactions(check):
-    """They are not served yet, which a producer must hear at once."""
-    producer = Producer({"bootstrap.servers": BOOTSTRAP, "transactional.id": PREFIX})
-    begin, refusal = time.monotonic(), None
-    try:
-        producer.init_transactions(DEADLINE_S)
-    except KafkaException as error:
-        refusal = error.args[0]
-    check.true("a transactional producer is refused for good", refusal and refusal.fatal())
-    check.true("and told why", "does not serve transactions" in refusal.str())
-    check.true("at once", time.monotonic() - begin < 5)
-
-
 def acls(check):
     """librdkafka keeps to itself what is wrong with a description, so that is left to the Java client."""
     every = adm.AclBindingFilter(adm.ResourceType.ANY, None, adm.ResourcePatternType.ANY, None, None, adm.AclOperation.ANY,
@@ -310,7 +297,7 @@ def main():
         check.scenario(codec, name)
         check.scenario(written_by, "kafkajs", name, 4)
     for run in [offsets, small_fetches, long_poll, out_of_range, too_large, log_append_time, recompression, many_segments,
-                topics, created_on_first_use, configurations, deleted_records, transactions, acls, cluster]:
+                topics, created_on_first_use, configurations, deleted_records, acls, cluster]:
         check.scenario(run)
     check.report()
 

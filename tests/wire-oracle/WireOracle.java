@@ -55,7 +55,8 @@ public class WireOracle {
 
     /** A key or a value of __consumer_offsets, or what consumers put into a classic group. */
     static Class<?> classOf(String name) {
-        String prefix = name.startsWith("ConsumerProtocol") ? "common.message." : "coordinator.group.generated.";
+        String prefix = name.startsWith("ConsumerProtocol") ? "common.message."
+            : name.startsWith("TransactionLog") ? "coordinator.transaction.generated." : "coordinator.group.generated.";
         try {
             return Class.forName("org.apache.kafka." + prefix + name);
         } catch (ClassNotFoundException e) {

@@ -1,5 +1,6 @@
 //! What a driver puts into a [`Client`](super::Client) and what it carries out.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
@@ -9,6 +10,7 @@ use highwater_wire::{AnyRequest, ErrorCode};
 use super::answer::Answer;
 use super::calls::{CallError, Target};
 use super::member::MemberError;
+use super::transaction::{TransactionError, TransactionStep};
 use crate::ids::{CommandId, ConnectionId, Offset, PartitionIndex};
 use crate::limits::TOPIC_NAME_BYTES_MAX;
 use crate::time::WallMs;
@@ -70,6 +72,8 @@ pub enum Command {
     Release,
     /// Leave the group.
     Leave,
+    /// Take a step with the transactions of this client's id, one at a time; ends in [`Completion::Transacted`].
+    Transact(TransactionStep),
     /// Send any request and hand back its answer; ends in [`Completion::Answered`].
     Call {
         /// Comes back in the completion.
@@ -240,6 +244,8 @@ pub enum Completion {
         /// Why, if it did not want to leave, or what was lost.
         outcome: Result<(), MemberError>,
     },
+    /// What a [`Command::Transact`] has come to.
+    Transacted(Result<(), TransactionError>),
     /// A call's answer.
     Answered {
         /// The command's id.
@@ -330,4 +336,13 @@ pub enum ConsumeError {
     /// The broker and this client have no common version of a request.
     #[error("{0}")]
     Unsupported(String),
+}
+
+/// Rows of partitions, by topic.
+pub(super) fn by_topic<'a, T>(rows: impl Iterator<Item = (&'a TopicPartition, T)>) -> BTreeMap<String, Vec<T>> {
+    let mut topics: BTreeMap<String, Vec<T>> = BTreeMap::new();
+    for (partition, row) in rows {
+        topics.entry(partition.topic.clone()).or_default().push(row);
+    }
+    topics
 }

@@ -102,6 +102,19 @@ pub struct ProducerConfig {
     pub delivery_timeout: Duration,
     /// How long the broker may wait for its replicas (`request.timeout.ms` in the request itself).
     pub ack_timeout: Duration,
+    /// With this, every record is part of a transaction; only with idempotence.
+    pub transactional: Option<TransactionalConfig>,
+}
+
+/// How a producer writes in transactions.
+#[derive(Clone, Debug)]
+pub struct TransactionalConfig {
+    /// A producer that starts with this id fences all that had it before (`transactional.id`).
+    pub id: String,
+    /// How long a transaction may be open (`transaction.timeout.ms`).
+    pub timeout: Duration,
+    /// Whether each transaction gets an epoch of its own, where the cluster can do that (KIP-890).
+    pub bumps_epochs: bool,
 }
 
 impl Default for ProducerConfig {
@@ -117,6 +130,7 @@ impl Default for ProducerConfig {
             retries_max: u32::MAX,
             delivery_timeout: Duration::from_secs(120),
             ack_timeout: Duration::from_secs(30),
+            transactional: None,
         }
     }
 }

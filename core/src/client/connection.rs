@@ -20,6 +20,7 @@ use super::boundary::{Effect, Outbox};
 use super::error_of;
 use crate::ids::ConnectionId;
 use crate::limits::CLIENT_REQUESTS_IN_FLIGHT_MAX;
+use crate::metadata::features::{TRANSACTION_VERSION, TRANSACTIONS_BUMP_EPOCHS};
 use crate::time::Instant;
 
 /// What every connection of a client has in common.
@@ -64,6 +65,8 @@ pub(crate) struct Connection<P> {
     config: ConnectionConfig,
     state: State,
     versions: BTreeMap<i16, (i16, i16)>,
+    /// Whether its cluster gives each transaction an epoch of its own.
+    pub bumps_epochs: bool,
     next_correlation_id: i32,
     in_flight: VecDeque<InFlight<P>>,
 }
@@ -93,6 +96,7 @@ impl<P> Connection<P> {
             config,
             state: State::Connecting { deadline },
             versions: BTreeMap::new(),
+            bumps_epochs: false,
             next_correlation_id: 0,
             in_flight: VecDeque::new(),
         }
@@ -247,6 +251,9 @@ impl<P> Connection<P> {
             return Err(ConnectionError::Refused(code));
         }
         self.versions = response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect();
+        self.bumps_epochs = response.finalized_features.iter().any(|feature| {
+            feature.name == TRANSACTION_VERSION && feature.max_version_level >= TRANSACTIONS_BUMP_EPOCHS
+        });
         self.state = State::Ready;
         Ok(())
     }

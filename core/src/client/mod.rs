@@ -5,7 +5,7 @@
 //! with [`FrameReader`](crate::gateway::FrameReader), and carries out effects in order. The command line uses it.
 //!
 //! Invariants, asserted by [`Client::check`]:
-//! * Every `Produce` and every `Call` ends in exactly one completion, in bounded time.
+//! * Every `Produce`, `Transact` and `Call` ends in exactly one completion, in bounded time.
 //! * A completion says `ok`, certainly not, or maybe: never a failure that might be a success.
 //! * A client is a function of its configuration, its seed and its inputs.
 
@@ -22,6 +22,7 @@ mod partitioner;
 mod producer;
 mod purpose;
 mod random;
+mod transaction;
 mod wake;
 
 use highwater_wire::ErrorCode;
@@ -34,10 +35,11 @@ pub use self::boundary::{
 pub use self::calls::{CallError, Target};
 pub use highwater_wire::Isolation;
 
-pub use self::config::{Acks, ClientConfig, ConsumerConfig, OutOfRange, ProducerConfig};
+pub use self::config::{Acks, ClientConfig, ConsumerConfig, OutOfRange, ProducerConfig, TransactionalConfig};
 pub use self::connection::Unsupported;
 pub use self::member::MemberError;
 pub use self::partitioner::partition_of_key;
+pub use self::transaction::{GroupOffsets, TransactionError, TransactionStep};
 
 use self::calls::Calls;
 use self::consumer::Consumer;
@@ -46,6 +48,7 @@ use self::metadata::Metadata;
 pub(crate) use self::network::{Arrival, Network, NetworkConfig};
 use self::producer::Producer;
 use self::purpose::Purpose;
+use self::transaction::Transactions;
 pub(crate) use self::wake::Wake;
 use crate::ids::BrokerId;
 use crate::time::{Instant, Now};
@@ -58,6 +61,7 @@ pub struct Client {
     producer: Producer,
     consumer: Consumer,
     member: Member,
+    transactions: Option<Transactions>,
     calls: Calls,
     wake_at: Option<Instant>,
 }
@@ -66,7 +70,7 @@ impl Client {
     /// A client that is connected to nobody and connects when it is given something to do.
     ///
     /// # Panics
-    /// If idempotence is asked for without `acks=all`.
+    /// If idempotence is asked for without `acks=all`, or transactions without idempotence.
     pub fn new(config: &ClientConfig) -> Self {
         Self {
             network: Network::new(config.into()),
@@ -74,6 +78,7 @@ impl Client {
             producer: Producer::new(config),
             consumer: Consumer::new(config),
             member: Member::new(config),
+            transactions: Transactions::new(config),
             calls: Calls::new(config),
             wake_at: None,
         }
@@ -81,6 +86,36 @@ impl Client {
 
     /// Takes one input and adds its effects to `out`. Never fails.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        let mut told = out.completions.len();
+        let mut has_work = self.take(now, input, out);
+        // A transaction must hear of a record that has failed before it takes its next step, which may free records in turn.
+        loop {
+            if has_work {
+                self.drive(now.mono, out);
+            }
+            let Some(transactions) = &mut self.transactions else { return };
+            transactions.note_records(&out.completions[told..]);
+            told = out.completions.len();
+            let mut wake = Wake::new(now.mono);
+            has_work = transactions.maybe_send(
+                now.mono,
+                &mut self.producer,
+                &mut self.metadata,
+                &mut self.network,
+                &mut wake,
+                out,
+            );
+            if !has_work {
+                self.metadata.maybe_send(now.mono, &mut self.network, &mut wake, out);
+                self.network.wake(&mut wake);
+                self.wake_at = self.wake_at.into_iter().chain(wake.earliest()).min();
+                return;
+            }
+        }
+    }
+
+    /// Returns whether there may be something to send now.
+    fn take(&mut self, now: Now, input: Input, out: &mut Outbox) -> bool {
         let arrival = match input {
             Input::Connected(connection) => {
                 self.network.on_connected(now.mono, connection, out);
@@ -92,18 +127,13 @@ impl Client {
                 None
             }
             Input::Disconnected(connection, reason) => self.network.on_disconnected(now.mono, connection, &reason, out),
-            Input::Command(command) => {
-                if !self.on_command(now, command, out) {
-                    return;
-                }
-                None
-            }
+            Input::Command(command) => return self.on_command(now, command, out),
             Input::Timeout => None,
         };
         if let Some(arrival) = arrival {
             self.on_arrival(now.mono, arrival, out);
         }
-        self.drive(now.mono, out);
+        true
     }
 
     /// When [`Input::Timeout`] is due next; `None` if only another input can bring work.
@@ -122,6 +152,11 @@ impl Client {
         self.metadata.brokers().iter().map(|(broker, address)| (*broker, address))
     }
 
+    /// No offsets yet, in the name of this client as the member of its group; none if it is in no group.
+    pub fn group_offsets(&self) -> Option<GroupOffsets> {
+        self.member.group_offsets()
+    }
+
     /// Asserts the invariants of every part.
     pub fn check(&self) {
         self.network.check();
@@ -133,6 +168,18 @@ impl Client {
     /// Returns whether there may be something to send now.
     fn on_command(&mut self, now: Now, command: Command, out: &mut Outbox) -> bool {
         match command {
+            Command::Produce { id, .. } if self.transactions.as_ref().is_some_and(|it| !it.takes_records()) => {
+                let reason = ProduceErrorReason::Refused {
+                    code: ErrorCode::InvalidTxnState,
+                    message: "no transaction is open".to_owned(),
+                };
+                out.completions
+                    .push(Completion::Produced { id, outcome: Err(ProduceError { reason, maybe_written: false }) });
+            }
+            Command::Transact(step) => match &mut self.transactions {
+                Some(transactions) => transactions.begin_step(now.mono, step, out),
+                None => transaction::refuse("the client has no transactional id", out),
+            },
             Command::Produce { id, record } => return self.producer.add(now, id, record, &mut self.metadata, out),
             Command::Assign { partition, from } => self.consumer.assign(partition, from, out),
             Command::Unassign(partition) => self.consumer.unassign(&partition),
@@ -152,6 +199,7 @@ impl Client {
                 // Whoever was asked for is not there: somebody else may lead what it led.
                 if broker.is_some() && !was_ready {
                     self.metadata.refresh();
+                    self.transactions.iter_mut().for_each(Transactions::forget_coordinators);
                 }
                 for purpose in purposes {
                     self.on_lost(now, purpose, &reason, out);
@@ -175,6 +223,9 @@ impl Client {
             }
             Purpose::Fetch(broker) => self.consumer.on_fetched(now, broker, &answer, &mut self.metadata, out),
             Purpose::Member => self.member.on_answer(now, &answer, &mut self.consumer, out),
+            Purpose::Transaction => {
+                self.transactions.iter_mut().for_each(|it| it.on_answer(now, &answer, &mut self.producer, out))
+            }
             Purpose::Call(id) => self.calls.on_answer(id, answer, out),
         }
     }
@@ -187,6 +238,7 @@ impl Client {
             Purpose::ListOffsets(partitions) => self.consumer.on_offsets_lost(now, &partitions, &mut self.metadata),
             Purpose::Fetch(broker) => self.consumer.on_fetch_lost(now, broker, &mut self.metadata),
             Purpose::Member => self.member.on_lost(now, reason),
+            Purpose::Transaction => self.transactions.iter_mut().for_each(|it| it.on_lost(now, reason)),
             Purpose::Call(id) => self.calls.on_lost(id, reason, out),
         }
     }

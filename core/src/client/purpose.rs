@@ -17,6 +17,8 @@ pub(super) enum Purpose {
     Fetch(BrokerId),
     /// Take part in a group.
     Member,
+    /// Take a step of a transaction.
+    Transaction,
     /// Answer a command.
     Call(CommandId),
 }

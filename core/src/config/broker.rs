@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Configs;
 use super::broker_keys::{ALIASES, BROKER_KEYS, RACK_AWARE_SELECTOR, broker_key};
 use super::error::{ConfigError, ConfigErrors, Refusal, nearest};
 use super::group::check_group_defaults;
@@ -14,6 +13,7 @@ use super::listener::{Listener, parse_listeners};
 use super::reader::{Reader, known};
 use super::topic::TopicDefaults;
 use super::topic_keys::topic_key;
+use super::{Configs, CoordinatorTopicConfig, TransactionConfig};
 use crate::client::Address;
 use crate::config::{CleanerConfig, ConsumerGroupConfig, FetcherConfig, GroupConfig, MemberTimes, MigrationPolicy};
 use crate::ids::BrokerId;
@@ -109,12 +109,12 @@ pub struct BrokerConfig {
     pub queued_max_unsynced_bytes: u64,
     /// `log.retention.check.interval.ms`.
     pub log_retention_check_interval: Duration,
-    /// `offsets.topic.num.partitions`.
-    pub offsets_topic_num_partitions: i32,
-    /// `offsets.topic.replication.factor`.
-    pub offsets_topic_replication_factor: i16,
-    /// `offsets.topic.segment.bytes`.
-    pub offsets_topic_segment_bytes: i32,
+    /// The keys that begin with `offsets.topic`.
+    pub offsets_topic: CoordinatorTopicConfig,
+    /// Those that begin with `transaction.state.log`.
+    pub transactions_topic: CoordinatorTopicConfig,
+    /// What transactions go by.
+    pub transactions: TransactionConfig,
     /// What group coordinators go by.
     pub groups: Arc<GroupConfig>,
     /// `replica.fetch.backoff.ms`.
@@ -257,9 +257,12 @@ impl BrokerConfig {
             max_incremental_fetch_session_cache_slots: read.integer("max.incremental.fetch.session.cache.slots"),
             queued_max_unsynced_bytes: read.integer("queued.max.unsynced.bytes"),
             log_retention_check_interval: Duration::from_millis(read.integer("log.retention.check.interval.ms")),
-            offsets_topic_num_partitions: read.integer("offsets.topic.num.partitions"),
-            offsets_topic_replication_factor: read.integer("offsets.topic.replication.factor"),
-            offsets_topic_segment_bytes: read.integer("offsets.topic.segment.bytes"),
+            offsets_topic: coordinator_topic(&read, "offsets.topic"),
+            transactions_topic: coordinator_topic(&read, "transaction.state.log"),
+            transactions: TransactionConfig {
+                timeout_ms_max: read.integer("transaction.max.timeout.ms"),
+                id_expiration_ms: read.integer("transactional.id.expiration.ms"),
+            },
             groups: Arc::new(groups(&read)),
             replica_fetch_backoff: Duration::from_millis(read.integer("replica.fetch.backoff.ms")),
             replica_fetch_max_bytes: read.integer("replica.fetch.max.bytes"),
@@ -475,6 +478,14 @@ fn log_level(name: &str) -> LogLevel {
         "debug" => LogLevel::Debug,
         "trace" => LogLevel::Trace,
         other => unreachable!("log.level {other} passed its check"),
+    }
+}
+
+fn coordinator_topic<F: Fn(&str) -> Option<Value>>(read: &Reader<F>, prefix: &str) -> CoordinatorTopicConfig {
+    CoordinatorTopicConfig {
+        partitions: read.integer(&format!("{prefix}.num.partitions")),
+        replication_factor: read.integer(&format!("{prefix}.replication.factor")),
+        segment_bytes: read.integer(&format!("{prefix}.segment.bytes")),
     }
 }
 

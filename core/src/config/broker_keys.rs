@@ -749,6 +749,46 @@ pub const BROKER_KEYS: &[Key] = &[
     )
     .read_only(),
     Key::new(
+        "transaction.max.timeout.ms",
+        Kind::Int,
+        Some("900000"),
+        Check::AtLeast(1),
+        "The longest transaction.timeout.ms that a producer may ask for.",
+    )
+    .read_only(),
+    Key::new(
+        "transaction.state.log.num.partitions",
+        Kind::Int,
+        Some("50"),
+        Check::AtLeast(1),
+        "How many partitions __transaction_state has when it is made.",
+    )
+    .read_only(),
+    Key::new(
+        "transaction.state.log.replication.factor",
+        Kind::Short,
+        Some("3"),
+        Check::AtLeast(1),
+        "How many replicas __transaction_state has, or as many as there are brokers: when brokers come, it gets more.",
+    )
+    .read_only(),
+    Key::new(
+        "transaction.state.log.segment.bytes",
+        Kind::Int,
+        Some("104857600"),
+        Check::AtLeast(1),
+        "The segment.bytes of __transaction_state when it is made.",
+    )
+    .read_only(),
+    Key::new(
+        "transactional.id.expiration.ms",
+        Kind::Int,
+        Some("604800000"),
+        Check::AtLeast(1),
+        "After how long a transactional id without an open transaction is forgotten.",
+    )
+    .read_only(),
+    Key::new(
         "unclean.leader.election.enable",
         Kind::Boolean,
         Some("false"),

@@ -62,11 +62,10 @@ pub const KEPT_KEYS: &[Key] = &[
     fixed("socket.listen.backlog.size", "50", "How many connections wait to be accepted."),
     signed("socket.receive.buffer.bytes", "102400", "The receive buffer of a connection."),
     signed("socket.send.buffer.bytes", "102400", "The send buffer of a connection."),
+    fixed("transaction.abort.timed.out.transaction.cleanup.interval.ms", "10000", "How often time-outs are sought."),
+    fixed("transaction.remove.expired.transaction.cleanup.interval.ms", "3600000", "How often expired ids are sought."),
     fixed("transaction.state.log.load.buffer.size", "5242880", "How much a transaction coordinator reads at once."),
     fixed("transaction.state.log.min.isr", "2", "What the topic of transactions needs in sync."),
-    fixed("transaction.state.log.num.partitions", "50", "How many partitions the topic of transactions has."),
-    fixed("transaction.state.log.replication.factor", "3", "How many replicas the topic of transactions has."),
-    fixed("transaction.state.log.segment.bytes", "104857600", "How large its segments may get."),
 ];
 
 /// A number that counts from a start on.

@@ -132,3 +132,23 @@ impl Default for GroupConfig {
         }
     }
 }
+
+/// The keys of the broker that transactions go by.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TransactionConfig {
+    /// `transaction.max.timeout.ms`.
+    pub timeout_ms_max: i32,
+    /// `transactional.id.expiration.ms`.
+    pub id_expiration_ms: i32,
+}
+
+/// How a topic is made that coordinators keep their state in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CoordinatorTopicConfig {
+    /// The key that ends in `num.partitions`.
+    pub partitions: i32,
+    /// The one that ends in `replication.factor`.
+    pub replication_factor: i16,
+    /// The one that ends in `segment.bytes`.
+    pub segment_bytes: i32,
+}

@@ -38,7 +38,10 @@ pub use kept_keys::KEPT_KEYS;
 pub use key::{Check, Key, Kind, Synonym, Update, Value};
 pub use layers::{Layers, Setting, Source};
 pub use listener::{Listener, SecurityProtocol};
-pub use machines::{CleanerConfig, ConsumerGroupConfig, FetcherConfig, GroupConfig, MemberTimes, MigrationPolicy};
+pub use machines::{
+    CleanerConfig, ConsumerGroupConfig, CoordinatorTopicConfig, FetcherConfig, GroupConfig, MemberTimes,
+    MigrationPolicy, TransactionConfig,
+};
 pub use topic::{
     CleanupPolicy, CompressionType, Flush, ThrottledReplicas, TopicConfig, TopicDefaults, check_topic_configs,
     check_topic_value,

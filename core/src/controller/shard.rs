@@ -338,6 +338,8 @@ impl<D: Disk> ControllerShard<D> {
             | ShardMessage::NotController { .. }
             | ShardMessage::QuorumResponse { .. }
             | ShardMessage::GroupRequest { .. }
+            | ShardMessage::TxnRequest { .. }
+            | ShardMessage::TxnResponse { .. }
             | ShardMessage::GroupResponse { .. }
             | ShardMessage::PartitionRequest { .. }
             | ShardMessage::PartitionResponse { .. } => {
@@ -609,7 +611,7 @@ fn make_or_check(
 ) -> Result<Identity, Halt> {
     let image = host.machine().image();
     let (feature, level_max) = METADATA_FEATURE;
-    if image.feature(feature) > level_max {
+    if image.feature(feature) > Some(level_max) {
         return Err(Halt::Damaged(format!("{LOG} was written by a newer version of Highwater; use that one")));
     }
     if let Some(identity) = found {

@@ -2,22 +2,22 @@
 //!
 //! Clients switch features on by what is advertised, so nothing is advertised that does not work.
 //!
-//! Source: KIP-511, KIP-584 (features; none is supported).
+//! Source: KIP-511, KIP-584 (features).
 
 use std::ops::RangeInclusive;
 
 use highwater_wire::api::Asker;
-use highwater_wire::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
+use highwater_wire::api_versions::{
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
+};
 use highwater_wire::{ApiKey, ErrorCode};
 
 use super::call::Context;
 use super::connection::Principal;
+use crate::metadata::features;
 
 /// What our own client calls itself.
 const OWN_SOFTWARE: &str = "highwater";
-
-/// What Kafka's own Java client calls itself.
-const JAVA_SOFTWARE: &str = "apache-kafka-java";
 
 /// The versions of an API that clients are served; `None` where only brokers are.
 pub fn served(api: ApiKey) -> Option<RangeInclusive<i16>> {
@@ -52,14 +52,11 @@ pub(super) fn respond(request: &ApiVersionsRequest, context: &Context<'_>) -> Ap
     };
     ApiVersionsResponse {
         api_keys: ApiKey::ALL.iter().copied().filter_map(row).collect(),
+        supported_features: supported_features(context.version),
+        finalized_features: finalized_features(context),
         finalized_features_epoch: context.image.offset().0,
         ..Default::default()
     }
-}
-
-/// Whether a client says that it is Kafka's own Java client.
-pub(super) fn is_java(request: &ApiVersionsRequest) -> bool {
-    request.client_software_name == JAVA_SOFTWARE
 }
 
 /// The answer, in version 0, to a request in a version that does not exist: exactly the row that the client needs to
@@ -70,6 +67,30 @@ pub(super) fn unsupported_version() -> ApiVersionsResponse {
         api_keys: row(ApiKey::ApiVersions).into_iter().collect(),
         ..Default::default()
     }
+}
+
+fn supported_features(version: i16) -> Vec<SupportedFeatureKey> {
+    // Before version 4, clients fail on a range that begins with 0.
+    let told = features::SUPPORTED.into_iter().filter(|(_, levels)| version >= 4 || *levels.start() > 0);
+    told.map(|(name, levels)| SupportedFeatureKey {
+        name: name.to_owned(),
+        min_version: *levels.start(),
+        max_version: *levels.end(),
+    })
+    .collect()
+}
+
+fn finalized_features(context: &Context<'_>) -> Vec<FinalizedFeatureKey> {
+    let levels = features::SUPPORTED.map(|feature| (feature.0, features::level(context.image, &feature)));
+    levels
+        .into_iter()
+        .filter(|(_, level)| *level > 0)
+        .map(|(name, level)| FinalizedFeatureKey {
+            name: name.to_owned(),
+            max_version_level: level,
+            min_version_level: level,
+        })
+        .collect()
 }
 
 fn row(api: ApiKey) -> Option<ApiVersion> {

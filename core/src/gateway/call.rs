@@ -1,7 +1,7 @@
 //! A request that is being served, and what serving one may do.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use highwater_wire::{AnyResponse, Piece};
 
@@ -18,6 +18,7 @@ use crate::metadata::Image;
 use crate::outbox::{CloseReason, Outbox, Part, Reply};
 use crate::replicated::Asker;
 use crate::time::Now;
+use crate::txn::TxnCall;
 
 /// Names a request in progress within its gateway.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,13 +38,24 @@ pub(super) struct Caller {
     pub(super) peer: IpAddr,
     /// Who is at the other end.
     pub(super) principal: Principal,
-    /// Whether it is Kafka's own Java client, as it says.
-    pub(super) is_java: bool,
     /// Whether it still waits for the answer to something that it has asked before.
     pub(super) is_behind: bool,
 }
 
 impl Caller {
+    /// The gateway's own shard.
+    pub(super) fn own(version: i16) -> Self {
+        Self {
+            version,
+            correlation_id: 0,
+            listener: 0,
+            client_id: None,
+            peer: Ipv4Addr::LOCALHOST.into(),
+            principal: Principal::Broker,
+            is_behind: false,
+        }
+    }
+
     /// The client, as groups show it.
     fn client(&self) -> Client {
         Client { id: self.client_id.clone().unwrap_or_default(), host: format!("/{}", self.peer) }
@@ -132,6 +144,21 @@ impl Context<'_> {
         let ask = GroupAsk { client: self.caller.client(), is_behind: self.caller.is_behind, call: Box::new(call) };
         self.out.shards.push((shard, ShardMessage::GroupRequest { ticket, partition, ask }));
         ticket
+    }
+
+    /// Asks the coordinator of transactions in a partition. The answer comes to this call.
+    pub(super) fn ask_txn(&mut self, partition: PartitionId, id: &str, call: TxnCall) -> Ticket {
+        let ticket = self.tickets.issue(self.call);
+        let message = ShardMessage::TxnRequest { ticket, partition, ask: Box::new((id.into(), call)) };
+        self.out.shards.push((ShardId::owner_of(partition, self.shards), message));
+        ticket
+    }
+
+    /// The partitions of a topic that this broker leads.
+    pub(super) fn led_here(&self, topic: &str) -> Vec<PartitionId> {
+        let Some(topic) = self.image.topic(topic) else { return Vec::new() };
+        let led = topic.partitions().filter(|(_, partition)| partition.leader == Some(self.config.node_id));
+        led.map(|(index, _)| PartitionId { topic: topic.id, index }).collect()
     }
 
     /// Asks the controller. The answer comes to this call.

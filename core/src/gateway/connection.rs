@@ -34,8 +34,6 @@ pub(super) struct Connection {
     pub(super) peer: IpAddr,
     /// Who is there.
     pub(super) principal: Principal,
-    /// Whether the client has said that it is Kafka's own Java client.
-    pub(super) is_java: bool,
     first: u64,
     queue: VecDeque<Pending>,
     bytes_in_progress: usize,
@@ -66,7 +64,7 @@ impl Connection {
             listener,
             peer,
             principal,
-            is_java: false,
+
             first: 0,
             queue: VecDeque::new(),
             bytes_in_progress: 0,

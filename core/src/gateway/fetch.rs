@@ -301,7 +301,7 @@ impl ResponseBuilder {
             high_watermark: outcome.high_watermark.0,
             last_stable_offset: outcome.last_stable_offset.0,
             log_start_offset: outcome.log_start_offset.0,
-            aborted_transactions: has_list.then(Vec::new),
+            aborted_transactions: has_list.then_some(outcome.aborted),
             preferred_read_replica: outcome.preferred_replica.map_or(-1, |replica| replica.0),
             history: outcome.history.into_wire(),
             ..Default::default()

@@ -7,11 +7,11 @@ use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataRe
 use highwater_wire::{AnyResponse, ErrorCode, Uuid};
 
 use super::call::{Context, Outcome};
+use super::describe;
+use super::find::coordinator_topic;
 use super::work::Work;
-use super::{describe, groups};
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::limits;
-use crate::metadata::OFFSETS_TOPIC;
 use crate::time::Instant;
 
 /// A Metadata request, which may create the topics that it names.
@@ -107,8 +107,8 @@ fn refuse_all(request: MetadataRequest) -> MetadataResponse {
 
 /// A topic as it is made on first use.
 fn new_topic(context: &Context<'_>, name: String) -> CreatableTopic {
-    if name == OFFSETS_TOPIC {
-        return groups::offsets_topic(context.config, context.image);
+    if let Some(topic) = coordinator_topic(context.config, context.image, &name) {
+        return topic;
     }
     CreatableTopic { name, num_partitions: -1, replication_factor: -1, ..Default::default() }
 }

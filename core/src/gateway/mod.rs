@@ -2,7 +2,7 @@
 //! in the order of the requests.
 //!
 //! Invariants, asserted by [`Gateway::check`]:
-//! * Every call belongs to a live connection.
+//! * Every call belongs to a live connection, or to the shard itself.
 //! * A call that waits for time to pass has exactly one deadline.
 //!
 //! Sources: Kafka's protocol guide, KIP-511 (ApiVersions), KIP-227 (fetch sessions).
@@ -17,6 +17,7 @@ mod describe;
 mod envelope;
 mod fetch;
 mod fetch_session;
+mod find;
 mod frame;
 mod gather;
 mod groups;
@@ -39,7 +40,6 @@ use highwater_wire::{AnyRequest, AnyResponse, ApiKey, DecodeError, Decoder, Requ
 
 pub use api_versions::{advertised, served};
 pub use frame::{FrameError, FrameReader};
-pub use groups::coordinator_partition;
 
 use crate::config::BrokerConfig;
 use crate::controller::ControllerResponse;
@@ -51,6 +51,7 @@ use crate::message::PartitionResponse;
 use crate::metadata::Image;
 use crate::outbox::{CloseReason, ConnectionInput, Outbox};
 use crate::time::{Instant, Now, Reason};
+use crate::txn::TxnResponse;
 use call::{CallId, Caller, Context, Outcome, Tickets};
 use connection::{Connection, Principal, Slot};
 use fetch_session::FetchSessions;
@@ -75,17 +76,25 @@ pub struct Gateway {
     bytes_in_progress: usize,
     /// Connections that are not read until that is less.
     held: BTreeSet<ConnectionId>,
+    /// Answers to the shard itself that it has not taken yet.
+    own_answers: Vec<(Ticket, AnyResponse)>,
     stopping: bool,
 }
 
 /// A request in progress.
 struct Call {
-    connection: ConnectionId,
-    slot: Slot,
+    sender: Sender,
     caller: Caller,
     work: Work,
     /// The work's deadline as it stands in the gateway's order of deadlines.
     deadline: Option<Instant>,
+}
+
+/// Where a request's answer goes.
+#[derive(Clone, Copy)]
+enum Sender {
+    Connection(ConnectionId, Slot),
+    Shard(Ticket),
 }
 
 impl Gateway {
@@ -106,6 +115,7 @@ impl Gateway {
             producer_ids: ProducerIds::default(),
             bytes_in_progress: 0,
             held: BTreeSet::new(),
+            own_answers: Vec::new(),
             stopping: false,
         }
     }
@@ -133,6 +143,16 @@ impl Gateway {
         }
     }
 
+    /// Serves a request of the shard itself as it would another broker's. The answer comes out of [`Self::take_own_answer`].
+    pub fn handle_own(&mut self, now: Now, ticket: Ticket, request: AnyRequest, out: &mut Outbox) {
+        self.begin(now, Sender::Shard(ticket), Caller::own(*request.key().versions().end()), request, out);
+    }
+
+    /// An answer to such a request.
+    pub fn take_own_answer(&mut self) -> Option<(Ticket, AnyResponse)> {
+        self.own_answers.pop()
+    }
+
     /// Takes an answer of a shard that owns partitions.
     pub fn handle_partitions(&mut self, now: Now, ticket: Ticket, response: PartitionResponse, out: &mut Outbox) {
         // A client that went away leaves answers without a call.
@@ -148,6 +168,13 @@ impl Gateway {
         let Some(call) = self.tickets.call(ticket) else { return };
         self.tickets.redeem(ticket);
         self.advance(now, call, out, |work, _| work.handle_group(ticket, response));
+    }
+
+    /// Takes an answer of a coordinator of transactions.
+    pub fn handle_txn(&mut self, now: Now, ticket: Ticket, response: TxnResponse, out: &mut Outbox) {
+        let Some(call) = self.tickets.call(ticket) else { return };
+        self.tickets.redeem(ticket);
+        self.advance(now, call, out, |work, _| work.handle_txn(ticket, response));
     }
 
     /// Takes an answer of the controller.
@@ -211,7 +238,9 @@ impl Gateway {
         let bytes: usize = self.connections.values().map(Connection::bytes_in_progress).sum();
         assert_eq!(bytes, self.bytes_in_progress, "bytes in progress are those of all connections");
         for (id, call) in &self.calls {
-            assert!(self.connections.contains_key(&call.connection), "a call belongs to a live connection");
+            if let Sender::Connection(connection, _) = call.sender {
+                assert!(self.connections.contains_key(&connection), "a call belongs to a live connection");
+            }
             assert_eq!(call.work.deadline(), call.deadline, "deadlines follow the work");
             assert!(call.deadline.is_none_or(|at| self.deadlines.contains(&(at, *id))), "a deadline is kept in order");
         }
@@ -231,27 +260,23 @@ impl Gateway {
             connection.hold(true, out);
             self.held.insert(id);
         }
-        let call_id = self.next_call;
-        self.next_call = CallId(call_id.0 + 1);
+        let sender = Sender::Connection(id, slot);
         let (listener, peer) = (connection.listener, connection.peer);
         let Decoded::Request(request) = request else {
             let outcome = Outcome::from(api_versions::unsupported_version());
-            return self.finish(id, slot, 0, header.correlation_id, outcome, out);
+            return self.finish(sender, 0, header.correlation_id, outcome, out);
         };
-        if let AnyRequest::ApiVersions(request) = &*request {
-            connection.is_java = api_versions::is_java(request);
-        }
         let RequestHeader { version, correlation_id, client_id, .. } = header;
-        let is_java = connection.is_java;
-        let caller = Caller { version, correlation_id, listener, client_id, peer, principal, is_java, is_behind };
-        let mut context = self.context(now, call_id, &caller, out);
-        let begun = Work::begin(&mut context, *request);
-        match begun {
-            Ok(work) => {
-                let call = Box::new(Call { connection: id, slot, caller, work, deadline: None });
-                self.settle(now, call_id, call, out);
-            }
-            Err(outcome) => self.finish(id, slot, version, correlation_id, outcome, out),
+        let caller = Caller { version, correlation_id, listener, client_id, peer, principal, is_behind };
+        self.begin(now, sender, caller, *request, out);
+    }
+
+    fn begin(&mut self, now: Now, sender: Sender, caller: Caller, request: AnyRequest, out: &mut Outbox) {
+        let id = self.next_call;
+        self.next_call = CallId(id.0 + 1);
+        match Work::begin(&mut self.context(now, id, &caller, out), request) {
+            Ok(work) => self.settle(now, id, Box::new(Call { sender, caller, work, deadline: None }), out),
+            Err(outcome) => self.finish(sender, caller.version, caller.correlation_id, outcome, out),
         }
     }
 
@@ -260,7 +285,10 @@ impl Gateway {
         let connection = self.connections.remove(&id);
         self.held.remove(&id);
         self.free(connection.map_or(0, |connection| connection.bytes_in_progress()), out);
-        let calls = self.calls.extract_if(.., |_, call| call.connection == id).collect::<Vec<_>>();
+        let calls = self
+            .calls
+            .extract_if(.., |_, call| matches!(call.sender, Sender::Connection(from, _) if from == id))
+            .collect::<Vec<_>>();
         for (call_id, call) in calls {
             if let Some(deadline) = call.deadline {
                 self.deadlines.remove(&(deadline, call_id));
@@ -291,21 +319,20 @@ impl Gateway {
             self.calls.insert(id, call);
             return;
         }
-        let Call { connection, slot, caller, work, deadline } = *call;
+        let Call { sender, caller, work, deadline } = *call;
         assert!(deadline.is_none(), "a complete call waits for nothing");
         let outcome = work.end(&mut self.context(now, id, &caller, out));
-        self.finish(connection, slot, caller.version, caller.correlation_id, outcome, out);
+        self.finish(sender, caller.version, caller.correlation_id, outcome, out);
     }
 
-    fn finish(
-        &mut self,
-        id: ConnectionId,
-        slot: Slot,
-        version: i16,
-        correlation_id: i32,
-        outcome: Outcome,
-        out: &mut Outbox,
-    ) {
+    fn finish(&mut self, sender: Sender, version: i16, correlation_id: i32, outcome: Outcome, out: &mut Outbox) {
+        let (id, slot) = match sender {
+            Sender::Connection(id, slot) => (id, slot),
+            Sender::Shard(ticket) => {
+                let Outcome::Answer(answer) = outcome else { unreachable!("a shard asks only what has an answer") };
+                return self.own_answers.push((ticket, answer.response));
+            }
+        };
         let connection = self.connections.get_mut(&id).expect("calls end with their connection");
         let before = connection.bytes_in_progress();
         match outcome {

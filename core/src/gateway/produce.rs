@@ -19,7 +19,7 @@ use super::topics::TopicRef;
 use crate::ids::{PartitionId, Ticket};
 use crate::limits;
 use crate::log::RecordError;
-use crate::message::{Acks, PartitionRequest, ProduceOutcome, ProduceRefusal};
+use crate::message::{Acks, InTransaction, PartitionRequest, ProduceOutcome, ProduceRefusal};
 use crate::metadata::Topic;
 use crate::outbox::CloseReason;
 
@@ -32,6 +32,12 @@ const ZSTD_VERSION: i16 = 7;
 
 /// The first version that tells who leads a partition instead, and where that leader is (KIP-951).
 const CURRENT_LEADER_VERSION: i16 = 10;
+
+/// The first version that knows TRANSACTION_ABORTABLE.
+const ABORTABLE_VERSION: i16 = 11;
+
+/// The first version that makes its partitions part of its transaction (KIP-890).
+const ADDS_PARTITIONS_VERSION: i16 = 12;
 
 /// A produce request in progress.
 pub(super) struct ProduceCall {
@@ -70,8 +76,11 @@ impl ProduceCall {
             call.named.push((reference, named));
         }
         let deadline = context.now.mono + wait(request.timeout_ms);
+        let adds_partition = context.version >= ADDS_PARTITIONS_VERSION;
+        let transaction = request.transactional_id.map(|id| InTransaction { id: id.into(), adds_partition });
         for (shard, (indexes, batches)) in by_owner(batches, context.shards) {
-            let ticket = context.ask(shard, PartitionRequest::Produce { acks, deadline, batches });
+            let ticket = context
+                .ask(shard, PartitionRequest::Produce { acks, deadline, batches, transaction: transaction.clone() });
             call.gather.expect(ticket, indexes);
         }
         call
@@ -101,6 +110,9 @@ impl ProduceCall {
         let respond = |(topic, partitions): (TopicRef, Vec<i32>)| {
             let rows = partitions.into_iter().zip(outcomes.by_ref()).map(|(index, outcome)| {
                 let mut row = row(index, outcome);
+                if row.error_code == ErrorCode::TransactionAbortable.code() && context.version < ABORTABLE_VERSION {
+                    row.error_code = ErrorCode::InvalidTxnState.code();
+                }
                 let is_moved = row.error_code == ErrorCode::NotLeaderOrFollower.code();
                 if is_moved && context.version >= CURRENT_LEADER_VERSION {
                     row.current_leader = current_leader(context, &mut leaders, &topic, index);

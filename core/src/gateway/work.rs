@@ -6,18 +6,20 @@ use super::api_versions;
 use super::call::{Context, Outcome};
 use super::envelope::EnvelopeCall;
 use super::fetch::FetchCall;
-use super::groups::{FindCoordinatorCall, GroupsCall};
+use super::find::FindCoordinatorCall;
+use super::groups::GroupsCall;
 use super::log_dirs::LogDirsCall;
 use super::metadata::{ControllerCall, MetadataCall};
 use super::offsets::OffsetsCall;
 use super::produce::ProduceCall;
-use super::producer_ids::InitProducerIdCall;
+use super::transactions::{MarkersCall, ProducersCall, TransactionsCall};
 use super::{acls, configs, describe};
 use crate::controller::{ControllerResponse, any_controller_request};
 use crate::group::GroupResponse;
 use crate::ids::Ticket;
 use crate::message::{PartitionResponse, QuorumRequest};
 use crate::time::Instant;
+use crate::txn::TxnResponse;
 
 /// A request in progress, by what it waits for.
 pub(super) enum Work {
@@ -29,7 +31,9 @@ pub(super) enum Work {
     Controller(ControllerCall),
     Envelope(EnvelopeCall),
     Quorum(Option<Box<AnyResponse>>),
-    InitProducerId(InitProducerIdCall),
+    Transactions(TransactionsCall),
+    Markers(MarkersCall),
+    Producers(ProducersCall),
     FindCoordinator(FindCoordinatorCall),
     Groups(GroupsCall),
 }
@@ -51,7 +55,21 @@ impl Work {
             AnyRequest::DeleteRecords(request) => Self::Offsets(OffsetsCall::delete(context, request)),
             AnyRequest::DescribeLogDirs(request) => Self::LogDirs(LogDirsCall::begin(context, request)),
             AnyRequest::Metadata(request) => Self::Metadata(MetadataCall::begin(context, request)?),
-            AnyRequest::InitProducerId(request) => Self::InitProducerId(InitProducerIdCall::begin(context, &request)?),
+            AnyRequest::InitProducerId(request) => Self::Transactions(TransactionsCall::init(context, request)),
+            AnyRequest::AddPartitionsToTxn(request) => {
+                Self::Transactions(TransactionsCall::add_partitions(context, request))
+            }
+            AnyRequest::AddOffsetsToTxn(request) => {
+                Self::Transactions(TransactionsCall::add_offsets(context, &request))
+            }
+            AnyRequest::EndTxn(request) => Self::Transactions(TransactionsCall::end_transaction(context, request)),
+            AnyRequest::DescribeTransactions(request) => {
+                Self::Transactions(TransactionsCall::describe(context, request))
+            }
+            AnyRequest::ListTransactions(request) => Self::Transactions(TransactionsCall::list(context, request)),
+            AnyRequest::WriteTxnMarkers(request) => Self::Markers(MarkersCall::begin(context, request)),
+            AnyRequest::DescribeProducers(request) => Self::Producers(ProducersCall::begin(context, &request)),
+            AnyRequest::TxnOffsetCommit(request) => Self::Groups(GroupsCall::commit_in_transaction(context, request)),
             request @ any_controller_request!() => {
                 ControllerCall::begin(context, request.try_into().expect("they are the controller's"))
             }
@@ -100,6 +118,8 @@ impl Work {
             (Self::Produce(call), PartitionResponse::Produced(outcomes)) => call.place(ticket, outcomes),
             (Self::Fetch(call), PartitionResponse::Probed(outcomes)) => call.handle_probed(context, ticket, outcomes),
             (Self::Fetch(call), PartitionResponse::Read(outcomes)) => call.handle_read(context, ticket, outcomes),
+            (Self::Markers(call), PartitionResponse::Produced(outcomes)) => call.outcomes.place(ticket, outcomes),
+            (Self::Producers(call), PartitionResponse::Producers(outcomes)) => call.outcomes.place(ticket, outcomes),
             (Self::Offsets(call), response) => call.place(ticket, response),
             (Self::LogDirs(call), PartitionResponse::LogDirs { sizes, space }) => call.place(sizes, space),
             (_, response) => unreachable!("not an answer to what was asked: {response:?}"),
@@ -112,18 +132,26 @@ impl Work {
         call.place(ticket, response);
     }
 
+    /// Takes an answer of a coordinator of transactions.
+    pub(super) fn handle_txn(&mut self, ticket: Ticket, response: TxnResponse) {
+        let Self::Transactions(call) = self else { unreachable!("no coordinator was asked: {response:?}") };
+        call.place(ticket, response);
+    }
+
     /// Takes an answer of the controller.
     pub(super) fn handle_controller(&mut self, context: &mut Context<'_>, response: ControllerResponse) {
         match self {
             Self::Metadata(call) => call.handle_controller(response),
             Self::Controller(call) => call.handle_controller(response),
             Self::Envelope(call) => call.handle_controller(response),
-            Self::InitProducerId(call) => call.handle_controller(context, response),
+            Self::Transactions(call) => call.handle_controller(context, response),
             Self::FindCoordinator(call) => call.handle_controller(&response),
             Self::Produce(_)
             | Self::Fetch(_)
             | Self::Offsets(_)
             | Self::LogDirs(_)
+            | Self::Markers(_)
+            | Self::Producers(_)
             | Self::Quorum(_)
             | Self::Groups(_) => {
                 unreachable!("nothing was asked of the controller: {response:?}")
@@ -151,10 +179,12 @@ impl Work {
             Self::Produce(_)
             | Self::Offsets(_)
             | Self::LogDirs(_)
+            | Self::Markers(_)
+            | Self::Producers(_)
             | Self::Controller(_)
             | Self::Envelope(_)
             | Self::Quorum(_)
-            | Self::InitProducerId(_)
+            | Self::Transactions(_)
             | Self::FindCoordinator(_)
             | Self::Groups(_) => unreachable!("it has no deadline"),
         }
@@ -168,10 +198,12 @@ impl Work {
             Self::Produce(_)
             | Self::Offsets(_)
             | Self::LogDirs(_)
+            | Self::Markers(_)
+            | Self::Producers(_)
             | Self::Controller(_)
             | Self::Envelope(_)
             | Self::Quorum(_)
-            | Self::InitProducerId(_)
+            | Self::Transactions(_)
             | Self::FindCoordinator(_)
             | Self::Groups(_) => None,
         }
@@ -188,9 +220,11 @@ impl Work {
             Self::Controller(call) => call.is_complete(),
             Self::Envelope(call) => call.is_complete(),
             Self::Quorum(response) => response.is_some(),
-            Self::InitProducerId(call) => call.is_complete(),
+            Self::Transactions(call) => call.is_complete(),
             Self::FindCoordinator(call) => call.is_complete(),
             Self::Groups(call) => call.is_complete(),
+            Self::Markers(call) => call.outcomes.is_complete(),
+            Self::Producers(call) => call.outcomes.is_complete(),
         }
     }
 
@@ -205,7 +239,9 @@ impl Work {
             Self::Controller(call) => call.end().into(),
             Self::Envelope(call) => call.end(context).into(),
             Self::Quorum(response) => (*response.expect("only complete requests end")).into(),
-            Self::InitProducerId(call) => call.end().into(),
+            Self::Transactions(call) => call.end(context).into(),
+            Self::Markers(call) => call.end().into(),
+            Self::Producers(call) => call.end().into(),
             Self::FindCoordinator(call) => call.end(context).into(),
             Self::Groups(call) => call.end(context).into(),
         }

@@ -60,8 +60,8 @@ fn decide_call(draft: &mut Draft<'_>, origin: Origin, entropy: u128, client: &Cl
         GroupCall::SyncGroup(request) => return decide_sync(draft, origin, request),
         GroupCall::Heartbeat(request) => return decide_heartbeat(draft, origin, request),
         GroupCall::LeaveGroup(request) => return decide_leave(draft, origin, request),
-        GroupCall::OffsetCommit { version, request } => {
-            GroupResponse::OffsetCommit(offsets::decide_commit(draft, *version, request))
+        GroupCall::OffsetCommit { kind, request } => {
+            GroupResponse::OffsetCommit(offsets::decide_commit(draft, kind, request))
         }
         GroupCall::OffsetDelete(request) => GroupResponse::OffsetDelete(offsets::decide_delete(draft, request)),
         GroupCall::DeleteGroups(ids) => GroupResponse::DeleteGroups(groups::decide_delete(draft, ids)),

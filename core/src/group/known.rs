@@ -13,6 +13,7 @@ use crate::metadata::Image;
 #[derive(Clone, Debug)]
 pub struct KnownGroups {
     pub(super) groups: Map<GroupId, Group>,
+    pub(super) pending: offsets::PendingOffsets,
     /// The metadata that they were last held against.
     pub(super) image: Arc<Image>,
 }
@@ -20,13 +21,15 @@ pub struct KnownGroups {
 impl KnownGroups {
     /// No groups.
     pub(super) fn new(image: Arc<Image>) -> Self {
-        Self { groups: Map::new_sync(), image }
+        Self { groups: Map::new_sync(), pending: offsets::PendingOffsets::default(), image }
     }
 
     /// The answer to a call that changes nothing; none to others.
     pub fn read(&self, call: &GroupCall) -> Option<GroupResponse> {
         Some(match call {
-            GroupCall::OffsetFetch { group, .. } => GroupResponse::OffsetFetch(offsets::fetch(self, group)),
+            GroupCall::OffsetFetch { group, requires_stable } => {
+                GroupResponse::OffsetFetch(offsets::fetch(self, group, *requires_stable))
+            }
             GroupCall::DescribeGroups { version, groups: ids } => {
                 GroupResponse::DescribeGroups(groups::describe(self, *version, ids))
             }

@@ -6,19 +6,21 @@ use std::sync::Arc;
 use highwater_wire::GroupRecord;
 use highwater_wire::describe_groups::LastRebalance;
 use highwater_wire::group_records::GroupMetadataValue;
+use highwater_wire::records::ControlType;
 use rpds::RedBlackTreeMapSync as Map;
 
 use super::classic::{ClassicGroup, State};
 use super::consumer::{ConsumerGroup, MemberState};
 use super::draft::{Draft, Seen, Soft};
 use super::event::Standing;
-use super::offsets::Offsets;
+use super::offsets::{Offsets, committed};
 use super::request::refusal_code;
 use super::timers::{GroupTimer, Sweep, TimerKey, Timers};
 use super::{GroupEvent, GroupId, GroupRequest, GroupResponse, KnownGroups, dispatch};
 use crate::config::{GroupConfig, MemberTimes};
-use crate::ids::Offset;
+use crate::ids::{Offset, Producer, ProducerId};
 use crate::metadata::Image;
+use crate::planted::{self, Bug};
 use crate::replicated::{Decision, Origin, Refusal, StateMachine};
 use crate::time::{Instant, Now, Reason, WallMs};
 
@@ -30,6 +32,8 @@ pub struct GroupCoordinator {
     timers: Timers,
     /// Where the search for offsets to remove goes on.
     swept_up_to: BTreeMap<Sweep, GroupId>,
+    /// What the log tells before was reported when it happened.
+    is_loaded: bool,
     events: Vec<GroupEvent>,
     /// The groups that may stand differently since events were taken.
     touched: BTreeSet<GroupId>,
@@ -115,6 +119,7 @@ impl GroupCoordinator {
             known: KnownGroups::new(image),
             timers: Timers::default(),
             swept_up_to: BTreeMap::new(),
+            is_loaded: false,
             events: Vec::new(),
             touched: BTreeSet::new(),
         }
@@ -235,9 +240,10 @@ impl StateMachine for GroupCoordinator {
         }
     }
 
-    fn apply(&mut self, _: Offset, record: &GroupRecord) {
+    fn apply(&mut self, offset: Offset, record: &GroupRecord) {
         match record {
             GroupRecord::OffsetCommit(key, value) => {
+                self.known.pending.overtake(offset, key);
                 if value.is_some() {
                     self.known.entry(&key.group).offsets.apply(key, value.as_ref());
                 } else {
@@ -266,6 +272,31 @@ impl StateMachine for GroupCoordinator {
             }
             // Kafka 4.0 and older kept what topics looked like; a hash in the group's own record says enough.
             GroupRecord::ConsumerGroupPartitionMetadata(..) => {}
+        }
+    }
+
+    fn transaction_of(request: &GroupRequest) -> Option<Producer> {
+        request.transaction().map(|(producer, _)| producer)
+    }
+
+    fn apply_pending(&mut self, offset: Offset, producer: ProducerId, record: &GroupRecord) {
+        match record {
+            GroupRecord::OffsetCommit(key, Some(value)) if !planted::is(Bug::PendingOffsetsVisible) => {
+                self.known.entry(&key.group);
+                self.known.pending.insert(offset, producer, key, value);
+            }
+            other => self.apply(offset, other),
+        }
+    }
+
+    fn apply_marker(&mut self, producer: ProducerId, control: ControlType) {
+        for (offset, key, value) in
+            self.known.pending.take(producer).into_iter().filter(|_| control == ControlType::Commit)
+        {
+            if self.is_loaded {
+                self.events.push(committed(&key.group, &key.topic, key.partition, value.offset));
+            }
+            self.apply(offset, &GroupRecord::OffsetCommit(key, Some(value)));
         }
     }
 
@@ -341,6 +372,7 @@ impl GroupCoordinator {
 
     /// Everybody whom the log tells of has the time of a session to show up.
     fn begin_sessions(&mut self, now: Now) {
+        self.is_loaded = true;
         let default = self.config.consumer.times;
         let ids: Vec<GroupId> = self.groups().keys().cloned().collect();
         for id in &ids {

@@ -37,7 +37,7 @@ use highwater_wire::Uuid;
 pub use event::{GroupEvent, Standing};
 pub use known::KnownGroups;
 pub use machine::GroupCoordinator;
-pub use request::{Client, GroupAsk, GroupCall, GroupRequest, GroupResponse};
+pub use request::{Client, CommitKind, GroupAsk, GroupCall, GroupRequest, GroupResponse};
 
 /// A group's name.
 pub type GroupId = Arc<str>;

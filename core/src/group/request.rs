@@ -20,6 +20,8 @@ use highwater_wire::{
 };
 
 use super::{consumer, offsets};
+use crate::ids::Producer;
+use crate::message::InTransaction;
 use crate::metadata::Image;
 use crate::replicated::{Origin, Refusal};
 
@@ -84,8 +86,8 @@ pub enum GroupCall {
     LeaveGroup(LeaveGroupRequest),
     /// Stores offsets of topics whose names and ids are both filled in.
     OffsetCommit {
-        /// The request's version: from 9 on, a group that does not exist has an error of its own.
-        version: i16,
+        /// By which API.
+        kind: CommitKind,
         /// The request.
         request: OffsetCommitRequest,
     },
@@ -118,6 +120,26 @@ pub enum GroupCall {
     },
     /// Describes consumer groups.
     ConsumerGroupDescribe(Vec<String>),
+}
+
+/// How offsets are committed.
+#[derive(Clone, Debug)]
+pub enum CommitKind {
+    /// By OffsetCommit in this version: from 9 on, a group that does not exist has an error of its own.
+    Plain(i16),
+    /// By TxnOffsetCommit.
+    Transactional(Producer, InTransaction),
+}
+
+impl GroupRequest {
+    /// The transaction in which it writes, if in any.
+    pub fn transaction(&self) -> Option<(Producer, &InTransaction)> {
+        let Self::Call { call, .. } = self else { return None };
+        let GroupCall::OffsetCommit { kind: CommitKind::Transactional(producer, transaction), .. } = &**call else {
+            return None;
+        };
+        Some((*producer, transaction))
+    }
 }
 
 /// The answer, of the same kind as the request.

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use highwater_wire::records::{BatchHeader, Codecs, SoundBatches};
 
 use super::history::{History, first_batch_of};
-use super::producers::ProducerBatch;
 use super::segment::Segment;
 use super::validate::{Accepted, AppendError, Origin, validate};
 use super::{Log, names};
@@ -35,7 +34,8 @@ pub struct Appended {
 impl Log {
     /// Appends what a producer sent, if it is exactly one good batch, as the leader in `epoch`.
     ///
-    /// A repetition of one of its producer's last batches is not appended again: it gets the original's offsets.
+    /// A repetition of one of its producer's last batches is not appended again: it gets the original's offsets. The caller has
+    /// verified a batch that begins a transaction.
     ///
     /// # Errors
     /// One of Kafka's error codes, a full disk, or a broken one.
@@ -78,14 +78,15 @@ impl Log {
         let Accepted { header, body, log_append_time } = accepted;
         if origin == Origin::Client && header.has_producer_id() {
             if let Some(original) = self.producers.duplicate_of(&header) {
-                return Ok(self.duplicate_appended(original));
+                return Ok(self.duplicate_at(original.base_offset, original.last_offset));
             }
             self.producers.admit(&header)?;
+            self.ended.admit(&header)?;
         }
         let rolled = self.maybe_roll(disk, &header).map_err(AppendError::of_disk)?;
         self.epochs.assign(epoch, self.end_offset());
         self.write(disk, &header, &[&header.to_bytes(), &body]).map_err(AppendError::of_disk)?;
-        self.producers.update(&header);
+        self.ended.note(&mut self.producers, &header, records);
         Ok(Appended {
             base_offset: Offset(header.base_offset),
             last_offset: Offset(header.last_offset()),
@@ -96,10 +97,10 @@ impl Log {
         })
     }
 
-    fn duplicate_appended(&self, original: ProducerBatch) -> Appended {
+    pub(super) fn duplicate_at(&self, base_offset: Offset, last_offset: Offset) -> Appended {
         Appended {
-            base_offset: original.base_offset,
-            last_offset: original.last_offset,
+            base_offset,
+            last_offset,
             log_append_time: None,
             duplicate: true,
             log_start_offset: self.start,
@@ -143,8 +144,8 @@ impl Log {
                 break;
             }
             rolled = self.append_copy(disk, &header, &bytes)?.or(rolled);
-            if Offset(header.last_offset()) >= history.producers_from {
-                self.producers.update(&header);
+            if Offset(header.last_offset()) >= history.producers_from || header.is_transactional() {
+                self.ended.note(&mut self.producers, &header, &bytes);
             }
         }
         Ok(Appended {

@@ -10,11 +10,15 @@ use super::names::{self, Generation};
 use super::producers::Producers;
 use super::segment::Segment;
 use super::small_file::{self, SmallFileError};
+use super::transactions::EndedTransactions;
 use crate::disk::LogPath;
 use crate::ids::Offset;
 
 const TAG: [u8; 4] = *b"HWcp";
-const VERSION: u16 = 5;
+const VERSION: u16 = 6;
+
+/// It is still written where no transaction has ended.
+const VERSION_WITHOUT_TRANSACTIONS: u16 = 5;
 
 /// Without the ages of segments whose records have no timestamps. It is still written where there are none.
 const VERSION_WITHOUT_AGES: u16 = 4;
@@ -39,6 +43,8 @@ pub(super) struct Checkpoint {
     pub segments: Vec<SegmentMark>,
     /// The producers' state before the offset.
     pub producers: Producers,
+    /// The transactions that were aborted before the offset.
+    pub ended: EndedTransactions,
     /// The leader epochs before the offset; none if an earlier version has written it.
     pub epochs: Option<LeaderEpochs>,
 }
@@ -113,10 +119,16 @@ impl Checkpoint {
         }
         self.producers.put(&mut contents);
         self.epochs.as_ref().expect("this version knows the epochs").put(&mut contents);
-        if self.segments.iter().all(|mark| mark.undated_since.is_none()) {
+        let has_transactions = self.producers.has_markers() || self.ended.has_aborted();
+        if !has_transactions && self.segments.iter().all(|mark| mark.undated_since.is_none()) {
             return small_file::frame(TAG, VERSION_WITHOUT_AGES, &contents);
         }
         self.segments.iter().for_each(|mark| contents.put_i64(mark.undated_since.unwrap_or(-1)));
+        if !has_transactions {
+            return small_file::frame(TAG, VERSION_WITHOUT_TRANSACTIONS, &contents);
+        }
+        self.producers.put_markers(&mut contents);
+        self.ended.put(&mut contents);
         small_file::frame(TAG, VERSION, &contents)
     }
 
@@ -147,7 +159,7 @@ impl Checkpoint {
                 index_entries,
             });
         }
-        let producers = Producers::take(&mut contents, version > VERSION_WITHOUT_SILENCE)?;
+        let mut producers = Producers::take(&mut contents, version > VERSION_WITHOUT_SILENCE)?;
         let has_epochs = version > VERSION_WITHOUT_EPOCHS;
         let epochs = if has_epochs { Some(LeaderEpochs::take(&mut contents)?) } else { None };
         if version > VERSION_WITHOUT_AGES {
@@ -155,8 +167,13 @@ impl Checkpoint {
                 mark.undated_since = Some(contents.i64()?).filter(|since| *since >= 0);
             }
         }
+        let mut ended = EndedTransactions::default();
+        if version > VERSION_WITHOUT_TRANSACTIONS {
+            producers.take_markers(&mut contents)?;
+            ended = EndedTransactions::take(&mut contents)?;
+        }
         contents.end()?;
-        Ok(Self { offset, cleaned, segments, producers, epochs })
+        Ok(Self { offset, cleaned, segments, producers, ended, epochs })
     }
 }
 
@@ -182,7 +199,14 @@ mod tests {
         let mut epochs = LeaderEpochs::default();
         epochs.assign(LeaderEpoch(3), Offset(10));
         let (cleaned, epochs) = (Offset(10), Some(epochs));
-        let checkpoint = Checkpoint { offset, cleaned, segments, producers: producers.clone(), epochs };
+        let checkpoint = Checkpoint {
+            offset,
+            cleaned,
+            segments,
+            producers: producers.clone(),
+            ended: EndedTransactions::default(),
+            epochs,
+        };
         assert_eq!(Checkpoint::from_bytes(&checkpoint.to_bytes()), Ok(checkpoint.clone()));
         let mut undated = checkpoint.clone();
         undated.segments[1].undated_since = Some(9);
@@ -202,7 +226,8 @@ mod tests {
         producers.put(&mut contents);
         let old = small_file::frame(TAG, VERSION_WITHOUT_COMPACTION, &contents);
         let (cleaned, segments) = (Offset(0), vec![mark(0, 0), mark(10, 0)]);
-        let expected = Checkpoint { offset, cleaned, segments, producers, epochs: None };
+        let expected =
+            Checkpoint { offset, cleaned, segments, producers, ended: EndedTransactions::default(), epochs: None };
         assert_eq!(Checkpoint::from_bytes(&old), Ok(expected));
         let newer = small_file::frame(TAG, VERSION + 1, &contents);
         assert_eq!(Checkpoint::from_bytes(&newer), Err(SmallFileError::Version(VERSION + 1)));

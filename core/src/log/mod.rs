@@ -17,7 +17,6 @@
 //! * An append that fails for want of space leaves the log as it was.
 //!
 //! Sources: Kafka's log layout, KIP-98, KIP-101.
-//! Deliberately absent: the index of aborted transactions.
 
 mod append;
 mod checkpoint;
@@ -39,6 +38,7 @@ mod search;
 mod segment;
 pub(crate) mod small_file;
 mod tombstones;
+mod transactions;
 mod truncation;
 mod validate;
 
@@ -60,6 +60,7 @@ pub use recovery::{OpenLogError, Recovery, remedy};
 pub use recovery_points::{RecoveryPoints, RecoveryPointsError};
 pub use retention::{DeleteRecordsError, RemovedSegment};
 pub use search::{TimestampAndOffset, TimestampAnswer, TimestampSearch};
+pub use transactions::{ProducerStanding, TransactionEnd};
 pub use validate::{AppendError, RecordError, Rejection};
 
 use checkpoint::{Checkpoint, SegmentMark};
@@ -69,6 +70,7 @@ use leader_epochs::LeaderEpochs;
 use producers::Producers;
 use retention::Removing;
 use segment::Segment;
+use transactions::EndedTransactions;
 
 /// One partition's log.
 #[derive(Debug)]
@@ -86,6 +88,7 @@ pub struct Log {
     tombstones_from: Offset,
     epochs: LeaderEpochs,
     producers: Producers,
+    ended: EndedTransactions,
     /// When it was last looked at for how long producers have been silent.
     silence_seen_at: Option<Instant>,
     /// No producer is known who has written nothing from here on.
@@ -164,6 +167,7 @@ impl Log {
             tombstones_from: Offset(0),
             epochs: LeaderEpochs::default(),
             producers: Producers::default(),
+            ended: EndedTransactions::default(),
             silence_seen_at: None,
             producers_from: Offset(0),
             durability,
@@ -314,6 +318,7 @@ impl Log {
             cleaned: self.cleaned,
             segments: self.segments.values().map(SegmentMark::of).collect(),
             producers: self.producers.clone(),
+            ended: self.ended.before(self.end_offset()),
             epochs: Some(self.epochs.clone()),
         });
         self.publish_prepared(disk)
@@ -403,6 +408,7 @@ impl Log {
         assert!(self.segments.keys().next().is_some_and(|first| *first <= self.start), "the start is in a segment");
         self.epochs.check(end);
         self.producers.check(end);
+        self.ended.check(end);
         self.durability.check(end);
     }
 }

@@ -11,13 +11,13 @@
 //! * A producer's batches are of its newest epoch, at growing offsets, at most five.
 //!
 //! Sources: KIP-98, KIP-360 (an unknown producer may start anywhere; the state outlives its records).
-//! Deliberately absent: the bookkeeping of transactions, but for the first offset of an open one, which the snapshot's
-//! format has room for.
+
+mod transactional;
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::BufMut;
-use highwater_wire::records::BatchHeader;
+use highwater_wire::records::{BatchHeader, Marker};
 
 use super::compaction::LastOfProducers;
 use super::small_file::{self, Contents, SmallFileError};
@@ -28,7 +28,10 @@ use crate::planted::{self, Bug, refuses};
 use crate::time::WallMs;
 
 const TAG: [u8; 4] = *b"HWps";
-const VERSION: u16 = 2;
+const VERSION: u16 = 3;
+
+/// It is still written where no producer has a marker.
+const VERSION_WITHOUT_MARKERS: u16 = 2;
 
 /// In the silence's place stood the time of the last record, by the producer's clock.
 const VERSION_WITHOUT_SILENCE: u16 = 1;
@@ -37,6 +40,8 @@ const VERSION_WITHOUT_SILENCE: u16 = 1;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Producers {
     states: BTreeMap<ProducerId, ProducerState>,
+    /// The transactions that are open, by their first offsets.
+    open: BTreeMap<Offset, ProducerId>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +51,7 @@ struct ProducerState {
     silent_ms: Option<i64>,
     /// The first offset of the transaction that is open.
     transaction_start: Option<Offset>,
+    last_marker: Option<transactional::LastMarker>,
     batches: VecDeque<ProducerBatch>,
 }
 
@@ -77,7 +83,7 @@ impl ProducerState {
     const LEN_MIN: usize = 30;
 
     fn new(epoch: ProducerEpoch) -> Self {
-        Self { epoch, silent_ms: None, transaction_start: None, batches: VecDeque::new() }
+        Self { epoch, silent_ms: None, transaction_start: None, last_marker: None, batches: VecDeque::new() }
     }
 }
 
@@ -116,7 +122,7 @@ impl Producers {
         if !refuses("a gap in a producer's sequence", header.base_sequence != expected)
             || header.base_sequence > expected && planted::is(Bug::SequenceGapAccepted)
         {
-            return Ok(());
+            return state.admit_kind(header);
         }
         Err(AppendError::OutOfOrderSequence(format!(
             "producer {id} in epoch {epoch} must go on with sequence number {expected}, the batch has {}",
@@ -125,7 +131,7 @@ impl Producers {
     }
 
     /// Takes note of a batch that is in the log.
-    pub fn update(&mut self, header: &BatchHeader) {
+    pub fn update(&mut self, header: &BatchHeader, marker: Option<Marker>) {
         if !header.has_producer_id() {
             return;
         }
@@ -137,11 +143,16 @@ impl Producers {
         }
         state.silent_ms = None;
         if header.is_control() {
-            state.transaction_start = None;
+            if let Some(start) = state.transaction_start.take() {
+                self.open.remove(&start);
+            }
+            state.last_marker = marker.map(|marker| transactional::LastMarker::of(header, marker));
             return;
         }
-        if header.is_transactional() {
-            state.transaction_start.get_or_insert(Offset(header.base_offset));
+        // A batch that compaction has emptied may outlive its marker.
+        if header.is_transactional() && header.record_count > 0 && state.transaction_start.is_none() {
+            state.transaction_start = Some(Offset(header.base_offset));
+            self.open.insert(Offset(header.base_offset), ProducerId(header.producer_id));
         }
         let remembered = if planted::is(Bug::OneBatchRemembered) { 1 } else { PRODUCER_BATCHES_REMEMBERED };
         if state.batches.len() == remembered {
@@ -190,6 +201,10 @@ impl Producers {
         let mut contents = Vec::new();
         contents.put_i64(offset.0);
         self.put(&mut contents);
+        if !self.has_markers() {
+            return small_file::frame(TAG, VERSION_WITHOUT_MARKERS, &contents);
+        }
+        self.put_markers(&mut contents);
         small_file::frame(TAG, VERSION, &contents)
     }
 
@@ -199,7 +214,10 @@ impl Producers {
         if contents.i64()? != offset.0 {
             return Err(SmallFileError::Damaged);
         }
-        let producers = Self::take(&mut contents, version > VERSION_WITHOUT_SILENCE)?;
+        let mut producers = Self::take(&mut contents, version > VERSION_WITHOUT_SILENCE)?;
+        if version > VERSION_WITHOUT_MARKERS {
+            producers.take_markers(&mut contents)?;
+        }
         contents.end()?;
         Ok(producers)
     }
@@ -240,6 +258,7 @@ impl Producers {
                     timestamp: contents.i64()?,
                 });
             }
+            producers.open.extend(state.transaction_start.map(|start| (start, id)));
             producers.states.insert(id, state);
         }
         Ok(producers)
@@ -247,6 +266,8 @@ impl Producers {
 
     /// Asserts the invariants for a log that ends at `end`.
     pub fn check(&self, end: Offset) {
+        let open = self.states.iter().filter_map(|(id, state)| Some((state.transaction_start?, *id)));
+        assert_eq!(self.open, open.collect(), "open transactions are found by their first offsets");
         for state in self.states.values() {
             assert!(state.batches.len() <= PRODUCER_BATCHES_REMEMBERED, "no more batches than a retry can repeat");
             let ordered = state.batches.iter().is_sorted_by(|a, b| a.last_offset < b.base_offset);
@@ -265,7 +286,7 @@ mod tests {
     fn producers_of_an_old_file_have_just_written() {
         let mut state = ProducerState::new(ProducerEpoch(3));
         state.silent_ms = Some(1_700_000_000_000);
-        let producers = Producers { states: BTreeMap::from([(ProducerId(7), state)]) };
+        let producers = Producers { states: BTreeMap::from([(ProducerId(7), state)]), ..Producers::default() };
         assert_eq!(Producers::from_bytes(&producers.to_bytes(Offset(5)), Offset(5)), Ok(producers.clone()));
         let mut contents = Vec::new();
         contents.put_i64(5);

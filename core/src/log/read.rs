@@ -3,6 +3,7 @@
 use std::io;
 
 use super::Log;
+use super::scan::Headers;
 use super::segment::Segment;
 use crate::disk::{Disk, FileSlice};
 use crate::ids::Offset;
@@ -14,6 +15,8 @@ pub struct LogRead {
     pub slices: Vec<FileSlice>,
     /// Bytes of all slices.
     pub bytes: u64,
+    /// The segment and the position at which they end.
+    reached: (Offset, u64),
 }
 
 /// Why a read has no answer.
@@ -63,12 +66,24 @@ impl Log {
                 let len = taken - begin;
                 read.slices.push(FileSlice { bytes: disk.pin(segment.file), pos: begin, len });
                 read.bytes = read.bytes.saturating_add(len);
+                read.reached = (segment.base, taken);
             }
             if taken < limit || read.bytes >= bytes_max {
                 break;
             }
         }
         Ok(read)
+    }
+
+    /// An offset behind all records of a read that was just made.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn end_of(&self, disk: &impl Disk, read: &LogRead) -> io::Result<Offset> {
+        let (base, position) = read.reached;
+        let Some(segment) = self.segments.get(&base).filter(|_| read.bytes > 0) else { return Ok(Offset(0)) };
+        let next = Headers::new(disk, segment.file, segment.size).at(position)?;
+        Ok(next.map_or(segment.next, |header| Offset(header.base_offset)))
     }
 
     /// About how many bytes a read from `from` up to `end` would find; never 0 if there is something.

@@ -40,6 +40,7 @@ use super::scan::{Scanned, Scanner};
 use super::segment::Segment;
 use super::small_file::SmallFileError;
 use super::tombstones::tombstones_from_bytes;
+use super::transactions::EndedTransactions;
 use crate::disk::{Disk, LogPath, OpenMode, read_file};
 use crate::ids::{FileId, LeaderEpoch, Offset};
 use crate::planted::{self, Bug};
@@ -160,6 +161,7 @@ struct Opening {
     /// Whether the checkpoint is of an earlier version, and a new one is due.
     is_checkpoint_outdated: bool,
     producers: Producers,
+    ended: EndedTransactions,
     recovery: Recovery,
     /// Where the next batch must start, or later.
     next: Offset,
@@ -223,6 +225,7 @@ impl Opening {
             epochs: epochs.unwrap_or_default(),
             is_checkpoint_outdated,
             producers: Producers::default(),
+            ended: EndedTransactions::default(),
             recovery: Recovery::default(),
             next: Offset(0),
             stale_removed,
@@ -275,6 +278,7 @@ impl Opening {
             tombstones_from: self.tombstones_from,
             epochs: self.epochs,
             producers: self.producers,
+            ended: self.ended,
             silence_seen_at: None,
             producers_from: Offset(0),
             durability,
@@ -297,7 +301,7 @@ impl Opening {
     /// Takes over what the checkpoint knows, without reading it again.
     fn resume(&mut self, disk: &mut impl Disk, checkpoint: Checkpoint) -> Result<(), OpenLogError> {
         let mut leftovers = self.unread.extract_if(.., |file| !checkpoint.counts(*file)).collect::<Vec<_>>();
-        let Checkpoint { offset, mut segments, producers, .. } = checkpoint;
+        let Checkpoint { offset, mut segments, producers, ended, .. } = checkpoint;
         let Some(oldest) = segments.first().map(|mark| mark.base) else { return Ok(()) };
         // Files go only when the log durably starts behind them, the oldest first: what lies before one that is gone
         // has come back, and goes again.
@@ -311,7 +315,7 @@ impl Opening {
         // Beyond the checkpoint a lost cut may have brought back an older leader's batches: they say themselves whose
         // they are.
         self.epochs.truncate_end(offset);
-        self.producers = producers;
+        (self.producers, self.ended) = (producers, ended);
         if let Some((active, sealed)) = segments.split_last() {
             for mark in sealed {
                 let segment = self.open_sealed(disk, mark)?;
@@ -466,7 +470,7 @@ impl Opening {
             let segment = self.segments.get_mut(&base).expect("as above");
             segment.note(&header, interval);
             self.next = segment.next;
-            self.producers.update(&header);
+            self.ended.note(&mut self.producers, &header, scanner.batch(&header));
             self.epochs.assign(LeaderEpoch(header.partition_leader_epoch), Offset(header.base_offset));
         }
         self.recovery.bytes_read += scanner.position() - from;

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use highwater_wire::records::{BatchError, BatchHeader, crc32c};
+use highwater_wire::records::{BatchError, BatchHeader, Marker, crc32c};
 
 use crate::disk::Disk;
 use crate::ids::FileId;
@@ -45,6 +45,16 @@ impl<'a, D: Disk> Headers<'a, D> {
     pub fn maybe_at(&mut self, position: u64) -> io::Result<Option<BatchHeader>> {
         let header = BatchHeader::parse(self.bytes(position)?).ok();
         Ok(header.filter(|header| position.checked_add(header.size_in_bytes() as u64).is_some_and(|to| to <= self.end)))
+    }
+
+    /// The marker in the batch at `position`, if it is one.
+    pub fn marker_at(&self, position: u64, header: &BatchHeader) -> io::Result<Option<Marker>> {
+        if !header.is_control() {
+            return Ok(None);
+        }
+        let mut batch = vec![0; header.size_in_bytes()];
+        self.disk.read_at(self.file, position, &mut batch)?;
+        Ok(Marker::of(header, &batch))
     }
 
     fn bytes(&mut self, position: u64) -> io::Result<&[u8]> {

@@ -39,7 +39,8 @@ impl Log {
         let segments = before.chain([cut]).collect();
         let producers = self.producers_before(disk, base)?;
         let (cleaned, epochs) = (self.cleaned.min(base), Some(self.epochs.clone()));
-        let checkpoint = Checkpoint { offset: base, cleaned, segments, producers, epochs };
+        let checkpoint =
+            Checkpoint { offset: base, cleaned, segments, producers, ended: self.ended.before(base), epochs };
         self.lowered = Some(self.publish(disk, &checkpoint)?);
         Ok(end)
     }
@@ -96,6 +97,7 @@ impl Log {
         if !planted::is(Bug::ProducersKeptBehindCut) {
             (self.producers, self.producers_from) = (self.producers_before(disk, end)?, Offset(0));
         }
+        self.ended.truncate(end);
         self.durability.truncate(end);
         Ok(())
     }
@@ -146,7 +148,7 @@ impl Log {
             let mut headers = Headers::new(disk, segment.file, segment.size);
             let mut position = 0;
             while let Some(header) = headers.at(position)?.filter(|header| header.next_offset() <= offset.0) {
-                producers.update(&header);
+                producers.update(&header, headers.marker_at(position, &header)?);
                 position += header.size_in_bytes() as u64;
             }
         }

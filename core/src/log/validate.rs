@@ -52,6 +52,9 @@ pub enum AppendError {
     /// INVALID_TXN_STATE: a transactional batch without a transaction.
     #[error("{0}")]
     InvalidTxnState(String),
+    /// TRANSACTION_COORDINATOR_FENCED: a marker of a coordinator that was replaced.
+    #[error("{0}")]
+    CoordinatorFenced(String),
     /// The disk has no room, or no more files can be open; the log is as it was.
     #[error("{0}")]
     Full(io::Error),
@@ -206,8 +209,8 @@ fn check_header(header: &BatchHeader, origin: Origin) -> Result<(), AppendError>
             header.producer_id, header.base_sequence
         )));
     }
-    if header.is_transactional() {
-        return Err(AppendError::InvalidTxnState("the partition is in no transaction of the producer's".to_owned()));
+    if header.is_transactional() && !header.has_producer_id() {
+        return Err(AppendError::InvalidTxnState("the batch is in a transaction and has no producer".to_owned()));
     }
     Ok(())
 }

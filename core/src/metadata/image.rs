@@ -219,9 +219,15 @@ impl Image {
         self.group_configs.get(group).map(|group| group.times)
     }
 
-    /// The level of a feature; 0 is off.
-    pub fn feature(&self, name: &str) -> i32 {
-        self.features.get(name).copied().unwrap_or(0)
+    /// The level that a feature was set to.
+    pub fn feature(&self, name: &str) -> Option<i32> {
+        self.features.get(name).copied()
+    }
+
+    /// The partition with this topic's name and index.
+    pub fn partition_named(&self, (topic, index): (&str, i32)) -> Option<(PartitionId, &Partition)> {
+        let (topic, index) = (self.topic(topic)?, PartitionIndex(index));
+        Some((PartitionId { topic: topic.id, index }, topic.partition(index)?))
     }
 
     /// The first producer id that no broker has got.

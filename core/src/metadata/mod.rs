@@ -3,11 +3,14 @@
 //! Every shard of every broker reads them as an [`Image`], which is what the [records](record) of the metadata log say up to some
 //! offset. What they should say next, only the [controller](crate::controller) decides.
 
+mod coordinators;
+pub mod features;
 mod image;
 pub mod record;
 
 use crate::ids::{PartitionId, PartitionIndex, TopicId};
 
+pub use coordinators::{coordinator_index, coordinator_partition, coordinator_topics};
 pub use image::{Broker, Image, Partition, Topic};
 pub use record::Endpoint;
 
@@ -20,7 +23,10 @@ pub const METADATA_PARTITION: PartitionId = PartitionId { topic: TopicId(1), ind
 /// The topic that group coordinators keep their state in.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
+/// The topic that coordinators of transactions keep their state in.
+pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+
 /// Whether a topic of this name is the broker's own.
 pub fn is_internal(name: &str) -> bool {
-    matches!(name, OFFSETS_TOPIC | "__transaction_state" | METADATA_TOPIC)
+    matches!(name, OFFSETS_TOPIC | TRANSACTIONS_TOPIC | METADATA_TOPIC)
 }

@@ -91,6 +91,9 @@ pub struct BrokerRecord {
     /// The time in which its page cache has lost nothing, if that is known.
     #[prost(message, optional, tag = "10")]
     pub page_cache_id: Option<Id>,
+    /// Whether its version serves transactions.
+    #[prost(bool, tag = "11")]
+    pub knows_transactions: bool,
 }
 
 /// What has changed about a broker; what is absent has not.
@@ -108,6 +111,9 @@ pub struct BrokerChangeRecord {
     /// Whether it is to get rid of its replicas.
     #[prost(bool, optional, tag = "4")]
     pub is_drained: Option<bool>,
+    /// Whether its version serves transactions.
+    #[prost(bool, optional, tag = "5")]
+    pub knows_transactions: Option<bool>,
 }
 
 /// A broker that is gone for good.

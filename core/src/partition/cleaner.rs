@@ -157,7 +157,7 @@ impl Cleaner {
         }
         let replica = replicas.get_mut(id)?;
         self.awaits_sync |= replica.log.is_checkpoint_pending();
-        let found = replica.log.cleanable(now, replica.high_watermark)?;
+        let found = replica.log.cleanable(now, replica.last_stable_offset())?;
         let ratio_min = replica.log.config().min_cleanable_dirty_ratio;
         (found.is_overdue || found.dirty_ratio() >= ratio_min).then_some(found)
     }

@@ -10,13 +10,15 @@
 //! * Only partitions that are led have a coordinator.
 //! * A request is answered once: until then its coordinator keeps it.
 //!
-//! Source: Kafka's coordinator runtime, KIP-848. Deliberately absent: offsets that are committed in transactions.
+//! Source: Kafka's coordinator runtime, KIP-848.
 
 mod confirmed;
 #[cfg(planted)]
 mod deposed;
 mod groups;
 mod machine;
+pub(super) mod markers;
+mod transactions;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -31,7 +33,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::Partitions;
 use super::leader::{AppendRefusal, Leader};
-use crate::config::GroupConfig;
+use crate::config::{GroupConfig, TransactionConfig};
 use crate::disk::Disk;
 use crate::disk::reserve::DiskWithReserve;
 use crate::event::Event;
@@ -44,6 +46,7 @@ use crate::outbox::{Halt, Outbox};
 use crate::planted::{self, Bug, refuses};
 use crate::replicated::{Asker, Hosted, MachineLog, Origin, Refusal, Replay, ReplayError, Unwritten};
 use crate::time::{Instant, Now, Reason, Wakefulness};
+use crate::txn::TxnCoordinator;
 use machine::Coordinator;
 
 /// How long a coordinator that was asleep listens to its clients before it finds any of them silent: what they have said is there.
@@ -54,6 +57,9 @@ pub(super) struct AllCoordinators {
     random: ChaCha12Rng,
     image: Option<Arc<Image>>,
     groups: Coordinators<GroupCoordinator>,
+    transactions: Coordinators<TxnCoordinator>,
+    deliveries: markers::Deliveries,
+    early: transactions::EarlyCalls,
 }
 
 /// Those of one kind.
@@ -105,8 +111,15 @@ enum Phase {
 }
 
 impl AllCoordinators {
-    pub(super) fn new(groups: Arc<GroupConfig>, seed: [u8; 32]) -> Self {
-        Self { random: ChaCha12Rng::from_seed(seed), image: None, groups: Coordinators::new(groups) }
+    pub(super) fn new(groups: Arc<GroupConfig>, transactions: TransactionConfig, seed: [u8; 32]) -> Self {
+        Self {
+            random: ChaCha12Rng::from_seed(seed),
+            image: None,
+            groups: Coordinators::new(groups),
+            transactions: Coordinators::new(Arc::new(transactions)),
+            deliveries: markers::Deliveries::default(),
+            early: transactions::EarlyCalls::default(),
+        }
     }
 
     /// Takes over the metadata that coordinators which begin now will know.
@@ -116,11 +129,20 @@ impl AllCoordinators {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
-        self.groups.poll_timeout()
+        [
+            self.groups.poll_timeout(),
+            self.transactions.poll_timeout(),
+            self.deliveries.poll_timeout(),
+            self.early.poll_timeout(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     pub(super) fn check(&self, is_led: impl Fn(PartitionId) -> bool) {
-        self.groups.check(is_led);
+        self.groups.check(&is_led);
+        self.transactions.check(is_led);
     }
 
     /// Random bits for what a decision must draw.
@@ -258,6 +280,8 @@ impl<D: Disk> Partitions<D> {
     pub(super) fn run_coordinators(&mut self, now: Now, out: &mut Outbox) {
         if !self.is_stopping() && out.halt.is_none() {
             self.run_those::<GroupCoordinator>(now, out);
+            self.run_those::<TxnCoordinator>(now, out);
+            self.give_up_early_calls(now, out);
         }
     }
 
@@ -274,10 +298,11 @@ impl<D: Disk> Partitions<D> {
         for id in due {
             let image = self.coordinators.image.clone();
             let hosting = M::hosted_mut(&mut self.coordinators).by_partition.get_mut(&id).expect("it was found due");
-            let (occasion, request) = match std::mem::take(&mut hosting.image_is_new) {
-                true => (Occasion::Image, M::image(image.expect("a coordinator begins with an image"))),
-                false if hosting.must_listen(now.mono) => continue,
-                false => (Occasion::Own, M::TIMEOUT),
+            let news = image.filter(|_| std::mem::take(&mut hosting.image_is_new)).and_then(M::image);
+            let (occasion, request) = match news {
+                Some(request) => (Occasion::Image, request),
+                None if hosting.must_listen(now.mono) => continue,
+                None => (Occasion::Own, M::TIMEOUT),
             };
             self.decide::<M>(now, id, occasion, request, out);
         }
@@ -287,8 +312,10 @@ impl<D: Disk> Partitions<D> {
     pub(super) fn begin_coordinator(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
         self.end_coordinator(id, out);
         let leader = self.replicas.leaders.get(&id).expect("coordinators begin with their leader");
-        if &*leader.state().topic == GroupCoordinator::TOPIC {
-            self.begin_this::<GroupCoordinator>(now, id, out);
+        match &*leader.state().topic {
+            GroupCoordinator::TOPIC => self.begin_this::<GroupCoordinator>(now, id, out),
+            TxnCoordinator::TOPIC => self.begin_this::<TxnCoordinator>(now, id, out),
+            _ => {}
         }
     }
 
@@ -314,6 +341,9 @@ impl<D: Disk> Partitions<D> {
     /// Stops coordinating: nobody knows what becomes of requests that are not answered.
     pub(super) fn end_coordinator(&mut self, id: PartitionId, out: &mut Outbox) {
         self.end_this::<GroupCoordinator>(id, out);
+        self.end_this::<TxnCoordinator>(id, out);
+        self.coordinators.deliveries.call_off(id);
+        self.coordinators.early.refuse(|partition| partition == id, out);
     }
 
     fn end_this<M: Coordinator>(&mut self, id: PartitionId, out: &mut Outbox) {
@@ -330,6 +360,8 @@ impl<D: Disk> Partitions<D> {
     /// Refuses what waits for other members: they will not come. What is decided is still answered.
     pub(super) fn stop_coordinators(&mut self, out: &mut Outbox) {
         self.stop_those::<GroupCoordinator>(out);
+        self.stop_those::<TxnCoordinator>(out);
+        self.coordinators.early.refuse(|_| true, out);
     }
 
     fn stop_those<M: Coordinator>(&mut self, out: &mut Outbox) {
@@ -381,6 +413,8 @@ impl<D: Disk> Partitions<D> {
     pub(super) fn release_coordinated(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
         self.release_this::<GroupCoordinator>(id, out);
         self.release_confirmed::<GroupCoordinator>(now, id, out);
+        self.release_this::<TxnCoordinator>(id, out);
+        self.release_confirmed::<TxnCoordinator>(now, id, out);
     }
 
     fn release_this<M: Coordinator>(&mut self, id: PartitionId, out: &mut Outbox) {
@@ -393,6 +427,7 @@ impl<D: Disk> Partitions<D> {
             assert!(request.is_some(), "a request is answered once");
             answer::<M>(origin, response, out);
         }
+        M::note_commit(&mut self.coordinators, id);
     }
 
     fn go_on_loading<M: Coordinator>(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
@@ -426,7 +461,7 @@ impl<D: Disk> Partitions<D> {
         let hosting = M::hosted_mut(&mut self.coordinators).by_partition.get_mut(&id).expect("the caller has it");
         let leader = self.replicas.leaders.get(&id).expect("only partitions that are led have a coordinator");
         hosting.phase = Phase::Live;
-        hosting.hosted.begin(leader.replica.log.end_offset());
+        hosting.hosted.reach(leader.replica.log.end_offset());
         let log_end_offset = leader.replica.log.end_offset();
         out.events.push(Event::CoordinatorLoaded { partition: id, log_end_offset, skipped });
         self.decide::<M>(now, id, Occasion::Own, M::LOADED, out);

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_wire::ErrorCode;
+use highwater_wire::{ErrorCode, Isolation};
 
 use super::replica::{Replica, Watchers};
 use super::{Partitions, answer};
@@ -302,6 +302,10 @@ impl Replica {
                 // The batch that holds the start is read from there as a whole.
                 let from = target.offset.max(self.log.start_offset());
                 let read = self.log.read(disk, from, end, target.bytes_max, target.at_least_one)?;
+                if target.isolation == Isolation::ReadCommitted && self.log.aborted_between(from, end).next().is_some()
+                {
+                    outcome.aborted = self.log.aborted_between(from, self.log.end_of(disk, &read)?).collect();
+                }
                 outcome.records = read.slices;
                 if target.replica.is_some() {
                     outcome.history = self.log.history(target.offset, target.last_fetched_epoch);
@@ -327,6 +331,7 @@ impl Replica {
             diverging_epoch: None,
             preferred_replica: None,
             history: History::default(),
+            aborted: Vec::new(),
             records: Vec::new(),
         }
     }
@@ -372,6 +377,7 @@ impl ReadOutcome {
             diverging_epoch: None,
             preferred_replica: None,
             history: History::default(),
+            aborted: Vec::new(),
             records: Vec::new(),
         }
     }

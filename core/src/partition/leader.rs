@@ -27,7 +27,7 @@ use super::replica::{Counting, PartitionState, Replica};
 use crate::disk::Disk;
 use crate::ids::{BrokerId, Offset, PartitionEpoch};
 use crate::limits::TOMBSTONE_PATIENCE;
-use crate::log::{AppendError, Appended, DeleteRecordsError};
+use crate::log::{AppendError, Appended, DeleteRecordsError, TransactionEnd};
 use crate::message::{Acks, FetchTarget, Produced};
 use crate::metadata::Image;
 use crate::planted::{self, Bug, refuses};
@@ -156,11 +156,29 @@ impl Leader {
         let epoch = self.state().leader_epoch;
         let appended = self.replica.log.append_as_leader(disk, codecs, epoch, batch, now)?;
         self.replica.bytes_since_checkpoint += batch.len() as u64;
-        let (produce, index) = caller;
+        Ok(self.accept(appended, acks, caller))
+    }
+
+    /// Appends the end of a transaction, and parks its answer until it is replicated.
+    pub(super) fn append_marker(
+        &mut self,
+        disk: &mut impl Disk,
+        end: &TransactionEnd,
+        caller: (ProduceId, usize),
+        now: Now,
+    ) -> Result<Acceptance, AppendRefusal> {
+        if self.is_under_minimum() {
+            return Err(AppendRefusal::NotEnoughReplicas);
+        }
+        let appended = self.replica.log.append_marker(disk, self.state().leader_epoch, end, now)?;
+        Ok(self.accept(appended, Acks::All, caller))
+    }
+
+    fn accept(&mut self, appended: Appended, acks: Acks, (produce, index): (ProduceId, usize)) -> Acceptance {
         let parked = Parked { produce, index, produced: produced(&appended) };
         let is_parked = !(appended.duplicate && planted::is(Bug::DuplicateAnsweredAtOnce))
             && self.maybe_park(acks, appended.last_offset.advanced(1), parked);
-        Ok(Acceptance { answer: (!is_parked).then_some(parked.produced), rolled: appended.rolled })
+        Acceptance { answer: (!is_parked).then_some(parked.produced), rolled: appended.rolled }
     }
 
     /// Appends a batch of this broker's own, which is committed once the high watermark has passed it.

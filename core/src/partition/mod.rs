@@ -16,6 +16,7 @@ mod coordinators;
 mod cuts;
 mod deletions;
 pub mod directory;
+mod errands;
 mod fetch;
 mod follow;
 mod follower;
@@ -30,6 +31,7 @@ mod replica_fetcher;
 mod replicas;
 mod sync;
 mod throttle;
+mod verification;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -40,12 +42,13 @@ use highwater_wire::ErrorCode;
 use highwater_wire::records::Codecs;
 
 pub use assignment::Assignment;
+pub use errands::{Errand, Purpose};
 pub use look::ReplicaView;
 pub use replica::{Counting, PartitionState};
 pub use replica_fetcher::{FetchNumber, ReplicaFetch};
 pub use throttle::ThrottledSides;
 
-use crate::config::{CleanerConfig, FetcherConfig, GroupConfig};
+use crate::config::{CleanerConfig, FetcherConfig, GroupConfig, TransactionConfig};
 use crate::controller::page_cache;
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::{Disk, LogPath, is_refusal};
@@ -54,10 +57,11 @@ use crate::group::GroupCoordinator;
 use crate::ids::{BrokerId, JobId, Offset, PartitionId, ShardId, SyncToken, Ticket};
 use crate::limits;
 use crate::log::{RecoveryPoints, RemovedSegment, TimestampAndOffset};
-use crate::message::{PartitionRequest, PartitionResponse, ShardMessage};
+use crate::message::{ListOffsetsTarget, PartitionRequest, PartitionResponse, ShardMessage};
 use crate::metadata::Image;
 use crate::outbox::{Halt, JobOutput, Outbox};
 use crate::time::{Instant, Now, Reason};
+use crate::txn::TxnCoordinator;
 use alterations::Alterations;
 use cleaner::{Bench, Cleaner};
 use clocks::Clocks;
@@ -87,6 +91,8 @@ pub struct PartitionsConfig {
     pub retention_check_interval: Duration,
     /// What group coordinators go by.
     pub groups: Arc<GroupConfig>,
+    /// What transactions go by.
+    pub transactions: TransactionConfig,
     /// How logs are compacted, until the metadata say otherwise.
     pub cleaner: CleanerConfig,
     /// How followers fetch.
@@ -108,6 +114,7 @@ pub struct Partitions<D: Disk> {
     alterations: Alterations,
     recovery_points: RecoveryPoints,
     produces: Produces,
+    verifications: verification::Verifications,
     watches: Watches,
     searches: Searches,
     deletions: Deletions,
@@ -174,10 +181,11 @@ impl<D: Disk> Partitions<D> {
             alterations: Alterations::default(),
             recovery_points,
             produces: Produces::default(),
+            verifications: verification::Verifications::default(),
             watches: Watches::default(),
             searches: Searches::default(),
             deletions: Deletions::default(),
-            coordinators: AllCoordinators::new(Arc::clone(&config.groups), seed),
+            coordinators: AllCoordinators::new(Arc::clone(&config.groups), config.transactions, seed),
             jobs: JobIds::default(),
             throttles: Throttles::default(),
             codecs: Codecs::default(),
@@ -203,8 +211,18 @@ impl<D: Disk> Partitions<D> {
     ) {
         let caller = (from, ticket);
         match request {
-            PartitionRequest::Produce { acks, deadline, batches } => {
-                self.handle_produce(now, caller, acks, deadline, &batches, out);
+            PartitionRequest::Produce { acks, deadline, batches, transaction } => {
+                self.handle_produce(now, caller, (acks, deadline), batches, transaction.as_ref(), out);
+            }
+            PartitionRequest::WriteMarkers(markers) => self.handle_markers(now, caller, &markers, out),
+            PartitionRequest::DescribeProducers(ids) => {
+                let describe = |id| {
+                    self.replicas
+                        .get_mut(id)
+                        .map(|replica| replica.log.describe_producers())
+                        .ok_or_else(|| self.absent(id))
+                };
+                answer(caller, PartitionResponse::Producers(ids.into_iter().map(describe).collect()), out);
             }
             PartitionRequest::Probe { targets, watch, budget } => {
                 self.handle_probe(now, caller, Watch { targets, budget }, watch, out);
@@ -265,20 +283,21 @@ impl<D: Disk> Partitions<D> {
                 let (cleaner, mut bench) = self.cleaning();
                 cleaner.handle_step(now, job, done, &mut bench, out);
             }
+            JobOutput::TransactionsLoaded(loaded) => self.handle_loaded::<TxnCoordinator>(now, job, loaded, out),
             JobOutput::GroupsLoaded(loaded) => self.handle_loaded::<GroupCoordinator>(now, job, loaded, out),
         }
     }
 
     fn handle_found(&mut self, job: JobId, found: io::Result<Option<TimestampAndOffset>>, out: &mut Outbox) {
+        let ListOffsetsTarget { partition: id, isolation, .. } = self.searches.target(job);
         let found = match found {
             Ok(found) => found,
             Err(error) => {
-                let id = self.searches.partition(job);
                 return out.halt(self.replicas.halt_of_log("cannot read", id, error));
             }
         };
-        let leader = self.replicas.leaders.get(&self.searches.partition(job));
-        let listed = leader.map_or(Err(ErrorCode::NotLeaderOrFollower), |leader| leader.visible(found));
+        let leader = self.replicas.leaders.get(&id);
+        let listed = leader.map_or(Err(ErrorCode::NotLeaderOrFollower), |leader| leader.visible(found, isolation));
         self.searches.complete(job, listed, out);
     }
 
@@ -325,6 +344,7 @@ impl<D: Disk> Partitions<D> {
         if now.mono >= self.retention_due {
             self.retention_due = now.mono + self.config.retention_check_interval;
             self.replicas.ids().into_iter().for_each(|id| self.apply_retention(now, id, out));
+            self.report_hanging(out);
         }
         if now.mono >= self.checkpoint_due {
             self.checkpoint_due = now.mono + limits::CHECKPOINT_INTERVAL / limits::CHECKPOINT_TURNS;
@@ -359,6 +379,7 @@ impl<D: Disk> Partitions<D> {
     pub fn handle_stop(&mut self, now: Now, out: &mut Outbox) {
         self.cleaner.stop(&mut self.replicas, out);
         self.readiness = Readiness::Stopping { syncs_left: 2 };
+        self.refuse_unverified(now, out);
         self.stop_coordinators(out);
         self.maybe_finish_stop(now, out);
     }
@@ -434,6 +455,22 @@ impl<D: Disk> Partitions<D> {
             Ok(removed) if removed.is_empty() => {}
             Ok(removed) => self.note_removed(id, removed, out),
             Err(error) => self.replicas.note_failure(id, "cannot remove old segments of", error, out),
+        }
+    }
+
+    /// Reports the transactions that a coordinator would have aborted by now, if any knew them.
+    fn report_hanging(&self, out: &mut Outbox) {
+        for (&partition, leader) in &self.replicas.leaders {
+            if let Some((producer, first_offset)) =
+                leader.replica.log.stalled_transaction(self.config.transactions.timeout_ms_max.into())
+            {
+                out.events.push(Event::TransactionHangs {
+                    partition,
+                    topic: leader.state().topic.to_string(),
+                    producer,
+                    first_offset,
+                });
+            }
         }
     }
 

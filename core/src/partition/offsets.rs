@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use highwater_wire::ErrorCode;
+use highwater_wire::{ErrorCode, Isolation};
 
 use super::leader::Leader;
 use super::{JobIds, Partitions};
 use crate::disk::Disk;
-use crate::ids::{JobId, LeaderEpoch, Offset, PartitionId, ShardId, Ticket};
+use crate::ids::{JobId, LeaderEpoch, Offset, ShardId, Ticket};
 use crate::log::{TimestampAndOffset, TimestampAnswer, TimestampSearch};
 use crate::message::{EpochEndTarget, ListOffsetsTarget, ListedOffset, PartitionResponse, ShardMessage};
 use crate::outbox::{Job, Outbox};
@@ -98,15 +98,15 @@ impl Leader {
         };
         Ok(match answer {
             TimestampAnswer::Search(search) => Lookup::Search(search),
-            TimestampAnswer::NotFound => Lookup::Done(self.visible(None)),
+            TimestampAnswer::NotFound => Lookup::Done(self.visible(None, target.isolation)),
         })
     }
 
     /// What may be told of a record that was found: readers know nothing at or above the high watermark. Until that
     /// has caught up with what earlier leaders may have shown, there is no telling that a record does not exist.
-    pub(super) fn visible(&self, found: Option<TimestampAndOffset>) -> Listed {
+    pub(super) fn visible(&self, found: Option<TimestampAndOffset>, isolation: Isolation) -> Listed {
         match found {
-            Some(found) if found.offset < self.high_watermark() => Ok(ListedOffset {
+            Some(found) if found.offset < self.replica.visible_end(isolation) => Ok(ListedOffset {
                 timestamp: found.timestamp,
                 offset: found.offset.0,
                 leader_epoch: Some(found.leader_epoch),
@@ -126,7 +126,7 @@ fn listed(offset: Offset, leader_epoch: Option<LeaderEpoch>) -> ListedOffset {
 #[derive(Default)]
 pub(super) struct Searches {
     pending: BTreeMap<u64, Pending>,
-    jobs: BTreeMap<JobId, (u64, usize, PartitionId)>,
+    jobs: BTreeMap<JobId, (u64, usize, ListOffsetsTarget)>,
     next_request: u64,
 }
 
@@ -154,7 +154,7 @@ impl Searches {
                 Lookup::Done(listed) => Some(listed),
                 Lookup::Search(search) => {
                     let job = jobs.issue();
-                    self.jobs.insert(job, (request, index, targets[index].partition));
+                    self.jobs.insert(job, (request, index, targets[index]));
                     out.jobs.push((job, Job::FindTimestamp(search)));
                     pending.missing += 1;
                     None
@@ -166,8 +166,8 @@ impl Searches {
         self.maybe_answer(request, out);
     }
 
-    /// The partition that a job searches.
-    pub(super) fn partition(&self, job: JobId) -> PartitionId {
+    /// What a job searches for.
+    pub(super) fn target(&self, job: JobId) -> ListOffsetsTarget {
         self.jobs.get(&job).expect("a job ends once").2
     }
 

@@ -13,16 +13,18 @@ use std::io;
 
 use bytes::Bytes;
 use highwater_wire::ErrorCode;
+use highwater_wire::records::BatchHeader;
 
 use super::Partitions;
-use super::leader::{AppendRefusal, Parked};
+use super::leader::{Acceptance, AppendRefusal, Parked};
 use super::replica::Counting;
+use super::verification::Write;
 use crate::disk::Disk;
 use crate::event::Event;
-use crate::ids::{Offset, PartitionId, ShardId, Ticket};
+use crate::ids::{LeaderEpoch, Offset, PartitionId, Producer, ShardId, Ticket};
 use crate::limits;
-use crate::log::AppendError;
-use crate::message::{Acks, PartitionResponse, ProduceOutcome, ProduceRefusal, ShardMessage};
+use crate::log::{AppendError, TransactionEnd};
+use crate::message::{Acks, InTransaction, PartitionResponse, ProduceOutcome, ProduceRefusal, ShardMessage};
 use crate::outbox::Outbox;
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now};
@@ -32,22 +34,72 @@ impl<D: Disk> Partitions<D> {
         &mut self,
         now: Now,
         caller: (ShardId, Ticket),
-        acks: Acks,
-        deadline: Instant,
-        batches: &[(PartitionId, Bytes)],
+        (acks, deadline): (Acks, Instant),
+        batches: Vec<(PartitionId, Bytes)>,
+        transaction: Option<&InTransaction>,
         out: &mut Outbox,
     ) {
         let deadline = Some(deadline).filter(|_| acks == Acks::All);
         let produce = self.produces.begin(caller, batches.len(), deadline);
-        for (index, (partition, batch)) in batches.iter().enumerate() {
-            if let Some(outcome) = self.append(now, *partition, batch, acks, (produce, index), out) {
+        for (index, (partition, batch)) in batches.into_iter().enumerate() {
+            let waiter = (produce, index);
+            let header =
+                BatchHeader::parse(&batch).ok().filter(|header| header.is_transactional() && header.has_producer_id());
+            let outcome = match (header, transaction) {
+                (None, _) => self.append(now, partition, &batch, acks, waiter, out),
+                (Some(_), None) => Some(Err(ErrorCode::TransactionalIdAuthorizationFailed.into())),
+                (Some(header), Some(transaction)) => {
+                    let producer = Producer::new(header.producer_id, header.producer_epoch);
+                    let write = Write::Batch { batch, sequence: header.base_sequence, acks, waiter };
+                    self.write_in_transaction(now, (partition, producer), transaction.clone(), write, out);
+                    None
+                }
+            };
+            if let Some(outcome) = outcome {
                 self.produces.complete(produce, index, outcome, out);
             }
         }
     }
 
+    /// Ends transactions, and answers as to a produce with `acks=all`.
+    pub(super) fn handle_markers(
+        &mut self,
+        now: Now,
+        caller: (ShardId, Ticket),
+        markers: &[(PartitionId, Option<LeaderEpoch>, TransactionEnd)],
+        out: &mut Outbox,
+    ) {
+        let produce = self.produces.begin(caller, markers.len(), Some(now.mono + limits::TRANSACTION_WRITE_WAIT_MAX));
+        for (index, marker) in markers.iter().enumerate() {
+            if let Some(outcome) = self.append_marker(now, marker, (produce, index), out) {
+                self.produces.complete(produce, index, outcome, out);
+            }
+        }
+    }
+
+    fn append_marker(
+        &mut self,
+        now: Now,
+        &(id, epoch, end): &(PartitionId, Option<LeaderEpoch>, TransactionEnd),
+        waiter: (ProduceId, usize),
+        out: &mut Outbox,
+    ) -> Option<ProduceOutcome> {
+        let Some(leader) = self.replicas.leaders.get_mut(&id) else { return Some(Err(self.absent(id).into())) };
+        let is_meant = epoch.is_none_or(|epoch| epoch == leader.state().leader_epoch);
+        if !is_meant || out.halt.is_some() || self.coordinators.is_loading_groups(id) {
+            return Some(Err(ErrorCode::NotLeaderOrFollower.into()));
+        }
+        let offset = leader.replica.log.end_offset();
+        let accepted = self.replicas.disk.growing(|disk| leader.append_marker(disk, &end, waiter, now));
+        if leader.replica.log.end_offset() > offset {
+            self.verifications.note_marker(id, &end);
+            self.coordinators.note_marker(id, offset, &end, out);
+        }
+        self.finish_append(now, id, BatchHeader::LEN, accepted, out)
+    }
+
     /// Appends one batch. `None` if its answer has to wait.
-    fn append(
+    pub(super) fn append(
         &mut self,
         now: Now,
         id: PartitionId,
@@ -62,16 +114,28 @@ impl<D: Disk> Partitions<D> {
             return Some(Err(ErrorCode::KafkaStorageError.into()));
         }
         let codecs = &mut self.codecs;
-        match self.replicas.disk.growing(|disk| leader.append(disk, codecs, batch, acks, waiter, now)) {
+        let accepted = self.replicas.disk.growing(|disk| leader.append(disk, codecs, batch, acks, waiter, now));
+        self.finish_append(now, id, batch.len(), accepted, out)
+    }
+
+    fn finish_append(
+        &mut self,
+        now: Now,
+        id: PartitionId,
+        bytes: usize,
+        accepted: Result<Acceptance, AppendRefusal>,
+        out: &mut Outbox,
+    ) -> Option<ProduceOutcome> {
+        match accepted {
             Ok(accepted) => {
                 if let Some(base_offset) = accepted.rolled {
                     out.events.push(Event::SegmentRolled { partition: id, base_offset });
                 }
-                self.note_append(now, id, batch.len() as u64, out);
+                self.note_append(now, id, bytes as u64, out);
                 accepted.answer.map(Ok)
             }
             Err(refused) => {
-                let log_start = leader.replica.log.start_offset();
+                let log_start = self.replicas.leaders[&id].replica.log.start_offset();
                 Some(Err(refusal(refused, log_start).unwrap_or_else(|error| {
                     self.replicas.note_failure(id, "cannot append to", error, out);
                     out.halt.take_if(|_| planted::is(Bug::AppendAfterFailedAppend));
@@ -225,6 +289,7 @@ pub(super) fn refusal(refused: AppendRefusal, log_start: Offset) -> Result<Produ
         AppendError::InvalidProducerEpoch(message) => (ErrorCode::InvalidProducerEpoch, message, Vec::new()),
         AppendError::OutOfOrderSequence(message) => (ErrorCode::OutOfOrderSequenceNumber, message, Vec::new()),
         AppendError::InvalidTxnState(message) => (ErrorCode::InvalidTxnState, message, Vec::new()),
+        AppendError::CoordinatorFenced(message) => (ErrorCode::TransactionCoordinatorFenced, message, Vec::new()),
         AppendError::Full(error) | AppendError::Io(error) => return Err(error),
     };
     Ok(ProduceRefusal { code, message: Some(message), records, log_start_offset })

@@ -96,9 +96,9 @@ impl Replica {
         }
     }
 
-    /// The end of what is committed, and belongs to no transaction that is open. There are no transactions yet.
+    /// The end of what is committed, and belongs to no transaction that is open.
     pub(super) fn last_stable_offset(&self) -> Offset {
-        self.high_watermark
+        self.log.last_stable_offset(self.high_watermark)
     }
 
     /// The end of what this copy counts for.
@@ -126,6 +126,7 @@ impl Replica {
     /// What the disk fails with.
     pub(super) fn checkpoint(&mut self, disk: &mut impl Disk, now: Now) -> io::Result<()> {
         self.bytes_since_checkpoint = 0;
+        self.log.forget_transactions(self.high_watermark);
         self.log.checkpoint(disk, now)
     }
 

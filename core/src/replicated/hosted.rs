@@ -15,11 +15,13 @@ use std::collections::VecDeque;
 use std::io;
 
 use bytes::Bytes;
-use highwater_wire::records::{BatchBuilder, BatchError, Compression, Record, SoundBatches, records};
+use highwater_wire::records::{
+    BatchBuilder, BatchError, Compression, ControlType, Marker, Record, SoundBatches, records,
+};
 
 use super::{Decision, LogRecord, Origin, RecordError, Refusal, StateMachine};
 use crate::disk::FileSlice;
-use crate::ids::Offset;
+use crate::ids::{Offset, Producer, ProducerId};
 use crate::limits::{METADATA_BATCH_BYTES_MAX, UNCOMMITTED_DECISIONS_MAX};
 use crate::log::AppendError;
 use crate::time::{Instant, Now};
@@ -87,11 +89,20 @@ pub enum ReplayError {
     },
 }
 
+/// What a machine's log has at one offset.
+#[derive(Debug)]
+pub enum Entry<R> {
+    /// A record, and the producer in whose transaction it is.
+    Record(R, Option<ProducerId>),
+    /// The end of a transaction.
+    Marker(ProducerId, ControlType),
+}
+
 /// The records of a run of whole batches.
 #[derive(Debug)]
 pub struct Replay<R> {
     /// The records, in order.
-    pub records: Vec<(Offset, R)>,
+    pub records: Vec<(Offset, Entry<R>)>,
     /// How many more there were, which mean nothing to the machine.
     pub skipped: u64,
     /// Where the run ends.
@@ -132,16 +143,19 @@ impl<M: StateMachine> Hosted<M> {
         self.committed
     }
 
-    /// Applies a part of the log that was there before.
-    pub fn replay(&mut self, records: &[(Offset, M::Record)]) {
+    /// Applies a part of the log that the machine has not decided: it was there before, or is a marker.
+    pub fn replay(&mut self, entries: &[(Offset, Entry<M::Record>)]) {
         self.is_checked.set(false);
-        for (offset, record) in records {
-            self.machine.apply(*offset, record);
+        for (offset, entry) in entries {
+            match entry {
+                Entry::Record(record, producer) => self.apply(*offset, record, *producer),
+                Entry::Marker(producer, control) => self.machine.apply_marker(*producer, *control),
+            }
         }
     }
 
     /// Takes note that the whole log has been applied: what it says is shown once it is committed.
-    pub fn begin(&mut self, end: Offset) {
+    pub fn reach(&mut self, end: Offset) {
         self.views.push_back((end, self.machine.view()));
         self.release();
     }
@@ -209,7 +223,7 @@ impl<M: StateMachine> Hosted<M> {
         let Decision { records, replies, soft } = self.machine.decide(now, request);
         self.is_checked.set(false);
         if !records.is_empty() {
-            self.append(log, now, &records)?;
+            self.append(log, now, &records, M::transaction_of(request))?;
         }
         soft.into_iter().for_each(|soft| self.machine.absorb(soft));
         let end = log.end_offset();
@@ -223,19 +237,35 @@ impl<M: StateMachine> Hosted<M> {
     }
 
     /// Appends one decision as one batch and applies it.
-    fn append(&mut self, log: &mut impl MachineLog, now: Now, records: &[M::Record]) -> Result<(), Unwritten> {
+    fn append(
+        &mut self,
+        log: &mut impl MachineLog,
+        now: Now,
+        records: &[M::Record],
+        producer: Option<Producer>,
+    ) -> Result<(), Unwritten> {
         let mut batch = BatchBuilder::new(Compression::None);
+        if let Some(Producer { id, epoch }) = producer {
+            batch = batch.producer(id.0, epoch.0, 0).transactional();
+        }
         for record in records {
             let (key, value) = record.to_key_value();
             batch.push(&Record { timestamp: now.wall.0, key, value, ..Record::default() });
         }
         let mut offset = log.append(&batch.build(), now)?;
         for record in records {
-            self.machine.apply(offset, record);
+            self.apply(offset, record, producer.map(|producer| producer.id));
             offset = offset.advanced(1);
         }
         assert_eq!(offset, log.end_offset(), "every record of the batch was applied");
         Ok(())
+    }
+
+    fn apply(&mut self, offset: Offset, record: &M::Record, producer: Option<ProducerId>) {
+        match producer {
+            Some(producer) => self.machine.apply_pending(offset, producer, record),
+            None => self.machine.apply(offset, record),
+        }
     }
 
     fn release(&mut self) {
@@ -250,7 +280,7 @@ impl<M: StateMachine> Hosted<M> {
 }
 
 impl<R: LogRecord> Replay<R> {
-    /// Reads what a log says in `slices`, which follow one another; markers of transactions are no records.
+    /// Reads what a log says in `slices`, which follow one another.
     ///
     /// # Errors
     /// They cannot be read, or are not what a machine has written.
@@ -266,7 +296,10 @@ impl<R: LogRecord> Replay<R> {
         for batch in SoundBatches(bytes) {
             let (header, batch) = batch?;
             self.end = Offset(header.next_offset());
+            let producer = ProducerId(header.producer_id);
             if header.is_control() {
+                let marker = Marker::of(&header, &batch).map(|marker| Entry::Marker(producer, marker.control));
+                self.records.extend(marker.map(|marker| (Offset(header.base_offset), marker)));
                 continue;
             }
             for record in records(&batch, METADATA_BATCH_BYTES_MAX.into())? {
@@ -275,7 +308,9 @@ impl<R: LogRecord> Replay<R> {
                 let record = R::from_key_value(record.key, record.value)
                     .map_err(|error| ReplayError::Record { offset, error })?;
                 match record {
-                    Some(record) => self.records.push((offset, record)),
+                    Some(record) => self
+                        .records
+                        .push((offset, Entry::Record(record, header.is_transactional().then_some(producer)))),
                     None => self.skipped += 1,
                 }
             }

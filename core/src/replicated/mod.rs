@@ -1,4 +1,4 @@
-//! Machines whose state is a log: the controller, and later the coordinators of groups and transactions.
+//! Machines whose state is a log: the controller, and the coordinators of groups and transactions.
 //!
 //! A machine *decides* what a request should change without changing anything, the host appends the decision as one
 //! batch, the machine *applies* it, and the answer leaves once the decision is committed. What is in the log is true:
@@ -7,12 +7,13 @@
 mod hosted;
 
 use bytes::Bytes;
+use highwater_wire::records::ControlType;
 
 use crate::Now;
-use crate::ids::{Offset, ShardId, Ticket};
+use crate::ids::{Offset, Producer, ProducerId, ShardId, Ticket};
 use crate::time::{Instant, Reason};
 
-pub use hosted::{Hosted, MachineLog, Replay, ReplayError, Unwritten};
+pub use hosted::{Entry, Hosted, MachineLog, Replay, ReplayError, Unwritten};
 
 /// A deterministic state whose changes are records of a log.
 pub trait StateMachine {
@@ -35,6 +36,17 @@ pub trait StateMachine {
 
     /// Takes over a record.
     fn apply(&mut self, offset: Offset, record: &Self::Record);
+
+    /// The producer in whose transaction the records of a request are written, if in any.
+    fn transaction_of(_: &Self::Request) -> Option<Producer> {
+        None
+    }
+
+    /// Takes over such a record, which counts if the transaction commits.
+    fn apply_pending(&mut self, _: Offset, _: ProducerId, _: &Self::Record) {}
+
+    /// Takes over the end of a producer's transaction.
+    fn apply_marker(&mut self, _: ProducerId, _: ControlType) {}
 
     /// Takes over a change that is not in the log.
     fn absorb(&mut self, soft: Self::Soft);

@@ -19,6 +19,7 @@ use std::process::ExitCode;
 use bytes::Bytes;
 use highwater_wire::group_records::*;
 use highwater_wire::testing::{Sample, sample};
+use highwater_wire::transaction_records::{TransactionLogKey, TransactionLogValue};
 use highwater_wire::{
     AnyRequest, AnyResponse, ApiKey, ConsumerProtocolAssignment, ConsumerProtocolSubscription, Decoder, Encoded,
     Encoder, ErrorCode, Message, with_kafka_apis,
@@ -46,6 +47,8 @@ macro_rules! with_structs {
             ConsumerGroupCurrentMemberAssignmentValue,
             ConsumerGroupRegularExpressionKey,
             ConsumerGroupRegularExpressionValue,
+            TransactionLogKey,
+            TransactionLogValue,
             ConsumerProtocolSubscription,
             ConsumerProtocolAssignment
         )

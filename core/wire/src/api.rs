@@ -32,6 +32,11 @@ macro_rules! with_kafka_apis {
             DeleteRecords = 21, delete_records, DeleteRecordsRequest, DeleteRecordsResponse, Clients -> Broker;
             InitProducerId = 22, init_producer_id, InitProducerIdRequest, InitProducerIdResponse, Clients -> Broker;
             OffsetForLeaderEpoch = 23, offset_for_leader_epoch, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, Clients -> Broker;
+            AddPartitionsToTxn = 24, add_partitions_to_txn, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, Clients -> Broker;
+            AddOffsetsToTxn = 25, add_offsets_to_txn, AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, Clients -> Broker;
+            EndTxn = 26, end_txn, EndTxnRequest, EndTxnResponse, Clients -> Broker;
+            WriteTxnMarkers = 27, write_txn_markers, WriteTxnMarkersRequest, WriteTxnMarkersResponse, Clients -> Broker;
+            TxnOffsetCommit = 28, txn_offset_commit, TxnOffsetCommitRequest, TxnOffsetCommitResponse, Clients -> Broker;
             DescribeAcls = 29, describe_acls, DescribeAclsRequest, DescribeAclsResponse, Clients -> Broker;
             CreateAcls = 30, create_acls, CreateAclsRequest, CreateAclsResponse, Clients -> Broker;
             DeleteAcls = 31, delete_acls, DeleteAclsRequest, DeleteAclsResponse, Clients -> Broker;
@@ -47,11 +52,15 @@ macro_rules! with_kafka_apis {
             OffsetDelete = 47, offset_delete, OffsetDeleteRequest, OffsetDeleteResponse, Clients -> Broker;
             DescribeQuorum = 55, describe_quorum, DescribeQuorumRequest, DescribeQuorumResponse, Clients -> Controller;
             AlterPartition = 56, alter_partition, AlterPartitionRequest, AlterPartitionResponse, Brokers -> Controller;
+            UpdateFeatures = 57, update_features, UpdateFeaturesRequest, UpdateFeaturesResponse, Clients -> Controller;
             Envelope = 58, envelope, EnvelopeRequest, EnvelopeResponse, Brokers -> Broker;
             DescribeCluster = 60, describe_cluster, DescribeClusterRequest, DescribeClusterResponse, Clients -> Broker;
+            DescribeProducers = 61, describe_producers, DescribeProducersRequest, DescribeProducersResponse, Clients -> Broker;
             BrokerRegistration = 62, broker_registration, BrokerRegistrationRequest, BrokerRegistrationResponse, Brokers -> Controller;
             BrokerHeartbeat = 63, broker_heartbeat, BrokerHeartbeatRequest, BrokerHeartbeatResponse, Brokers -> Controller;
             UnregisterBroker = 64, unregister_broker, UnregisterBrokerRequest, UnregisterBrokerResponse, Clients -> Controller;
+            DescribeTransactions = 65, describe_transactions, DescribeTransactionsRequest, DescribeTransactionsResponse, Clients -> Broker;
+            ListTransactions = 66, list_transactions, ListTransactionsRequest, ListTransactionsResponse, Clients -> Broker;
             AllocateProducerIds = 67, allocate_producer_ids, AllocateProducerIdsRequest, AllocateProducerIdsResponse, Brokers -> Controller;
             ConsumerGroupHeartbeat = 68, consumer_group_heartbeat, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, Clients -> Broker;
             ConsumerGroupDescribe = 69, consumer_group_describe, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, Clients -> Broker;

@@ -28,6 +28,7 @@ mod payload;
 pub mod records;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+pub mod transaction_records;
 mod uuid;
 
 pub use api::{AnyRequest, AnyResponse, ApiKey};

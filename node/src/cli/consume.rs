@@ -191,7 +191,9 @@ impl Consuming<'_> {
                     .map_err(|error| CliError::member(self.args.group.as_deref().unwrap_or_default(), &error));
             }
             Completion::Unreachable { address, reason } => self.warnings.unreachable(&address, reason),
-            Completion::Produced { .. } | Completion::Answered { .. } => unreachable!("nothing else was asked for"),
+            Completion::Produced { .. } | Completion::Answered { .. } | Completion::Transacted(_) => {
+                unreachable!("nothing else was asked for")
+            }
         }
         Ok(())
     }

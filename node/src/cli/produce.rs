@@ -174,6 +174,7 @@ impl Producing<'_> {
             | Completion::Assigned { .. }
             | Completion::Revoked
             | Completion::Left { .. }
+            | Completion::Transacted(_)
             | Completion::Answered { .. } => unreachable!("nothing else was asked for"),
         }
         Ok(())

@@ -212,7 +212,9 @@ impl LibraryMember {
                 self.end(&format!("stops at {partition}: {error}"), context)
             }
             Completion::Unreachable { .. } => {}
-            Completion::Produced { .. } | Completion::Answered { .. } => unreachable!("it only reads"),
+            Completion::Produced { .. } | Completion::Answered { .. } | Completion::Transacted(_) => {
+                unreachable!("it only reads")
+            }
         }
     }
 

@@ -67,7 +67,13 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Told> {
         CoreEvent::OldDirectoryRemoved { path } => note(format!("removes {path}, which has left it"), None),
         CoreEvent::StrayDirectory { path } => note(format!("leaves {path} alone, which nobody knows"), None),
         CoreEvent::CoordinatorLoaded { partition, .. } => {
-            note("coordinates the groups of this partition".to_owned(), of(*partition))
+            note("coordinates from this partition".to_owned(), of(*partition))
+        }
+        CoreEvent::TransactionTimedOut { id, .. } => {
+            note(format!("aborts the transaction of {id}: its time is over"), None)
+        }
+        CoreEvent::TransactionHangs { partition, first_offset, .. } => {
+            note(format!("notices a transaction that hangs at {first_offset}"), of(*partition))
         }
         CoreEvent::Group(event) => of_group(event),
         CoreEvent::Controller(event) => note(of_controller(event), None),

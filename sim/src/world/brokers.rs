@@ -330,6 +330,7 @@ impl World {
                 self.complain(index);
             }
             CoreEvent::DiskFull { .. } => self.outcome.branch("disk found full"),
+            CoreEvent::TransactionTimedOut { .. } => self.outcome.branch("transaction timed out"),
             CoreEvent::DiskHasRoom => self.outcome.branch("disk has room again"),
             CoreEvent::ConnectionClosed { .. } => self.outcome.branch("connection closed by the broker"),
             CoreEvent::ReplicaLost { partition, .. } => self.judge_loss(index, *partition),
@@ -366,7 +367,7 @@ impl World {
                     self.judge_return(index, *partition);
                 }
             }
-            CoreEvent::ClusterFounded { .. } | CoreEvent::LogRecovered { .. } => {}
+            CoreEvent::ClusterFounded { .. } | CoreEvent::TransactionHangs { .. } | CoreEvent::LogRecovered { .. } => {}
         }
     }
 

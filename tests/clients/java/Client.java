@@ -371,21 +371,6 @@ public class Client {
         records("what is left", left, numbered(20).subList(12, 20));
     }
 
-    /** They are not served yet, which producers and administrators must hear at once. */
-    static void transactions() throws Exception {
-        long begin = System.nanoTime();
-        var config = Map.<String, Object>of("bootstrap.servers", bootstrap, "transactional.id", prefix);
-        try (var producer = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer())) {
-            producer.initTransactions();
-            throw new AssertionError("a transactional producer is let in");
-        } catch (KafkaException refusal) {
-            equal("a transactional producer is told why", refusal.getMessage().contains("does not serve transactions"), true);
-        }
-        equal("who fences producers is refused", errorOf(() -> admin.fenceProducers(List.of(prefix)).all().get()),
-            UnsupportedVersionException.class);
-        equal("at once", System.nanoTime() - begin < 10e9, true);
-    }
-
     static void acls() throws Exception {
         equal("access control lists that are described without an authorizer",
             errorOf(() -> admin.describeAcls(AclBindingFilter.ANY).values().get()), SecurityDisabledException.class);
@@ -415,7 +400,6 @@ public class Client {
         scenario("topics", Client::topics);
         scenario("configurations", Client::configurations);
         scenario("deleted records", Client::deletedRecords);
-        scenario("transactions", Client::transactions);
         scenario("acls", Client::acls);
         scenario("cluster", Client::cluster);
         admin.close();

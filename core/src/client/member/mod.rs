@@ -26,11 +26,11 @@ use super::answer::Answer;
 use super::boundary::{Completion, Outbox, Position, TopicPartition};
 use super::config::ClientConfig;
 use super::consumer::Consumer;
-use super::error_of;
 use super::metadata::Metadata;
 use super::network::{Backoff, Network};
 use super::purpose::Purpose;
 use super::wake::Wake;
+use super::{GroupOffsets, error_of};
 use crate::ids::{BrokerId, Offset};
 use crate::planted::{self, Bug};
 use crate::time::Instant;
@@ -173,6 +173,17 @@ impl Member {
             *position = next;
             membership.moved.insert(partition.clone(), next);
         }
+    }
+
+    /// See [`Client::group_offsets`](super::Client::group_offsets).
+    pub fn group_offsets(&self) -> Option<GroupOffsets> {
+        let Membership { group, member_id, generation, .. } = self.membership.as_ref()?;
+        Some(GroupOffsets {
+            group: group.clone(),
+            member_id: member_id.clone(),
+            generation: *generation,
+            offsets: BTreeMap::new(),
+        })
     }
 
     /// The user has stopped.

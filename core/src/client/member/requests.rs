@@ -14,7 +14,7 @@ use highwater_wire::{AnyRequest, ConsumerProtocolAssignment, ConsumerProtocolSub
 
 use super::{Membership, Refusal, SESSION_TIMEOUT};
 use crate::client::answer::Answer;
-use crate::client::boundary::TopicPartition;
+use crate::client::boundary::{TopicPartition, by_topic};
 use crate::client::error_of;
 use crate::ids::{BrokerId, Offset, PartitionIndex};
 
@@ -171,15 +171,6 @@ impl Membership {
         let members = vec![MemberIdentity { member_id: self.member_id.clone(), ..Default::default() }];
         LeaveGroupRequest { group_id: self.group.clone(), members, ..Default::default() }.into()
     }
-}
-
-/// Rows of partitions, by topic.
-fn by_topic<'a, T>(rows: impl Iterator<Item = (&'a TopicPartition, T)>) -> BTreeMap<String, Vec<T>> {
-    let mut topics: BTreeMap<String, Vec<T>> = BTreeMap::new();
-    for (partition, row) in rows {
-        topics.entry(partition.topic.clone()).or_default().push(row);
-    }
-    topics
 }
 
 fn millis(duration: Duration) -> i32 {

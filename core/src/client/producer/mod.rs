@@ -7,12 +7,12 @@
 //! * With idempotence, a batch that may have been written is only ever repeated with the same sequence.
 //!
 //! Sources: KIP-98 (idempotence), KIP-360 (raising the epoch after an unknown outcome), KIP-480 (sticky partitions).
-//! Deliberately absent: transactions, splitting a batch that the broker finds too large.
+//! Deliberately absent: splitting a batch that the broker finds too large.
 
 mod partition;
 mod request;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use highwater_wire::init_producer_id::InitProducerIdRequest;
 use highwater_wire::produce::ProduceRequest;
@@ -30,16 +30,12 @@ use super::partitioner::partition_of_key;
 use super::purpose::{Purpose, SentBatch};
 use super::random::Random;
 use super::wake::Wake;
-use crate::ids::{BrokerId, CommandId, PartitionIndex, ProducerEpoch, ProducerId};
+use crate::ids::{BrokerId, CommandId, PartitionIndex, Producer as Identity, ProducerEpoch, ProducerId};
 use crate::limits::TOPIC_NAME_BYTES_MAX;
 use crate::time::{Instant, Now};
 
-/// Who writes, so that a broker can tell a retry from a new record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Identity {
-    pub id: ProducerId,
-    pub epoch: ProducerEpoch,
-}
+/// The last version of Produce that does not add its partitions to its transaction.
+const UNADDING_VERSION: i16 = 11;
 
 #[derive(Debug)]
 enum IdentityState {
@@ -53,6 +49,8 @@ enum IdentityState {
         failures: u32,
     },
     Known(Identity),
+    /// The coordinator of its transactions has given none yet.
+    Awaited,
 }
 
 #[derive(Debug)]
@@ -65,6 +63,8 @@ pub(super) struct Producer {
     topics: BTreeMap<String, TopicQueue>,
     buffered_bytes: usize,
     next_batch: u64,
+    /// The partitions that its transaction has, where they must be added before they are written to.
+    added: Option<BTreeSet<TopicPartition>>,
 }
 
 /// The records of one topic that are not acknowledged yet.
@@ -86,7 +86,10 @@ impl Producer {
             create_topics: config.create_topics,
             random: Random::new(config.seed),
             backoff: Backoff::new(config, 3),
-            identity: if idempotent {
+            identity: if config.producer.transactional.is_some() {
+                assert!(idempotent, "transactions rest on sequences");
+                IdentityState::Awaited
+            } else if idempotent {
                 IdentityState::Wanted { retry_at: Instant::default(), failures: 0 }
             } else {
                 IdentityState::NotNeeded
@@ -94,6 +97,7 @@ impl Producer {
             topics: BTreeMap::new(),
             buffered_bytes: 0,
             next_batch: 0,
+            added: None,
         }
     }
 
@@ -151,6 +155,31 @@ impl Producer {
         if matches!(self.identity, IdentityState::NotNeeded | IdentityState::Known(_)) {
             while self.send_round(now, metadata, network, wake, out) {}
         }
+    }
+
+    /// Writes its next transaction as `identity`.
+    pub fn begin_transaction(&mut self, identity: Identity, adds_partitions: bool) {
+        (self.identity, self.added) = (IdentityState::Known(identity), (!adds_partitions).then(BTreeSet::new));
+    }
+
+    /// The partitions with records that wait to be added to the transaction.
+    pub fn unadded(&self) -> Vec<TopicPartition> {
+        let Some(added) = &self.added else { return Vec::new() };
+        let waiting = self.topics.iter().flat_map(|(name, topic)| {
+            let waiting = topic.partitions.iter().enumerate().filter(|(_, queue)| !queue.is_empty());
+            waiting.map(move |(index, _)| TopicPartition::new(name, partition_index(index)))
+        });
+        waiting.filter(|partition| !added.contains(partition)).collect()
+    }
+
+    /// Whether any partition is known to have been added.
+    pub fn has_added(&self) -> bool {
+        self.added.as_ref().is_some_and(|added| !added.is_empty())
+    }
+
+    /// The transaction has these partitions now.
+    pub fn note_added(&mut self, partitions: Vec<TopicPartition>) {
+        self.added.get_or_insert_default().extend(partitions);
     }
 
     pub fn on_identity(&mut self, now: Instant, answer: &Answer, out: &mut Outbox) {
@@ -336,6 +365,7 @@ impl Producer {
             let Some(connection) = network.ready(now, broker, out) else { continue };
             match connection.version_for(highwater_wire::ApiKey::Produce) {
                 Ok(version) => {
+                    let version = if self.added.is_some() { version.min(UNADDING_VERSION) } else { version };
                     let batches = self.take_batches(&partitions, metadata);
                     request::send(now, version, &batches, &self.config, connection, out);
                     if self.config.acks == Acks::None {
@@ -370,6 +400,9 @@ impl Producer {
                     continue;
                 }
                 let partition = TopicPartition::new(name.clone(), partition_index(index));
+                if self.added.as_ref().is_some_and(|added| !added.contains(&partition)) {
+                    continue;
+                }
                 match metadata.leader(&partition) {
                     Some(leader) => due.entry(leader.broker).or_default().push(partition),
                     None => metadata.refresh(),
@@ -426,7 +459,10 @@ impl Producer {
     fn known_identity(&self) -> Option<Identity> {
         match self.identity {
             IdentityState::Known(identity) => Some(identity),
-            IdentityState::NotNeeded | IdentityState::Wanted { .. } | IdentityState::Asked { .. } => None,
+            IdentityState::NotNeeded
+            | IdentityState::Wanted { .. }
+            | IdentityState::Asked { .. }
+            | IdentityState::Awaited => None,
         }
     }
 
@@ -434,7 +470,7 @@ impl Producer {
     fn maybe_raise_epoch(&mut self) {
         let IdentityState::Known(identity) = self.identity else { return };
         let queues = || self.topics.values().flat_map(|topic| &topic.partitions);
-        if !queues().any(|queue| queue.needs_new_identity(identity)) {
+        if self.config.transactional.is_some() || !queues().any(|queue| queue.needs_new_identity(identity)) {
             return;
         }
         self.identity = match identity.epoch.0.checked_add(1).filter(|epoch| *epoch < i16::MAX) {
@@ -449,7 +485,7 @@ impl Producer {
     }
 
     /// Fails everything that is not in flight.
-    fn fail_all(&mut self, reason: &ProduceErrorReason, out: &mut Outbox) {
+    pub fn fail_all(&mut self, reason: &ProduceErrorReason, out: &mut Outbox) {
         let names: Vec<(String, usize)> =
             self.topics.iter().map(|(name, topic)| (name.clone(), topic.partitions.len())).collect();
         for (name, count) in names {

@@ -386,6 +386,9 @@ impl Batch {
         if let (Some(identity), Some(sequence)) = (identity, self.sequence) {
             builder = builder.producer(identity.id.0, identity.epoch.0, sequence);
         }
+        if config.transactional.is_some() {
+            builder = builder.transactional();
+        }
         for pending in &self.records {
             builder.push(&pending.record);
         }

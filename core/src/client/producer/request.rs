@@ -47,10 +47,10 @@ pub(super) fn send(
     out: &mut Outbox,
 ) {
     let request: AnyRequest = ProduceRequest {
+        transactional_id: config.transactional.as_ref().map(|transactional| transactional.id.clone()),
         acks: config.acks.code(),
         timeout_ms: i32::try_from(config.ack_timeout.as_millis()).unwrap_or(i32::MAX),
         topic_data: batches.chunk_by(|a, b| a.sent.partition.topic == b.sent.partition.topic).map(topic_data).collect(),
-        ..Default::default()
     }
     .into();
     let sent = if config.acks == Acks::None {

@@ -206,6 +206,7 @@ fn completion(completion: &Completion) -> String {
             format!("assigned {}", partitions.join(","))
         }
         Completion::Revoked => "revoked".to_owned(),
+        Completion::Transacted(outcome) => format!("transacted {outcome:?}"),
         Completion::Left { outcome: Ok(()) } => "left".to_owned(),
         Completion::Left { outcome: Err(error) } => format!("left {error}"),
         Completion::Answered { id, outcome: Ok(_) } => format!("answered {id}"),

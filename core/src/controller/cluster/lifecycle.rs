@@ -85,6 +85,7 @@ impl Lifecycle {
                 broker_epoch,
                 current_metadata_offset: image.offset().0,
                 want_shut_down: self.hands_over(image),
+                knows_transactions: true,
                 ..Default::default()
             }),
         })

@@ -7,6 +7,7 @@ use highwater_wire::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatRe
 use highwater_wire::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 use super::draft::Draft;
+use super::features;
 use super::liveness::{Liveness, Soft, deadline, doubtful_deadline};
 use super::transition::settle;
 use crate::controller::error::ApiError;
@@ -31,6 +32,9 @@ pub(super) fn decide_heartbeat(
     let metadata_offset = Offset(request.current_metadata_offset);
     let is_caught_up = metadata_offset.0 >= before.epoch || planted::is(Bug::UnfencedBeforeCaughtUp);
     change(draft, &before, is_caught_up, request);
+    if request.knows_transactions {
+        features::note_upgraded(draft, id);
+    }
     let broker = draft.image().broker(id).expect("a heartbeat does not remove its broker");
     let heard =
         Soft::Heard { broker: id, epoch: broker.epoch, deadline: deadline(draft.image(), now), metadata_offset };

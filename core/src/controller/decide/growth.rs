@@ -1,20 +1,25 @@
-//! The cluster's own topic gets the replicas that it lacks when there are brokers for them: it is made by whoever looks for
-//! a group first, which may be long before the second broker comes.
+//! The cluster's own topics get the replicas that they lack when there are brokers for them: each is made when a client first looks
+//! for a coordinator, which may be long before the second broker comes.
 
 use super::draft::Draft;
 use super::placement::{Load, replacement};
 use super::reassignment::towards;
 use super::transition::Transition;
 use crate::limits::MOVED_PARTITIONS_MAX;
-use crate::metadata::OFFSETS_TOPIC;
+use crate::metadata::coordinator_topics;
 use crate::metadata::record::Record;
 
 /// Begins to add replicas, as many as may be added at once. Called after every decision: whatever it was, it may have ended
 /// a move, or brought a broker.
 pub(super) fn advance(draft: &mut Draft) {
+    for (topic, config) in coordinator_topics(draft.image().broker_config()) {
+        grow(draft, topic, usize::try_from(config.replication_factor).unwrap_or(1));
+    }
+}
+
+fn grow(draft: &mut Draft, topic: &str, wanted: usize) {
     let image = draft.image();
-    let Some(topic) = image.topic(OFFSETS_TOPIC) else { return };
-    let wanted = usize::try_from(image.broker_config().offsets_topic_replication_factor).unwrap_or(1);
+    let Some(topic) = image.topic(topic) else { return };
     let usable = image.brokers().filter(|broker| image.is_active(broker.id) && !broker.is_drained).count();
     let is_short = |count: usize| count < wanted.min(usable);
     if !topic.partitions().any(|(_, partition)| is_short(partition.replicas.len())) {

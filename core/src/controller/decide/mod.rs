@@ -5,6 +5,7 @@ mod brokers;
 mod draft;
 mod drain;
 mod election;
+mod features;
 mod growth;
 mod isr;
 mod liveness;
@@ -224,6 +225,7 @@ impl Controller {
                 refuse_request(request, &ErrorCode::NotController.into())
             }
             Asked::UnregisterBroker(request) => Answer::UnregisterBroker(brokers::decide_unregister(draft, request)),
+            Asked::UpdateFeatures(request) => Answer::UpdateFeatures(features::decide_update(draft, request)),
             Asked::DrainBroker(request) => Answer::DrainBroker(drain::decide_drain(draft, request)),
         };
         (response, None)
@@ -274,6 +276,7 @@ fn refuse_request(request: &ControllerRequest, error: &ApiError) -> ControllerRe
         }
         ControllerRequest::AddRaftVoter(_) => ControllerResponse::AddRaftVoter(host::refuse_add(error)),
         ControllerRequest::RemoveRaftVoter(_) => ControllerResponse::RemoveRaftVoter(host::refuse_remove(error)),
+        ControllerRequest::UpdateFeatures(_) => ControllerResponse::UpdateFeatures(features::refuse_update(error)),
         ControllerRequest::DrainBroker(_) => ControllerResponse::DrainBroker(drain::refuse_drain(error)),
     }
 }

@@ -2,15 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_wire::broker_registration::{BrokerRegistrationRequest, BrokerRegistrationResponse, Listener, Replicas};
+use highwater_wire::broker_registration::{
+    BrokerRegistrationRequest, BrokerRegistrationResponse, Feature, Listener, Replicas,
+};
 use highwater_wire::{AllocateProducerIdsRequest, AllocateProducerIdsResponse, ErrorCode, Uuid};
 
 use super::draft::Draft;
+use super::features;
 use super::liveness::{Liveness, Soft, deadline};
 use super::transition::{Transition, settle_each};
 use crate::config::{BrokerConfig, Flush};
 use crate::ids::{BrokerId, Incarnation, Offset, PartitionId, PartitionIndex, RaftId, TopicId};
 use crate::limits::PRODUCER_IDS_PER_BLOCK;
+use crate::metadata::features::{SUPPORTED, TRANSACTION_VERSION};
 use crate::metadata::record::{BrokerRecord, ClusterRecord, Endpoint, FeatureRecord, Id, ProducerIdsRecord, Record};
 use crate::metadata::{Broker, Image};
 use crate::planted::{self, Bug, refuses};
@@ -40,6 +44,8 @@ pub struct Registration {
     pub sole: BTreeSet<PartitionId>,
     /// The time in which its page cache has lost nothing, if that is known.
     pub page_cache_id: Option<u128>,
+    /// Whether its version serves transactions.
+    pub knows_transactions: bool,
 }
 
 impl Registration {
@@ -66,6 +72,7 @@ impl Registration {
             lost: BTreeSet::new(),
             sole: BTreeSet::new(),
             page_cache_id: None,
+            knows_transactions: true,
         }
     }
 
@@ -92,6 +99,7 @@ impl Registration {
             lost: from_wire(&request.lost_replicas),
             sole: from_wire(&request.sole_replicas),
             page_cache_id: Some(request.page_cache_id.0).filter(|id| *id != 0),
+            knows_transactions: request.features.iter().any(|feature| feature.name == TRANSACTION_VERSION),
         })
     }
 
@@ -111,6 +119,13 @@ impl Registration {
             cluster_id: cluster_id.to_owned(),
             incarnation_id: Uuid(self.incarnation.0),
             listeners: listeners.collect(),
+            features: SUPPORTED
+                .map(|(name, levels)| Feature {
+                    name: name.to_owned(),
+                    min_supported_version: *levels.start(),
+                    max_supported_version: *levels.end(),
+                })
+                .into(),
             rack: self.rack.clone(),
             log_dirs: vec![Uuid(named)],
             previous_broker_epoch: self.previous_epoch.unwrap_or(-1),
@@ -162,6 +177,9 @@ pub(super) fn decide_request(
         false => Err(ErrorCode::InconsistentClusterId),
     };
     match registration {
+        Ok(registration) if !registration.knows_transactions && features::uses_transactions(draft.image()) => {
+            refuse_request(ErrorCode::UnsupportedVersion)
+        }
         Ok(registration) if has_rival(draft.image(), liveness, now, &registration) => {
             refuse_request(ErrorCode::DuplicateBrokerRegistration)
         }
@@ -213,6 +231,9 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
     if let Some(before) = before.as_ref().filter(|before| before.incarnation == registration.incarnation) {
         return before.epoch;
     }
+    if registration.knows_transactions {
+        features::note_upgraded(draft, id);
+    }
     let epoch = draft.offset().0;
     draft.push(Record::Broker(BrokerRecord {
         broker_id: id.0,
@@ -225,6 +246,7 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
         stopping_since: None,
         is_drained: before.as_ref().is_some_and(|before| before.is_drained),
         page_cache_id: registration.page_cache_id.map(Id::new),
+        knows_transactions: registration.knows_transactions,
     }));
     let loss = Loss::of(registration, before.as_ref());
     settle_each(

@@ -1,6 +1,7 @@
 //! What the controller decides about several brokers, as stories.
 
 mod placement;
+mod upgrades;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -486,6 +487,7 @@ fn without(cluster: &mut Cluster, broker: i32, lost: &[&str]) -> Registration {
         lost: lost.iter().map(id).collect(),
         sole: BTreeSet::new(),
         page_cache_id: None,
+        knows_transactions: true,
     }
 }
 

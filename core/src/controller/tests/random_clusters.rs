@@ -250,6 +250,7 @@ impl World {
             lost,
             sole,
             page_cache_id: None,
+            knows_transactions: true,
         };
         if broker == OWN {
             self.decide(&Request::Register(registration));
@@ -401,6 +402,7 @@ impl World {
             lost: BTreeSet::new(),
             sole: BTreeSet::new(),
             page_cache_id: None,
+            knows_transactions: true,
         };
         assert_ne!(self.register(&registration), 0, "a living broker has no rival");
     }

@@ -60,11 +60,7 @@ impl GroupsCall {
 
     /// Lists the groups of every coordinator that is here.
     pub(in crate::gateway) fn list(context: &mut Context<'_>, request: &ListGroupsRequest) -> Self {
-        let mut here = Vec::new();
-        if let Some(topic) = context.image.topic(OFFSETS_TOPIC) {
-            let led = topic.partitions().filter(|(_, partition)| partition.leader == Some(context.config.node_id));
-            here.extend(led.map(|(index, _)| PartitionId { topic: topic.id, index }));
-        }
+        let here = context.led_here(OFFSETS_TOPIC);
         let mut call = Self::new(Assemble::List, here.len());
         for partition in here {
             call.ask_at(context, Ok(partition), GroupCall::ListGroups(request.clone()));

@@ -5,20 +5,18 @@
 //!
 //! Sources: KIP-699 (several groups at once), KIP-709, KIP-848.
 
-mod find;
 mod listing;
 mod membership;
 mod offsets;
+mod transactional;
 
 use highwater_wire::{AnyResponse, ErrorCode};
-
-pub(super) use find::{FindCoordinatorCall, offsets_topic};
 
 use super::call::Context;
 use super::gather::Gather;
 use crate::group::{GroupCall, GroupResponse};
-use crate::ids::{PartitionId, PartitionIndex, ShardId, Ticket};
-use crate::metadata::{Image, OFFSETS_TOPIC};
+use crate::ids::{PartitionId, ShardId, Ticket};
+use crate::metadata::{OFFSETS_TOPIC, coordinator_partition};
 use crate::planted::{self, Bug};
 
 /// A request in progress.
@@ -34,6 +32,7 @@ enum Assemble {
     Only,
     Leave,
     Commit(offsets::Commit),
+    CommitInTransaction(offsets::Commit),
     Fetch(offsets::Fetch),
     Delete(offsets::Delete),
     Describe(listing::Order),
@@ -84,7 +83,10 @@ impl GroupsCall {
         match self.assemble {
             Assemble::Only => membership::only(answers.remove(0), version),
             Assemble::Leave => membership::leave(answers.remove(0), version),
-            Assemble::Commit(commit) => commit.end(answers.pop()),
+            Assemble::Commit(commit) => commit.end(answers.pop()).into(),
+            Assemble::CommitInTransaction(commit) => {
+                transactional::committed(commit.end(answers.pop()), version).into()
+            }
             Assemble::Fetch(fetch) => fetch.end(answers, version),
             Assemble::Delete(delete) => delete.end(answers.pop().expect("one coordinator was asked")),
             Assemble::Describe(order) => listing::described(&order, answers),
@@ -97,41 +99,8 @@ impl GroupsCall {
 
 /// The partition whose leader coordinates a group, if that is this broker.
 fn coordinator_of(context: &Context<'_>, group: &str) -> Result<PartitionId, ErrorCode> {
-    let partition = coordinator_partition(context.image, group).ok_or(ErrorCode::NotCoordinator)?;
+    let partition = coordinator_partition(context.image, OFFSETS_TOPIC, group).ok_or(ErrorCode::NotCoordinator)?;
     let leader = context.image.partition(partition).and_then(|state| state.leader);
     let is_here = leader == Some(context.config.node_id) || planted::is(Bug::DeposedCoordinatorAnswers);
     if is_here { Ok(partition) } else { Err(ErrorCode::NotCoordinator) }
-}
-
-/// The partition of `__consumer_offsets` that a group belongs to; none before the topic is there.
-pub fn coordinator_partition(image: &Image, group: &str) -> Option<PartitionId> {
-    let topic = image.topic(OFFSETS_TOPIC)?;
-    let partitions = u32::try_from(topic.partition_count()).ok().filter(|count| *count > 0)?;
-    let index = i32::try_from(java_hash(group) % partitions).expect("a topic has fewer partitions than 2^31");
-    Some(PartitionId { topic: topic.id, index: PartitionIndex(index) })
-}
-
-/// The absolute value of Java's `String.hashCode`, as Kafka takes it.
-fn java_hash(text: &str) -> u32 {
-    let hash = text.encode_utf16().fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
-    hash.checked_abs().unwrap_or(0).unsigned_abs()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn groups_hash_as_in_java() {
-        // What Java says of each: Utils.abs("…".hashCode()).
-        for (text, hash) in [
-            ("", 0),
-            ("a", 97),
-            ("console-consumer-77", 1_109_249_185),
-            ("é水🌊", 35_334_137),
-            ("polygenelubricants", 0),
-        ] {
-            assert_eq!(java_hash(text), hash, "{text}");
-        }
-    }
 }

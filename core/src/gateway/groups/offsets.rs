@@ -20,7 +20,7 @@ use highwater_wire::{AnyResponse, ErrorCode, Uuid};
 use super::{Assemble, GroupsCall};
 use crate::gateway::call::Context;
 use crate::gateway::repeated::merged_rows;
-use crate::group::{GroupCall, GroupResponse};
+use crate::group::{CommitKind, GroupCall, GroupResponse};
 use crate::ids::{PartitionIndex, TopicId};
 use crate::metadata::{Image, Topic};
 
@@ -52,8 +52,18 @@ pub(super) struct Delete(Vec<OffsetDeleteResponseTopic>);
 
 impl GroupsCall {
     /// Stores offsets of the partitions that exist.
-    pub(in crate::gateway) fn commit(context: &mut Context<'_>, mut request: OffsetCommitRequest) -> Self {
-        let by_id = context.version >= TOPIC_ID_VERSION;
+    pub(in crate::gateway) fn commit(context: &mut Context<'_>, request: OffsetCommitRequest) -> Self {
+        Self::commit_as(context, request, CommitKind::Plain(context.version), Assemble::Commit)
+    }
+
+    /// The same for either API that commits.
+    pub(super) fn commit_as(
+        context: &mut Context<'_>,
+        mut request: OffsetCommitRequest,
+        kind: CommitKind,
+        assemble: fn(Commit) -> Assemble,
+    ) -> Self {
+        let by_id = matches!(kind, CommitKind::Plain(TOPIC_ID_VERSION..));
         let mut refused = Vec::new();
         for topic in std::mem::take(&mut request.topics) {
             let found = match find_topic(context.image, by_id, &topic.name, topic.topic_id) {
@@ -75,10 +85,10 @@ impl GroupsCall {
             }
         }
         let asks = usize::from(!request.topics.is_empty() || refused.is_empty());
-        let mut call = Self::new(Assemble::Commit(Commit(refused)), asks);
+        let mut call = Self::new(assemble(Commit(refused)), asks);
         if asks > 0 {
             let group = request.group_id.clone();
-            call.ask(context, &group, GroupCall::OffsetCommit { version: context.version, request });
+            call.ask(context, &group, GroupCall::OffsetCommit { kind, request });
         }
         call
     }
@@ -128,19 +138,19 @@ impl GroupsCall {
 
 impl Commit {
     /// The answer, from what the coordinator says of the other topics, if it was asked.
-    pub(super) fn end(self, answer: Option<GroupResponse>) -> AnyResponse {
+    pub(super) fn end(self, answer: Option<GroupResponse>) -> OffsetCommitResponse {
         let answered = match answer {
             None => Vec::new(),
             Some(GroupResponse::OffsetCommit(response)) => response.topics,
             Some(answer) => unreachable!("not an answer to what was asked: {answer:?}"),
         };
         if self.0.is_empty() {
-            return OffsetCommitResponse { topics: answered, ..Default::default() }.into();
+            return OffsetCommitResponse { topics: answered, ..Default::default() };
         }
         let rows = self.0.into_iter().chain(answered);
         let topic_of = |row: &OffsetCommitResponseTopic| (row.name.clone(), row.topic_id);
         let topics = merged_rows(rows, topic_of, |row| &mut row.partitions);
-        OffsetCommitResponse { topics, ..Default::default() }.into()
+        OffsetCommitResponse { topics, ..Default::default() }
     }
 }
 

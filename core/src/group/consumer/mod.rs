@@ -21,7 +21,7 @@ mod downgrade;
 mod heartbeat;
 mod leave;
 mod member;
-mod re2;
+
 mod reconcile;
 mod regex;
 mod target;

@@ -12,6 +12,7 @@ use highwater_wire::offset_delete::{
 use highwater_wire::{ErrorCode, GroupRecord};
 
 use super::{committed, remove};
+use crate::group::CommitKind;
 use crate::group::classic::{ClassicGroup, State};
 use crate::group::draft::Draft;
 use crate::group::machine::Group;
@@ -25,11 +26,26 @@ const MISSING_GROUP_HAS_A_CODE: i16 = 9;
 /// Decides an OffsetCommit request: who may not commit commits nothing, what is too long fails by itself.
 pub(in crate::group) fn decide_commit(
     draft: &mut Draft<'_>,
-    version: i16,
+    kind: &CommitKind,
     request: &OffsetCommitRequest,
 ) -> OffsetCommitResponse {
-    match validate_commit(draft, version, request) {
-        Ok(()) => respond(request, |topic, partition| commit_one(draft, request, topic, partition)),
+    let validated = match kind {
+        CommitKind::Plain(version) => validate_commit(draft, *version, request),
+        CommitKind::Transactional(..) => validate_in_transaction(draft, request),
+    };
+    match validated {
+        Ok(()) => respond(request, |topic, partition| {
+            let outcome = commit_one(draft, request, topic, partition);
+            if outcome == ErrorCode::None && matches!(kind, CommitKind::Plain(_)) {
+                draft.event(committed(
+                    &request.group_id,
+                    &topic.name,
+                    partition.partition_index,
+                    partition.committed_offset,
+                ));
+            }
+            outcome
+        }),
         Err(error) => commit_error(request, error),
     }
 }
@@ -77,13 +93,35 @@ fn validate_commit(draft: &mut Draft<'_>, version: i16, request: &OffsetCommitRe
     Ok(())
 }
 
+/// A producer from before KIP-447 does not say for which member it commits. One that does may go on while the group waits for its
+/// assignment, since the next owner waits for the transaction.
+fn validate_in_transaction(draft: &Draft<'_>, request: &OffsetCommitRequest) -> Result<(), ErrorCode> {
+    let validated = match draft.coordinator.group(&request.group_id) {
+        _ if request.group_id.is_empty() => Err(ErrorCode::InvalidGroupId),
+        _ if is_anonymous(request) => Ok(()),
+        None if request.generation_id_or_member_epoch < 0 => Ok(()),
+        None => Err(ErrorCode::IllegalGeneration),
+        Some(Group { consumer: Some(consumer), .. }) => consumer.validate_commit(i16::MAX, request),
+        Some(group) => validate_classic_commit(&group.classic(), request),
+    };
+    match validated {
+        Err(ErrorCode::RebalanceInProgress) => Ok(()),
+        Err(ErrorCode::StaleMemberEpoch) => Err(ErrorCode::IllegalGeneration),
+        other => other,
+    }
+}
+
+fn is_anonymous(request: &OffsetCommitRequest) -> bool {
+    request.generation_id_or_member_epoch < 0 && request.member_id.is_empty() && request.group_instance_id.is_none()
+}
+
 fn validate_classic_commit(group: &ClassicGroup, request: &OffsetCommitRequest) -> Result<(), ErrorCode> {
     let generation = request.generation_id_or_member_epoch;
-    let is_anonymous = generation < 0 && request.member_id.is_empty() && request.group_instance_id.is_none();
+
     match group.state {
         // Administrators, and consumers that assign partitions by themselves.
         State::Empty if generation < 0 => return Ok(()),
-        State::PreparingRebalance(_) | State::CompletingRebalance | State::Stable if is_anonymous => {
+        State::PreparingRebalance(_) | State::CompletingRebalance | State::Stable if is_anonymous(request) => {
             return Err(ErrorCode::UnknownMemberId);
         }
         _ => {}
@@ -126,7 +164,6 @@ fn commit_one(
         },
         topic_id: topic.topic_id,
     };
-    draft.event(committed(&request.group_id, &topic.name, partition.partition_index, partition.committed_offset));
     draft.record(GroupRecord::OffsetCommit(key, Some(value)));
     ErrorCode::None
 }
@@ -165,7 +202,8 @@ fn delete_topic(
     let mut partitions = Vec::with_capacity(topic.partitions.len());
     for partition in &topic.partitions {
         let partition_index = partition.partition_index;
-        if !is_read && group.offsets.get(&topic.name, partition_index).is_some() {
+        let is_pending = draft.coordinator.known().pending.contains(&request.group_id, &topic.name, partition_index);
+        if !is_read && (is_pending || group.offsets.get(&topic.name, partition_index).is_some()) {
             remove(draft, &request.group_id, &topic.name, partition_index);
         }
         partitions.push(OffsetDeleteResponsePartition { partition_index, error_code: error.code() });

@@ -9,9 +9,14 @@ use highwater_wire::{ErrorCode, Uuid};
 use super::{Committed, Offsets};
 use crate::group::KnownGroups;
 use crate::metadata::Image;
+use crate::planted::{self, Bug};
 
 /// What a group has committed. A group that does not exist has committed nothing.
-pub(in crate::group) fn fetch(known: &KnownGroups, request: &OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
+pub(in crate::group) fn fetch(
+    known: &KnownGroups,
+    request: &OffsetFetchRequestGroup,
+    requires_stable: bool,
+) -> OffsetFetchResponseGroup {
     let none = Offsets::default();
     let group = known.groups.get(request.group_id.as_str());
     if let Some(consumer) = group.and_then(|group| group.consumer.as_ref())
@@ -20,16 +25,31 @@ pub(in crate::group) fn fetch(known: &KnownGroups, request: &OffsetFetchRequestG
         return fetch_error(request, error);
     }
     let offsets = group.map_or(&none, |group| &group.offsets);
-    let topics = match &request.topics {
+    let mut topics = match &request.topics {
         Some(topics) => topics.iter().map(|topic| fetch_topic(offsets, &known.image, topic)).collect(),
         None => fetch_all(offsets, &known.image),
     };
+    if requires_stable {
+        topics.iter_mut().for_each(|topic| withhold_unstable(known, &request.group_id, topic));
+    }
     OffsetFetchResponseGroup { group_id: request.group_id.clone(), topics, error_code: 0 }
 }
 
 /// Answers with nothing but an error.
 pub(in crate::group) fn fetch_error(request: &OffsetFetchRequestGroup, error: ErrorCode) -> OffsetFetchResponseGroup {
     OffsetFetchResponseGroup { group_id: request.group_id.clone(), topics: Vec::new(), error_code: error.code() }
+}
+
+/// A member that began from such an offset would repeat what its predecessor is just committing.
+fn withhold_unstable(known: &KnownGroups, group: &str, topic: &mut OffsetFetchResponseTopics) {
+    for row in &mut topic.partitions {
+        if known.pending.contains(group, &topic.name, row.partition_index) && !planted::is(Bug::UnstableOffsetsTold) {
+            *row = OffsetFetchResponsePartitions {
+                error_code: ErrorCode::UnstableOffsetCommit.code(),
+                ..respond(row.partition_index, None)
+            };
+        }
+    }
 }
 
 fn fetch_topic(offsets: &Offsets, image: &Image, topic: &OffsetFetchRequestTopics) -> OffsetFetchResponseTopics {

@@ -4,10 +4,10 @@
 //! is written, and a new topic of the same name begins without it.
 //!
 //! Sources: KIP-211 (expiry), KIP-496 (deletion), KIP-848 (member epochs).
-//! Deliberately absent: offsets of transactions.
 
 mod commit;
 mod fetch;
+mod pending;
 mod sweep;
 
 use highwater_wire::GroupRecord;
@@ -16,6 +16,7 @@ use rpds::RedBlackTreeMapSync as Map;
 
 pub(super) use commit::{commit_error, decide_commit, decide_delete};
 pub(super) use fetch::{fetch, fetch_error};
+pub(super) use pending::PendingOffsets;
 pub(super) use sweep::{adopt, decide_sweep};
 
 use super::draft::Draft;
@@ -103,13 +104,14 @@ impl Offsets {
 
 /// Removes all that a group has committed.
 pub(super) fn remove_all(draft: &mut Draft<'_>, id: &GroupId, group: &Group) {
-    for (topic, partition, _) in group.offsets.iter() {
+    let pending = draft.coordinator.known().pending.of_group(id);
+    for (topic, partition) in group.offsets.iter().map(|(topic, partition, _)| (topic, partition)).chain(pending) {
         remove(draft, id, topic, partition);
     }
 }
 
 /// How far a group has got in one partition, for metrics.
-fn committed(id: &str, topic: &str, partition: i32, offset: i64) -> GroupEvent {
+pub(super) fn committed(id: &str, topic: &str, partition: i32, offset: i64) -> GroupEvent {
     GroupEvent::Committed { group: id.into(), topic: topic.into(), partition, offset }
 }
 

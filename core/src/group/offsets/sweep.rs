@@ -68,13 +68,15 @@ struct Work {
 /// Looks through one group. Says whether it is done with it, and there is work left for another.
 fn sweep_group(draft: &mut Draft<'_>, sweep: Sweep, id: &GroupId, group: &Group, work: &mut Work) -> bool {
     let (image, now) = (draft.coordinator.image(), draft.now.wall);
+    // A tombstone would overtake what a transaction is about to commit.
+    let pending = &draft.coordinator.known().pending;
     let expires = sweep == Sweep::Expired;
     work.offsets = work.offsets.saturating_sub(1);
     let mut left = 0;
     for (topic, partition, committed) in group.offsets.iter() {
         work.offsets = work.offsets.saturating_sub(1);
         let has_expired = expires && has_expired(draft.config(), group, topic, committed, now);
-        if committed.is_current(topic, image) && !has_expired {
+        if committed.is_current(topic, image) && !has_expired || pending.contains(id, topic, partition) {
             if expires {
                 draft.event(super::committed(id, topic, partition, committed.offset));
             }
@@ -86,7 +88,7 @@ fn sweep_group(draft: &mut Draft<'_>, sweep: Sweep, id: &GroupId, group: &Group,
         remove(draft, id, topic, partition);
     }
     let is_abandoned = !group.has_members() && group.classic.as_ref().is_none_or(ClassicGroup::is_abandoned);
-    if expires && left == 0 && is_abandoned {
+    if expires && left == 0 && is_abandoned && pending.of_group(id).next().is_none() {
         let Some(bytes) = work.bytes.checked_sub(id.len()) else { return false };
         work.bytes = bytes;
         groups::remove(draft, id, group);

@@ -20,6 +20,7 @@ use highwater_wire::{
 
 use super::*;
 use crate::config::GroupConfig;
+use crate::group::CommitKind;
 
 /// Runs the steps of one script.
 pub(super) struct Runner {
@@ -313,7 +314,7 @@ impl Runner {
         };
         let is_anonymous = known.member_id.is_empty() && words.find("generation").is_none();
         GroupCall::OffsetCommit {
-            version: i16::try_from(words.number("v").unwrap_or(9)).unwrap(),
+            kind: CommitKind::Plain(i16::try_from(words.number("v").unwrap_or(9)).unwrap()),
             request: OffsetCommitRequest {
                 group_id: words.group(),
                 generation_id_or_member_epoch: if is_anonymous { -1 } else { known.generation },

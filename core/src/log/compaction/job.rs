@@ -6,8 +6,7 @@
 //! Sources: KIP-280 is not followed (offsets decide, nothing else); KIP-534 (delete horizons), KIP-98 (empty batches stand
 //! for a producer's last sequences, all that it may repeat and not only the newest as in Kafka; markers stay as long as
 //! records of their transaction).
-//! Deliberately absent: aborted transactions. Until there is an index of them, records of transactions supersede nothing,
-//! and go when a later record outside of transactions supersedes them.
+//! Records of an aborted transaction go, and supersede nothing. No open one is met: compaction ends at the last stable offset.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -20,6 +19,7 @@ use super::offset_map::OffsetMap;
 use crate::disk::FileSlice;
 use crate::ids::{Offset, ProducerEpoch, ProducerId};
 use crate::limits::DECOMPRESSED_BATCH_BYTES_MAX;
+use crate::log::transactions::AbortedBatches;
 use crate::planted::{self, Bug};
 
 /// A step to be run.
@@ -29,6 +29,7 @@ pub struct CompactionStep {
     pub(super) slice: FileSlice,
     /// About how many bytes to read; one batch may be larger.
     pub(super) budget: u64,
+    pub(super) aborted: Arc<AbortedBatches>,
     pub(super) task: Task,
 }
 
@@ -105,17 +106,17 @@ impl CompactionStep {
     pub fn run(self) -> CompactionStepDone {
         let mut source = Source { slice: self.slice, budget: self.budget, read: 0 };
         let result = match self.task {
-            Task::Index(map) => index(&mut source, map),
-            Task::Rewrite(map, rules) => rewrite(&mut source, map, rules),
+            Task::Index(map) => index(&mut source, &self.aborted, map),
+            Task::Rewrite(map, rules) => rewrite(&mut source, &self.aborted, map, rules),
         };
         CompactionStepDone { bytes_read: source.read, result }
     }
 }
 
-fn index(source: &mut Source, mut map: OffsetMap) -> io::Result<Done> {
+fn index(source: &mut Source, aborted: &AbortedBatches, mut map: OffsetMap) -> io::Result<Done> {
     let mut codecs = Codecs::default();
     for (header, batch) in source.batches()? {
-        if !is_noted(&mut codecs, &header, &batch, &mut map)? {
+        if !aborted.contains(&header) && !is_noted(&mut codecs, &header, &batch, &mut map)? {
             return Ok(Done::Indexed { map, is_full: true });
         }
         map.advance_to(Offset(header.next_offset()));
@@ -125,7 +126,7 @@ fn index(source: &mut Source, mut map: OffsetMap) -> io::Result<Done> {
 
 /// Notes the keys of a batch. False if the map is full.
 fn is_noted(codecs: &mut Codecs, header: &BatchHeader, batch: &Bytes, map: &mut OffsetMap) -> io::Result<bool> {
-    if header.is_control() || header.is_transactional() || Offset(header.next_offset()) <= map.end() {
+    if header.is_control() || Offset(header.next_offset()) <= map.end() {
         return Ok(true);
     }
     let mut fits = true;
@@ -139,11 +140,11 @@ fn is_noted(codecs: &mut Codecs, header: &BatchHeader, batch: &Bytes, map: &mut 
     Ok(fits)
 }
 
-fn rewrite(source: &mut Source, map: OffsetMap, mut rules: Box<Rules>) -> io::Result<Done> {
+fn rewrite(source: &mut Source, aborted: &AbortedBatches, map: OffsetMap, mut rules: Box<Rules>) -> io::Result<Done> {
     let (mut bytes, mut headers, mut codecs) = (Vec::new(), Vec::new(), Codecs::default());
     for (header, batch) in source.batches()? {
         rules.note_epoch(&header);
-        match rules.outcome(&mut codecs, &map, &header, &batch)? {
+        match rules.outcome(&mut codecs, &map, aborted, &header, &batch)? {
             Outcome::Stays => {
                 bytes.extend_from_slice(&batch);
                 headers.push(header);
@@ -188,6 +189,7 @@ impl Rules {
         &mut self,
         codecs: &mut Codecs,
         map: &OffsetMap,
+        aborted: &AbortedBatches,
         header: &BatchHeader,
         batch: &Bytes,
     ) -> io::Result<Outcome> {
@@ -197,9 +199,9 @@ impl Rules {
         if header.is_control() {
             return self.outcome_of_marker(codecs, header, batch);
         }
-        let mut dropped = self.dropped_tombstones;
+        let (mut dropped, is_aborted) = (self.dropped_tombstones, aborted.contains(header));
         let retained = retain(codecs, batch, DECOMPRESSED_BATCH_BYTES_MAX, |record| {
-            let fate = self.fate(map, header, record);
+            let fate = if is_aborted { Fate::IsSuperseded } else { self.fate(map, header, record) };
             if fate == Fate::Expires {
                 dropped = dropped.max(Offset(record.offset + 1));
             }

@@ -35,6 +35,7 @@ use job::{Done, Rules, Task};
 use offset_map::OffsetMap;
 
 use super::names::Generation;
+use super::transactions::AbortedBatches;
 use super::{Log, Segment};
 use crate::disk::{Disk, FileSlice, is_refusal};
 use crate::ids::Offset;
@@ -95,6 +96,7 @@ pub(super) struct Compaction {
     until: Offset,
     /// The segment that is read, and the first batch that was not.
     cursor: Option<(Offset, u64)>,
+    aborted: Arc<AbortedBatches>,
     phase: Phase,
     report: Compacted,
 }
@@ -158,6 +160,7 @@ impl Log {
             limits,
             now,
             until: cleanable.until,
+            aborted: Arc::new(self.ended.aborted_batches(cleanable.until)),
             cursor: Some((segment.base, segment.locate(disk, from)?)),
             phase: Phase::Indexing(Some(map)),
             report: Compacted::default(),
@@ -375,6 +378,7 @@ impl Log {
         if output.max_timestamp < 0 {
             output.undated_since = old.iter().filter_map(|segment| segment.undated_since).max();
         }
+        self.ended.forget_aborted(output.next.min(rewriting.end));
         self.segments.insert(output.base, output);
         self.replaced.extend(old);
         self.outdate_checkpoint();
@@ -389,7 +393,12 @@ impl Log {
 
 impl Compaction {
     fn step(&self, slice: FileSlice, task: Task) -> CompactionStep {
-        CompactionStep { slice, budget: self.limits.step_bytes.max(STEP_BYTES_MIN), task }
+        CompactionStep {
+            slice,
+            budget: self.limits.step_bytes.max(STEP_BYTES_MIN),
+            aborted: Arc::clone(&self.aborted),
+            task,
+        }
     }
 }
 

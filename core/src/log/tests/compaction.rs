@@ -184,7 +184,7 @@ fn what_a_producer_did_last_outlives_its_records() {
     assert_eq!((batches[1].base_offset, batches[1].last_sequence(), batches[1].record_count), (2, 3, 0));
     // As a follower would learn it, from the batches alone.
     let mut from_scratch = producers::Producers::default();
-    batches.iter().for_each(|header| from_scratch.update(header));
+    batches.iter().for_each(|header| from_scratch.update(header, None));
     let header = |records: Bytes| BatchHeader::parse(&records).unwrap();
     from_scratch.admit(&header(produced(5, 0, 4, 1))).unwrap();
     let repeated = from_scratch.duplicate_of(&header(produced(5, 0, 0, 2)));

@@ -29,6 +29,7 @@ fn refused(config: LogConfig, records: &Bytes) -> String {
         AppendError::InvalidProducerEpoch(_) => "INVALID_PRODUCER_EPOCH",
         AppendError::OutOfOrderSequence(_) => "OUT_OF_ORDER_SEQUENCE_NUMBER",
         AppendError::InvalidTxnState(_) => "INVALID_TXN_STATE",
+        AppendError::CoordinatorFenced(_) => "TRANSACTION_COORDINATOR_FENCED",
         AppendError::Full(_) => "full",
         AppendError::Io(_) => "io",
     };
@@ -80,7 +81,7 @@ fn batches_that_break_a_rule_are_refused_with_kafkas_error() {
         ),
         ("INVALID_RECORD: clients may not write control records", with_field(&good, 21, &0x20_i16.to_be_bytes())),
         (
-            "INVALID_TXN_STATE: the partition is in no transaction of the producer's",
+            "INVALID_TXN_STATE: the batch is in a transaction and has no producer",
             with_field(&good, 21, &0x10_i16.to_be_bytes()),
         ),
         (

@@ -26,6 +26,8 @@ pub struct Broker {
     pub is_drained: bool,
     /// The time in which its page cache has lost nothing, if that is known.
     pub page_cache_id: Option<u128>,
+    /// Whether its version serves transactions.
+    pub knows_transactions: bool,
 }
 
 impl Broker {
@@ -42,6 +44,7 @@ impl Broker {
             stopping_since: record.stopping_since.map(Offset),
             is_drained: record.is_drained,
             page_cache_id: record.page_cache_id.map(Id::bits),
+            knows_transactions: record.knows_transactions,
         }
     }
 
@@ -54,6 +57,7 @@ impl Broker {
                 None => self.stopping_since,
             },
             is_drained: record.is_drained.unwrap_or(self.is_drained),
+            knows_transactions: record.knows_transactions.unwrap_or(self.knows_transactions),
             ..self.clone()
         }
     }
@@ -75,6 +79,7 @@ impl Broker {
             stopping_since: self.stopping_since.map(|offset| offset.0),
             is_drained: self.is_drained,
             page_cache_id: self.page_cache_id.map(Id::new),
+            knows_transactions: self.knows_transactions,
         })
     }
 }

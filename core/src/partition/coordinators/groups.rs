@@ -6,18 +6,20 @@ use std::time::Duration;
 use highwater_wire::ErrorCode;
 
 use super::machine::Coordinator;
-use super::{AllCoordinators, Coordinators};
+use super::{AllCoordinators, Coordinators, Hosting, answer};
 use crate::config::GroupConfig;
 use crate::disk::{Disk, FileSlice};
 use crate::event::Event;
 use crate::group::{GroupAsk, GroupCall, GroupCoordinator, GroupRequest, GroupResponse, KnownGroups};
-use crate::ids::{PartitionId, Ticket};
+use crate::ids::{Offset, PartitionId, Ticket};
+use crate::log::TransactionEnd;
 use crate::message::ShardMessage;
 use crate::metadata::{Image, OFFSETS_TOPIC};
 use crate::outbox::{Job, Outbox};
 use crate::partition::Partitions;
+use crate::partition::verification::Write;
 use crate::planted::{self, Bug};
-use crate::replicated::Origin;
+use crate::replicated::{Entry, Origin};
 use crate::time::Now;
 
 impl<D: Disk> Partitions<D> {
@@ -26,10 +28,53 @@ impl<D: Disk> Partitions<D> {
         let GroupAsk { client, is_behind, call } = ask;
         let requires_stable = matches!(*call, GroupCall::OffsetFetch { requires_stable: true, .. });
         let request = GroupRequest::Call { origin, entropy: self.coordinators.entropy(), client, call };
+        if let Some((producer, transaction)) = request.transaction() {
+            let transaction = transaction.clone();
+            return self.write_in_transaction(now, (id, producer), transaction, Write::Offsets(origin, request), out);
+        }
         match requires_stable && !planted::is(Bug::ReadWithoutRollCall) {
             true => self.ask_confirmed::<GroupCoordinator>(now, id, (origin, request), is_behind, out),
             false => self.ask_coordinator::<GroupCoordinator>(now, id, (origin, request), is_behind, out),
         }
+    }
+
+    /// Commits offsets in a transaction, or refuses them, once it is known whether the transaction has this partition.
+    pub(in crate::partition) fn commit_verified(
+        &mut self,
+        now: Now,
+        id: PartitionId,
+        asked: (Origin, GroupRequest),
+        verdict: Result<(), ErrorCode>,
+        out: &mut Outbox,
+    ) {
+        let error = match verdict {
+            Ok(()) => return self.ask_coordinator::<GroupCoordinator>(now, id, asked, false, out),
+            Err(ErrorCode::NotLeaderOrFollower | ErrorCode::KafkaStorageError) => ErrorCode::NotCoordinator,
+            Err(ErrorCode::NotEnoughReplicas) => ErrorCode::CoordinatorNotAvailable,
+            Err(error) => error,
+        };
+        answer::<GroupCoordinator>(asked.0, call_of(&asked.1).error_response(error), out);
+    }
+}
+
+impl AllCoordinators {
+    /// Whether a marker in this partition would pass its coordinator by.
+    pub(in crate::partition) fn is_loading_groups(&self, id: PartitionId) -> bool {
+        self.groups.by_partition.get(&id).is_some_and(|hosting| !hosting.is_live())
+    }
+
+    /// A marker was appended at `offset`: the partition's groups take it over, if it has any.
+    pub(in crate::partition) fn note_marker(
+        &mut self,
+        id: PartitionId,
+        offset: Offset,
+        end: &TransactionEnd,
+        out: &mut Outbox,
+    ) {
+        let Some(Hosting { hosted, .. }) = self.groups.by_partition.get_mut(&id) else { return };
+        hosted.replay(&[(offset, Entry::Marker(end.producer.id, end.marker.control))]);
+        hosted.reach(offset.advanced(1));
+        out.events.append(&mut Coordinator::take_events(hosted.machine_mut()));
     }
 }
 
@@ -40,8 +85,8 @@ impl Coordinator for GroupCoordinator {
     const TIMEOUT: GroupRequest = GroupRequest::Timeout;
     const LOADED: GroupRequest = GroupRequest::Loaded;
 
-    fn image(image: Arc<Image>) -> GroupRequest {
-        GroupRequest::Image(image)
+    fn image(image: Arc<Image>) -> Option<GroupRequest> {
+        Some(GroupRequest::Image(image))
     }
 
     fn hosted(all: &AllCoordinators) -> &Coordinators<Self> {

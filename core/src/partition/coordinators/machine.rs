@@ -8,7 +8,7 @@ use highwater_wire::ErrorCode;
 use super::{AllCoordinators, Coordinators};
 use crate::disk::FileSlice;
 use crate::event::Event;
-use crate::ids::Ticket;
+use crate::ids::{PartitionId, Ticket};
 use crate::message::ShardMessage;
 use crate::metadata::Image;
 use crate::outbox::Job;
@@ -28,8 +28,11 @@ pub(in crate::partition) trait Coordinator: StateMachine + Sized {
     /// The whole log has been applied.
     const LOADED: Self::Request;
 
-    /// The cluster's metadata has changed.
-    fn image(image: Arc<Image>) -> Self::Request;
+    /// The cluster's metadata has changed; none if the machine does not go by them.
+    fn image(image: Arc<Image>) -> Option<Self::Request>;
+
+    /// Its log in this partition may be committed further than before.
+    fn note_commit(_: &mut AllCoordinators, _: PartitionId) {}
 
     /// Where a shard keeps those of this kind.
     fn hosted(all: &AllCoordinators) -> &Coordinators<Self>;

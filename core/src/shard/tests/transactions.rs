@@ -1,52 +1,141 @@
-//! Transactions are not served yet: who asks for them must hear so, and why, instead of asking for ever.
+//! Transactions from a client's requests to the markers.
 
-use highwater_wire::find_coordinator::{Coordinator, FindCoordinatorRequest};
-use highwater_wire::init_producer_id::InitProducerIdRequest;
-use highwater_wire::{AnyResponse, ApiVersionsRequest, ErrorCode};
+use highwater_wire::txn_offset_commit::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic};
+use highwater_wire::{
+    ApiVersionsRequest, BrokerHeartbeatRequest, EndTxnRequest, ErrorCode, FindCoordinatorRequest,
+    InitProducerIdRequest, TxnOffsetCommitRequest,
+};
 
-use super::World;
+use super::groups::{commit, fetched};
+use super::*;
+use crate::ids::{BrokerId, Ticket};
 
-/// The `key_type` of transactional ids.
-const TRANSACTIONS: i8 = 1;
-
-fn find(world: &mut World, version: i16) -> Coordinator {
-    let (key, coordinator_keys) = if version < 4 { ("x", vec![]) } else { ("", vec!["x".to_owned()]) };
-    world.send(FindCoordinatorRequest { key: key.to_owned(), key_type: TRANSACTIONS, coordinator_keys }, version);
-    let Some(AnyResponse::FindCoordinator(mut response)) = world.answers.pop() else { panic!("no answer") };
-    let (error_code, error_message) = (response.error_code, response.error_message);
-    response.coordinators.pop().unwrap_or(Coordinator { error_code, error_message, ..Default::default() })
+/// Asks, lets everything be synced, and returns the answer.
+macro_rules! ask {
+    ($world:expr, $api:ident, $request:expr, $version:expr) => {{
+        $world.send($request, $version);
+        $world.sync_all();
+        let Some(AnyResponse::$api(response)) = $world.answers.pop() else { panic!("no such answer") };
+        response
+    }};
 }
 
-/// Exactly-once in Streams, Connect and Flink hung without an error: their producers were told to try again.
-#[test]
-fn who_looks_for_a_coordinator_of_transactions_is_refused_for_good_and_told_why() {
-    let mut world = World::new();
-    let java = ApiVersionsRequest {
-        client_software_name: "apache-kafka-java".to_owned(),
-        client_software_version: "4.3.1".to_owned(),
+fn find(world: &mut World) -> i16 {
+    let request = FindCoordinatorRequest {
+        key_type: FindCoordinatorRequest::TRANSACTIONS,
+        coordinator_keys: vec!["x".to_owned()],
+        ..Default::default()
     };
-    world.send(java, 4);
-    world.answers.clear();
-    for (version, expected) in [
-        (1, ErrorCode::TransactionalIdAuthorizationFailed),
-        (3, ErrorCode::TransactionalIdAuthorizationFailed),
-        (4, ErrorCode::UnsupportedVersion),
-        (6, ErrorCode::UnsupportedVersion),
-    ] {
-        let found = find(&mut world, version);
-        assert_eq!(found.error_code, expected.code(), "version {version}");
-        assert!(found.error_message.unwrap().contains("transactions"), "version {version}");
-    }
+    ask!(world, FindCoordinator, request, 4).coordinators[0].error_code
 }
 
-/// franz-go goes on asking for a coordinator whatever the error is.
+/// A broker that knows the id `x` as producer 0 in epoch 0.
+fn world() -> World {
+    let mut world = groups::world();
+    find(&mut world);
+    let request = InitProducerIdRequest {
+        transactional_id: Some("x".to_owned()),
+        transaction_timeout_ms: 1000,
+        ..Default::default()
+    };
+    assert_eq!(ask!(world, InitProducerId, request, 4).producer_id, 0);
+    world
+}
+
+fn write(epoch: i16, sequence: i32) -> ProduceRequest {
+    let mut batch = BatchBuilder::new(Compression::None).producer(0, epoch, sequence).transactional();
+    batch.push(&Record { timestamp: 1_000_000, ..Record::default() });
+    ProduceRequest { transactional_id: Some("x".to_owned()), ..produce(-1, "t", 0, batch.build()) }
+}
+
+fn end(producer_epoch: i16, committed: bool) -> EndTxnRequest {
+    EndTxnRequest { transactional_id: "x".to_owned(), producer_id: 0, producer_epoch, committed }
+}
+
+fn commit_in_transaction(world: &mut World, producer_epoch: i16, committed_offset: i64) {
+    let partitions = vec![TxnOffsetCommitRequestPartition { committed_offset, ..Default::default() }];
+    let request = TxnOffsetCommitRequest {
+        transactional_id: "x".to_owned(),
+        group_id: "g".to_owned(),
+        producer_epoch,
+        topics: vec![TxnOffsetCommitRequestTopic { name: "t".to_owned(), partitions }],
+        ..Default::default()
+    };
+    assert_eq!(ask!(world, TxnOffsetCommit, request, 5).topics[0].partitions[0].error_code, 0);
+}
+
+/// The last stable offset, the high watermark, and how many transactions are aborted.
+fn read_committed(world: &mut World) -> (i64, i64, usize) {
+    let response = ask!(world, Fetch, FetchRequest { isolation_level: 1, ..fetch(&[(0, 0)], 0) }, 12);
+    let row = &response.responses[0].partitions[0];
+    (row.last_stable_offset, row.high_watermark, row.aborted_transactions.as_ref().unwrap().len())
+}
+
 #[test]
-fn who_does_not_give_up_there_is_refused_a_producer_id() {
+fn a_dead_producer_holds_readers_back_until_its_time_out_and_no_longer() {
+    let mut world = world();
+    ask!(world, Produce, write(0, 0), 12);
+    world.advance(Duration::from_millis(999));
+    world.sync_all();
+    assert_eq!(read_committed(&mut world), (0, 1, 0));
+    world.advance(Duration::from_millis(1));
+    world.sync_all();
+    assert_eq!(read_committed(&mut world), (2, 2, 1));
+}
+
+#[test]
+fn the_next_transaction_waits_for_the_markers_of_the_last_and_keeps_its_order() {
+    let mut world = world();
+    ask!(world, Produce, write(0, 0), 12);
+    world.send(end(0, true), 5);
+    world.send(write(1, 0), 12);
+    assert_eq!(ask!(world, Produce, write(1, 1), 12).responses[0].partition_responses[0].base_offset, 3);
+    assert_eq!(read_committed(&mut world), (2, 4, 0));
+}
+
+#[test]
+fn a_batch_for_a_partition_that_was_not_added_is_not_written() {
+    let mut world = world();
+    for (version, code) in [(10, ErrorCode::InvalidTxnState), (11, ErrorCode::TransactionAbortable)] {
+        assert_eq!(
+            ask!(world, Produce, write(0, 0), version).responses[0].partition_responses[0].error_code,
+            code.code()
+        );
+    }
+    assert_eq!(read_committed(&mut world), (0, 0, 0));
+}
+
+#[test]
+fn offsets_count_with_their_commit_unless_a_later_record_has_overtaken_them() {
+    let mut world = world();
+    commit_in_transaction(&mut world, 0, 5);
+    world = world.restart();
+    assert_eq!(fetched(&mut world, "g"), Ok(-1));
+    ask!(world, EndTxn, end(0, true), 5);
+    commit_in_transaction(&mut world, 1, 6);
+    ask!(world, EndTxn, end(1, false), 5);
+    assert_eq!(fetched(&mut world, "g"), Ok(5));
+    commit_in_transaction(&mut world, 2, 7);
+    ask!(world, OffsetCommit, commit("g", 8), 5);
+    ask!(world, EndTxn, end(2, true), 5);
+    assert_eq!((fetched(&mut world, "g"), fetched(&mut world.restart(), "g")), (Ok(8), Ok(8)));
+}
+
+#[test]
+fn transactions_are_refused_for_good_until_the_last_broker_is_upgraded() {
     let mut world = World::new();
-    let found = find(&mut world, 6);
-    assert_eq!((found.error_code, found.node_id, found.port), (0, 1, 9092));
-    let request = InitProducerIdRequest { transactional_id: Some("x".to_owned()), ..Default::default() };
-    world.send(request, 5);
-    let Some(AnyResponse::InitProducerId(response)) = world.answers.pop() else { panic!("no answer") };
-    assert_eq!(response.error_code, ErrorCode::UnsupportedVersion.code());
+    let level = |world: &mut World| {
+        let request = ApiVersionsRequest { client_software_name: "a".into(), client_software_version: "1".into() };
+        let mut features = ask!(world, ApiVersions, request, 4).finalized_features.into_iter();
+        features.find(|feature| feature.name == "transaction.version").map(|feature| feature.max_version_level)
+    };
+    let own = Registration::new(world.controller.image().broker_config(), Incarnation(9), 9);
+    world.controller_decides(Request::Register(Registration { broker: BrokerId(2), knows_transactions: false, ..own }));
+    world.publish();
+    assert_eq!((level(&mut world), find(&mut world)), (None, ErrorCode::UnsupportedVersion.code()));
+    let broker_epoch = world.controller.image().broker(BrokerId(2)).unwrap().epoch;
+    let heartbeat =
+        BrokerHeartbeatRequest { broker_id: 2, broker_epoch, knows_transactions: true, ..Default::default() };
+    world.answer_as_controller(Asker::Gateway(Ticket(u64::MAX)), ControllerRequest::BrokerHeartbeat(heartbeat));
+    assert_eq!(level(&mut world), Some(2));
 }

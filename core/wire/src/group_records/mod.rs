@@ -133,14 +133,14 @@ impl Value for ConsumerGroupTargetAssignmentMemberValue {}
 impl Value for ConsumerGroupCurrentMemberAssignmentValue {}
 impl Value for ConsumerGroupRegularExpressionValue {}
 
-fn versioned<M: Message>(prefix: i16, message: &M, version: i16) -> Result<Bytes, EncodeError> {
+pub(crate) fn versioned<M: Message>(prefix: i16, message: &M, version: i16) -> Result<Bytes, EncodeError> {
     let mut out = Encoder::new();
     prefix.encode(&mut out)?;
     message.encode_body(&mut out, version)?;
     Ok(out.finish().into_bytes())
 }
 
-fn value_of<M: Message>(bytes: &Bytes) -> Result<M, DecodeError> {
+pub(crate) fn value_of<M: Message>(bytes: &Bytes) -> Result<M, DecodeError> {
     let mut input = Decoder::new(bytes);
     let version = i16::decode(&mut input)?;
     M::decode_body(input, version)

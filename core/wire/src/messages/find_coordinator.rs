@@ -63,3 +63,11 @@ pub struct Coordinator {
     #[field(text)]
     pub error_message: Option<String>,
 }
+
+impl FindCoordinatorRequest {
+    /// The `key_type` of groups.
+    pub const GROUPS: i8 = 0;
+
+    /// The `key_type` of transactional ids.
+    pub const TRANSACTIONS: i8 = 1;
+}

@@ -270,17 +270,6 @@ func refusals() {
 	check.Equal("a fetch beyond the end", beyond, error(kerr.OffsetOutOfRange))
 }
 
-// Transactions are not served yet, which a producer must hear at once.
-func transactions() {
-	topic := create("transactions", 1, nil)
-	producer := client(kgo.TransactionalID(topic), kgo.DefaultProduceTopic(topic))
-	defer producer.Close()
-	begin := time.Now()
-	err := producer.BeginTransaction()
-	check.True("a transactional producer is refused for good", errors.Is(err, kerr.UnsupportedVersion))
-	check.True("at once", time.Since(begin) < 5*time.Second)
-}
-
 func main() {
 	for _, name := range Codecs {
 		check.Scenario("codec "+name, func() { codec(name) })
@@ -292,6 +281,5 @@ func main() {
 	check.Scenario("topic made again", topicMadeAgain)
 	check.Scenario("topics", topics)
 	check.Scenario("refusals", refusals)
-	check.Scenario("transactions", transactions)
 	check.Report()
 }

@@ -1,0 +1,133 @@
+//! FindCoordinator: who coordinates a group or a transactional id. The topics that coordinators need are made on first use.
+//!
+//! Sources: KIP-98, KIP-699 (several keys at once). Deliberately absent: coordinators of share groups.
+
+use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
+use highwater_wire::find_coordinator::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};
+use highwater_wire::{AnyResponse, ErrorCode};
+
+use crate::config::BrokerConfig;
+use crate::controller::{ControllerRequest, ControllerResponse};
+use crate::gateway::call::{Context, Outcome};
+
+use crate::metadata::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, coordinator_partition, coordinator_topics, features};
+
+/// The first version that asks for several keys.
+const SEVERAL_KEYS_VERSION: i16 = 4;
+
+/// A request that waits for the topic to be made.
+pub(super) struct FindCoordinatorCall {
+    request: FindCoordinatorRequest,
+    is_made: bool,
+}
+
+impl FindCoordinatorCall {
+    /// Asks the controller for the topic, if there is none yet.
+    ///
+    /// # Errors
+    /// The answer, if there is nothing to wait for.
+    pub(super) fn begin(context: &mut Context<'_>, request: FindCoordinatorRequest) -> Result<Self, Outcome> {
+        let missing = topic_of(context, request.key_type).ok().filter(|topic| context.image.topic(topic).is_none());
+        let Some(topic) = missing.and_then(|topic| coordinator_topic(context.config, context.image, topic)) else {
+            return Err(respond(context, &request).into());
+        };
+        let topics = vec![topic];
+        context.ask_controller(ControllerRequest::CreateTopics(CreateTopicsRequest { topics, ..Default::default() }));
+        Ok(Self { request, is_made: false })
+    }
+
+    /// Takes note that the controller has made the topic, or has said why not: then clients try again.
+    pub(super) fn handle_controller(&mut self, response: &ControllerResponse) {
+        assert!(matches!(response, ControllerResponse::CreateTopics(_)), "a topic was to be made: {response:?}");
+        self.is_made = true;
+    }
+
+    /// Whether the controller has answered.
+    pub(super) fn is_complete(&self) -> bool {
+        self.is_made
+    }
+
+    /// The answer to a complete request.
+    pub(super) fn end(&self, context: &Context<'_>) -> AnyResponse {
+        respond(context, &self.request)
+    }
+}
+
+/// A topic of coordinators, as it is made on first use; none for any other name.
+pub(super) fn coordinator_topic(config: &BrokerConfig, image: &Image, name: &str) -> Option<CreatableTopic> {
+    let (_, config) = coordinator_topics(config).into_iter().find(|(topic, _)| *topic == name)?;
+    let brokers = i16::try_from(image.brokers().count()).unwrap_or(i16::MAX).max(1);
+    let segment_bytes = config.segment_bytes.to_string();
+    let configs = [("cleanup.policy", "compact"), ("segment.bytes", &segment_bytes)];
+    let own: &[_] = match name {
+        OFFSETS_TOPIC => &[("compression.type", "producer")],
+        // A coordinator that lacked a decision could make the other one.
+        _ => &[("compression.type", "uncompressed"), ("unclean.leader.election.enable", "false")],
+    };
+    let configs = configs
+        .iter()
+        .chain(own)
+        .map(|&(name, value)| CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_owned()) });
+    Some(CreatableTopic {
+        name: name.to_owned(),
+        num_partitions: config.partitions,
+        replication_factor: config.replication_factor.min(brokers),
+        configs: configs.collect(),
+        ..Default::default()
+    })
+}
+
+/// The topic whose leaders coordinate keys of a type, or why there is none.
+fn topic_of(context: &Context<'_>, key_type: i8) -> Result<&'static str, (ErrorCode, &'static str)> {
+    const OLD: &str = "transactions are served when every broker of the cluster is upgraded";
+    match key_type {
+        FindCoordinatorRequest::GROUPS => Ok(OFFSETS_TOPIC),
+        FindCoordinatorRequest::TRANSACTIONS if features::has_transactions(context.image) => Ok(TRANSACTIONS_TOPIC),
+        // librdkafka, which asks for one key, takes no other error for final.
+        FindCoordinatorRequest::TRANSACTIONS if context.version < SEVERAL_KEYS_VERSION => {
+            Err((ErrorCode::TransactionalIdAuthorizationFailed, OLD))
+        }
+        FindCoordinatorRequest::TRANSACTIONS => Err((ErrorCode::UnsupportedVersion, OLD)),
+        _ => Err((ErrorCode::InvalidRequest, "only groups and transactions have coordinators")),
+    }
+}
+
+fn respond(context: &Context<'_>, request: &FindCoordinatorRequest) -> AnyResponse {
+    if context.version >= SEVERAL_KEYS_VERSION {
+        let coordinators = request.coordinator_keys.iter().map(|key| find(context, request.key_type, key)).collect();
+        return FindCoordinatorResponse { coordinators, ..Default::default() }.into();
+    }
+    let found = find(context, request.key_type, &request.key);
+    // Kafka names the error also where there is none.
+    let error_message = found.error_message.or_else(|| Some("NONE".to_owned()));
+    let Coordinator { node_id, host, port, error_code, .. } = found;
+    FindCoordinatorResponse { error_code, error_message, node_id, host, port, ..Default::default() }.into()
+}
+
+fn find(context: &Context<'_>, key_type: i8, key: &str) -> Coordinator {
+    let refuse = |code: ErrorCode| Coordinator {
+        key: key.to_owned(),
+        node_id: -1,
+        port: -1,
+        error_code: code.code(),
+        error_message: Some(code.to_string()),
+        ..Default::default()
+    };
+    let topic = match topic_of(context, key_type) {
+        Ok(topic) => topic,
+        Err((code, why)) => return Coordinator { error_message: Some(why.to_owned()), ..refuse(code) },
+    };
+    let leader = coordinator_partition(context.image, topic, key).and_then(|id| context.image.partition(id)?.leader);
+    let broker = leader.and_then(|leader| context.image.broker(leader));
+    let Some((broker, endpoint)) = broker.and_then(|broker| Some((broker, broker.endpoint(context.listener_name())?)))
+    else {
+        return refuse(ErrorCode::CoordinatorNotAvailable);
+    };
+    Coordinator {
+        key: key.to_owned(),
+        node_id: broker.id.0,
+        host: endpoint.host.clone(),
+        port: i32::try_from(endpoint.port).unwrap_or(-1),
+        ..Default::default()
+    }
+}

@@ -1,0 +1,111 @@
+//! AddPartitionsToTxn and AddOffsetsToTxn.
+
+use highwater_wire::add_partitions_to_txn::{
+    AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
+    AddPartitionsToTxnTransaction,
+};
+use highwater_wire::{AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ErrorCode};
+
+use super::{Asked, TransactionsCall, ask};
+use crate::gateway::call::Context;
+use crate::gateway::gather::Gather;
+use crate::ids::Producer;
+use crate::metadata::{OFFSETS_TOPIC, coordinator_index, coordinator_partition, is_internal};
+use crate::txn::{PartitionNames, TxnAnswer, TxnCall, TxnResponse};
+
+/// The first version in which brokers ask.
+const BROKERS_VERSION: i16 = 4;
+
+/// The answer for one transaction, with the errors of the partitions that cannot be in any.
+pub(super) type Adding = AddPartitionsToTxnResult;
+
+impl TransactionsCall {
+    /// Adds partitions to transactions, all of one transaction or none; or says whether those have them.
+    pub(in crate::gateway) fn add_partitions(context: &mut Context<'_>, request: AddPartitionsToTxnRequest) -> Self {
+        let is_broker = context.version >= BROKERS_VERSION;
+        let transactions = if is_broker { request.transactions } else { vec![only_transaction(request)] };
+        let (mut answers, mut asked) = (Gather::new(transactions.len()), Vec::new());
+        for (index, transaction) in transactions.into_iter().enumerate() {
+            let producer = Producer::new(transaction.producer_id, transaction.producer_epoch);
+            let partitions =
+                PartitionNames::of_topics(transaction.topics.iter().map(|topic| (&topic.name, &topic.partitions)));
+            let topic_results: Vec<_> = partitions.topics().map(|topic| look_up(context, topic)).collect();
+            let call = match transaction.verify_only {
+                true => TxnCall::Verify { producer, partitions },
+                false => TxnCall::Add { producer, partitions, bumps_epoch: is_broker },
+            };
+            match topic_results
+                .iter()
+                .flat_map(|topic| &topic.results_by_partition)
+                .all(|row| row.partition_error_code == 0)
+            {
+                true => ask(&mut answers, index, context, &transaction.transactional_id, call),
+                false => answers.set(index, Err(ErrorCode::OperationNotAttempted)),
+            }
+            asked.push(Adding { transactional_id: transaction.transactional_id, topic_results });
+        }
+        Self { asked: Asked::AddPartitions(asked), answers, awaits_producer_id: false }
+    }
+
+    /// Adds the partition that holds a group's offsets, or will when its topic is made.
+    pub(in crate::gateway) fn add_offsets(context: &mut Context<'_>, request: &AddOffsetsToTxnRequest) -> Self {
+        let index = match coordinator_partition(context.image, OFFSETS_TOPIC, &request.group_id) {
+            Some(partition) => partition.index,
+            None => coordinator_index(&request.group_id, context.config.offsets_topic.partitions),
+        };
+        let add = TxnCall::Add {
+            producer: Producer::new(request.producer_id, request.producer_epoch),
+            partitions: PartitionNames::from_iter([(OFFSETS_TOPIC, index.0)]),
+            bumps_epoch: false,
+        };
+        let mut call = Self::new(Asked::AddOffsets, 1);
+        ask(&mut call.answers, 0, context, &request.transactional_id, add);
+        call
+    }
+}
+
+/// The answer, from what each transaction's coordinator says.
+pub(super) fn added(mut results: Vec<Adding>, answers: &[TxnResponse], version: i16) -> AddPartitionsToTxnResponse {
+    for (result, answer) in results.iter_mut().zip(answers) {
+        for topic in &mut result.topic_results {
+            for row in topic.results_by_partition.iter_mut().filter(|row| row.partition_error_code == 0) {
+                row.partition_error_code = match answer {
+                    Ok(TxnAnswer::Lacks(lacking)) if lacking.contains((&topic.name, row.partition_index)) => {
+                        ErrorCode::TransactionAbortable.code()
+                    }
+                    Ok(_) => ErrorCode::None.code(),
+                    Err(code) => code.code(),
+                };
+            }
+        }
+    }
+    match version >= BROKERS_VERSION {
+        true => AddPartitionsToTxnResponse { results_by_transaction: results, ..Default::default() },
+        false => AddPartitionsToTxnResponse {
+            results_by_topic_v3_and_below: results.remove(0).topic_results,
+            ..Default::default()
+        },
+    }
+}
+
+fn only_transaction(request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnTransaction {
+    AddPartitionsToTxnTransaction {
+        transactional_id: request.v3_and_below_transactional_id,
+        producer_id: request.v3_and_below_producer_id,
+        producer_epoch: request.v3_and_below_producer_epoch,
+        verify_only: false,
+        topics: request.v3_and_below_topics,
+    }
+}
+
+fn look_up(context: &Context<'_>, (name, indexes): (String, Vec<i32>)) -> AddPartitionsToTxnTopicResult {
+    let rows = indexes.into_iter().map(|partition_index| {
+        let error = match context.image.partition_named((&name, partition_index)) {
+            _ if is_internal(&name) && context.version < BROKERS_VERSION => ErrorCode::TopicAuthorizationFailed,
+            None => ErrorCode::UnknownTopicOrPartition,
+            Some(_) => ErrorCode::None,
+        };
+        AddPartitionsToTxnPartitionResult { partition_index, partition_error_code: error.code() }
+    });
+    AddPartitionsToTxnTopicResult { results_by_partition: rows.collect(), name }
+}

@@ -1,0 +1,94 @@
+//! Makes partitions part of a transaction. From version 4 on brokers ask, for several producers at once.
+//!
+//! Sources: KIP-98, KIP-890.
+
+use crate::{Message, Part};
+
+/// What a client asks for. See the [module](self).
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=5, flexible = 3..)]
+pub struct AddPartitionsToTxnRequest {
+    /// What a broker asks for.
+    #[field(versions = 4..)]
+    pub transactions: Vec<AddPartitionsToTxnTransaction>,
+    /// The producer's transactional id.
+    #[field(versions = ..=3)]
+    pub v3_and_below_transactional_id: String,
+    /// The producer's id.
+    #[field(versions = ..=3)]
+    pub v3_and_below_producer_id: i64,
+    /// The producer's epoch.
+    #[field(versions = ..=3)]
+    pub v3_and_below_producer_epoch: i16,
+    /// The partitions, by topic.
+    #[field(versions = ..=3)]
+    pub v3_and_below_topics: Vec<AddPartitionsToTxnTopic>,
+}
+
+/// What is asked for one producer.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct AddPartitionsToTxnTransaction {
+    /// The producer's transactional id.
+    pub transactional_id: String,
+    /// The producer's id.
+    pub producer_id: i64,
+    /// The producer's epoch.
+    pub producer_epoch: i16,
+    /// Whether to say which of the partitions the transaction has, and add none.
+    pub verify_only: bool,
+    /// The partitions, by topic.
+    pub topics: Vec<AddPartitionsToTxnTopic>,
+}
+
+/// Partitions of one topic.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct AddPartitionsToTxnTopic {
+    /// The topic's name.
+    pub name: String,
+    /// Their indexes.
+    pub partitions: Vec<i32>,
+}
+
+/// What [`AddPartitionsToTxnRequest`] is answered with.
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=5, flexible = 3..)]
+pub struct AddPartitionsToTxnResponse {
+    /// How long the client should pause because of a quota, in milliseconds.
+    pub throttle_time_ms: i32,
+    /// What went wrong with the whole request, 0 if nothing did.
+    #[field(versions = 4.., ignorable)]
+    pub error_code: i16,
+    /// The answer to a broker.
+    #[field(versions = 4..)]
+    pub results_by_transaction: Vec<AddPartitionsToTxnResult>,
+    /// The answer to a producer.
+    #[field(versions = ..=3)]
+    pub results_by_topic_v3_and_below: Vec<AddPartitionsToTxnTopicResult>,
+}
+
+/// The answer for one producer.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct AddPartitionsToTxnResult {
+    /// The producer's transactional id.
+    pub transactional_id: String,
+    /// By topic.
+    pub topic_results: Vec<AddPartitionsToTxnTopicResult>,
+}
+
+/// The answer for one topic.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct AddPartitionsToTxnTopicResult {
+    /// The topic's name.
+    pub name: String,
+    /// By partition.
+    pub results_by_partition: Vec<AddPartitionsToTxnPartitionResult>,
+}
+
+/// The answer for one partition.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct AddPartitionsToTxnPartitionResult {
+    /// The partition's index.
+    pub partition_index: i32,
+    /// What went wrong, 0 if nothing did.
+    pub partition_error_code: i16,
+}

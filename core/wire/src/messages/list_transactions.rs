@@ -1,0 +1,46 @@
+//! Lists the transactional ids that one broker coordinates.
+//!
+//! Sources: KIP-664, KIP-994 (durations), KIP-1152 (patterns).
+
+use crate::{Message, Part};
+
+/// What a client asks for. See the [module](self).
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=2, flexible = 0..)]
+pub struct ListTransactionsRequest {
+    /// Only those in these states; all if empty.
+    pub state_filters: Vec<String>,
+    /// Only those with these producer ids; all if empty.
+    pub producer_id_filters: Vec<i64>,
+    /// Only those whose last transaction began more than so many milliseconds ago.
+    #[field(versions = 1.., default = -1)]
+    pub duration_filter: i64,
+    /// Only those that match this regular expression.
+    #[field(versions = 2..)]
+    pub transactional_id_pattern: Option<String>,
+}
+
+/// What [`ListTransactionsRequest`] is answered with.
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=2, flexible = 0..)]
+pub struct ListTransactionsResponse {
+    /// How long the client should pause because of a quota, in milliseconds.
+    pub throttle_time_ms: i32,
+    /// What went wrong, 0 if nothing did.
+    pub error_code: i16,
+    /// The filters that name no state.
+    pub unknown_state_filters: Vec<String>,
+    /// What was found.
+    pub transaction_states: Vec<TransactionState>,
+}
+
+/// One transactional id.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct TransactionState {
+    /// The producer's transactional id.
+    pub transactional_id: String,
+    /// The producer's id.
+    pub producer_id: i64,
+    /// How far its last transaction is.
+    pub transaction_state: String,
+}

@@ -1,0 +1,81 @@
+//! Stores how far a group has read, if a transaction commits.
+//!
+//! Sources: KIP-98, KIP-447 (members are fenced), KIP-890 (version 5 needs no AddOffsetsToTxn).
+
+use crate::{Message, Part};
+
+/// What a client asks for. See the [module](self).
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=5, flexible = 3..)]
+pub struct TxnOffsetCommitRequest {
+    /// The producer's transactional id.
+    pub transactional_id: String,
+    /// The group's id.
+    pub group_id: String,
+    /// The producer's id.
+    pub producer_id: i64,
+    /// The producer's epoch.
+    pub producer_epoch: i16,
+    /// The group's generation, or the member's epoch; -1 if the sender does not say.
+    #[field(versions = 3.., default = -1)]
+    pub generation_id: i32,
+    /// The member's id; empty if the sender does not say.
+    #[field(versions = 3..)]
+    pub member_id: String,
+    /// The name of a static member.
+    #[field(versions = 3..)]
+    pub group_instance_id: Option<String>,
+    /// What to store, by topic.
+    pub topics: Vec<TxnOffsetCommitRequestTopic>,
+}
+
+/// What to store for one topic.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct TxnOffsetCommitRequestTopic {
+    /// The topic's name.
+    pub name: String,
+    /// By partition.
+    pub partitions: Vec<TxnOffsetCommitRequestPartition>,
+}
+
+/// What to store for one partition.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct TxnOffsetCommitRequestPartition {
+    /// The partition's index.
+    pub partition_index: i32,
+    /// The next offset to read.
+    pub committed_offset: i64,
+    /// The leader epoch of the last record that was read.
+    #[field(versions = 2.., default = -1, ignorable)]
+    pub committed_leader_epoch: i32,
+    /// The client's own note.
+    pub committed_metadata: Option<String>,
+}
+
+/// What [`TxnOffsetCommitRequest`] is answered with.
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=5, flexible = 3..)]
+pub struct TxnOffsetCommitResponse {
+    /// How long the client should pause because of a quota, in milliseconds.
+    pub throttle_time_ms: i32,
+    /// By topic.
+    pub topics: Vec<TxnOffsetCommitResponseTopic>,
+}
+
+/// The answer for one topic.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct TxnOffsetCommitResponseTopic {
+    /// The topic's name.
+    pub name: String,
+    /// By partition.
+    pub partitions: Vec<TxnOffsetCommitResponsePartition>,
+}
+
+/// The answer for one partition.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct TxnOffsetCommitResponsePartition {
+    /// The partition's index.
+    pub partition_index: i32,
+    /// What went wrong, 0 if nothing did.
+    pub error_code: i16,
+}
