@@ -14,7 +14,7 @@ use highwater_core::log::inspect::{self, Finding, Found, FoundBatch, SegmentRead
 use highwater_core::log::{OpenLogError, RecoveryPoints};
 use highwater_core::metadata::METADATA_PARTITION;
 use highwater_core::partition::directory;
-use highwater_wire::records::{TimestampType, records};
+use highwater_wire::records::{ControlType, Marker, TimestampType, records};
 use serde::Serialize;
 
 use super::error::CliError;
@@ -186,6 +186,14 @@ struct BatchRow<'a> {
     base_sequence: i32,
     transactional: bool,
     control: bool,
+    #[serde(flatten)]
+    marker: Option<MarkerRow>,
+}
+
+#[derive(Serialize)]
+struct MarkerRow {
+    marker: &'static str,
+    coordinator_epoch: i32,
 }
 
 impl<'a> BatchRow<'a> {
@@ -211,6 +219,10 @@ impl<'a> BatchRow<'a> {
             base_sequence: header.base_sequence,
             transactional: header.is_transactional(),
             control: header.is_control(),
+            marker: Marker::of(header, &batch.bytes).map(|Marker { control, coordinator_epoch }| MarkerRow {
+                marker: if control == ControlType::Commit { "commit" } else { "abort" },
+                coordinator_epoch,
+            }),
         }
     }
 }
@@ -274,6 +286,9 @@ fn write_batch(out: &mut impl Write, row: &BatchRow<'_>) -> io::Result<()> {
     write!(out, " {}={} leader_epoch={}", row.timestamp_type, row.max_timestamp, row.leader_epoch)?;
     if row.producer_id >= 0 {
         write!(out, " producer={}/{} sequence={}", row.producer_id, row.producer_epoch, row.base_sequence)?;
+    }
+    if let Some(MarkerRow { marker, coordinator_epoch }) = row.marker {
+        write!(out, " marker={marker} coordinator_epoch={coordinator_epoch}")?;
     }
     let flag = |set: bool, name| if set { name } else { "" };
     writeln!(out, "{}{}", flag(row.transactional, " transactional"), flag(row.control, " control"))

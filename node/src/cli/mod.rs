@@ -7,6 +7,7 @@ mod broker;
 mod cluster;
 mod configs;
 mod consume;
+mod coordinator;
 mod error;
 mod format;
 mod group;
@@ -19,6 +20,7 @@ mod quorum;
 mod table;
 mod timestamp;
 mod topic;
+mod transaction;
 
 use std::future::Future;
 
@@ -40,6 +42,9 @@ pub enum Command {
     /// Look at consumer groups, configure, move and delete them.
     #[command(subcommand)]
     Group(group::Command),
+    /// Look at transactions, find those that hang, abort them.
+    #[command(subcommand)]
+    Transaction(transaction::Command),
     /// Look at the brokers, or run a whole cluster on this machine.
     #[command(subcommand)]
     Cluster(cluster::Command),
@@ -61,6 +66,7 @@ pub fn run(command: Command) -> Exit {
         Command::Produce(args) => wait_for(produce::run(args)),
         Command::Consume(args) => wait_for(consume::run(args)),
         Command::Group(command) => wait_for(group::run(command)),
+        Command::Transaction(command) => wait_for(transaction::run(command)),
         Command::Cluster(command) => wait_for(cluster::run(command)),
         Command::Broker(command) => wait_for(broker::run(command)),
         Command::Quorum(command) => wait_for(quorum::run(command)),

@@ -20,6 +20,7 @@ use super::error::{CliError, error_of};
 use super::json;
 use super::options::{ClientOptions, parse_pair, usage};
 use super::table::{Table, counted, list, print_line};
+use super::transaction::{OpenTransaction, open_transactions};
 use highwater_client::Session;
 
 /// The timestamp that stands for the first offset that can be read.
@@ -225,6 +226,8 @@ struct TopicRow {
     internal: bool,
     config: Configured,
     partitions: Vec<PartitionRow>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    open_transactions: Vec<OpenTransaction>,
 }
 
 #[derive(Serialize)]
@@ -260,6 +263,7 @@ async fn describe(options: &ClientOptions, names: Vec<String>) -> Result<(), Cli
             internal: topic.is_internal,
             config: configured(&mut session, Resource::Topic(&name)).await?,
             partitions: topic.partitions.iter().map(partition).collect(),
+            open_transactions: open_transactions(&mut session, &name, &topic.partitions).await?,
             topic: name,
         };
         if options.json { json::print(&row)? } else { print_topic(&row)? }
@@ -314,6 +318,12 @@ fn print_topic(row: &TopicRow) -> Result<(), CliError> {
         ]);
     }
     table.print("  ")?;
+    for open in row.open_transactions.chunk_by(|a, b| a.partition == b.partition) {
+        let OpenTransaction { partition, first_offset, producer_id, .. } = open[0];
+        print_line(&format!(
+            "  Partition {partition} is stable up to {first_offset}, where producer {producer_id} has an open transaction"
+        ))?;
+    }
     Ok(())
 }
 

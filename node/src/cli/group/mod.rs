@@ -11,7 +11,7 @@ use highwater_core::client::{Position, Target};
 use highwater_core::ids::BrokerId;
 use highwater_wire::delete_groups::DeleteGroupsRequest;
 use highwater_wire::describe_cluster::DescribeClusterRequest;
-use highwater_wire::find_coordinator::{Coordinator, FindCoordinatorRequest};
+use highwater_wire::find_coordinator::FindCoordinatorRequest;
 use highwater_wire::list_groups::ListGroupsRequest;
 use highwater_wire::metadata::MetadataResponsePartition;
 use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
@@ -20,18 +20,13 @@ use serde::Serialize;
 
 use super::configs::{ChangedRow, Changes, Resource};
 use super::consume::parse_position;
+use super::coordinator::{self, RETRY_AFTER};
 use super::error::{CliError, error_of};
 use super::json;
 use super::options::{ClientOptions, usage};
 use super::table::{Table, print_line};
 use super::topic::metadata;
 use highwater_client::Session;
-
-/// The key type of groups in FindCoordinator.
-const GROUP_KEY: i8 = 0;
-
-/// Time between two questions to a coordinator that is about to be there.
-const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 /// Look at consumer groups, configure, move and delete them.
 #[derive(Debug, Subcommand)]
@@ -195,28 +190,7 @@ async fn delete(options: &ClientOptions, groups: &[String], if_exists: bool) -> 
 
 /// The broker that coordinates a group, once there is one.
 async fn find_coordinator(session: &mut Session, options: &ClientOptions, group: &str) -> Result<Target, CliError> {
-    let deadline = tokio::time::Instant::now() + Duration::from_secs(options.timeout);
-    loop {
-        let request = FindCoordinatorRequest {
-            key_type: GROUP_KEY,
-            coordinator_keys: vec![group.to_owned()],
-            ..FindCoordinatorRequest::default()
-        };
-        let response = session.call(Target::Any, request).await?;
-        let Some(Coordinator { node_id, error_code, error_message, .. }) = response.coordinators.first() else {
-            return Err(CliError::Failed(format!("the broker says nothing about the coordinator of {group}")));
-        };
-        match error_of(*error_code) {
-            None => return Ok(Target::Broker(BrokerId(*node_id))),
-            Some(code) if code.retriable() && tokio::time::Instant::now() < deadline => {
-                tokio::time::sleep(RETRY_AFTER).await;
-            }
-            Some(code) => {
-                let what = format!("find the coordinator of group {group}");
-                return Err(CliError::refused(&what, code, error_message.as_deref()));
-            }
-        }
-    }
+    coordinator::find(session, options, FindCoordinatorRequest::GROUPS, group).await
 }
 
 /// What a group has committed: topic, partition, offset. A coordinator that loads is waited for.

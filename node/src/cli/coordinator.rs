@@ -1,0 +1,55 @@
+//! Finding coordinators, and waiting for those that are about to be there.
+
+use std::time::Duration;
+
+use highwater_client::Session;
+use highwater_core::client::Target;
+use highwater_core::ids::BrokerId;
+use highwater_wire::{AnyRequest, ErrorCode, FindCoordinatorRequest, RequestMessage};
+
+use super::error::{CliError, error_of};
+use super::options::ClientOptions;
+
+/// Time between two questions to a coordinator that is about to be there.
+pub const RETRY_AFTER: Duration = Duration::from_millis(100);
+
+/// The broker that coordinates a group or a transactional id, once there is one.
+pub async fn find(session: &mut Session, options: &ClientOptions, key_type: i8, key: &str) -> Result<Target, CliError> {
+    let request = FindCoordinatorRequest { key_type, coordinator_keys: vec![key.to_owned()], ..Default::default() };
+    let response = ask_patiently(session, options, Target::Any, request, |response| {
+        response.coordinators.first().map(|row| row.error_code)
+    })
+    .await?;
+    let Some(found) = response.coordinators.first() else {
+        return Err(CliError::Failed(format!("the broker says nothing about the coordinator of {key}")));
+    };
+    let kind = if key_type == FindCoordinatorRequest::GROUPS { "group" } else { "transactional id" };
+    match error_of(found.error_code) {
+        None => Ok(Target::Broker(BrokerId(found.node_id))),
+        Some(code) => Err(CliError::refused(
+            &format!("find the coordinator of {kind} {key}"),
+            code,
+            found.error_message.as_deref(),
+        )),
+    }
+}
+
+/// Asks until the answer's error is none that passes, or the time is over.
+pub async fn ask_patiently<R: RequestMessage + Into<AnyRequest> + Clone>(
+    session: &mut Session,
+    options: &ClientOptions,
+    target: Target,
+    request: R,
+    code_of: impl Fn(&R::Response) -> Option<i16>,
+) -> Result<R::Response, CliError> {
+    let deadline = tokio::time::Instant::now() + Duration::from_secs(options.timeout);
+    loop {
+        let response = session.call(target.clone(), request.clone()).await?;
+        if !code_of(&response).and_then(error_of).is_some_and(ErrorCode::retriable)
+            || tokio::time::Instant::now() >= deadline
+        {
+            return Ok(response);
+        }
+        tokio::time::sleep(RETRY_AFTER).await;
+    }
+}

@@ -1,0 +1,222 @@
+//! `transaction list|describe|abort|find-hanging`.
+
+mod hanging;
+
+use std::collections::BTreeMap;
+
+use clap::Subcommand;
+use highwater_client::Session;
+use highwater_core::client::Target;
+use highwater_core::ids::BrokerId;
+use highwater_core::txn::Status;
+use highwater_wire::describe_transactions::TransactionState;
+use highwater_wire::{
+    DescribeClusterRequest, DescribeTransactionsRequest, ErrorCode, FindCoordinatorRequest, InitProducerIdRequest,
+    ListTransactionsRequest,
+};
+use serde::Serialize;
+
+use super::coordinator::{self, ask_patiently};
+use super::error::{CliError, error_of};
+use super::json;
+use super::options::{ClientOptions, usage};
+use super::table::{self, Table, print_line};
+use super::timestamp::format_timestamp;
+
+pub use hanging::{OpenTransaction, open_transactions};
+
+/// Look at transactions, find those that hang, abort them.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// List transactional ids.
+    List {
+        /// Only those in these states, as in `Ongoing,PrepareCommit`.
+        #[arg(long, value_name = "STATE", value_delimiter = ',')]
+        state: Vec<String>,
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+    /// Show a transactional id's producer, and its last transaction.
+    Describe {
+        /// Which transactional id.
+        id: String,
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+    /// Abort the open transaction of a transactional id, and fence its producer.
+    Abort {
+        /// Which transactional id.
+        id: String,
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+    /// Find transactions that are open in a partition while no coordinator will ever end them.
+    FindHanging {
+        /// In which topics [default: all].
+        #[arg(value_name = "TOPIC")]
+        topics: Vec<String>,
+        /// Abort those that are found.
+        #[arg(long)]
+        abort: bool,
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+}
+
+/// Runs a subcommand.
+pub async fn run(command: Command) -> Result<(), CliError> {
+    match command {
+        Command::List { state, client } => list(&client, state).await,
+        Command::Describe { id, client } => describe(&client, &id).await,
+        Command::Abort { id, client } => abort(&client, &id).await,
+        Command::FindHanging { topics, abort, client } => hanging::run(&client, topics, abort).await,
+    }
+}
+
+#[derive(Serialize)]
+struct ListRow {
+    transactional_id: String,
+    state: String,
+    producer_id: i64,
+    coordinator: i32,
+}
+
+async fn list(options: &ClientOptions, state_filters: Vec<String>) -> Result<(), CliError> {
+    let rows = listed(&mut options.session(), options, ListTransactionsRequest { state_filters, ..Default::default() })
+        .await?;
+    if options.json {
+        return Ok(rows.iter().try_for_each(json::print)?);
+    }
+    let mut table = Table::new(&["TRANSACTIONAL-ID", "STATE", "PRODUCER", "COORDINATOR"]);
+    for row in rows {
+        table.row(vec![
+            row.transactional_id.escape_debug().to_string(),
+            row.state,
+            row.producer_id.to_string(),
+            row.coordinator.to_string(),
+        ]);
+    }
+    Ok(table.print("")?)
+}
+
+/// What all brokers list.
+async fn listed(
+    session: &mut Session,
+    options: &ClientOptions,
+    request: ListTransactionsRequest,
+) -> Result<Vec<ListRow>, CliError> {
+    let mut rows = Vec::new();
+    for broker in session.call(Target::Any, DescribeClusterRequest::default()).await?.brokers {
+        let target = Target::Broker(BrokerId(broker.broker_id));
+        let response =
+            ask_patiently(session, options, target, request.clone(), |response| Some(response.error_code)).await?;
+        require("list transactions", response.error_code)?;
+        if let Some(unknown) = response.unknown_state_filters.first() {
+            return Err(usage(format!(
+                "there is no state {unknown}; there are {}",
+                Status::ALL.map(Status::name).join(", ")
+            )));
+        }
+        rows.extend(response.transaction_states.into_iter().map(|row| ListRow {
+            transactional_id: row.transactional_id,
+            state: row.transaction_state,
+            producer_id: row.producer_id,
+            coordinator: broker.broker_id,
+        }));
+    }
+    rows.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
+    Ok(rows)
+}
+
+#[derive(Serialize)]
+struct DescribedRow<'a> {
+    transactional_id: &'a str,
+    state: String,
+    producer_id: i64,
+    producer_epoch: i16,
+    timeout_ms: i32,
+    began_ms: Option<i64>,
+    partitions: BTreeMap<String, Vec<i32>>,
+}
+
+async fn describe(options: &ClientOptions, id: &str) -> Result<(), CliError> {
+    let (_, state) = described(&mut options.session(), options, id).await?;
+    let row = DescribedRow {
+        transactional_id: id,
+        state: state.transaction_state,
+        producer_id: state.producer_id,
+        producer_epoch: state.producer_epoch,
+        timeout_ms: state.transaction_timeout_ms,
+        began_ms: Some(state.transaction_start_time_ms).filter(|ms| *ms >= 0),
+        partitions: state.topics.into_iter().map(|topic| (topic.topic, topic.partitions)).collect(),
+    };
+    if options.json {
+        return Ok(json::print(&row)?);
+    }
+    print_line(&format!(
+        "Transactional id {id} (producer {}, epoch {}, time-out {} ms)",
+        row.producer_id, row.producer_epoch, row.timeout_ms
+    ))?;
+    let began = row.began_ms.map(|ms| format!(", began {}", format_timestamp(ms))).unwrap_or_default();
+    print_line(&format!("  {}{began}", row.state))?;
+    Ok(row
+        .partitions
+        .iter()
+        .try_for_each(|(topic, indexes)| print_line(&format!("  {topic}: {}", table::list(indexes))))?)
+}
+
+/// The coordinator of an id, and what it says.
+async fn described(
+    session: &mut Session,
+    options: &ClientOptions,
+    id: &str,
+) -> Result<(Target, TransactionState), CliError> {
+    let coordinator = coordinator::find(session, options, FindCoordinatorRequest::TRANSACTIONS, id).await?;
+    let request = DescribeTransactionsRequest { transactional_ids: vec![id.to_owned()] };
+    let mut response = ask_patiently(session, options, coordinator.clone(), request, |response| {
+        response.transaction_states.first().map(|row| row.error_code)
+    })
+    .await?;
+    let Some(state) = response
+        .transaction_states
+        .pop()
+        .filter(|state| error_of(state.error_code) != Some(ErrorCode::TransactionalIdNotFound))
+    else {
+        return Err(CliError::NotFound(format!(
+            "there is no transactional id {id}; `highwater transaction list` shows those there are"
+        )));
+    };
+    require(&format!("describe {id}"), state.error_code)?;
+    Ok((coordinator, state))
+}
+
+#[derive(Serialize)]
+struct FencedRow<'a> {
+    transactional_id: &'a str,
+    fenced: bool,
+}
+
+async fn abort(options: &ClientOptions, id: &str) -> Result<(), CliError> {
+    let mut session = options.session();
+    let (coordinator, state) = described(&mut session, options, id).await?;
+    let fenced = state.transaction_state == Status::Ongoing.name();
+    if fenced {
+        let request = InitProducerIdRequest {
+            transactional_id: Some(id.to_owned()),
+            transaction_timeout_ms: state.transaction_timeout_ms,
+            ..Default::default()
+        };
+        let response =
+            ask_patiently(&mut session, options, coordinator, request, |response| Some(response.error_code)).await?;
+        require(&format!("abort the transaction of {id}"), response.error_code)?;
+    }
+    match fenced {
+        _ if options.json => Ok(json::print(&FencedRow { transactional_id: id, fenced })?),
+        true => Ok(print_line(&format!("Fenced the producer of {id}, and aborted what it had not committed"))?),
+        false => Ok(print_line(&format!("{id} has no open transaction"))?),
+    }
+}
+
+fn require(what: &str, code: i16) -> Result<(), CliError> {
+    error_of(code).map_or(Ok(()), |code| Err(CliError::refused(what, code, None)))
+}
