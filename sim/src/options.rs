@@ -14,6 +14,7 @@ mod operators;
 mod replaced;
 mod steady;
 mod told;
+mod transactions;
 mod variation;
 
 use std::collections::BTreeSet;
@@ -27,6 +28,7 @@ pub use self::judge::Judge;
 pub use self::kind::Kind;
 pub use self::library::LibraryOptions;
 pub use self::operators::Duty;
+pub use self::transactions::{TransactionOptions, Transactor};
 pub use self::variation::{Variation, parse_brokers};
 use crate::clock::SimTime;
 use crate::faults::{Death, FaultClass, Strike, draw_schedule};
@@ -49,6 +51,8 @@ pub struct Options {
     pub groups: Vec<GroupOptions>,
     /// Who reads together by the core's own client, if anybody does.
     pub library: Option<LibraryOptions>,
+    /// The clients that write in transactions, if any do.
+    pub transactions: Option<TransactionOptions>,
     /// Whether somebody creates, alters and deletes topics all the time.
     pub admin: bool,
     /// How long that one thinks in between.
@@ -253,6 +257,7 @@ impl Options {
             .with_library(seed)
             .with_damage(seed)
             .with_zombie(seed)
+            .with_transactions(seed, variation)
     }
 
     /// What it means for a world of one broker in which nothing breaks.
@@ -294,6 +299,7 @@ impl Options {
             last_death: *rng.pick(&[Death::Kill, Death::PowerLoss, Death::PowerLoss, Death::Stop]),
             groups: groups::draw(topics as usize, group_rng),
             library: None,
+            transactions: None,
             judge: Judge::Oracle,
         };
         let rng = |concern, index| Stream::new(seed, concern, index);

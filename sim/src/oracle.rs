@@ -12,7 +12,7 @@
 //! * **LogStart**: nothing before it is read; it moves only as far as somebody has asked.
 //! * **FetchFenced**: a broker refuses a fetch in a leader epoch that it knows to be over (KIP-320).
 //! * **TimestampLookup**: a look-up finds the first record at or after a timestamp.
-//! * Those of [`availability`], [`decisions`], [`groups`], [`images`], [`moves`], [`quorum`] and [`replicas`].
+//! * Those of [`availability`], [`decisions`], [`groups`], [`images`], [`ledger`], [`moves`], [`quorum`] and [`replicas`].
 
 mod availability;
 mod batches;
@@ -20,6 +20,7 @@ mod decisions;
 mod groups;
 mod history;
 mod images;
+pub mod ledger;
 mod library;
 mod moves;
 mod namesakes;
@@ -34,9 +35,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_core::Now;
 use highwater_core::controller::quorum::Quorum;
-use highwater_core::gateway::coordinator_partition;
 use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, PartitionIndex, TopicId};
-use highwater_core::metadata::{Image, OFFSETS_TOPIC};
+use highwater_core::metadata::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, coordinator_partition};
 use highwater_core::partition::Partitions;
 use highwater_wire::Uuid;
 use highwater_wire::records::{Codecs, Record};
@@ -116,6 +116,8 @@ pub struct Oracle {
     codecs: Codecs,
     groups: Vec<GroupHistory>,
     library: Option<LibraryGroup>,
+    /// What was written in transactions.
+    pub ledger: ledger::Ledger,
     images: Images,
     decisions: decisions::Decisions,
     quorum: QuorumHistory,
@@ -169,6 +171,7 @@ impl Oracle {
             codecs: Codecs::default(),
             groups: options.groups.iter().map(GroupHistory::new).collect(),
             library: options.library.as_ref().map(|_| LibraryGroup::default()),
+            ledger: ledger::Ledger::default(),
             images: Images::default(),
             decisions: decisions::Decisions::default(),
             quorum: QuorumHistory::default(),
@@ -577,7 +580,11 @@ impl Oracle {
             Some(topic) => topic.partitions().map(|(_, row)| row.isr_min).min(),
             None => Some(planned),
         };
-        topics.chain([(OFFSETS_TOPIC, usize::MAX)]).filter_map(least).min().unwrap_or(0)
+        topics
+            .chain([OFFSETS_TOPIC, TRANSACTIONS_TOPIC].map(|topic| (topic, usize::MAX)))
+            .filter_map(least)
+            .min()
+            .unwrap_or(0)
     }
 
     /// A broker shows an image in one of its lives.
@@ -623,7 +630,10 @@ impl Oracle {
         if self.coordinates(Some(broker), group) {
             self.groups[group].heard_of(member, at);
         }
-        let log = self.images.newest().and_then(|image| coordinator_partition(image, &self.groups[group].name));
+        let log = self
+            .images
+            .newest()
+            .and_then(|image| coordinator_partition(image, OFFSETS_TOPIC, &self.groups[group].name));
         let is_deposed = log.is_some_and(|log| self.replicas.has_followed_since(broker, log, at));
         self.require(!is_deposed, "CoordinatorLeads", || {
             format!("broker {} keeps {member} in a group that it does not coordinate", broker + 1)
@@ -643,14 +653,14 @@ impl Oracle {
     /// The broker that coordinates the group of a name, by the newest image.
     pub fn coordinator(&self, group: &str) -> Option<usize> {
         let image = self.images.newest()?;
-        let leader = image.partition(coordinator_partition(image, group)?)?.leader?;
+        let leader = image.partition(coordinator_partition(image, OFFSETS_TOPIC, group)?)?.leader?;
         usize::try_from(leader.0 - 1).ok()
     }
 
     /// The epoch in which another broker than this one has begun to coordinate a group, if one has.
     pub fn successor(&self, broker: Option<usize>, group: usize) -> Option<LeaderEpoch> {
         let (image, name) = (self.images.newest()?, &self.groups[group].name);
-        let (log, other) = (coordinator_partition(image, name)?, self.coordinator(name)?);
+        let (log, other) = (coordinator_partition(image, OFFSETS_TOPIC, name)?, self.coordinator(name)?);
         let epoch = image.partition(log)?.leader_epoch;
         (other != broker? && self.replicas.epoch_at(other, log) == Some(epoch)).then_some(epoch)
     }
@@ -750,6 +760,14 @@ impl Oracle {
     /// What keeps the cluster of so many brokers from being whole, if anything does.
     pub fn is_lacking(&self, brokers: usize) -> Option<String> {
         self.images.is_lacking(brokers)
+    }
+
+    /// The end of what is committed in a partition.
+    pub fn committed_end(&self, name: (&str, i32)) -> i64 {
+        self.images
+            .newest()
+            .and_then(|image| image.partition_named(name))
+            .map_or(0, |(id, _)| self.replicas.end_of(id).0)
     }
 
     /// A group's history.

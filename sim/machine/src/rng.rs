@@ -38,6 +38,8 @@ pub enum Concern {
     Ageing,
     /// Which faults wait for which moments.
     Ambushes,
+    /// Whether clients write in transactions, and what each of them does.
+    Transactions,
 }
 
 /// Room for numbered streams of one concern.

@@ -6,13 +6,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_core::Now;
-use highwater_core::client::{
-    Address, Client as Library, ClientConfig, Command, Completion, Effect, Input, Outbox, Position, TopicPartition,
-};
-use highwater_core::ids::{ConnectionId, Offset};
-use highwater_core::time::{Instant, WallMs};
+use highwater_core::client::{Command, Completion, Input, Position, TopicPartition};
+use highwater_core::ids::Offset;
 
+use super::process::Process;
 use super::{Action, Client, ClientEvent, Context};
 use crate::clock::SimTime;
 use crate::options::{LibraryOptions, Range};
@@ -39,7 +36,7 @@ pub struct LibraryMember {
     crash_per_mille: u32,
     brokers: usize,
     rng: Stream,
-    process: Option<Process>,
+    process: Option<Life>,
     /// When it starts, if it does not run.
     starts_at: SimTime,
     healed: bool,
@@ -50,11 +47,8 @@ pub struct LibraryMember {
 
 /// One life of it.
 #[derive(Debug)]
-struct Process {
-    library: Library,
-    out: Outbox,
-    /// What the world calls the library's connections.
-    connections: BTreeMap<ConnectionId, ConnectionId>,
+struct Life {
+    library: Process,
     /// Records that it has not processed yet.
     in_hand: BTreeMap<TopicPartition, Vec<Offset>>,
     /// The ends that it has met behind them.
@@ -102,19 +96,8 @@ impl LibraryMember {
     }
 
     fn start(&mut self, context: &mut Context<'_>) {
-        let address = |broker| Address { host: format!("broker-{}", broker + 1), port: 9092 };
-        let mut config = ClientConfig::new((0..self.brokers).map(address).collect());
-        config.client_id.clone_from(&self.name);
-        config.connect_timeout = Duration::from_secs(1);
-        config.request_timeout = Duration::from_secs(4);
-        config.call_timeout = Duration::from_secs(20);
-        config.metadata_age_max = Duration::from_secs(2);
-        config.create_topics = false;
-        config.seed = self.rng.below(u64::MAX);
-        self.process = Some(Process {
-            library: Library::new(&config),
-            out: Outbox::default(),
-            connections: BTreeMap::new(),
+        self.process = Some(Life {
+            library: Process::start(&Process::config(&self.name, self.brokers, &mut self.rng)),
             in_hand: BTreeMap::new(),
             ends: BTreeMap::new(),
             is_leaving: false,
@@ -127,8 +110,9 @@ impl LibraryMember {
     /// Its process is gone, and with it what it had in hand.
     fn end(&mut self, how: &str, context: &mut Context<'_>) {
         context.trace.tell(context.now, &self.name, || how.to_owned());
-        let process = self.process.take().into_iter();
-        context.actions.extend(process.flat_map(|process| process.connections.into_values()).map(Action::Close));
+        if let Some(process) = self.process.take() {
+            process.library.end(context);
+        }
         self.starts_at = context.now + Duration::from_millis(self.rng.skewed(1, RESTARTS_WITHIN_MS));
         context.actions.push(Action::Wake(self.starts_at));
     }
@@ -161,16 +145,7 @@ impl LibraryMember {
     /// Gives the library something, and does what it wants then.
     fn give(&mut self, input: Input, context: &mut Context<'_>) {
         let Some(process) = &mut self.process else { return };
-        let now = Now { mono: Instant(context.now.0), wall: WallMs(context.now.wall_ms()) };
-        process.library.handle(now, input, &mut process.out);
-        process.library.check();
-        for effect in std::mem::take(&mut process.out.effects) {
-            process.carry_out(effect, context);
-        }
-        if let Some(at) = process.library.poll_timeout() {
-            context.actions.push(Action::Wake(SimTime(at.0)));
-        }
-        for completion in std::mem::take(&mut process.out.completions) {
+        for completion in process.library.give(input, |_, _| false, context) {
             self.take(completion, context);
         }
     }
@@ -212,34 +187,8 @@ impl LibraryMember {
                 self.end(&format!("stops at {partition}: {error}"), context)
             }
             Completion::Unreachable { .. } => {}
-            Completion::Produced { .. } | Completion::Answered { .. } | Completion::Transacted(_) => {
+            Completion::Produced { .. } | Completion::Transacted(_) | Completion::Answered { .. } => {
                 unreachable!("it only reads")
-            }
-        }
-    }
-
-    /// What the library calls a connection of the world's.
-    fn own_name(&self, id: ConnectionId) -> Option<ConnectionId> {
-        let connections = &self.process.as_ref()?.connections;
-        connections.iter().find(|(_, known)| **known == id).map(|(own, _)| *own)
-    }
-}
-
-impl Process {
-    fn carry_out(&mut self, effect: Effect, context: &mut Context<'_>) {
-        match effect {
-            Effect::Connect { connection, address } => {
-                // Where there is only one broker, it has no number.
-                let number = address.host.strip_prefix("broker-").map_or(Ok(1), str::parse::<usize>);
-                let broker = number.expect("brokers are called by their numbers") - 1;
-                self.connections.insert(connection, context.dial(broker));
-            }
-            Effect::Send { connection, frame } => {
-                let id = self.connections.get(&connection).expect("it sends on connections that there are");
-                context.actions.push(Action::Send(*id, frame));
-            }
-            Effect::Close { connection } => {
-                context.actions.extend(self.connections.remove(&connection).map(Action::Close));
             }
         }
     }
@@ -249,20 +198,9 @@ impl Client for LibraryMember {
     fn handle(&mut self, event: ClientEvent, context: &mut Context<'_>) {
         match event {
             ClientEvent::Woken => self.woken(context),
-            ClientEvent::Connected(id) => {
-                if let Some(own) = self.own_name(id) {
-                    self.give(Input::Connected(own), context);
-                }
-            }
-            ClientEvent::Frame(id, frame) => {
-                if let Some(own) = self.own_name(id) {
-                    self.give(Input::Frame(own, frame), context);
-                }
-            }
-            ClientEvent::Closed(id) => {
-                if let Some(own) = self.own_name(id) {
-                    self.process.iter_mut().for_each(|process| _ = process.connections.remove(&own));
-                    self.give(Input::Disconnected(own, "closed by the other end".to_owned()), context);
+            ClientEvent::Connected(_) | ClientEvent::Frame(..) | ClientEvent::Closed(_) => {
+                if let Some(input) = self.process.as_mut().and_then(|process| process.library.input_of(event)) {
+                    self.give(input, context);
                 }
             }
             ClientEvent::Healed => self.healed = true,

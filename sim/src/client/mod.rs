@@ -1,6 +1,7 @@
 //! Virtual clients: small, impolite, and fluent in Kafka's bytes.
 //!
-//! But for [`LibraryMember`], they are no client library: they send what a library never would (a retry on a second connection while the first
+//! But for [`LibraryMember`] and those that write in transactions, they are no client library: they send what a library
+//! never would (a retry on a second connection while the first
 //! request is still under way, any version of any API, batches that must be refused) and tell the oracle what came of
 //! it.
 
@@ -16,7 +17,9 @@ mod link;
 mod links;
 mod member;
 mod probe;
+mod process;
 mod producer;
+mod transactions;
 mod witness;
 mod zombie;
 
@@ -34,6 +37,7 @@ pub use garbage::Garbage;
 pub use library::LibraryMember;
 pub use member::Member;
 pub use producer::Producer;
+pub use transactions::{ledger_auditor, transactional};
 pub use witness::Witness;
 pub use zombie::Zombie;
 

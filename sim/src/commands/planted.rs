@@ -71,7 +71,27 @@ pub fn by_worlds(bugs: impl Iterator<Item = Bug>) -> Vec<(Variation, Vec<Bug>)> 
 
 /// The worlds in which a bug is searched for. Seeds draw all of these by themselves; leaving out the others saves time.
 pub fn worlds_of(bug: Bug) -> Variation {
+    let with_transactions = |brokers, kind| Variation {
+        brokers: Some(brokers),
+        kind: Some(kind),
+        transactions: true,
+        ..Variation::default()
+    };
     let (brokers, kind) = match bug {
+        Bug::ProduceUnverified
+        | Bug::StableOffsetOffByOne
+        | Bug::TransactionsOnlyInMemory
+        | Bug::CommitToldAsAbort
+        | Bug::PendingOffsetsVisible
+        | Bug::UnstableOffsetsTold
+        | Bug::AbortsForgotten
+        | Bug::AbortedRecordsCompacted => return with_transactions(1, Kind::Plain),
+        Bug::CompletedTwice => {
+            return Variation { with: vec![FaultClass::Repeat], ..with_transactions(3, Kind::Plain) };
+        }
+        Bug::MarkersNotRetried | Bug::MarkersBeforeDecision => {
+            return with_transactions(3, Kind::Ambushed);
+        }
         Bug::AckBeforeSync
         | Bug::RecoveryWithoutChecksum
         | Bug::TornTailKept

@@ -11,9 +11,13 @@ const ADMIN: usize = 0;
 
 impl Options {
     /// How many clients there are from the start: those whose links can break, then whoever watches over them, then those that use
-    /// the core's own client, then the zombie.
+    /// the core's own client, then the zombie, then those that write in transactions.
     pub(crate) fn all_clients(&self) -> usize {
-        self.clients() + usize::from(self.has_witness) + self.library_members() + usize::from(self.has_zombie)
+        self.clients()
+            + usize::from(self.has_witness)
+            + self.library_members()
+            + usize::from(self.has_zombie)
+            + self.transactors()
     }
 
     /// Leaves clients out. The others keep their numbers, and with them what they draw. Of the first client enough stays to create the
@@ -23,7 +27,12 @@ impl Options {
             self.admin = false;
             self.duties.clear();
         }
-        self.has_zombie &= !numbers.contains(&(self.all_clients() - 1));
+        let first_transactor = self.all_clients() - self.transactors();
+        self.transactions
+            .iter_mut()
+            .for_each(|options| options.clients.retain(|client, _| !numbers.contains(&(first_transactor + client))));
+        self.transactions = self.transactions.filter(|options| !options.clients.is_empty());
+        self.has_zombie &= !numbers.contains(&(first_transactor - 1));
         let (clients, first) = (self.clients(), self.clients() + usize::from(self.has_witness));
         self.library
             .iter_mut()

@@ -26,6 +26,9 @@ pub struct Variation {
     /// Every world that has enough brokers is of this kind.
     #[arg(long, conflicts_with_all = ["story", "steady", "ageing"])]
     pub kind: Option<Kind>,
+    /// Clients write in transactions, in every world without damage. With `--kind` they do so only if this says it.
+    #[arg(long, conflicts_with_all = ["story", "steady", "ageing"])]
+    pub transactions: bool,
     /// Nothing breaks before the end.
     #[arg(long)]
     pub calm: bool,
@@ -93,6 +96,9 @@ impl fmt::Display for Variation {
         }
         if let Some(kind) = self.kind {
             write!(f, " --kind {kind}")?;
+        }
+        if self.transactions {
+            f.write_str(" --transactions")?;
         }
         if self.calm {
             f.write_str(" --calm")?;

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_core::ids::{BrokerId, PartitionId, PartitionIndex};
-use highwater_core::metadata::{Image, OFFSETS_TOPIC};
+use highwater_core::metadata::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
 use super::{Oracle, Violation};
 
@@ -74,7 +74,7 @@ impl Moves {
         self.drained.insert(broker);
     }
 
-    /// Whether everything lives where it is to live, now that nothing moves any more. The groups' topic gets replicas by itself.
+    /// Whether everything lives where it is to live, now that nothing moves any more. The coordinators' topics get replicas by themselves.
     ///
     /// # Errors
     /// A partition does not.
@@ -84,7 +84,7 @@ impl Moves {
         };
         for (id, wish) in self.wishes.iter().filter(is_clear) {
             let is_drained = wish.after.iter().flatten().any(|broker| self.drained.contains(broker));
-            let grows = newest.topic(OFFSETS_TOPIC).is_some_and(|topic| topic.id == id.topic);
+            let grows = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&&*wish.topic);
             let Some(row) = newest.partition(*id).filter(|_| !is_drained && !grows) else { continue };
             let is_lost = row.isr.is_empty() && row.elr.is_empty();
             if !is_lost && !wish.after.contains(&sorted(row.replicas.iter().copied())) {

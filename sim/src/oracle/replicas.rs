@@ -292,6 +292,11 @@ impl Replicas {
         self.committed.get(&partition).map_or(Offset(0), |committed| committed.start)
     }
 
+    /// The highest high watermark that a partition has had.
+    pub fn end_of(&self, partition: PartitionId) -> Offset {
+        self.committed.get(&partition).map_or(Offset(0), |committed| committed.end)
+    }
+
     /// The leader epoch that a broker's copy of a partition is in.
     pub fn epoch_at(&self, broker: usize, partition: PartitionId) -> Option<LeaderEpoch> {
         self.seen.get(&(broker, partition)).map(|seen| seen.epoch)

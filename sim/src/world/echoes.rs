@@ -57,7 +57,15 @@ impl World {
     /// A broker sends a request, which may be one that it has sent before and given up: that one arrives later.
     pub(super) fn maybe_repeat(&mut self, broker: usize, id: ConnectionId, frame: &Bytes) {
         let is_repeated = self.repeats_per_mille > 0
-            && matches!(api_of(frame), Some(ApiKey::RaftMessages | ApiKey::AlterPartition))
+            && matches!(
+                api_of(frame),
+                Some(
+                    ApiKey::RaftMessages
+                        | ApiKey::AlterPartition
+                        | ApiKey::AddPartitionsToTxn
+                        | ApiKey::WriteTxnMarkers
+                )
+            )
             && self.fault_rng.chance(self.repeats_per_mille);
         let Some(connection) = self.network.find(id).filter(|_| is_repeated) else { return };
         // No process has this life, so none hears the answer.

@@ -37,7 +37,7 @@ use highwater_wire::ApiKey;
 use crate::broker::Broker;
 use crate::client::{
     Absent, Action, Admin, Client, ClientEvent, Consumer, Context, Garbage, LibraryMember, Member, Producer, Witness,
-    Zombie,
+    Zombie, transactional,
 };
 use crate::clock::SimTime;
 use crate::faults::Death;
@@ -52,6 +52,7 @@ use crate::trace::{Story, Trace};
 use budget::Loss;
 use echoes::Echo;
 use losses::SavedCopy;
+pub(crate) use peers::api_of;
 pub use phases::Phase;
 
 /// Everything that exists in one run.
@@ -393,6 +394,7 @@ fn clients(seed: u64, options: &Options) -> Vec<Box<dyn Client>> {
     if options.has_zombie {
         clients.push(Box::new(Zombie::new(clients.len(), seed, options.producers.len())));
     }
+    clients.extend(options.transactions.iter().flat_map(|options| transactional(seed, brokers, options)));
     options.left_out.iter().for_each(|number| clients[*number] = Box::new(Absent));
     clients
 }

@@ -102,7 +102,7 @@ impl World {
 }
 
 /// The API of a request's frame, which begins with its length.
-pub(super) fn api_of(frame: &[u8]) -> Option<ApiKey> {
+pub(crate) fn api_of(frame: &[u8]) -> Option<ApiKey> {
     const API_KEY_AT: usize = 4;
     ApiKey::try_from(i16::from_be_bytes(*frame[API_KEY_AT..].first_chunk()?)).ok()
 }

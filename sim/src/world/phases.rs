@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::brokers::RESTART_AFTER;
 use super::{Event, World};
-use crate::client::{Auditor, ClientEvent};
+use crate::client::{Auditor, ClientEvent, ledger_auditor};
 use crate::faults::Death;
 
 /// What a run is doing.
@@ -124,7 +124,10 @@ impl World {
         self.enter(phase);
         let client = self.clients.len();
         self.clients.push(Box::new(Auditor::new(client, self.seed, self.brokers.len())));
-        self.set_alarm(client, self.queue.now());
+        self.clients.extend(
+            self.options.transactions.as_ref().map(|options| ledger_auditor(self.seed, self.brokers.len(), options)),
+        );
+        (client..self.clients.len()).for_each(|client| self.set_alarm(client, self.queue.now()));
     }
 
     /// How long a phase may take. Who vanished just before the heal belongs to its group until its session is over, which a

@@ -29,6 +29,8 @@ const TOO_RARE: &[Bug] = &[
     Bug::LackNotTold,
     Bug::CachedRecordsForgotten,
     Bug::ProducersCompactedAway,
+    Bug::CutBelowStart,
+    Bug::MarkersBeforeDecision,
 ];
 
 /// How many times the median number of seeds a bug is searched for without a class of faults.

@@ -25,7 +25,8 @@ pub struct Committed {
     pub start: Offset,
     /// Up to where somebody has asked to delete.
     pub delete_asked: Offset,
-    end: Offset,
+    /// The highest high watermark.
+    pub end: Offset,
     /// The newest epoch in which that grew.
     epoch: LeaderEpoch,
     /// What a leader had deleted before anybody looked at it.
@@ -179,6 +180,7 @@ impl Committed {
         let mut present = Vec::new();
         for batch in Batches(bytes) {
             let (header, bytes) = batch.map_err(|error| ("LogMatching", error.to_string()))?;
+            compacted.has_transactions |= header.is_transactional();
             present.extend_from_slice(&compacted.compare(codecs, (Offset(header.base_offset), &bytes), is_news)?);
             self.batches.entry(header.base_offset).or_insert_with(|| Batch::of(&header, &bytes));
         }
@@ -186,7 +188,11 @@ impl Committed {
         let is_whole = from == seen.log_start && self.era == 0;
         // Who catches up copies what his leader has compacted by records that he gets later.
         let compacted_by = seen.log_end.max(self.end);
-        if is_whole { compacted.judge((from, upto), compacted_by, &present) } else { Ok(()) }
+        if is_whole && !compacted.has_transactions {
+            compacted.judge((from, upto), compacted_by, &present)
+        } else {
+            Ok(())
+        }
     }
 
     /// Whether a copy of a broker is what the newest image takes it for.

@@ -15,6 +15,8 @@ use crate::oracle::batches;
 /// Every record that was ever committed.
 #[derive(Debug, Default)]
 pub struct Compacted {
+    /// Then the latest value of a key depends on what was aborted, which the [ledger](crate::oracle::ledger) knows and judges.
+    pub has_transactions: bool,
     records: BTreeMap<i64, Entry>,
     /// Which of them a batch was found to hold, by its first offset and a hash of its bytes.
     known: BTreeMap<(i64, u64), Rc<[i64]>>,

@@ -1,0 +1,109 @@
+//! The core's own client in a simulated process.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_core::Now;
+use highwater_core::client::{Address, Client as Library, ClientConfig, Completion, Effect, Input, Outbox};
+use highwater_core::ids::ConnectionId;
+use highwater_core::time::{Instant, WallMs};
+
+use super::{Action, ClientEvent, Context};
+use crate::clock::SimTime;
+use crate::rng::Stream;
+
+/// See the [module](self).
+#[derive(Debug)]
+pub struct Process {
+    library: Library,
+    /// What the world calls the library's connections, and the brokers that they go to.
+    connections: BTreeMap<ConnectionId, (ConnectionId, usize)>,
+}
+
+impl Process {
+    /// What such clients have in common.
+    pub fn config(name: &str, brokers: usize, rng: &mut Stream) -> ClientConfig {
+        let address = |broker| Address { host: format!("broker-{}", broker + 1), port: 9092 };
+        ClientConfig {
+            client_id: name.to_owned(),
+            connect_timeout: Duration::from_secs(1),
+            request_timeout: Duration::from_secs(4),
+            call_timeout: Duration::from_secs(20),
+            metadata_age_max: Duration::from_secs(2),
+            create_topics: false,
+            seed: rng.below(u64::MAX),
+            ..ClientConfig::new((0..brokers).map(address).collect())
+        }
+    }
+
+    pub fn start(config: &ClientConfig) -> Self {
+        Self { library: Library::new(config), connections: BTreeMap::new() }
+    }
+
+    pub fn end(self, context: &mut Context<'_>) {
+        context.actions.extend(self.connections.into_values().map(|(id, _)| Action::Close(id)));
+    }
+
+    /// What happens on a connection, in the library's words; none if that is not one of this process.
+    pub fn input_of(&mut self, event: ClientEvent) -> Option<Input> {
+        let own = |id| self.connections.iter().find(|(_, (known, _))| *known == id).map(|(own, _)| *own);
+        match event {
+            ClientEvent::Connected(id) => Some(Input::Connected(own(id)?)),
+            ClientEvent::Frame(id, frame) => Some(Input::Frame(own(id)?, frame)),
+            ClientEvent::Closed(id) => {
+                let own = own(id)?;
+                self.connections.remove(&own);
+                Some(Input::Disconnected(own, "closed by the other end".to_owned()))
+            }
+            ClientEvent::Woken | ClientEvent::Healed | ClientEvent::Quiet => None,
+        }
+    }
+
+    /// Gives the library something, and does what it wants then. A request to a broker that `diverts` takes is not sent, and its
+    /// connection breaks.
+    pub fn give(
+        &mut self,
+        input: Input,
+        mut diverts: impl FnMut(usize, &Bytes) -> bool,
+        context: &mut Context<'_>,
+    ) -> Vec<Completion> {
+        let now = Now { mono: Instant(context.now.0), wall: WallMs(context.now.wall_ms()) };
+        let (mut inputs, mut out) = (vec![input], Outbox::default());
+        while let Some(input) = inputs.pop() {
+            self.library.handle(now, input, &mut out);
+            self.library.check();
+            inputs.extend(out.effects.drain(..).filter_map(|effect| self.carry_out(effect, &mut diverts, context)));
+        }
+        context.actions.extend(self.library.poll_timeout().map(|at| Action::Wake(SimTime(at.0))));
+        out.completions
+    }
+
+    fn carry_out(
+        &mut self,
+        effect: Effect,
+        diverts: &mut impl FnMut(usize, &Bytes) -> bool,
+        context: &mut Context<'_>,
+    ) -> Option<Input> {
+        match effect {
+            Effect::Connect { connection, address } => {
+                // Where there is only one broker, it has no number.
+                let number = address.host.strip_prefix("broker-").map_or(Ok(1), str::parse::<usize>);
+                let broker = number.expect("brokers are called by their numbers") - 1;
+                self.connections.insert(connection, (context.dial(broker), broker));
+            }
+            Effect::Send { connection, frame } => {
+                let (id, broker) = *self.connections.get(&connection)?;
+                if diverts(broker, &frame) {
+                    self.carry_out(Effect::Close { connection }, diverts, context);
+                    return Some(Input::Disconnected(connection, "reset by a proxy".to_owned()));
+                }
+                context.actions.push(Action::Send(id, frame));
+            }
+            Effect::Close { connection } => {
+                context.actions.push(Action::Close(self.connections.remove(&connection)?.0))
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,338 @@
+//! Clients that write in transactions, by the core's own client. Their processes die and stand still, and their requests come late.
+//!
+//! What they write, and what must hold of it, is in the [ledger](crate::oracle::ledger).
+
+mod auditor;
+mod copier;
+mod late;
+mod membership;
+mod straggler;
+mod writer;
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_core::client::{
+    Command, Completion, Input, Isolation, OutOfRange, Target, TransactionStep, TransactionalConfig,
+};
+use highwater_core::ids::{BrokerId, CommandId};
+use highwater_core::metadata::{TRANSACTIONS_TOPIC, coordinator_partition};
+use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig};
+use highwater_wire::records::Record;
+use highwater_wire::{AnyRequest, ApiKey, CreateTopicsRequest, FindCoordinatorRequest};
+
+use self::late::LateRequests;
+use super::process::Process;
+use super::{Action, Client, ClientEvent, Context};
+use crate::clock::SimTime;
+use crate::options::{TransactionOptions, Transactor};
+use crate::oracle::Oracle;
+use crate::oracle::ledger::{BALANCES, Entry, Fate, TOPICS};
+use crate::rng::{Concern, Stream};
+use crate::world::api_of;
+
+/// The name of a call whose answer says nothing that the oracle's image does not.
+const UNHEEDED: CommandId = CommandId(0);
+
+/// The name of every other call: there is one at a time.
+const HEEDED: CommandId = CommandId(1);
+
+/// What a process does, step by step. A step that asks something ends with the answer.
+trait Program: Clone + Debug {
+    /// The id that its transactions have, if the library is to write any.
+    fn transactional_id(&self) -> Option<String>;
+
+    /// What the library is to do next.
+    fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Command>;
+
+    /// Takes what the library tells.
+    ///
+    /// # Errors
+    /// Why the process ends.
+    fn take(&mut self, completion: Completion, scene: &mut Scene<'_>) -> Result<(), String>;
+
+    /// Whether nothing is left to do.
+    fn is_over(&self, scene: &Scene<'_>) -> bool;
+}
+
+/// What a program sees.
+struct Scene<'a> {
+    now: SimTime,
+    stage: Stage,
+    options: &'a TransactionOptions,
+    oracle: &'a mut Oracle,
+    rng: &'a mut Stream,
+    late: &'a mut LateRequests,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    Chaos,
+    Healed,
+    /// No writer writes any more.
+    Quiet,
+}
+
+/// Runs a program in one process after the other.
+#[derive(Debug)]
+struct Runner<P> {
+    name: String,
+    brokers: usize,
+    options: TransactionOptions,
+    rng: Stream,
+    late: LateRequests,
+    /// What each process begins with.
+    fresh: P,
+    program: P,
+    process: Option<Process>,
+    /// When the next step is; none while one waits for its answer.
+    steps_at: Option<SimTime>,
+    stage: Stage,
+    /// The stage in which the world waits for its end.
+    ends_in: Stage,
+    is_over: bool,
+}
+
+/// The clients of a world.
+pub fn transactional(seed: u64, brokers: usize, options: &TransactionOptions) -> Vec<Box<dyn Client>> {
+    let client = |(&number, kind): (&usize, &Transactor)| -> Box<dyn Client> {
+        let world = (Stream::new(seed, Concern::Transactions, 2 + number as u64), brokers, options);
+        match *kind {
+            Transactor::Writer { id } => {
+                Runner::new(format!("writer {number}"), world, writer::Writer::new(id), Stage::Healed)
+            }
+            Transactor::Copier { is_classic } => {
+                Runner::new(format!("copier {number}"), world, copier::Copier::new(number, is_classic), Stage::Quiet)
+            }
+            Transactor::Straggler => {
+                Runner::new("straggler".to_owned(), world, straggler::Straggler::Idle, Stage::Healed)
+            }
+        }
+    };
+    options.clients.iter().map(client).collect()
+}
+
+/// The client that reads back what they have written.
+pub fn ledger_auditor(seed: u64, brokers: usize, options: &TransactionOptions) -> Box<dyn Client> {
+    let world = (Stream::new(seed, Concern::Transactions, 1), brokers, options);
+    let mut runner = Runner::new("ledger's auditor".to_owned(), world, auditor::Auditor::default(), Stage::Quiet);
+    runner.stage = Stage::Quiet;
+    runner
+}
+
+impl<P: Program> Runner<P> {
+    fn new(
+        name: String,
+        (rng, brokers, options): (Stream, usize, &TransactionOptions),
+        program: P,
+        ends_in: Stage,
+    ) -> Box<Self> {
+        Box::new(Self {
+            name,
+            brokers,
+            options: options.clone(),
+            rng,
+            late: LateRequests::default(),
+            fresh: program.clone(),
+            program,
+            process: None,
+            steps_at: Some(SimTime(0)),
+            stage: Stage::Chaos,
+            ends_in,
+            is_over: false,
+        })
+    }
+
+    fn step(&mut self, context: &mut Context<'_>) {
+        self.steps_at = Some(context.now + self.options.think.pick(&mut self.rng));
+        let mishap_per_mille = if self.stage == Stage::Chaos { self.options.mishap_per_mille } else { 0 };
+        let commands = if self.with_scene(context, |program, scene| program.is_over(scene)) {
+            self.is_over = true;
+            return self.end("is done", context);
+        } else if self.process.is_none() {
+            self.start()
+        } else if self.rng.chance(mishap_per_mille) {
+            return self.end("dies", context);
+        } else if self.rng.chance(mishap_per_mille) {
+            self.steps_at = Some(context.now + self.options.timeout * self.rng.between(1, 3) as u32 / 2);
+            return;
+        } else if context
+            .oracle
+            .newest_image()
+            .is_none_or(|image| TOPICS.iter().any(|topic| image.topic(topic).is_none()))
+        {
+            vec![self.create_topics()]
+        } else {
+            self.with_scene(context, P::step)
+        };
+        for command in commands {
+            context.trace.tell(context.now, &self.name, || format!("{command:?}"));
+            self.steps_at.take_if(|_| matches!(command, Command::Call { .. } | Command::Transact(_)));
+            self.give(Input::Command(command), context);
+        }
+    }
+
+    fn start(&mut self) -> Vec<Command> {
+        let mut config = Process::config(&self.name, self.brokers, &mut self.rng);
+        (config.retry_backoff, config.retry_backoff_max) = (Duration::from_millis(20), Duration::from_millis(300));
+        (config.request_timeout, config.call_timeout) = (Duration::from_secs(2), Duration::from_secs(4));
+        (config.consumer.isolation, config.consumer.fetch_wait_max) =
+            (Isolation::ReadCommitted, self.options.think.to / 2);
+        config.consumer.out_of_range = OutOfRange::Fail;
+        config.consumer.partition_bytes_max = self.rng.skewed(200, 100_000) as i32;
+        config.producer.batch_bytes = self.rng.skewed(1, 800) as usize;
+        config.producer.delivery_timeout = Duration::from_millis(self.rng.between(500, 3_000));
+        config.producer.transactional = self.program.transactional_id().map(|id| TransactionalConfig {
+            id,
+            timeout: self.timeout(),
+            bumps_epochs: self.rng.chance(500),
+        });
+        self.process = Some(Process::start(&config));
+        Vec::from_iter(config.producer.transactional.map(|_| Command::Transact(TransactionStep::Start)))
+    }
+
+    /// A time-out that a slow world cannot keep is one of its faults, and is healed with the others.
+    fn timeout(&self) -> Duration {
+        if self.stage == Stage::Chaos { self.options.timeout } else { Duration::from_secs(10) }
+    }
+
+    fn end(&mut self, how: &str, context: &mut Context<'_>) {
+        context.trace.tell(context.now, &self.name, || how.to_owned());
+        if let Some(process) = self.process.take() {
+            process.end(context);
+        }
+        self.program = self.fresh.clone();
+        self.steps_at = (!self.is_over).then(|| context.now + Duration::from_millis(self.rng.skewed(10, 1_000)));
+    }
+
+    fn give(&mut self, input: Input, context: &mut Context<'_>) {
+        let Some(process) = &mut self.process else { return };
+        let (now, per_mille) = (context.now, if self.stage == Stage::Chaos { self.options.late_per_mille } else { 0 });
+        let mut ends_at = None;
+        let diverts = |broker, frame: &Bytes| {
+            if api_of(frame) == Some(ApiKey::EndTxn) && self.rng.chance(per_mille) {
+                let at = ends_at.insert(now + self.options.timeout * self.rng.between(3, 10) as u32 / 10);
+                self.late.hold(*at, broker, frame.clone());
+                return true;
+            }
+            self.late.maybe_divert(now, broker, frame, per_mille, &mut self.rng)
+        };
+        for completion in process.give(input, diverts, context) {
+            if matches!(completion, Completion::Answered { .. } | Completion::Transacted(_)) {
+                self.steps_at = Some(now + self.options.think.pick(&mut self.rng));
+            }
+            if let Completion::Transacted(outcome) = &completion {
+                context.trace.tell(now, &self.name, || format!("is told {outcome:?}"));
+            }
+            if !matches!(completion, Completion::Answered { id: UNHEEDED, .. })
+                && let Err(why) = self.with_scene(context, |program, scene| program.take(completion, scene))
+            {
+                return self.end(&why, context);
+            }
+        }
+        // Others may take its partitions while its offsets are pending. A successor would abort those.
+        if ends_at.is_some() {
+            self.end("dies while its EndTxn is held back", context);
+            self.steps_at = self.steps_at.max(ends_at);
+        }
+    }
+
+    fn with_scene<T>(&mut self, context: &mut Context<'_>, act: impl FnOnce(&mut P, &mut Scene<'_>) -> T) -> T {
+        let Self { program, stage, options, rng, late, .. } = self;
+        act(program, &mut Scene { now: context.now, stage: *stage, options, oracle: context.oracle, rng, late })
+    }
+
+    /// Every record counts on two disks where there are two, as the fault budget needs it.
+    fn create_topics(&self) -> Command {
+        let topics = TOPICS.map(|name| {
+            let configs = [
+                ("cleanup.policy", if name == BALANCES { "compact" } else { "delete" }.to_owned()),
+                ("delete.retention.ms", self.options.markers_stay_ms.to_string()),
+                ("internal.segment.bytes", self.options.segment_bytes.to_string()),
+                ("min.cleanable.dirty.ratio", "0".to_owned()),
+                ("min.insync.replicas", self.brokers.min(2).to_string()),
+                ("retention.ms", "-1".to_owned()),
+            ];
+            let configs =
+                configs.map(|(name, value)| CreatableTopicConfig { name: name.to_owned(), value: Some(value) });
+            CreatableTopic {
+                name: name.to_owned(),
+                num_partitions: self.options.partitions,
+                replication_factor: self.brokers.min(3) as i16,
+                configs: configs.into(),
+                ..Default::default()
+            }
+        });
+        unheeded(CreateTopicsRequest { topics: topics.into(), ..Default::default() })
+    }
+}
+
+impl<P: Program> Client for Runner<P> {
+    fn handle(&mut self, event: ClientEvent, context: &mut Context<'_>) {
+        self.late.handle(&event, context);
+        match event {
+            ClientEvent::Woken => {
+                self.give(Input::Timeout, context);
+                if self.steps_at.is_some_and(|at| at <= context.now) {
+                    self.step(context);
+                }
+            }
+            ClientEvent::Healed => self.stage = Stage::Healed,
+            ClientEvent::Quiet => self.stage = Stage::Quiet,
+            ClientEvent::Connected(_) | ClientEvent::Frame(..) | ClientEvent::Closed(_) => {
+                if let Some(input) = self.process.as_mut().and_then(|process| process.input_of(event)) {
+                    self.give(input, context);
+                }
+            }
+        }
+        context.actions.extend(self.steps_at.into_iter().chain(self.late.next_at()).map(Action::Wake));
+    }
+
+    fn is_done(&self) -> bool {
+        (self.is_over || self.stage < self.ends_in) && self.late.next_at().is_none()
+    }
+
+    fn describe(&self) -> String {
+        format!("{} is at {:?}", self.name, self.program)
+    }
+}
+
+impl Scene<'_> {
+    fn learn(&mut self, transaction: usize, fate: Fate) {
+        let judged = self.oracle.ledger.learn(transaction, fate);
+        self.oracle.note(judged);
+    }
+
+    /// A `read_committed` reader is given a record.
+    fn see(&mut self, record: &Record) -> Entry {
+        let entry = Entry::of(record.value.as_ref());
+        self.learn(entry.transaction, Fate::Committed);
+        entry
+    }
+
+    /// The broker that coordinates a key in one of the two topics.
+    ///
+    /// # Errors
+    /// The call that has the topic made, while there is no such broker.
+    fn coordinator(&self, topic: &str, key: &str) -> Result<BrokerId, Vec<Command>> {
+        let key_type = if topic == TRANSACTIONS_TOPIC {
+            FindCoordinatorRequest::TRANSACTIONS
+        } else {
+            FindCoordinatorRequest::GROUPS
+        };
+        let leader = self
+            .oracle
+            .newest_image()
+            .and_then(|image| image.partition(coordinator_partition(&image, topic, key)?)?.leader);
+        leader.ok_or_else(|| vec![unheeded(FindCoordinatorRequest { key_type, ..Default::default() })])
+    }
+}
+
+fn call(broker: BrokerId, request: impl Into<AnyRequest>) -> Command {
+    Command::Call { id: HEEDED, target: Target::Broker(broker), request: Box::new(request.into()) }
+}
+
+fn unheeded(request: impl Into<AnyRequest>) -> Command {
+    Command::Call { id: UNHEEDED, target: Target::Any, request: Box::new(request.into()) }
+}

@@ -1,0 +1,90 @@
+//! Worlds in which some clients write in transactions.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{Options, Range, Variation};
+use crate::clock::SimTime;
+use crate::faults::{Strike, Whom, Worse};
+use crate::rng::{Concern, Stream};
+
+/// Worlds in a thousand.
+const PER_MILLE: u32 = 200;
+
+/// Those clients, and their topics.
+#[derive(Clone, Debug)]
+pub struct TransactionOptions {
+    /// The clients, by their numbers among these.
+    pub clients: BTreeMap<usize, Transactor>,
+    /// How many partitions each of their topics has.
+    pub partitions: i32,
+    /// How large its segments get.
+    pub segment_bytes: u64,
+    /// How long compaction keeps a marker without records, in milliseconds.
+    pub markers_stay_ms: u64,
+    /// How long a transaction may be open.
+    pub timeout: Duration,
+    /// How long a client thinks between two steps.
+    pub think: Range,
+    /// How often it dies instead of taking a step, and how often it stands still for about a time-out.
+    pub mishap_per_mille: u32,
+    /// How often a request arrives late and on another connection, while its own breaks.
+    pub late_per_mille: u32,
+}
+
+/// What one of them does.
+#[derive(Clone, Copy, Debug)]
+pub enum Transactor {
+    /// It commits and aborts entries of a ledger.
+    Writer {
+        /// Writers with the same number fence each other.
+        id: u64,
+    },
+    /// It copies the ledger, as a member of a group.
+    Copier {
+        /// Whether the group's protocol is the classic one.
+        is_classic: bool,
+    },
+    /// It aborts while its batch is still on the way.
+    Straggler,
+}
+
+impl Options {
+    /// Adds such clients to some worlds. Not where hours pass, and not beside damage: the core's client gives up on a damaged batch.
+    pub(super) fn with_transactions(mut self, seed: u64, variation: &Variation) -> Self {
+        let rng = &mut Stream::new(seed, Concern::Transactions, 0);
+        let is_drawn = rng.chance(PER_MILLE) && variation.kind.is_none();
+        let is_damaged = self.faults.iter().any(|strike| strike.class().is_unseen());
+        if self.is_ageing || is_damaged || !(is_drawn || variation.transactions) {
+            return self;
+        }
+        let mut clients: Vec<_> = (0..rng.between(1, 2)).map(|_| Transactor::Writer { id: rng.below(4) }).collect();
+        clients.extend(vec![Transactor::Copier { is_classic: rng.chance(500) }; rng.between(1, 2) as usize]);
+        clients.extend(rng.chance(400).then_some(Transactor::Straggler));
+        self.transactions = Some(TransactionOptions {
+            clients: clients.into_iter().enumerate().collect(),
+            partitions: rng.between(1, 2) as i32,
+            segment_bytes: rng.skewed(1024, 8192),
+            markers_stay_ms: rng.skewed(1, 5_000),
+            timeout: Duration::from_millis(rng.skewed(200, 4_000)),
+            think: Range::of_millis(10, rng.between(50, 200)),
+            mishap_per_mille: *rng.pick(&[0, 10, 40]),
+            late_per_mille: *rng.pick(&[0, 20, 100]),
+        });
+        self.configure_brokers(&[
+            ("transaction.state.log.num.partitions", rng.between(1, 2)),
+            // A copier that has started must get its partitions before its id is forgotten.
+            ("transactional.id.expiration.ms", rng.skewed(7_000, 100_000)),
+        ]);
+        if self.brokers.len() > 1 && rng.chance(400) {
+            let fault = Worse::Repeat.draw(self.heal_at.since(SimTime(0)), rng);
+            self.faults.insert(0, Strike { at: SimTime(0), whom: Whom::Broker(0), fault });
+        }
+        self
+    }
+
+    /// How many of them there are.
+    pub(super) fn transactors(&self) -> usize {
+        self.transactions.as_ref().map_or(0, |options| options.clients.len())
+    }
+}
