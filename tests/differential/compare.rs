@@ -173,6 +173,9 @@ impl Comparison<'_> {
             let Some(Tree::Text(id)) = element.field("member_id") else { return None };
             return Some(self.ids.members.name(who, id).unwrap_or(id).clone());
         }
+        if let (Some(Tree::Integer(id)), Some(_)) = (element.field("producer_id"), element.field("last_sequence")) {
+            return Some(self.ids.producers.name(who, id).unwrap_or(id).to_string());
+        }
         let keys = ["name", "topic", "topic_name", "group_id", "key", "partition_index", "partition", "index"];
         let more = ["node_id", "broker_id", "api_key", "log_dir", "base_offset", "offset", "batch_index"];
         let named = keys.into_iter().chain(more).find_map(text);
@@ -196,6 +199,9 @@ impl Comparison<'_> {
                 let sorted = |names: &[Tree]| names.iter().map(plain).collect::<BTreeSet<_>>();
                 sorted(left) == sorted(right)
             }
+            ("partitions", Tree::List(left), Tree::List(right)) if path.starts_with("transaction_states[") => {
+                left.len() == right.len() && left.iter().all(|index| right.contains(index))
+            }
             // Which partitions of a topic a member gets is its assignor's affair. How many they are is not.
             ("partitions", Tree::List(left), Tree::List(right)) if path.contains("topic_partitions[") => {
                 left.len() == right.len()
@@ -217,7 +223,9 @@ impl Comparison<'_> {
     /// A value as it is compared and shown.
     fn shown(&self, who: Who, field: &str, value: &Tree) -> String {
         match (field, value) {
-            ("error_code" | "topic_config_error_code", Tree::Integer(code)) => error_name(*code),
+            ("partition_error_code" | "error_code" | "topic_config_error_code", Tree::Integer(code)) => {
+                error_name(*code)
+            }
             ("error_message" | "batch_index_error_message" | "documentation", Tree::Text(text)) => {
                 if text.is_empty() {
                     "null".to_owned()
@@ -244,7 +252,9 @@ impl Comparison<'_> {
 }
 
 /// The fields that may say when the answer was made.
-const TIMES: [&str; 6] = [
+const TIMES: [&str; 8] = [
+    "last_timestamp",
+    "transaction_start_time_ms",
     "timestamp",
     "log_append_time_ms",
     "base_timestamp",

@@ -36,6 +36,8 @@ pub struct Ids {
     pub sessions: Table<i32>,
     /// Of members of groups.
     pub members: Table<String>,
+    /// How many sequences were played before.
+    pub sequence: u32,
     /// The step that is being compared, and how many names it has given.
     step: u32,
     named: u32,
@@ -79,6 +81,11 @@ impl<T: Ord + Clone> Table<T> {
 }
 
 impl Ids {
+    /// Forgets all, for the next sequence.
+    pub fn begin_sequence(&mut self) {
+        *self = Self { sequence: self.sequence + 1, ..Self::default() };
+    }
+
     /// Names from now on follow from this step.
     pub fn begin_step(&mut self, step: u32) {
         (self.step, self.named) = (step, 0);

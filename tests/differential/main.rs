@@ -23,6 +23,7 @@ mod run;
 mod shrink;
 mod side;
 mod step;
+mod transactions;
 mod world;
 
 use std::io;
@@ -77,7 +78,10 @@ fn main() -> Result<ExitCode, Failure> {
         let how = format!("--seed {} --sequence {sequence}", options.seed);
         let mut dice = Dice::new(options.seed.wrapping_mul(1_000_003).wrapping_add(sequence));
         run.play_sequence(&how, |model, number| {
-            (number < options.steps).then(|| generate::step(&mut dice, model, &served, number))
+            (number < options.steps).then(|| match sequence % 4 {
+                3 => model.transactional.step(&mut dice, number),
+                _ => generate::step(&mut dice, model, &served, number),
+            })
         })?;
         if options.sequence.is_some() || run.findings.requests >= options.requests {
             break;

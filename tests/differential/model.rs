@@ -21,6 +21,8 @@ pub struct Model {
     pub deleted: Vec<Uuid>,
     /// Producers that were given an id.
     pub producers: Vec<Producer>,
+    /// Those with a transactional id.
+    pub transactional: crate::transactions::Producers,
     /// Open fetch sessions: id, the epoch that comes next, and whether they name topics by id.
     pub sessions: Vec<Session>,
     /// Groups with what they have of members.
@@ -141,6 +143,7 @@ impl Model {
 
     /// Takes note of what Kafka has answered.
     pub fn learn(&mut self, step: &Step, response: &AnyResponse, ids: &Ids) {
+        self.transactional.learn(&step.request, response, ids);
         let topic_name = |id: &Uuid| ids.topics.name(Who::Kafka, id).copied().filter(|id| *id != Uuid::ZERO);
         match (&step.request, response) {
             (AnyRequest::CreateTopics(request), AnyResponse::CreateTopics(response)) if !request.validate_only => {

@@ -171,6 +171,11 @@ fn changes_state(step: &Step) -> bool {
                 | ApiKey::IncrementalAlterConfigs
                 | ApiKey::DeleteRecords
                 | ApiKey::InitProducerId
+                | ApiKey::AddPartitionsToTxn
+                | ApiKey::AddOffsetsToTxn
+                | ApiKey::TxnOffsetCommit
+                | ApiKey::EndTxn
+                | ApiKey::WriteTxnMarkers
         ),
     }
 }

@@ -19,13 +19,13 @@ use highwater_wire::records::{BatchBuilder, Compression, Record};
 use highwater_wire::testing::Tree;
 use highwater_wire::{AnyRequest, AnyResponse, ErrorCode, Records};
 
-use crate::cleaning;
 use crate::compare::compare;
 use crate::generate::BROKER_KEYS;
 use crate::ids::{Ids, Who};
 use crate::run::{Brokers, Outcome};
 use crate::side::{Answer, Side};
 use crate::step::Step;
+use crate::{cleaning, transactions};
 
 /// A topic that only the settling uses; it outlives the sequences.
 pub const BARRIER: &str = "barrier";
@@ -57,6 +57,7 @@ impl World {
         for side in [&mut world.kafka, &mut world.highwater] {
             wait_for_producer_ids(side)?;
             cleaning::wait_for_coordinators(side)?;
+            transactions::wait_for_coordinator(side)?;
             make_barrier(side)?;
         }
         world.settle()?;
@@ -102,6 +103,7 @@ impl World {
 impl Brokers for World {
     fn reset(&mut self) -> io::Result<()> {
         for side in [&mut self.kafka, &mut self.highwater] {
+            transactions::abort_all(side)?;
             cleaning::remove_groups(side)?;
             let clear = |name: &str| AlterConfigsResource {
                 resource_type: 4,
@@ -123,7 +125,7 @@ impl Brokers for World {
             }
         }
         self.settle()?;
-        self.ids = Ids::default();
+        self.ids.begin_sequence();
         Ok(())
     }
 
@@ -149,6 +151,9 @@ impl Brokers for World {
         }
         if asks > 0 || (changes_metadata(step) && (has_success(&kafka) || has_success(&highwater))) {
             self.settle()?;
+        }
+        if matches!(step.request, AnyRequest::EndTxn(_) | AnyRequest::InitProducerId(_)) {
+            [&mut self.kafka, &mut self.highwater].into_iter().try_for_each(transactions::wait_for_markers)?;
         }
         let mut ends = Vec::new();
         if step.is_silent() {

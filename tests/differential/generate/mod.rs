@@ -184,6 +184,15 @@ impl Draw<'_> {
             | ApiKey::DrainBroker
             | ApiKey::BrokerRegistration
             | ApiKey::BrokerHeartbeat
+            | ApiKey::AddPartitionsToTxn
+            | ApiKey::AddOffsetsToTxn
+            | ApiKey::TxnOffsetCommit
+            | ApiKey::EndTxn
+            | ApiKey::WriteTxnMarkers
+            | ApiKey::DescribeProducers
+            | ApiKey::DescribeTransactions
+            | ApiKey::ListTransactions
+            | ApiKey::UpdateFeatures
             | ApiKey::AddRaftVoter
             | ApiKey::RemoveRaftVoter => unreachable!("an API without a weight is not drawn"),
         }
