@@ -14,10 +14,10 @@ KAFKA_VERSION=$(sed -n 's:.*<kafka.version>\(.*\)</kafka.version>.*:\1:p' "$KAFK
 kafka_jars() {
   local libs=${XDG_CACHE_HOME:-$HOME/.cache}/highwater/kafka-$KAFKA_VERSION
   KAFKA_CLASSPATH="$libs/*"
-  [ -e "$libs/.complete" ] && return
+  cmp -s "$KAFKA_HOME/pom.xml" "$libs/.complete" && return
   mkdir -p "$libs"
   mvn -q -B -f "$KAFKA_HOME/pom.xml" dependency:copy-dependencies -DoutputDirectory="$libs" >&2
-  touch "$libs/.complete"
+  cp "$KAFKA_HOME/pom.xml" "$libs/.complete"
 }
 
 # shellcheck disable=SC2086 # flags are words
