@@ -49,10 +49,10 @@ class Broker:
     def topic(self, action, name, *more):
         java("org.apache.kafka.tools.TopicCommand", "--bootstrap-server", self.address, action, "--topic", name, *more)
 
-    def produce(self, topic, count):
+    def produce(self, topic, count, *flags):
         before = self.cpu_s()
         printed = java("org.apache.kafka.tools.ProducerPerformance", "--bootstrap-server", self.address, "--topic", topic,
-                       "--num-records", count, "--record-size", RECORD_BYTES, "--throughput", "-1",
+                       "--num-records", count, "--record-size", RECORD_BYTES, "--throughput", "-1", *flags,
                        "--command-property", "acks=all", "batch.size=65536", "linger.ms=5")
         last = printed.strip().splitlines()[-1]
         sent, rate, p99 = re.search(r"(\d+) records sent.*\((\S+) MB/sec\).* (\d+) ms 99th", last).groups()
@@ -65,11 +65,19 @@ class Broker:
         size, seconds = java(HERE / "Consume.java", self.address, topic, PARTITIONS, count).split()
         return {"consume MB/s": int(size) / MB / float(seconds), "consume CPU s/GB": (self.cpu_s() - before) / (int(size) / GB)}
 
-    def round(self, number, count):
+    def write_and_read(self, topic, count):
+        return self.produce(topic, count) | self.consume(topic, count)
+
+    def transact(self, topic, count):
+        measured = self.produce(topic, count, "--transactional-id", topic, "--transaction-duration-ms", 100)
+        commit, whole = java(HERE / "Commits.java", self.address, topic, PARTITIONS).split()
+        return measured | {"commit ms": float(commit), "transaction ms": float(whole)}
+
+    def round(self, number, count, work):
         os.sync()
         topic = f"compare-{number}"
         self.topic("--create", topic, "--partitions", PARTITIONS)
-        measured = self.produce(topic, count) | self.consume(topic, count) | {"RSS MiB": self.rss_mib()}
+        measured = work(self, topic, count) | {"RSS MiB": self.rss_mib()}
         self.topic("--delete", topic)
         return measured
 
@@ -115,15 +123,16 @@ def main():
     parser.add_argument("--records", type=int, default=1_000_000)
     parser.add_argument("--json", type=Path)
     parser.add_argument("--check", action="store_true")
+    parser.add_argument("--transactions", dest="work", action="store_const", const=Broker.transact, default=Broker.write_and_read)
     parser.add_argument("broker", nargs=2, type=Broker)
     options = parser.parse_args()
 
     touch_memory()
     for broker in options.broker:
-        broker.round("warm-up", options.records // 4)
+        broker.round("warm-up", options.records // 4, options.work)
     rounds = []
     for number in range(options.pairs):
-        rounds.append([broker.round(number, options.records) for broker in options.broker])
+        rounds.append([broker.round(number, options.records, options.work) for broker in options.broker])
         print(f"pair {number + 1} of {options.pairs} measured", file=sys.stderr)
     ratios = show(options.broker, rounds)
     failures = list(missed(ratios, rounds))
