@@ -78,6 +78,9 @@ pub enum ConnectionInput {
         listener: usize,
         /// The other end.
         peer: IpAddr,
+        /// The subject of the certificate that the other end has proved to be its own, as RFC 2253 writes it. A connection with
+        /// TLS is opened when its handshake has ended.
+        certificate: Option<String>,
     },
     /// One whole request frame, without its length prefix.
     Frame(Bytes),

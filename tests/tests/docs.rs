@@ -7,7 +7,9 @@
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
-use highwater_core::config::{BROKER_KEYS, Check, GROUP_KEYS, KEPT_KEYS, Key, TOPIC_KEYS, Update};
+use highwater_core::config::{
+    ACCESS_KEYS, BROKER_KEYS, Check, GROUP_KEYS, KEPT_KEYS, Key, TLS_KEYS, TOPIC_KEYS, Update,
+};
 use highwater_core::gateway::served;
 use highwater_wire::ApiKey;
 
@@ -23,9 +25,14 @@ fn the_table_of_served_apis_is_what_the_gateway_serves() {
 
 #[test]
 fn the_tables_of_keys_are_what_can_be_configured() {
-    for (heading, keys) in
-        [("Brokers", BROKER_KEYS), ("Kept without effect", KEPT_KEYS), ("Topics", TOPIC_KEYS), ("Groups", GROUP_KEYS)]
-    {
+    for (heading, keys) in [
+        ("Brokers", BROKER_KEYS),
+        ("TLS", TLS_KEYS),
+        ("Logins and rights", ACCESS_KEYS),
+        ("Kept without effect", KEPT_KEYS),
+        ("Topics", TOPIC_KEYS),
+        ("Groups", GROUP_KEYS),
+    ] {
         let rows: String = keys.iter().filter(|key| !key.internal).map(key_row).collect();
         let head = format!(
             "## {heading}\n\n| key | default | values | while it runs | what it is for |\n|---|---|---|---|---|\n"

@@ -4,16 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::broker_keys::{ALIASES, BROKER_KEYS, RACK_AWARE_SELECTOR, broker_key};
+use highwater_security::HIDDEN;
+
+use super::broker_keys::{ALIASES, RACK_AWARE_SELECTOR, acted_on, broker_key};
 use super::error::{ConfigError, ConfigErrors, Refusal, nearest};
 use super::group::check_group_defaults;
-use super::key::Value;
+use super::key::{Key, Value};
 use super::layers::{Layers, effective};
 use super::listener::{Listener, parse_listeners};
+use super::listener_keys::{self, ListenerKey};
 use super::reader::{Reader, known};
 use super::topic::TopicDefaults;
 use super::topic_keys::topic_key;
-use super::{Configs, CoordinatorTopicConfig, TransactionConfig};
+use super::{AccessConfig, Configs, CoordinatorTopicConfig, TlsConfig, TransactionConfig};
 use crate::client::Address;
 use crate::config::{CleanerConfig, ConsumerGroupConfig, FetcherConfig, GroupConfig, MemberTimes, MigrationPolicy};
 use crate::ids::BrokerId;
@@ -53,6 +56,10 @@ pub struct BrokerConfig {
     pub cluster_id: Option<String>,
     /// `listeners`, with what `advertised.listeners` says about each; never empty.
     pub listeners: Vec<Listener>,
+    /// The `ssl.*` keys of each listener that is encrypted, by its name.
+    pub tls: BTreeMap<String, TlsConfig>,
+    /// Who gets in, and what they may do.
+    pub access: AccessConfig,
     /// Whether `process.roles` has `broker`: the node holds partitions and serves clients.
     pub is_broker: bool,
     /// Whether `process.roles` has `controller`: the node may vote.
@@ -131,7 +138,7 @@ pub struct BrokerConfig {
     pub replica_lag_time_max: Duration,
     /// Whether `replica.selector.class` is the one that goes by racks.
     pub replica_selector_is_rack_aware: bool,
-    /// What was set, by key, as it was written.
+    /// What was set, by key, as it was written; a secret is there without its value.
     pub settings: Configs,
 }
 
@@ -216,7 +223,14 @@ impl BrokerConfig {
         let is_internal = |listener: &&Listener| listener.name.eq_ignore_ascii_case(&inter_broker_listener_name);
         let mut bootstrap_servers = bootstrap_servers(&read)?;
         bootstrap_servers.retain(|server| !listeners.iter().filter(is_internal).any(|own| own.is_at(server)));
+        listener_keys::check_names(&settings, &listeners)?;
+        let mut tls = BTreeMap::new();
+        for listener in listeners.iter().filter(|listener| listener.protocol.is_encrypted()) {
+            tls.insert(listener.name.clone(), TlsConfig::read(&listener_keys::reader(&settings, &listener.name))?);
+        }
         let config = Self {
+            tls,
+            access: AccessConfig::read(&settings, &listeners)?,
             node_id: BrokerId(read.integer("node.id")),
             rack: read.maybe_text("broker.rack"),
             is_broker: read.list("process.roles").iter().any(|role| role == "broker"),
@@ -274,10 +288,9 @@ impl BrokerConfig {
             replica_lag_time_max: Duration::from_millis(read.integer("replica.lag.time.max.ms")),
             replica_selector_is_rack_aware: read.maybe_text("replica.selector.class").as_deref()
                 == Some(RACK_AWARE_SELECTOR),
-            // Without any pause a shard that has nothing to compact would do nothing else.
             settings: Configs::new(),
         };
-        let config = Self { settings, ..config };
+        let config = Self { settings: without_secrets(settings), ..config };
         config.refuse_what_cannot_work()?;
         Ok(config)
     }
@@ -385,16 +398,30 @@ fn canonical(name: &str) -> &str {
 /// # Errors
 /// If there is no such key or it does not take the value.
 pub fn check_broker_value(name: &str, value: &str) -> Result<(), Refusal> {
-    let Some(key) = broker_key(name) else {
+    let Some(key) = key_of(name) else {
         return Err(Refusal::UnknownKey { key: name.to_owned(), nearest: nearest_broker_key(name) });
     };
-    key.parse(value).map(drop).map_err(|reason| invalid(name, value, reason))
+    let shown = if key.is_sensitive() { HIDDEN } else { value };
+    key.parse(value).map(drop).map_err(|reason| invalid(name, shown, reason))
+}
+
+/// The key that a name sets, for all listeners or for one.
+pub fn key_of(name: &str) -> Option<&'static Key> {
+    broker_key(name).or_else(|| Some(ListenerKey::parse(name)?.key))
+}
+
+/// Settings are shown and printed. What needs a secret has its own copy by now, which is not.
+fn without_secrets(mut settings: Configs) -> Configs {
+    for (_, value) in settings.iter_mut().filter(|(name, _)| key_of(name).is_some_and(Key::is_sensitive)) {
+        HIDDEN.clone_into(value);
+    }
+    settings
 }
 
 /// A topic's key written by mistake is answered with the broker's key that gives topics their default.
 fn nearest_broker_key(name: &str) -> Option<String> {
     let synonym = topic_key(name).and_then(|key| key.synonyms.first()).map(|synonym| synonym.key);
-    synonym.or_else(|| nearest(name, BROKER_KEYS.iter().map(|key| key.name))).map(str::to_owned)
+    synonym.or_else(|| nearest(name, acted_on().map(|key| key.name))).map(str::to_owned)
 }
 
 fn listeners<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> Result<Vec<Listener>, Refusal> {
@@ -466,7 +493,7 @@ fn migration_policy(name: &str) -> MigrationPolicy {
     }
 }
 
-fn invalid(key: &str, value: &str, reason: String) -> Refusal {
+pub(super) fn invalid(key: &str, value: &str, reason: String) -> Refusal {
     Refusal::InvalidValue { key: key.to_owned(), value: value.to_owned(), reason }
 }
 

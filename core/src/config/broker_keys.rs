@@ -1,7 +1,9 @@
 //! The keys of a broker.
 
+use super::access_keys::ACCESS_KEYS;
 use super::kept_keys::KEPT_KEYS;
 use super::key::{self, Check, Key, Kind};
+use super::tls_keys::TLS_KEYS;
 
 const MAX_INT: &str = "2147483647";
 const MAX_LONG: &str = "9223372036854775807";
@@ -310,9 +312,9 @@ pub const BROKER_KEYS: &[Key] = &[
     Key::new(
         "listener.security.protocol.map",
         Kind::String,
-        Some("PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT"),
+        Some("PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL,INTERNAL:PLAINTEXT"),
         Check::Any,
-        "What is spoken on each listener, as NAME:PROTOCOL pairs. This version speaks PLAINTEXT only.",
+        "What is spoken on each listener, as NAME:PROTOCOL pairs: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.",
     )
     .read_only(),
     Key::new(
@@ -802,7 +804,12 @@ pub(super) const ALIASES: &[(&str, &str)] = &[("broker.id", "node.id"), ("log.di
 
 /// The key with this name.
 pub fn broker_key(name: &str) -> Option<&'static Key> {
-    key::find(BROKER_KEYS, name).or_else(|| key::find(KEPT_KEYS, name))
+    [BROKER_KEYS, TLS_KEYS, ACCESS_KEYS, KEPT_KEYS].into_iter().find_map(|keys| key::find(keys, name))
+}
+
+/// The keys that Highwater acts on, table by table.
+pub(super) fn acted_on() -> impl Iterator<Item = &'static Key> {
+    BROKER_KEYS.iter().chain(TLS_KEYS).chain(ACCESS_KEYS)
 }
 
 fn positive(text: &str) -> Result<(), String> {
@@ -836,8 +843,10 @@ mod tests {
 
     #[test]
     fn names_are_sorted_and_defaults_are_valid() {
-        assert!(BROKER_KEYS.is_sorted_by(|left, right| left.name < right.name));
-        for key in BROKER_KEYS {
+        for keys in [BROKER_KEYS, TLS_KEYS, ACCESS_KEYS] {
+            assert!(keys.is_sorted_by(|left, right| left.name < right.name));
+        }
+        for key in acted_on() {
             assert!(key.default.is_none_or(|default| key.parse(default).is_ok()), "{}", key.name);
             assert!(key.documentation().ends_with('.'), "{}", key.name);
         }

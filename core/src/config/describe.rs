@@ -4,7 +4,7 @@ use highwater_wire::create_topics::CreatableTopicConfigs;
 use highwater_wire::describe_configs::{DescribeConfigsResourceResult, DescribeConfigsSynonym};
 
 use super::Configs;
-use super::broker_keys::{BROKER_KEYS, broker_key};
+use super::broker_keys::{acted_on, broker_key};
 use super::group_keys::GROUP_KEYS;
 use super::kept_keys::KEPT_KEYS;
 use super::key::{Key, Update, Value};
@@ -60,7 +60,7 @@ pub fn broker_rows(broker: &Layers<'_>, detail: Detail<'_>) -> Vec<DescribeConfi
     // What has no effect is of interest only where somebody has set it.
     let is_set =
         |key: &&'static Key| broker.broker_settings(key).iter().any(|setting| setting.source != Source::Default);
-    let keys = BROKER_KEYS.iter().chain(KEPT_KEYS.iter().filter(is_set)).filter(|key| detail.wants(key));
+    let keys = acted_on().chain(KEPT_KEYS.iter().filter(is_set)).filter(|key| detail.wants(key));
     keys.map(|key| row(key, &broker.broker_settings(key), detail)).collect()
 }
 

@@ -4,19 +4,47 @@ use std::collections::BTreeMap;
 
 use crate::client;
 
-/// What is spoken on a listener.
+/// What is spoken on a listener, with the code that broker registrations carry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SecurityProtocol {
     /// Neither encryption nor authentication.
-    Plaintext,
+    Plaintext = 0,
+    /// TLS. A client is who its certificate says, if it shows one.
+    Ssl = 1,
+    /// SASL without encryption.
+    SaslPlaintext = 2,
+    /// SASL inside TLS.
+    SaslSsl = 3,
 }
 
 impl SecurityProtocol {
-    /// Kafka's code, as broker registrations carry it.
+    /// Kafka's names, in the order of the codes.
+    pub const NAMES: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
+
+    /// The protocol of this name, in any case.
+    pub fn named(name: &str) -> Option<Self> {
+        let all = [Self::Plaintext, Self::Ssl, Self::SaslPlaintext, Self::SaslSsl];
+        all.into_iter().find(|protocol| protocol.name().eq_ignore_ascii_case(name))
+    }
+
+    /// Kafka's name.
+    pub fn name(self) -> &'static str {
+        Self::NAMES[self as usize]
+    }
+
+    /// Kafka's code.
     pub fn code(self) -> i16 {
-        match self {
-            Self::Plaintext => 0,
-        }
+        self as i16
+    }
+
+    /// Whether it runs inside TLS.
+    pub fn is_encrypted(self) -> bool {
+        matches!(self, Self::Ssl | Self::SaslSsl)
+    }
+
+    /// Whether a connection logs in by SASL before anything else.
+    pub fn has_sasl(self) -> bool {
+        matches!(self, Self::SaslPlaintext | Self::SaslSsl)
     }
 }
 
@@ -91,11 +119,8 @@ fn parse_listener(
     protocols: &Protocols,
 ) -> Result<Listener, String> {
     let Address { name, host, port } = parse_address(element)?;
-    let protocol = match protocols.get(&name) {
-        Some(Ok(protocol)) => *protocol,
-        Some(Err(other)) => return Err(format!("asks for {other} on {name}; this version speaks PLAINTEXT only")),
-        None => return Err(format!("names {name}, which is not in listener.security.protocol.map")),
-    };
+    let missing = || format!("names {name}, which is not in listener.security.protocol.map");
+    let protocol = *protocols.get(&name).ok_or_else(missing)?;
     let (advertised_host, advertised_port) = match advertised.get(&name) {
         Some(address) => (address.host.clone(), address.port),
         None if is_wildcard(&host) => (String::new(), port),
@@ -138,18 +163,16 @@ fn parse_address(element: &str) -> Result<Address, String> {
     Ok(Address { name: name.to_ascii_uppercase(), host: host.to_owned(), port })
 }
 
-/// What is spoken on the listeners of each name; the name of the protocol where that is not spoken here.
-type Protocols = BTreeMap<String, Result<SecurityProtocol, String>>;
+/// What is spoken on the listeners of each name.
+type Protocols = BTreeMap<String, SecurityProtocol>;
 
 fn parse_protocols(map: &str) -> Result<Protocols, String> {
     let mut protocols = BTreeMap::new();
     for pair in map.split(',').map(str::trim).filter(|pair| !pair.is_empty()) {
         let (name, protocol) =
             pair.split_once(':').ok_or_else(|| format!("holds {pair:?}, which is not NAME:PROTOCOL"))?;
-        let spoken = match protocol.eq_ignore_ascii_case("PLAINTEXT") {
-            true => Ok(SecurityProtocol::Plaintext),
-            false => Err(protocol.to_owned()),
-        };
+        let unknown = || format!("holds {protocol:?}, which is none of {}", SecurityProtocol::NAMES.join(", "));
+        let spoken = SecurityProtocol::named(protocol).ok_or_else(unknown)?;
         if protocols.insert(name.to_ascii_uppercase(), spoken).is_some() {
             return Err(format!("must not name {name} twice"));
         }
@@ -194,7 +217,6 @@ mod tests {
         check("PLAINTEXT://::1:9092", "", "listeners", "holds \"PLAINTEXT://::1:9092\", which is not NAME://HOST:PORT");
         check("PLAINTEXT://h:65536", "", "listeners", "holds \"PLAINTEXT://h:65536\", which is not NAME://HOST:PORT");
         check("SSL://h:1", "", "listeners", "names SSL, which is not in listener.security.protocol.map");
-        check("SAFE://h:1", "", "listeners", "asks for SSL on SAFE; this version speaks PLAINTEXT only");
         check("PLAINTEXT://h:1,OUTSIDE://h:1", "", "listeners", "must not name h:1 twice");
         check("", "", "listeners", "must name at least one address");
         check("PLAINTEXT://h:1", "OUTSIDE://h:1", "advertised.listeners", "names OUTSIDE, which is not in listeners");

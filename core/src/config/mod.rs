@@ -13,6 +13,8 @@
 //! Deliberately absent: keys of what Highwater does not do. They are refused, so that nobody relies on them in vain;
 //! the few topic keys that are kept although they have no effect say so.
 
+mod access;
+mod access_keys;
 mod amount;
 mod broker;
 mod broker_keys;
@@ -24,12 +26,17 @@ mod kept_keys;
 mod key;
 mod layers;
 mod listener;
+mod listener_keys;
 mod machines;
 mod reader;
+mod tls;
+mod tls_keys;
 mod topic;
 mod topic_keys;
 
-pub use broker::{BrokerConfig, LogFormat, LogLevel, check_broker_value};
+pub use access::{AccessConfig, LoginConfig};
+pub use access_keys::ACCESS_KEYS;
+pub use broker::{BrokerConfig, LogFormat, LogLevel, check_broker_value, key_of};
 pub use broker_keys::{BROKER_KEYS, broker_key};
 pub use error::{ConfigError, ConfigErrors, Refusal};
 pub use group::{check_group_configs, check_group_value, resolve_group};
@@ -42,6 +49,8 @@ pub use machines::{
     CleanerConfig, ConsumerGroupConfig, CoordinatorTopicConfig, FetcherConfig, GroupConfig, MemberTimes,
     MigrationPolicy, TransactionConfig,
 };
+pub use tls::{ClientAuth, TlsConfig};
+pub use tls_keys::TLS_KEYS;
 pub use topic::{
     CleanupPolicy, CompressionType, Flush, ThrottledReplicas, TopicConfig, TopicDefaults, check_topic_configs,
     check_topic_value,

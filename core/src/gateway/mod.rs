@@ -129,7 +129,7 @@ impl Gateway {
     /// Takes what happened on a connection.
     pub fn handle_connection(&mut self, now: Now, id: ConnectionId, input: ConnectionInput, out: &mut Outbox) {
         match input {
-            ConnectionInput::Opened { listener, peer } => {
+            ConnectionInput::Opened { listener, peer, .. } => {
                 let principal = if self.config.is_internal(listener) { Principal::Broker } else { Principal::Client };
                 let mut connection = Connection::new(id, listener, peer, principal);
                 let is_early = !self.is_adopted && principal == Principal::Client;

@@ -97,7 +97,7 @@ impl World {
         self.sync_all();
         assert!(self.events.contains(&Event::Ready), "recovery ends with its first sync");
         let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);
-        self.handle(Input::Connection(CLIENT, ConnectionInput::Opened { listener: 0, peer }));
+        self.handle(Input::Connection(CLIENT, ConnectionInput::Opened { listener: 0, peer, certificate: None }));
     }
 
     /// Stops the process without any warning and starts it again on the same files.
@@ -430,7 +430,7 @@ fn a_long_poll_is_answered_when_records_become_visible() {
         world.now,
         Input::Connection(
             ConnectionId(2),
-            ConnectionInput::Opened { listener: 0, peer: IpAddr::V4(Ipv4Addr::LOCALHOST) },
+            ConnectionInput::Opened { listener: 0, peer: IpAddr::V4(Ipv4Addr::LOCALHOST), certificate: None },
         ),
         &mut world.out,
     );
@@ -487,7 +487,7 @@ fn a_client_that_goes_away_leaves_no_watch_behind() {
     world.asked.clear();
     world.handle(Input::Connection(
         CLIENT,
-        ConnectionInput::Opened { listener: 0, peer: IpAddr::V4(Ipv4Addr::LOCALHOST) },
+        ConnectionInput::Opened { listener: 0, peer: IpAddr::V4(Ipv4Addr::LOCALHOST), certificate: None },
     ));
     world.append(0, &["a"]);
     world.advance(Duration::from_secs(20));

@@ -75,7 +75,7 @@ impl Connections {
         };
         let link = Rc::new(Link::new());
         self.open.links.borrow_mut().insert(id, Rc::clone(&link));
-        self.frames.push(id, ConnectionInput::Opened { listener, peer });
+        self.frames.push(id, ConnectionInput::Opened { listener, peer, certificate: None });
         let connection = Connection {
             id,
             socket,

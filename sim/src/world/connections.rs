@@ -46,7 +46,7 @@ impl World {
         }
         let shard = ShardId(self.process_rng.between(1, u64::from(self.brokers[broker].shards)) as u16);
         connection.accepted = Some((self.brokers[broker].life, shard));
-        let opened = ConnectionInput::Opened { listener, peer: IpAddr::V4(Ipv4Addr::LOCALHOST) };
+        let opened = ConnectionInput::Opened { listener, peer: IpAddr::V4(Ipv4Addr::LOCALHOST), certificate: None };
         self.push_input(broker, shard, Input::Connection(id, opened));
         self.say(id, OnConnection::Connected);
     }

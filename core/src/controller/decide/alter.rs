@@ -14,8 +14,8 @@ use super::draft::Draft;
 use super::topics::{check_topic_name, named_twice};
 use super::transition::settle;
 use crate::config::{
-    Configs, Flush, Key, Kind, Refusal, Update, broker_key, check_broker_value, check_group_configs, check_group_value,
-    check_topic_configs, check_topic_value, describe, group_key, topic_key,
+    Configs, Flush, Key, Kind, Refusal, Update, check_broker_value, check_group_configs, check_group_value,
+    check_topic_configs, check_topic_value, describe, group_key, key_of, topic_key,
 };
 use crate::controller::error::ApiError;
 use crate::ids::{BrokerId, TopicId};
@@ -229,7 +229,7 @@ impl Owner<'_> {
             }
             Self::Broker(_) => {
                 for (name, value) in changed {
-                    let is_read_only = broker_key(name).is_some_and(|key| key.update == Update::ReadOnly);
+                    let is_read_only = key_of(name).is_some_and(|key| key.update == Update::ReadOnly);
                     if is_read_only {
                         return Err(invalid_request(format!("{name} can change only when the broker starts")));
                     }
@@ -282,7 +282,7 @@ fn find_owner<'a>(image: &Image, resource_type: i8, name: &'a str) -> Result<Own
 fn list_key(owner: Owner<'_>, name: &str) -> Result<&'static Key, ApiError> {
     let key = match owner {
         Owner::Topic(_) | Owner::MissingTopic => topic_key(name),
-        Owner::Broker(_) => broker_key(name),
+        Owner::Broker(_) => key_of(name),
         Owner::Group(_) => group_key(name),
     };
     key.filter(|key| key.kind == Kind::List).ok_or_else(|| {

@@ -293,7 +293,7 @@ fn a_member_outlives_its_connection_until_its_session_ends() {
     world.asked.clear();
     world.handle(Input::Connection(CLIENT, ConnectionInput::Closed));
     let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);
-    world.handle(Input::Connection(CLIENT, ConnectionInput::Opened { listener: 0, peer }));
+    world.handle(Input::Connection(CLIENT, ConnectionInput::Opened { listener: 0, peer, certificate: None }));
     let members = |world: &mut World| {
         world.send(DescribeGroupsRequest { groups: vec!["g".to_owned()], ..Default::default() }, 5);
         let Some(AnyResponse::DescribeGroups(response)) = world.answers.pop() else { panic!("no answer") };

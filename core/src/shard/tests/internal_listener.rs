@@ -11,7 +11,7 @@ fn world() -> World {
     world.controller_decides(Request::Found { cluster_id: "test".to_owned(), founder: None });
     world.start();
     let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);
-    world.handle(Input::Connection(PEER, ConnectionInput::Opened { listener: 1, peer }));
+    world.handle(Input::Connection(PEER, ConnectionInput::Opened { listener: 1, peer, certificate: None }));
     world
 }
 

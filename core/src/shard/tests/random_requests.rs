@@ -37,7 +37,7 @@ fn ask(world: &mut World, api: ApiKey, version: i16, seed: u64) {
 fn reconnect(world: &mut World) {
     world.handle(Input::Connection(CLIENT, ConnectionInput::Closed));
     let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);
-    world.handle(Input::Connection(CLIENT, ConnectionInput::Opened { listener: 0, peer }));
+    world.handle(Input::Connection(CLIENT, ConnectionInput::Opened { listener: 0, peer, certificate: None }));
 }
 
 #[test]

@@ -1,0 +1,12 @@
+//! Who somebody is, and what they may do: SASL exchanges, principals, access control lists.
+//!
+//! Nothing in here has a clock, a socket or entropy: time and random bytes are arguments. So the broker's core can use all of it, and a
+//! simulated login repeats bit for bit.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod mapping;
+mod secret;
+
+pub use mapping::MappingRules;
+pub use secret::{HIDDEN, Secret};

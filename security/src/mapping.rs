@@ -1,0 +1,146 @@
+//! From the subject of a certificate to the name of a user: `ssl.principal.mapping.rules`.
+//!
+//! Rules stand between commas, and the first that matches the whole subject counts. `RULE:^CN=([^,]*),OU=shop$/$1/L` makes
+//! `alice` of `CN=Alice,OU=shop`; `DEFAULT` takes any subject as it is.
+//!
+//! Source: KIP-371. Deliberately absent: look-around and back-references, which Java's expressions have.
+
+use regex_lite::{Captures, Regex};
+
+/// See the [module](self).
+#[derive(Clone, Debug)]
+pub struct MappingRules {
+    text: String,
+    rules: Vec<Rule>,
+}
+
+#[derive(Clone, Debug)]
+enum Rule {
+    Default,
+    Replace { pattern: Regex, replacement: String, case: Case },
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Case {
+    Kept,
+    Lower,
+    Upper,
+}
+
+impl MappingRules {
+    /// Reads a list of rules.
+    ///
+    /// # Errors
+    /// What is wrong, as the end of a sentence that starts with the list.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let (mut rules, mut rest) = (Vec::new(), text.trim());
+        while !rest.is_empty() {
+            let (rule, behind) = Rule::parse(rest)?;
+            rules.push(rule);
+            rest = match behind.trim_start() {
+                "" => "",
+                more => more.strip_prefix(',').ok_or(format!("lacks a comma before {more:?}"))?.trim_start(),
+            };
+        }
+        if rules.is_empty() {
+            rules.push(Rule::Default);
+        }
+        Ok(Self { text: text.to_owned(), rules })
+    }
+
+    /// The user that a subject stands for; none if no rule matches.
+    pub fn user_of(&self, subject: &str) -> Option<String> {
+        self.rules.iter().find_map(|rule| rule.apply(subject))
+    }
+}
+
+impl PartialEq for MappingRules {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Rule {
+    /// The first rule of a text, and what is behind it.
+    fn parse(text: &str) -> Result<(Self, &str), String> {
+        if let Some(rest) = text.strip_prefix("DEFAULT") {
+            return Ok((Self::Default, rest));
+        }
+        let malformed = || format!("holds {text:?}, which is neither DEFAULT nor RULE:pattern/replacement/");
+        let (pattern, rest) = text.strip_prefix("RULE:").and_then(until_slash).ok_or_else(malformed)?;
+        let (replacement, rest) = until_slash(rest).ok_or_else(malformed)?;
+        let (case, rest) = match rest.split_at_checked(1) {
+            Some(("L", rest)) => (Case::Lower, rest),
+            Some(("U", rest)) => (Case::Upper, rest),
+            _ => (Case::Kept, rest),
+        };
+        let pattern = Regex::new(&format!("^(?:{pattern})$"))
+            .map_err(|error| format!("holds the pattern {pattern:?}, which cannot be used: {error}"))?;
+        Ok((Self::Replace { pattern, replacement: replacement.to_owned(), case }, rest))
+    }
+
+    fn apply(&self, subject: &str) -> Option<String> {
+        let Self::Replace { pattern, replacement, case } = self else { return Some(subject.to_owned()) };
+        let user = expand(replacement, &pattern.captures(subject)?);
+        Some(match case {
+            Case::Kept => user,
+            Case::Lower => user.to_lowercase(),
+            Case::Upper => user.to_uppercase(),
+        })
+    }
+}
+
+/// The text before and behind the first slash that no backslash escapes.
+fn until_slash(text: &str) -> Option<(&str, &str)> {
+    let mut is_escaped = false;
+    let at = text.find(|letter| {
+        let is_end = letter == '/' && !is_escaped;
+        is_escaped = letter == '\\' && !is_escaped;
+        is_end
+    })?;
+    Some((&text[..at], &text[at + 1..]))
+}
+
+/// Fills in `$1` to `$9` as Java does: the library would read `$1_admin` as the name of a group.
+fn expand(replacement: &str, groups: &Captures<'_>) -> String {
+    let (mut text, mut letters) = (String::new(), replacement.chars().peekable());
+    while let Some(letter) = letters.next() {
+        let number = letters.peek().and_then(|digit| digit.to_digit(10)).map(|number| number as usize);
+        match (letter, number.filter(|number| *number < groups.len())) {
+            ('\\', _) => text.extend(letters.next()),
+            ('$', Some(number)) => {
+                text.push_str(groups.get(number).map_or("", |group| group.as_str()));
+                letters.next();
+            }
+            _ => text.push(letter),
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_rule_that_matches_the_whole_subject_names_the_user() {
+        let check = |rules: &str, subject: &str, expected: Option<&str>| {
+            assert_eq!(MappingRules::parse(rules).unwrap().user_of(subject).as_deref(), expected, "{rules}");
+        };
+        let several = "RULE:^CN=(.*?),OU=shop$/$1/L, RULE:^CN=(.*?),OU=(.*?)$/$1@$2/U,DEFAULT";
+        check(several, "CN=Alice,OU=shop", Some("alice"));
+        check(several, "CN=Alice,OU=bank", Some("ALICE@BANK"));
+        check(several, "O=nobody", Some("O=nobody"));
+        check("", "CN=a", Some("CN=a"));
+        check("RULE:CN=a/x/", "CN=admin", None);
+        check("RULE:CN=a|CN=b/x/", "CN=ab", None);
+        check(r"RULE:CN=(.*)\/(.*)/$1_at\/$2$3/", "CN=a/b", Some("a_at/b$3"));
+    }
+
+    #[test]
+    fn what_is_no_rule_is_refused() {
+        for rules in ["RULE:a/b", "RULE:(/b/", "default", "RULE:a/b/X", "DEFAULT DEFAULT"] {
+            assert!(MappingRules::parse(rules).is_err(), "{rules}");
+        }
+    }
+}
