@@ -49,7 +49,7 @@ pub use machines::{
     CleanerConfig, ConsumerGroupConfig, CoordinatorTopicConfig, FetcherConfig, GroupConfig, MemberTimes,
     MigrationPolicy, TransactionConfig,
 };
-pub use tls::{ClientAuth, TlsConfig};
+pub use tls::{ClientAuth, Keystore, Store, TlsConfig};
 pub use tls_keys::TLS_KEYS;
 pub use topic::{
     CleanupPolicy, CompressionType, Flush, ThrottledReplicas, TopicConfig, TopicDefaults, check_topic_configs,
