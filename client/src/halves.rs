@@ -4,34 +4,42 @@
 
 use std::io;
 
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
-#[cfg(madsim)]
-pub type ReadHalf = tokio::io::ReadHalf<TcpStream>;
-#[cfg(madsim)]
-pub type WriteHalf = tokio::io::WriteHalf<TcpStream>;
-#[cfg(not(madsim))]
-pub use tokio::net::tcp::{OwnedReadHalf as ReadHalf, OwnedWriteHalf as WriteHalf};
-
-pub fn split(stream: TcpStream) -> (ReadHalf, WriteHalf) {
+pub fn split(stream: TcpStream) -> (impl AsyncRead + Unpin, impl AsyncWrite + Unpin) {
     #[cfg(madsim)]
     return tokio::io::split(stream);
     #[cfg(not(madsim))]
     stream.into_split()
 }
 
-/// Bytes that were written and that the other end has not acknowledged yet.
-#[cfg(not(madsim))]
-pub fn bytes_under_way(stream: &WriteHalf) -> io::Result<usize> {
-    use std::os::fd::AsRawFd as _;
+/// The kernel's queue of what was written to a socket. To be asked only while the socket is open.
+#[derive(Clone, Copy, Debug)]
+pub struct SendQueue(#[cfg(not(madsim))] std::os::fd::RawFd);
 
-    let mut bytes: libc::c_int = 0;
-    // SAFETY: the descriptor is open for as long as the stream lives, and the call writes one integer.
-    let result = unsafe { libc::ioctl(stream.as_ref().as_raw_fd(), libc::TIOCOUTQ, &raw mut bytes) };
-    if result == 0 { Ok(usize::try_from(bytes).unwrap_or(0)) } else { Err(io::Error::last_os_error()) }
+#[cfg(not(madsim))]
+impl SendQueue {
+    pub fn of(stream: &TcpStream) -> Self {
+        Self(std::os::fd::AsRawFd::as_raw_fd(stream))
+    }
+
+    /// Bytes that were written and that the other end has not acknowledged yet.
+    pub fn bytes_under_way(self) -> io::Result<usize> {
+        let mut bytes: libc::c_int = 0;
+        // SAFETY: the call writes one integer and changes nothing else, whatever the descriptor is.
+        let result = unsafe { libc::ioctl(self.0, libc::TIOCOUTQ, &raw mut bytes) };
+        if result == 0 { Ok(usize::try_from(bytes).unwrap_or(0)) } else { Err(io::Error::last_os_error()) }
+    }
 }
 
 #[cfg(madsim)]
-pub fn bytes_under_way(_: &WriteHalf) -> io::Result<usize> {
-    Ok(0)
+impl SendQueue {
+    pub fn of(_: &TcpStream) -> Self {
+        Self()
+    }
+
+    pub fn bytes_under_way(self) -> io::Result<usize> {
+        Ok(0)
+    }
 }

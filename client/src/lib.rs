@@ -22,8 +22,10 @@
 //! ```
 
 mod clock;
+mod connector;
 mod halves;
 mod socket;
+pub mod tls;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -37,6 +39,7 @@ use tokio::sync::mpsc;
 use tokio::time::sleep_until;
 
 pub use self::clock::Clock;
+pub use self::connector::{Connector, LinkError, Stream, TlsStream};
 pub use self::socket::{Event, Link};
 
 /// Events of connections that wait for the machine: more make the sockets wait.
@@ -46,6 +49,7 @@ const EVENTS_MAX: usize = 16;
 #[derive(Debug)]
 pub struct Session {
     client: Client,
+    connector: Connector,
     clock: Clock,
     out: Outbox,
     completions: VecDeque<Completion>,
@@ -55,6 +59,10 @@ pub struct Session {
     next_command: u64,
     /// Bootstrap addresses that have failed, until one connection succeeds.
     failed_bootstrap: Option<BTreeMap<Address, String>>,
+    /// Whether a broker has ever answered.
+    is_answered: bool,
+    /// Whether a connection was refused before that.
+    is_refused: bool,
     bootstrap: Vec<Address>,
 }
 
@@ -64,6 +72,9 @@ pub enum SessionError {
     /// No bootstrap address accepts connections.
     #[error("cannot connect to {0}")]
     NoBroker(String),
+    /// A bootstrap address accepts connections, but not with this session's TLS, and no other accepts any.
+    #[error("cannot connect to {0}")]
+    Refused(String),
     /// The call failed.
     #[error(transparent)]
     Call(#[from] CallError),
@@ -73,11 +84,17 @@ pub enum SessionError {
 }
 
 impl Session {
-    /// A session that connects when it is given something to do. Needs a Tokio runtime.
+    /// A session that connects, without TLS, when it is given something to do. Needs a Tokio runtime.
     pub fn new(config: &ClientConfig) -> Self {
+        Self::with_connector(config, Connector::default())
+    }
+
+    /// The same with the connections that `connector` makes.
+    pub fn with_connector(config: &ClientConfig, connector: Connector) -> Self {
         let (events_sender, events) = mpsc::channel(EVENTS_MAX);
         Self {
             client: Client::new(config),
+            connector,
             clock: Clock::start(),
             out: Outbox::default(),
             completions: VecDeque::new(),
@@ -86,6 +103,8 @@ impl Session {
             events_sender,
             next_command: 0,
             failed_bootstrap: Some(BTreeMap::new()),
+            is_answered: false,
+            is_refused: false,
             bootstrap: config.bootstrap.clone(),
         }
     }
@@ -159,12 +178,26 @@ impl Session {
     fn input_of(&mut self, connection: ConnectionId, event: Event) -> Input {
         match event {
             Event::Connected => {
-                self.failed_bootstrap = None;
+                if !self.is_refused {
+                    self.failed_bootstrap = None;
+                }
                 Input::Connected(connection)
             }
-            Event::Frame(frame) => Input::Frame(connection, frame),
+            Event::Frame(frame) => {
+                (self.failed_bootstrap, self.is_answered) = (None, true);
+                Input::Frame(connection, frame)
+            }
             Event::Progress => Input::Progress(connection),
             Event::Closed(reason) => {
+                self.links.remove(&connection);
+                Input::Disconnected(connection, reason)
+            }
+            Event::Refused(reason) => {
+                // A refusal may come after the connection has seemed to be open.
+                if !self.is_answered {
+                    self.failed_bootstrap.get_or_insert_default();
+                    self.is_refused = true;
+                }
                 self.links.remove(&connection);
                 Input::Disconnected(connection, reason)
             }
@@ -185,7 +218,8 @@ impl Session {
     fn carry_out(&mut self, effect: &Effect) {
         match effect {
             Effect::Connect { connection, address } => {
-                self.links.insert(*connection, Link::open(*connection, address.clone(), self.events_sender.clone()));
+                let link = Link::open(*connection, address.clone(), self.connector.clone(), self.events_sender.clone());
+                self.links.insert(*connection, link);
             }
             Effect::Send { connection, frame } => self.send(*connection, frame.clone()),
             Effect::Close { connection } => {
@@ -210,6 +244,7 @@ impl Session {
             return Ok(());
         }
         let tried: Vec<_> = failed.iter().map(|(address, reason)| format!("{address}: {reason}")).collect();
-        Err(SessionError::NoBroker(tried.join("; ")))
+        let error = if self.is_refused { SessionError::Refused } else { SessionError::NoBroker };
+        Err(error(tried.join("; ")))
     }
 }

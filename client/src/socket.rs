@@ -1,24 +1,27 @@
-//! One TCP connection to a broker that this process has made, as a client or as another broker.
+//! One connection to a broker that this process has made, as a client or as another broker.
 
 use std::io;
-use std::net::SocketAddr;
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_core::client::Address;
-use highwater_core::gateway::FrameReader;
+use highwater_core::gateway::{FrameError, FrameReader};
 use highwater_core::ids::ConnectionId;
 use highwater_core::limits::RESPONSE_BYTES_MAX;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::halves::{self, ReadHalf, WriteHalf};
+use crate::connector::{Connector, LinkError, Stream};
+use crate::halves::{self, SendQueue};
 
-/// How long one of several addresses of a host may take to answer.
-const ADDRESS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a connection that cannot be written any more is still read.
+const ALERT_WAIT: Duration = Duration::from_millis(100);
+
+/// How an alert of TLS begins, where a frame has its length.
+const ALERT_MARK: [u8; 2] = [0x15, 0x03];
 
 /// Bytes that are read at once between large frames.
 const READ_BYTES: usize = 64 * 1024;
@@ -40,6 +43,8 @@ pub enum Event {
     Progress,
     /// It is gone, or could not be made.
     Closed(String),
+    /// The same, because the two ends do not agree about TLS. Another attempt will fare no better until somebody changes something.
+    Refused(String),
 }
 
 /// A connection, or an attempt; dropping it closes it.
@@ -53,16 +58,14 @@ type Events = mpsc::Sender<(ConnectionId, Event)>;
 
 impl Link {
     /// Starts connecting.
-    pub fn open(connection: ConnectionId, address: Address, events: Events) -> Self {
+    pub fn open(connection: ConnectionId, address: Address, connector: Connector, events: Events) -> Self {
         // The machine keeps few requests in flight, so the queue needs no bound of its own.
         let (frames, outgoing) = mpsc::unbounded_channel();
         let task = tokio::spawn(async move {
-            let reason = match run(connection, &address, outgoing, &events).await {
-                Ok(()) => "the broker closed the connection".to_owned(),
-                Err(error) => error.to_string(),
-            };
+            let ended = async { run(connection, connector.connect(&address).await?, outgoing, &events).await }.await;
+            let event = last_event(ended);
             // Nobody listens once the session is gone.
-            let _ = events.send((connection, Event::Closed(reason))).await;
+            let _ = events.send((connection, event)).await;
         });
         Self { frames, task: task.abort_handle() }
     }
@@ -80,38 +83,64 @@ impl Drop for Link {
     }
 }
 
+fn last_event(ended: Result<(), LinkError>) -> Event {
+    match ended {
+        Err(LinkError::Network(error)) if error.kind() != io::ErrorKind::UnexpectedEof => {
+            Event::Closed(error.to_string())
+        }
+        // Few brokers say goodbye in TLS. Frames have lengths, so nothing can be cut off unnoticed.
+        Ok(()) | Err(LinkError::Network(_)) => Event::Closed("the broker closed the connection".to_owned()),
+        Err(error @ (LinkError::Tls(_) | LinkError::NoTls | LinkError::OnlyTls)) => Event::Refused(error.to_string()),
+    }
+}
+
 async fn run(
     connection: ConnectionId,
-    address: &Address,
+    stream: Stream,
     outgoing: mpsc::UnboundedReceiver<Bytes>,
     events: &Events,
-) -> io::Result<()> {
-    let stream = connect(address).await?;
-    stream.set_nodelay(true)?;
-    let (reader, writer) = halves::split(stream);
+) -> Result<(), LinkError> {
     let _ = events.send((connection, Event::Connected)).await;
-    tokio::select! {
-        biased;
-        read = read_frames(connection, reader, events) => read,
-        written = write_frames(connection, writer, outgoing, events) => written,
-    }
-}
-
-/// Tries all addresses of a host: `localhost` may be an IPv6 address where the broker listens on IPv4 only.
-async fn connect(address: &Address) -> io::Result<TcpStream> {
-    let resolved: Vec<SocketAddr> = lookup_host((address.host.as_str(), address.port)).await?.collect();
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
-    for candidate in resolved {
-        match timeout(ADDRESS_TIMEOUT, TcpStream::connect(candidate)).await {
-            Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) => last = error,
-            Err(_) => last = io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {ADDRESS_TIMEOUT:?}")),
+    match stream {
+        Stream::Plain(stream) => {
+            let queue = SendQueue::of(&stream);
+            carry(connection, halves::split(stream), queue, outgoing, events).await
+        }
+        Stream::Tls(stream) => {
+            let queue = SendQueue::of(stream.get_ref().0.get_ref());
+            carry(connection, tokio::io::split(stream), queue, outgoing, events).await
         }
     }
-    Err(last)
 }
 
-async fn read_frames(connection: ConnectionId, mut stream: ReadHalf, events: &Events) -> io::Result<()> {
+async fn carry(
+    connection: ConnectionId,
+    (reader, writer): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
+    queue: SendQueue,
+    outgoing: mpsc::UnboundedReceiver<Bytes>,
+    events: &Events,
+) -> Result<(), LinkError> {
+    let mut reading = pin!(read_frames(connection, reader, events));
+    let failed = tokio::select! {
+        biased;
+        read = &mut reading => return read,
+        written = write_frames(connection, writer, outgoing, queue, events) => match written {
+            Ok(()) => return Ok(()),
+            Err(error) => error,
+        },
+    };
+    // In TLS 1.3 a server refuses a certificate after the client's handshake has ended: its alert says more than a broken pipe.
+    match timeout(ALERT_WAIT, reading).await {
+        Ok(Err(refusal @ LinkError::Tls(_))) => Err(refusal),
+        _ => Err(failed.into()),
+    }
+}
+
+async fn read_frames(
+    connection: ConnectionId,
+    mut stream: impl AsyncRead + Unpin,
+    events: &Events,
+) -> Result<(), LinkError> {
     let mut frames = FrameReader::new(RESPONSE_BYTES_MAX);
     let mut buffer = vec![0; READ_BYTES];
     let mut progress = Progress::new(connection, events);
@@ -121,7 +150,7 @@ async fn read_frames(connection: ConnectionId, mut stream: ReadHalf, events: &Ev
             return Ok(());
         }
         let mut rest = &buffer[..read];
-        while let Some(frame) = frames.next(&mut rest).map_err(io::Error::other)? {
+        while let Some(frame) = frames.next(&mut rest).map_err(bad_frame)? {
             deliver(connection, frame, events).await;
         }
         // The rest of a large frame goes straight to its place.
@@ -138,14 +167,22 @@ async fn read_frames(connection: ConnectionId, mut stream: ReadHalf, events: &Ev
     }
 }
 
+fn bad_frame(error: FrameError) -> LinkError {
+    match error {
+        FrameError::TooLarge { len, .. } if len.to_be_bytes().starts_with(&ALERT_MARK) => LinkError::OnlyTls,
+        FrameError::TooLarge { .. } | FrameError::Negative(_) => LinkError::Network(io::Error::other(error)),
+    }
+}
+
 async fn deliver(connection: ConnectionId, frame: Bytes, events: &Events) {
     let _ = events.send((connection, Event::Frame(frame))).await;
 }
 
 async fn write_frames(
     connection: ConnectionId,
-    mut stream: WriteHalf,
+    mut stream: impl AsyncWrite + Unpin,
     mut outgoing: mpsc::UnboundedReceiver<Bytes>,
+    queue: SendQueue,
     events: &Events,
 ) -> io::Result<()> {
     let mut progress = Progress::new(connection, events);
@@ -162,11 +199,11 @@ async fn write_frames(
                     progress.tell().await;
                 }
                 if frame.len() > PIECE_BYTES {
-                    under_way = halves::bytes_under_way(&stream)?;
+                    under_way = queue.bytes_under_way()?;
                 }
             }
             () = sleep(PROGRESS_INTERVAL), if under_way > 0 => {
-                let before = std::mem::replace(&mut under_way, halves::bytes_under_way(&stream)?);
+                let before = std::mem::replace(&mut under_way, queue.bytes_under_way()?);
                 if under_way < before {
                     progress.tell().await;
                 }

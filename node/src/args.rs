@@ -53,7 +53,7 @@ pub struct ServeArgs {
 
 /// Runs the process from its command line to its exit code.
 pub fn run() -> ExitCode {
-    let args = Args::parse();
+    let args = Args::parse_from(cli::spell_out_config(std::env::args_os().collect()));
     let exit = match args.command {
         None => serve::run(&args.serve),
         Some(Command::Serve(serve_args)) => serve::run(&serve_args),

@@ -27,6 +27,7 @@ use crate::exit::Exit;
 use crate::host::{self, OpenSockets, Signals};
 use crate::limits::ConnectionLimits;
 use crate::shard::{self, ConnectionConfig, Inbox, InboxSender, Message, Report, ShardContext, inbox};
+use crate::tls::Tls;
 use highwater_client::Clock;
 
 /// How long a broker may take to stop.
@@ -47,6 +48,8 @@ pub struct Setup {
     pub data_shards: u16,
     /// Where it listens.
     pub bound: Vec<Bound>,
+    /// Its TLS.
+    pub tls: Tls,
     /// The process's clocks.
     pub clock: Clock,
     /// Its log.
@@ -187,6 +190,7 @@ impl Broker {
             connections: ConnectionConfig {
                 request_bytes_max: setup.config.socket_request_max_bytes,
                 idle_max: setup.config.connections_max_idle,
+                tls: setup.tls.clone(),
             },
             log: setup.log.new(slog::o!("shard" => id.0)),
         };

@@ -29,8 +29,11 @@ pub mod limits;
 pub mod listeners;
 pub mod logging;
 pub mod planted;
+pub mod repeats;
 #[cfg(not(madsim))]
 pub mod serve;
 pub mod shard;
+#[cfg(not(madsim))]
 pub mod status;
 pub mod text;
+pub mod tls;

@@ -23,6 +23,7 @@ use crate::exit::Exit;
 use crate::host;
 use crate::listeners;
 use crate::logging;
+use crate::tls::Tls;
 use highwater_client::Clock;
 
 /// Runs a broker until it is asked to stop or must.
@@ -52,6 +53,8 @@ pub fn run(args: &ServeArgs) -> Exit {
 fn prepare(mut config: BrokerConfig, log: &Logger) -> Result<(Setup, DataDir), Box<dyn std::error::Error>> {
     let directory = DataDir::open(Path::new(&config.log_dir))?;
     let bound = listeners::bind(&mut config.listeners)?;
+    let (tls, watch) = Tls::load(&config, log)?;
+    watch.start()?;
     raise_descriptor_limit(log);
     warn_of_unreachable(config.listeners.clone(), log.clone());
     let data_shards = match config.num_shards {
@@ -63,6 +66,7 @@ fn prepare(mut config: BrokerConfig, log: &Logger) -> Result<(Setup, DataDir), B
         root: directory.path().to_owned(),
         data_shards,
         bound,
+        tls,
         clock: Clock::start(),
         log: log.clone(),
     };

@@ -12,6 +12,7 @@ use highwater::acceptor::Bound;
 use highwater::broker::{self, Setup};
 use highwater::disk::{MakeDurable, Storage, Waiter};
 use highwater::exit::Exit;
+use highwater::tls::Tls;
 use highwater_client::Clock;
 use highwater_core::config::BrokerConfig;
 use highwater_core::controller::ControllerShard;
@@ -168,7 +169,8 @@ async fn live(broker: usize, disk: SimDisk, boot: BootId) -> Exit {
     }
     let log = slog::Logger::root(slog::Discard, slog::o!());
     let (root, clock) = (PathBuf::from("a simulated disk"), Clock::start());
-    let setup = Setup { config: Arc::clone(&config), root, data_shards: SHARDS, bound, clock, log };
+    let setup =
+        Setup { config: Arc::clone(&config), root, data_shards: SHARDS, bound, tls: Tls::default(), clock, log };
     let (controller_config, seed) = (Arc::clone(&config), random());
     let open_controller =
         move |disk| ControllerShard::open(controller_config, disk, seed, Some(boot), clock.now(), SHARDS);

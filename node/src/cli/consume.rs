@@ -64,7 +64,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     }
     let mut signals =
         Signals::listen().map_err(|error| CliError::Failed(format!("cannot wait for signals: {error}")))?;
-    let mut session = Session::new(&config);
+    let mut session = args.client.session_with(&config);
     let partitions = tokio::select! {
         found = find_partitions(&mut session, &args) => found?,
         () = signals.next() => return Ok(()),

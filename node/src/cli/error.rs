@@ -91,6 +91,7 @@ impl From<SessionError> for CliError {
                 let hint = "is a broker running there? (--bootstrap HOST:PORT names another one)";
                 Self::Failed(format!("{error}; {hint}"))
             }
+            SessionError::Refused(_) => Self::Failed(format!("{error}; --config FILE says how to connect")),
             error => Self::Failed(error.to_string()),
         }
     }

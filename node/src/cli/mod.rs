@@ -16,6 +16,7 @@ mod log;
 mod options;
 mod produce;
 mod progress;
+mod properties;
 mod quorum;
 mod table;
 mod timestamp;
@@ -27,6 +28,8 @@ use std::future::Future;
 use clap::Subcommand;
 
 use self::error::CliError;
+pub(crate) use self::options::parse_address;
+pub(crate) use self::properties::{PropertiesOption, spell_out_config};
 use crate::exit::Exit;
 
 /// What clients and operators do.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use highwater_core::client::{Address, ClientConfig};
 
 use super::error::CliError;
+use super::properties::PropertiesOption;
 use highwater_client::Session;
 
 const DEFAULT_PORT: u16 = 9092;
@@ -12,18 +13,19 @@ const DEFAULT_PORT: u16 = 9092;
 /// How to reach a cluster and how to print what it says.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ClientOptions {
-    /// Brokers to ask first; one that answers is enough.
+    /// Brokers to ask first; one that answers is enough [default: those of --config, or localhost:9092].
     #[arg(
         long,
         short = 'b',
         value_name = "HOST:PORT,...",
         env = "HIGHWATER_BOOTSTRAP",
-        default_value = "localhost:9092",
         value_delimiter = ',',
         value_parser = parse_address,
         help_heading = "Connection"
     )]
-    pub bootstrap: Vec<Address>,
+    bootstrap: Vec<Address>,
+    #[command(flatten)]
+    properties: PropertiesOption,
     /// How long a broker may take to answer.
     #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=86_400), help_heading = "Connection")]
     pub timeout: u64,
@@ -36,8 +38,7 @@ impl ClientOptions {
     /// The configuration that these flags and the defaults make.
     pub fn config(&self) -> ClientConfig {
         let timeout = Duration::from_secs(self.timeout);
-        let mut config = ClientConfig::new(self.bootstrap.clone());
-        config.client_id = "highwater-cli".to_owned();
+        let mut config = self.properties.config(&self.bootstrap);
         config.connect_timeout = config.connect_timeout.min(timeout);
         config.request_timeout = timeout;
         config.call_timeout = timeout;
@@ -49,7 +50,12 @@ impl ClientOptions {
 
     /// A session with the default behaviour.
     pub fn session(&self) -> Session {
-        Session::new(&self.config())
+        self.session_with(&self.config())
+    }
+
+    /// A session with what a subcommand has made of [`config`](Self::config).
+    pub fn session_with(&self, config: &ClientConfig) -> Session {
+        Session::with_connector(config, self.properties.connector())
     }
 
     /// The time limit as requests carry it.

@@ -108,7 +108,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     config.producer.idempotent = config.producer.acks == Acks::All;
     config.producer.buffer_bytes_max = 2 * REQUEST_BYTES_MAX as usize;
     let lines = read_in_background(args.files.clone(), args.whole_files);
-    let session = Session::new(&config);
+    let session = args.client.session_with(&config);
     let warnings = Warnings::default();
     let mut producing = Producing { session, args: &args, given: 0, acknowledged: 0, failed: 0, warnings };
     producing.run(lines).await

@@ -5,7 +5,7 @@
 //! environment, and `--set a.b.c=…` on the command line.
 
 mod file;
-mod properties;
+pub(crate) mod properties;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -18,7 +18,7 @@ use crate::text::TextError;
 /// What a broker's environment variables begin with.
 const PREFIX: &str = "HIGHWATER_";
 /// Variables with the prefix that are not configuration of a broker.
-const FOREIGN: &[&str] = &["HIGHWATER_BOOTSTRAP"];
+const FOREIGN: &[&str] = &["HIGHWATER_BOOTSTRAP", "HIGHWATER_CLIENT_CONFIG"];
 
 /// Why there is no configuration to start with.
 #[derive(Debug, thiserror::Error)]

@@ -4,12 +4,15 @@
 //! core says so, when its client does not take its answers, or when the shard has frames enough to work on.
 //!
 //! Invariants:
-//! * A connection between frames holds no buffer: all connections of a shard read into one.
+//! * A connection between frames holds no buffer: all connections of a shard read into one. With TLS, rustls keeps 4 KiB.
 //! * One turn of the task reads at most `BYTES_PER_TURN`.
 //! * The machine hears `Opened` first, `Closed` last, each exactly once.
 
 mod budget;
+mod handshake;
 mod link;
+mod stream;
+mod wire;
 mod writer;
 
 use std::cell::RefCell;
@@ -25,8 +28,10 @@ use tokio::time::Instant;
 
 pub use self::budget::FrameBudget;
 use self::budget::{Reservation, SMALL_FRAME_BYTES};
+pub use self::handshake::{Greeted, HandshakeError, shake_hands};
 pub use self::link::{Closing, Link};
-use crate::host::{SendError, Socket};
+pub use self::stream::Stream;
+use crate::host::SendError;
 use crate::limits::ConnectionPermit;
 use crate::shard::FrameQueue;
 
@@ -72,8 +77,8 @@ pub enum Ended {
 pub struct Connection {
     /// Its id.
     pub id: ConnectionId,
-    /// Its socket.
-    pub socket: Socket,
+    /// Its bytes.
+    pub stream: Stream,
     /// The frame in progress.
     pub reader: FrameReader,
     /// What it shares with the shard's loop.
@@ -102,7 +107,10 @@ impl Connection {
         self.link.register(cx.waker());
         match self.poll_serve(cx) {
             Poll::Ready(Ok(never)) => match never {},
-            Poll::Ready(Err(ended)) => Poll::Ready(ended),
+            Poll::Ready(Err(ended)) => {
+                self.stream.say_goodbye(cx);
+                Poll::Ready(ended)
+            }
             Poll::Pending => Poll::Pending,
         }
     }
@@ -130,7 +138,7 @@ impl Connection {
 
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Result<Poll<()>, SendError> {
         let mut moved = false;
-        let sent = self.link.writer.borrow_mut().poll_send_all(cx, &self.socket, &mut moved);
+        let sent = self.link.writer.borrow_mut().poll_send_all(cx, &mut self.stream, &mut moved);
         if moved {
             self.link.active_at.set(Instant::now());
         }
@@ -166,14 +174,14 @@ impl Connection {
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, Ended>> {
         let missing = self.reader.missing();
         if missing >= DIRECT_BYTES_MIN {
-            let read = ready!(self.socket.poll_read_into(cx, self.reader.body_mut(), missing))?;
+            let read = ready!(self.stream.poll_read_into(cx, self.reader.body_mut(), missing))?;
             if let Some(frame) = self.reader.take_whole() {
                 self.frames.push(self.id, ConnectionInput::Frame(frame));
             }
             return Poll::Ready(if read == 0 { Err(Ended::ByClient) } else { Ok(read) });
         }
         let mut scratch = self.scratch.borrow_mut();
-        let read = ready!(self.socket.poll_read(cx, &mut scratch))?;
+        let read = ready!(self.stream.poll_read(cx, &mut scratch))?;
         let mut rest = &scratch[..read];
         while let Some(frame) = self.reader.next(&mut rest)? {
             self.frames.push(self.id, ConnectionInput::Frame(frame));

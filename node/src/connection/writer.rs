@@ -15,8 +15,9 @@ use highwater_core::disk::FileSlice;
 use highwater_core::outbox::{Part, Reply};
 use tokio::task::JoinHandle;
 
+use super::stream::Stream;
 use crate::disk::is_cached;
-use crate::host::{SendError, Socket};
+use crate::host::SendError;
 
 /// Slices of one vectored write.
 const SLICES_PER_WRITE: usize = 64;
@@ -56,24 +57,36 @@ impl Writer {
     pub fn poll_send_all(
         &mut self,
         cx: &mut Context<'_>,
-        socket: &Socket,
+        stream: &mut Stream,
+        sent: &mut bool,
+    ) -> Poll<Result<(), SendError>> {
+        let taken = self.poll_hand_over(cx, stream, sent)?;
+        // Also while a part waits for the disk: the answers before it need not.
+        ready!(stream.poll_flush(cx)).map_err(SendError::Socket)?;
+        taken.map(Ok)
+    }
+
+    fn poll_hand_over(
+        &mut self,
+        cx: &mut Context<'_>,
+        stream: &mut Stream,
         sent: &mut bool,
     ) -> Poll<Result<(), SendError>> {
         loop {
             ready!(self.poll_file_read(cx)).map_err(SendError::File)?;
             let count = match self.parts.front() {
                 None => return Poll::Ready(Ok(())),
-                Some(Part::Bytes(_)) => ready!(self.poll_send_bytes(cx, socket)).map_err(SendError::Socket)?,
+                Some(Part::Bytes(_)) => ready!(self.poll_send_bytes(cx, stream)).map_err(SendError::Socket)?,
                 Some(Part::File(slice)) => {
                     let slice = FileSlice { len: slice.len.min(FILE_BYTES_PER_CALL), ..slice.clone() };
                     if !is_cached(&slice).map_err(SendError::File)? {
                         self.reading = Some(tokio::task::spawn_blocking(move || read(&slice)));
                         continue;
                     }
-                    if slice.len <= COPIED_BYTES_MAX {
+                    let Some(socket) = stream.socket_for_files().filter(|_| slice.len > COPIED_BYTES_MAX) else {
                         self.replace_front_of_file(read(&slice).map_err(SendError::File)?);
                         continue;
-                    }
+                    };
                     ready!(socket.poll_send_file(cx, &slice))? as u64
                 }
             };
@@ -102,7 +115,7 @@ impl Writer {
         self.parts.push_front(Part::Bytes(bytes));
     }
 
-    fn poll_send_bytes(&self, cx: &mut Context<'_>, socket: &Socket) -> Poll<io::Result<u64>> {
+    fn poll_send_bytes(&self, cx: &mut Context<'_>, stream: &mut Stream) -> Poll<io::Result<u64>> {
         let mut slices = [IoSlice::new(&[]); SLICES_PER_WRITE];
         let mut count = 0;
         for part in self.parts.iter().take(SLICES_PER_WRITE) {
@@ -111,7 +124,7 @@ impl Writer {
             count += 1;
         }
         let more = count < self.parts.len();
-        socket.poll_write(cx, &slices[..count], more).map_ok(|sent| sent as u64)
+        stream.poll_write(cx, &slices[..count], more).map_ok(|sent| sent as u64)
     }
 
     /// Forgets `count` bytes that were sent.

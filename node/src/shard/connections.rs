@@ -3,20 +3,24 @@
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::io;
+use std::net::IpAddr;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use highwater_core::gateway::FrameReader;
+use highwater_core::gateway::{FrameError, FrameReader};
 use highwater_core::ids::ConnectionId;
 use highwater_core::outbox::{ConnectionInput, Flow, Halt, Reply};
-use slog::{Logger, debug, info};
+use slog::{Logger, debug, info, warn};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::frames::FrameQueue;
 use super::inbox::Accepted;
-use crate::connection::{self, Connection, Ended, FrameBudget, Link, Scratch};
+use crate::connection::{self, Connection, Ended, FrameBudget, Greeted, HandshakeError, Link, Scratch};
 use crate::host::{SendError, Socket};
+use crate::limits::ConnectionPermit;
+use crate::repeats::Repeats;
+use crate::tls::Tls;
 
 /// How connections are served.
 #[derive(Clone, Debug)]
@@ -25,6 +29,8 @@ pub struct ConnectionConfig {
     pub request_bytes_max: u32,
     /// How long nothing may move on a connection (`connections.max.idle.ms`); `None` is for ever.
     pub idle_max: Option<Duration>,
+    /// The TLS of each listener, and of connections to other nodes.
+    pub tls: Tls,
 }
 
 /// How often idle and slow connections are looked for.
@@ -34,7 +40,11 @@ const LARGE_REQUEST_TIME_MAX: Duration = Duration::from_secs(30);
 /// Bytes of large requests that may be arriving at once; more if a single one may be larger.
 const ARRIVING_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// The connections of one shard.
+/// How a handshake of TLS begins, where a frame has its length.
+const HANDSHAKE_MARK: [u8; 2] = [0x16, 0x03];
+
+/// The connections of one shard. A clone is another handle to them.
+#[derive(Clone)]
 pub struct Connections {
     config: ConnectionConfig,
     open: Rc<Table>,
@@ -49,6 +59,16 @@ struct Table {
     links: RefCell<HashMap<ConnectionId, Rc<Link>>>,
     closed: Notify,
     failure: RefCell<Option<io::Error>>,
+    refusals: Repeats,
+}
+
+/// What is known of a connection before a byte of it is read.
+struct Arrival {
+    id: ConnectionId,
+    listener: usize,
+    peer: IpAddr,
+    permit: ConnectionPermit,
+    log: Logger,
 }
 
 impl Connections {
@@ -73,12 +93,27 @@ impl Connections {
             Ok(socket) => socket,
             Err(error) => return debug!(log, "connection lost before it was served"; "reason" => %error),
         };
+        let arrival = Arrival { id, listener, peer, permit, log };
+        let Some(tls) = self.config.tls.listener(listener).cloned() else {
+            return self.serve(arrival, Greeted::plain(socket));
+        };
+        let connections = self.clone();
+        tokio::task::spawn_local(async move {
+            match connection::shake_hands(socket, &tls).await {
+                Ok(greeted) => connections.serve(arrival, greeted),
+                Err(error) => connections.report(&arrival, &error),
+            }
+        });
+    }
+
+    fn serve(&self, arrival: Arrival, Greeted { stream, certificate }: Greeted) {
+        let Arrival { id, listener, peer, permit, log } = arrival;
         let link = Rc::new(Link::new());
         self.open.links.borrow_mut().insert(id, Rc::clone(&link));
-        self.frames.push(id, ConnectionInput::Opened { listener, peer, certificate: None });
+        self.frames.push(id, ConnectionInput::Opened { listener, peer, certificate });
         let connection = Connection {
             id,
-            socket,
+            stream,
             reader: FrameReader::new(self.config.request_bytes_max),
             link,
             frames: Rc::clone(&self.frames),
@@ -93,13 +128,22 @@ impl Connections {
             table.links.borrow_mut().remove(&id);
             table.closed.notify_one();
             match ended {
-                Ended::BadFrame(error) => info!(log, "connection closed"; "reason" => %error),
+                Ended::BadFrame(error) => info!(log, "connection closed"; "reason" => explain(error)),
                 Ended::Send(SendError::File(error)) => drop(table.failure.borrow_mut().get_or_insert(error)),
                 Ended::ByClient | Ended::Here(_) | Ended::Io(_) | Ended::Send(SendError::Socket(_)) => {
                     debug!(log, "connection ended"; "reason" => %ended);
                 }
             }
         });
+    }
+
+    fn report(&self, Arrival { peer, log, .. }: &Arrival, error: &HandshakeError) {
+        if matches!(error, HandshakeError::Silent) {
+            return debug!(log, "connection ended"; "reason" => %error);
+        }
+        if let Some(left_out) = self.open.refusals.count(Instant::now(), format!("{peer} {error}")) {
+            warn!(log, "TLS handshake failed"; "reason" => %error, "left_out" => left_out);
+        }
     }
 
     /// Sends an answer, unless the connection has ended meanwhile.
@@ -134,6 +178,15 @@ impl Connections {
         };
         // Who takes no answers has been given time.
         let _ = tokio::time::timeout(at_most, all_closed).await;
+    }
+}
+
+fn explain(error: FrameError) -> String {
+    match error {
+        FrameError::TooLarge { len, .. } if len.to_be_bytes().starts_with(&HANDSHAKE_MARK) => {
+            "the client speaks TLS, and this listener does not".to_owned()
+        }
+        FrameError::TooLarge { .. } | FrameError::Negative(_) => error.to_string(),
     }
 }
 

@@ -120,12 +120,13 @@ struct Shard<M> {
 impl<M: Machine> Shard<M> {
     fn new(machine: M, context: ShardContext, lane: SyncLane) -> Self {
         let connections = Connections::new(context.connections.clone(), context.log.clone());
+        let peers = PeerConnections::new(context.connections.tls.connector().clone(), context.log.clone());
         Self {
             machine,
             context,
             lane,
             connections,
-            peers: PeerConnections::new(),
+            peers,
             messages: Vec::new(),
             batch: Vec::new(),
             out: Outbox::default(),

@@ -3,39 +3,45 @@
 use std::collections::BTreeMap;
 
 use highwater_core::Input;
-use highwater_core::client::Effect;
+use highwater_core::client::{Address, Effect};
 use highwater_core::ids::ConnectionId;
 use highwater_core::outbox::PeerInput;
+use slog::{Logger, warn};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
-use highwater_client::{Event, Link};
+use crate::repeats::Repeats;
+use highwater_client::{Connector, Event, Link};
 
 /// Events that wait for the machine: more make the sockets wait.
 const EVENTS_MAX: usize = 64;
 
 /// The connections of one shard to other brokers. Needs the shard's Tokio runtime.
 pub struct PeerConnections {
-    links: BTreeMap<ConnectionId, Link>,
+    links: BTreeMap<ConnectionId, (Link, Address)>,
+    connector: Connector,
     events: mpsc::Receiver<(ConnectionId, Event)>,
     events_sender: mpsc::Sender<(ConnectionId, Event)>,
+    refusals: Repeats,
+    log: Logger,
 }
 
 impl PeerConnections {
     /// No connections yet.
-    pub fn new() -> Self {
+    pub fn new(connector: Connector, log: Logger) -> Self {
         let (events_sender, events) = mpsc::channel(EVENTS_MAX);
-        Self { links: BTreeMap::new(), events, events_sender }
+        Self { links: BTreeMap::new(), connector, events, events_sender, refusals: Repeats::default(), log }
     }
 
     /// Does what the machine wants. What is sent into a connection that is gone is lost, as its end says.
     pub fn carry_out(&mut self, effect: Effect) {
         match effect {
             Effect::Connect { connection, address } => {
-                let link = Link::open(connection, address, self.events_sender.clone());
-                self.links.insert(connection, link);
+                let link = Link::open(connection, address.clone(), self.connector.clone(), self.events_sender.clone());
+                self.links.insert(connection, (link, address));
             }
             Effect::Send { connection, frame } => {
-                if let Some(link) = self.links.get(&connection) {
+                if let Some((link, _)) = self.links.get(&connection) {
                     link.send(frame);
                 }
             }
@@ -66,7 +72,19 @@ impl PeerConnections {
                 self.links.remove(&connection);
                 PeerInput::Disconnected(reason)
             }
+            Event::Refused(reason) => {
+                if let Some((_, address)) = self.links.remove(&connection) {
+                    self.report(&address, &reason);
+                }
+                PeerInput::Disconnected(reason)
+            }
         };
         Input::Peer(connection, input)
+    }
+
+    fn report(&self, address: &Address, reason: &str) {
+        if let Some(left_out) = self.refusals.count(Instant::now(), format!("{address} {reason}")) {
+            warn!(self.log, "no connection to the node at {}", address; "reason" => reason, "left_out" => left_out);
+        }
     }
 }

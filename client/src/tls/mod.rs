@@ -1,0 +1,180 @@
+//! TLS by rustls, from Kafka's `ssl.*` keys: for clients, and for the listeners of a broker.
+//!
+//! Invariants:
+//! * Only TLS 1.2 and 1.3 are spoken, with forward secrecy and authenticated ciphers: rustls has nothing else.
+//! * No error holds a password or a byte of a key.
+//!
+//! Deliberately absent: resumed sessions (every connection has its certificates checked against what is trusted now), lists of
+//! revoked certificates (Kafka has no key for them).
+
+mod certificate;
+mod explain;
+mod store;
+mod trust;
+
+use std::sync::{Arc, PoisonError, RwLock};
+
+use highwater_core::config::{ClientAuth, TlsConfig};
+use rustls::client::Resumption;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::crypto::CryptoProvider;
+use rustls::server::NoServerSessionStorage;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{CipherSuite, ClientConfig, ServerConfig, SupportedCipherSuite, SupportedProtocolVersion};
+
+pub use self::certificate::Summary;
+pub use self::explain::{error_in, explain};
+pub use self::store::{Contents, StoreError, certified_key};
+use self::trust::Trust;
+
+/// Why the `ssl.*` keys make no configuration.
+#[derive(Debug, thiserror::Error)]
+pub enum TlsError {
+    /// A keystore or truststore is of no use.
+    #[error("{store}: {error}")]
+    Store {
+        /// The file, or the key whose value it is.
+        store: String,
+        /// What is wrong with it.
+        error: StoreError,
+    },
+    /// Certificates of clients are asked for, and nobody has said whose.
+    #[error("nothing says whose certificates are trusted: set ssl.truststore.location")]
+    NoTruststore,
+    /// Nobody has said whom to trust, and the operating system does not either.
+    #[error("this machine has no certificates of authorities: set ssl.truststore.location")]
+    NoSystemTrust,
+    /// No cipher suite is left.
+    #[error("ssl.cipher.suites names no suite that Highwater has for ssl.enabled.protocols; there are {0}")]
+    NoSuite(String),
+}
+
+/// A value that many threads read and one replaces now and then, as certificates are. Who has read it keeps what was read.
+#[derive(Debug)]
+pub struct Current<T>(Arc<RwLock<Arc<T>>>);
+
+impl<T> Current<T> {
+    /// The first value.
+    pub fn new(value: T) -> Self {
+        Self(Arc::new(RwLock::new(Arc::new(value))))
+    }
+
+    /// The newest value.
+    pub fn read(&self) -> Arc<T> {
+        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Makes `value` the newest, for every clone.
+    pub fn replace(&self, value: T) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(value);
+    }
+}
+
+impl<T> Clone for Current<T> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+/// What a client connects with. Without a truststore it trusts the authorities that the operating system does.
+///
+/// # Errors
+/// A store is of no use, or no cipher suite is left.
+pub fn client_config(config: &TlsConfig) -> Result<ClientConfig, TlsError> {
+    let own = config.keystore.as_ref().map(certified_key).transpose()?;
+    client_config_with(config, own, server_verifier(config)?)
+}
+
+/// The same with a certificate and a judge of servers that are not those of `config`.
+///
+/// # Errors
+/// No cipher suite is left.
+pub fn client_config_with(
+    config: &TlsConfig,
+    own: Option<CertifiedKey>,
+    verifier: Arc<dyn ServerCertVerifier>,
+) -> Result<ClientConfig, TlsError> {
+    let builder = ClientConfig::builder_with_provider(provider(config)).with_protocol_versions(&versions(config));
+    let builder = builder.map_err(|_| no_suite())?.dangerous().with_custom_certificate_verifier(verifier);
+    let mut client = match own {
+        Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own))),
+        None => builder.with_no_client_auth(),
+    };
+    client.resumption = Resumption::disabled();
+    Ok(client)
+}
+
+/// What a listener accepts with.
+///
+/// # Errors
+/// No cipher suite is left.
+pub fn server_config(
+    config: &TlsConfig,
+    own: CertifiedKey,
+    verifier: Arc<dyn ClientCertVerifier>,
+) -> Result<ServerConfig, TlsError> {
+    let builder = ServerConfig::builder_with_provider(provider(config)).with_protocol_versions(&versions(config));
+    let builder = builder.map_err(|_| no_suite())?.with_client_cert_verifier(verifier);
+    let mut server = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
+    server.ignore_client_order = true;
+    server.session_storage = Arc::new(NoServerSessionStorage {});
+    server.send_tls13_tickets = 0;
+    Ok(server)
+}
+
+/// The judge of servers that `config` asks for.
+///
+/// # Errors
+/// The truststore is of no use.
+pub fn server_verifier(config: &TlsConfig) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
+    let trust = config.truststore.as_ref().map_or_else(Trust::of_system, Trust::of_store)?;
+    Ok(Arc::new(trust.servers(config.checks_names)))
+}
+
+/// The judge of clients that `config` asks for.
+///
+/// # Errors
+/// The truststore is missing or of no use.
+pub fn client_verifier(config: &TlsConfig) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
+    if config.client_auth == ClientAuth::None {
+        return Ok(Arc::new(rustls::server::NoClientAuth));
+    }
+    // Java would take the public authorities, which give a certificate to everybody.
+    let trust = Trust::of_store(config.truststore.as_ref().ok_or(TlsError::NoTruststore)?)?;
+    Ok(Arc::new(trust.clients(config.client_auth == ClientAuth::Required)))
+}
+
+/// The ciphers and signatures that there are: those of `ring`.
+#[allow(deprecated, reason = "ring has no post-quantum key exchange; aws-lc, which has, takes minutes to build")]
+pub fn cryptography() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
+fn provider(config: &TlsConfig) -> Arc<CryptoProvider> {
+    let mut provider = cryptography();
+    let place = |suite: &SupportedCipherSuite| config.cipher_suites.iter().position(|name| *name == name_of(suite));
+    if config.cipher_suites.is_empty() {
+        // AES-128 takes the least time for each byte.
+        provider.cipher_suites.sort_by_key(|suite| !name_of(suite).contains("AES_128"));
+    } else {
+        provider.cipher_suites.retain(|suite| place(suite).is_some());
+        provider.cipher_suites.sort_by_key(place);
+    }
+    Arc::new(provider)
+}
+
+fn versions(config: &TlsConfig) -> Vec<&'static SupportedProtocolVersion> {
+    let all = [("TLSv1.3", &rustls::version::TLS13), ("TLSv1.2", &rustls::version::TLS12)];
+    all.into_iter().filter(|(name, _)| config.versions.iter().any(|it| it == name)).map(|(_, it)| it).collect()
+}
+
+/// A suite's name in IANA's list, which Java goes by.
+fn name_of(suite: &SupportedCipherSuite) -> String {
+    CipherSuite::as_str(&suite.suite()).unwrap_or_default().replace("TLS13_", "TLS_")
+}
+
+fn no_suite() -> TlsError {
+    let names: Vec<String> = rustls::crypto::ring::ALL_CIPHER_SUITES.iter().map(name_of).collect();
+    TlsError::NoSuite(names.join(", "))
+}

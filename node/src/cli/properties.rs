@@ -1,0 +1,144 @@
+//! A client's `client.properties`, as Kafka's tools and librdkafka read it.
+//!
+//! Keys that tune producers and consumers are passed over, so that one file serves all programs.
+
+use std::ffi::OsString;
+use std::fmt;
+use std::path::Path;
+
+use highwater_client::Connector;
+use highwater_core::client::{Address, ClientConfig};
+use highwater_core::config::{Configs, TlsConfig};
+
+use super::options::parse_address;
+use crate::config::properties;
+use crate::text;
+
+/// The largest file.
+const FILE_BYTES_MAX: u64 = 1024 * 1024;
+
+/// What a file says about how to reach a cluster. The default is what holds without one.
+#[derive(Clone, Default)]
+pub struct ClientProperties {
+    /// `bootstrap.servers`.
+    bootstrap: Vec<Address>,
+    /// `client.id`.
+    client_id: Option<String>,
+    connector: Connector,
+}
+
+/// The flag that names such a file.
+#[derive(Clone, Debug, clap::Args)]
+pub struct PropertiesOption {
+    /// A `client.properties` in Kafka's format: where the brokers are, TLS, the login. `--config FILE` is the same.
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "HIGHWATER_CLIENT_CONFIG",
+        value_parser = ClientProperties::read,
+        help_heading = "Connection"
+    )]
+    command_config: Option<ClientProperties>,
+}
+
+impl PropertiesOption {
+    /// The configuration of a client that begins with `bootstrap`, or if that is empty with what the file says, or else with the
+    /// broker on this machine.
+    pub fn config(&self, bootstrap: &[Address]) -> ClientConfig {
+        let file = self.command_config.clone().unwrap_or_default();
+        let local = [parse_address("localhost").expect("it is a host")];
+        let named = [bootstrap, &file.bootstrap].into_iter().find(|addresses| !addresses.is_empty());
+        let mut config = ClientConfig::new(named.unwrap_or(&local).to_vec());
+        config.client_id = file.client_id.unwrap_or_else(|| "highwater-cli".to_owned());
+        config
+    }
+
+    /// What makes that client's connections.
+    pub fn connector(&self) -> Connector {
+        self.command_config.as_ref().map(|file| file.connector.clone()).unwrap_or_default()
+    }
+}
+
+impl ClientProperties {
+    /// Reads the file, and the stores that it names.
+    fn read(path: &str) -> Result<Self, String> {
+        let text = text::read(Path::new(path), FILE_BYTES_MAX).map_err(|error| format!("cannot read it: {error}"))?;
+        Self::from_properties(&properties::parse(&text).into_iter().collect())
+    }
+
+    fn from_properties(properties: &Configs) -> Result<Self, String> {
+        let tls = TlsConfig::of_client(properties).map_err(|refusal| refusal.to_string())?;
+        let connector = tls.as_ref().map(Connector::tls).transpose().map_err(|error| error.to_string())?;
+        Ok(Self {
+            bootstrap: bootstrap_servers(properties).map_err(|reason| format!("bootstrap.servers: {reason}"))?,
+            client_id: properties.get("client.id").cloned(),
+            connector: connector.unwrap_or_default(),
+        })
+    }
+}
+
+impl fmt::Debug for ClientProperties {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClientProperties").field("bootstrap", &self.bootstrap).finish_non_exhaustive()
+    }
+}
+
+/// Both of Kafka's clients allow a protocol in front of an address, and go by `security.protocol` all the same.
+fn bootstrap_servers(properties: &Configs) -> Result<Vec<Address>, String> {
+    let servers = properties.get("bootstrap.servers").map_or("", String::as_str);
+    let servers = servers.split(',').map(str::trim).filter(|server| !server.is_empty());
+    servers.map(|server| parse_address(server.split_once("://").map_or(server, |(_, address)| address))).collect()
+}
+
+/// Writes a client's `--config FILE` as `--command-config FILE`. One flag cannot have two meanings for the parser, and `topic` and
+/// `group` have `--config KEY=VALUE`.
+pub fn spell_out_config(mut args: Vec<OsString>) -> Vec<OsString> {
+    let subcommand = args.get(1).and_then(|arg| arg.to_str()).unwrap_or("serve").to_owned();
+    if subcommand == "serve" || subcommand.starts_with('-') {
+        return args;
+    }
+    let has_pairs = matches!(subcommand.as_str(), "topic" | "group");
+    let is_file = |value: &str| !has_pairs || !value.contains('=') && Path::new(value).exists();
+    let end = args.iter().position(|arg| arg == "--").unwrap_or(args.len());
+    for at in 2..end {
+        let next = args.get(at + 1).and_then(|next| next.to_str());
+        let Some(rest) = args[at].to_str().and_then(|arg| arg.strip_prefix("--config")) else { continue };
+        let value = if rest.is_empty() { next } else { rest.strip_prefix('=') };
+        if value.is_some_and(is_file) {
+            args[at] = format!("--command-config{rest}").into();
+        }
+    }
+    args
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn config_names_a_file_wherever_it_is_no_key_and_no_broker_is_meant() {
+        let check = |line: &str, expected: &str| {
+            let args = spell_out_config(["highwater"].into_iter().chain(line.split(' ')).map(Into::into).collect());
+            assert_eq!(args[1..].join(" ".as_ref()), expected);
+        };
+        check("consume t --config c.properties", "consume t --command-config c.properties");
+        check("status --config=a=b", "status --command-config=a=b");
+        check("topic create t --config a=b --config /", "topic create t --config a=b --command-config /");
+        for same in ["serve --config /", "--config /", "topic create t --config retention.ms", "produce -- --config /"]
+        {
+            check(same, same);
+        }
+    }
+
+    #[test]
+    fn a_flag_says_where_to_begin_before_the_file_does() {
+        let servers = [("bootstrap.servers".to_owned(), "SSL://a:1, b".to_owned())];
+        let option = PropertiesOption { command_config: ClientProperties::from_properties(&servers.into()).ok() };
+        let begins = |option: &PropertiesOption, flag: &[Address]| {
+            option.config(flag).bootstrap.iter().map(ToString::to_string).collect::<Vec<_>>()
+        };
+        assert_eq!(begins(&option, &[]), ["a:1", "b:9092"]);
+        assert_eq!(begins(&option, &[parse_address("c:3").unwrap()]), ["c:3"]);
+        assert_eq!(begins(&PropertiesOption { command_config: None }, &[]), ["localhost:9092"]);
+    }
+}

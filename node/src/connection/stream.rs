@@ -1,0 +1,102 @@
+//! What a connection reads from and writes to: its socket, or TLS over it.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::BytesMut;
+use tokio::io::{AsyncBufRead as _, AsyncWrite as _};
+
+use super::wire::Wire;
+use crate::host::Socket;
+
+/// A connection with TLS.
+pub type TlsStream = tokio_rustls::server::TlsStream<Wire>;
+
+/// The bytes of requests and answers. Its verbs are those of a [`Socket`].
+#[derive(Debug)]
+pub enum Stream {
+    /// Without TLS.
+    Plain(Socket),
+    /// With it, after the handshake.
+    Tls(Box<TlsStream>),
+}
+
+impl Stream {
+    /// Reads some of what is there into `buffer`; 0 means that the other end sends nothing more.
+    pub fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
+        match self {
+            Self::Plain(socket) => socket.poll_read(cx, buffer),
+            Self::Tls(tls) => poll_take(tls, cx, buffer.len(), |bytes| buffer[..bytes.len()].copy_from_slice(bytes)),
+        }
+    }
+
+    /// Reads some of what is there, at most `len_max` bytes, behind what `body` holds, without growing it.
+    pub fn poll_read_into(
+        &mut self,
+        cx: &mut Context<'_>,
+        body: &mut BytesMut,
+        len_max: usize,
+    ) -> Poll<io::Result<usize>> {
+        match self {
+            Self::Plain(socket) => socket.poll_read_into(cx, body, len_max),
+            Self::Tls(tls) => {
+                let room = len_max.min(body.capacity() - body.len());
+                poll_take(tls, cx, room, |bytes| body.extend_from_slice(bytes))
+            }
+        }
+    }
+
+    /// Takes some of `slices`; with `more`, a last small packet may wait for what follows.
+    pub fn poll_write(&mut self, cx: &mut Context<'_>, slices: &[IoSlice<'_>], more: bool) -> Poll<io::Result<usize>> {
+        match self {
+            Self::Plain(socket) => socket.poll_write(cx, slices, more),
+            Self::Tls(tls) => {
+                tls.get_mut().0.has_more = more;
+                Pin::new(tls).poll_write_vectored(cx, slices)
+            }
+        }
+    }
+
+    /// Sends what was taken and encrypted, but found no room in the socket.
+    pub fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self {
+            Self::Plain(_) => Poll::Ready(Ok(())),
+            Self::Tls(tls) => Pin::new(tls).poll_flush(cx),
+        }
+    }
+
+    /// The socket, if the bytes of files may go to it as they are.
+    pub fn socket_for_files(&self) -> Option<&Socket> {
+        match self {
+            Self::Plain(socket) => Some(socket),
+            Self::Tls(_) => None,
+        }
+    }
+
+    /// Says that nothing more comes, if the socket has room for that. OpenSSL reports an end without it as an error.
+    pub fn say_goodbye(&mut self, cx: &mut Context<'_>) {
+        match self {
+            Self::Plain(_) => {}
+            Self::Tls(tls) => drop(Pin::new(tls).poll_shutdown(cx)),
+        }
+    }
+}
+
+/// Hands at most `len_max` decrypted bytes to `take`, and returns how many.
+fn poll_take(
+    tls: &mut TlsStream,
+    cx: &mut Context<'_>,
+    len_max: usize,
+    take: impl FnOnce(&[u8]),
+) -> Poll<io::Result<usize>> {
+    let bytes = match ready!(Pin::new(&mut *tls).poll_fill_buf(cx)) {
+        // Many clients leave without a goodbye. Frames have lengths, so nothing can be cut off unnoticed.
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => &[],
+        other => other?,
+    };
+    let len = bytes.len().min(len_max);
+    take(&bytes[..len]);
+    Pin::new(tls).consume(len);
+    Poll::Ready(Ok(len))
+}
