@@ -1,7 +1,7 @@
 //! `highwater serve` as a process of its own, on a free port.
 
 use std::io::{BufRead as _, BufReader};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::{Child, ChildStderr, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
@@ -156,6 +156,11 @@ pub fn serve(data: &Path, flags: &[&str]) -> Command {
     }
     command.args(flags);
     command
+}
+
+/// A port that was free a moment ago, for a listener whose address others must know before it is there.
+pub fn free_port() -> u16 {
+    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
 /// The binary, without arguments.

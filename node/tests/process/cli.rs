@@ -23,10 +23,10 @@ pub struct World {
 
 /// What a command has left behind.
 #[derive(Debug)]
-struct Done {
-    code: i32,
-    stdout: String,
-    stderr: String,
+pub struct Done {
+    pub code: i32,
+    pub stdout: String,
+    pub stderr: String,
 }
 
 impl World {
@@ -74,7 +74,7 @@ impl World {
     }
 }
 
-fn finish(mut command: Command, input: &str) -> Done {
+pub fn finish(mut command: Command, input: &str) -> Done {
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // A command that fails early does not read its input.
     let _ = child.stdin.take().unwrap().write_all(input.as_bytes());

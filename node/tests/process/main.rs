@@ -9,4 +9,6 @@ mod cluster;
 mod crash;
 mod descriptors;
 mod formats;
+mod pki;
 mod serve;
+mod tls;

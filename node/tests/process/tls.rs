@@ -1,0 +1,283 @@
+//! Listeners with TLS and an operator's certificates: who gets in, what the others are told, and what the log says of them.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpStream;
+use std::process::{Command, Stdio};
+
+use rcgen::{BasicConstraints, IsCa, KeyPair};
+
+use crate::broker::{Broker, free_port, highwater, refused};
+use crate::cli::{Done, finish};
+use crate::pki::{Pki, params};
+
+/// A broker with one listener `SSL`.
+struct World {
+    pki: Pki,
+    broker: Broker,
+}
+
+impl World {
+    fn new(settings: &[&str]) -> Self {
+        let pki = Pki::new("authority");
+        let keystore = pki.issue("broker").pem();
+        Self::with_keystore(pki, keystore, settings)
+    }
+
+    fn with_keystore(pki: Pki, keystore: impl AsRef<[u8]>, settings: &[&str]) -> Self {
+        let flags = flags(&pki, keystore, settings);
+        let broker = Broker::start_with(&pki.path("data"), &flags.iter().map(String::as_str).collect::<Vec<_>>());
+        Self { pki, broker }
+    }
+
+    /// A subcommand with properties that trust the broker's authority, and these lines behind them.
+    fn command(&self, lines: &str, args: &[&str]) -> Command {
+        let (address, truststore) = (self.broker.address(), self.pki.truststore());
+        let properties = format!(
+            "bootstrap.servers={address}\nsecurity.protocol=SSL\nssl.truststore.location={truststore}\n{lines}"
+        );
+        let mut command = highwater();
+        command.args(args).args(["--config", &self.pki.write("client.properties", properties)]);
+        command
+    }
+
+    fn status(&self, lines: &str) -> Done {
+        finish(self.command(lines, &["status"]), "")
+    }
+
+    /// Waits until the log says that a handshake has failed for this reason.
+    fn assert_logs(&self, expected: &str) {
+        let reason = self.broker.wait_for_log("TLS handshake failed")["reason"].to_string();
+        assert!(reason.contains(expected), "{reason} does not say {expected:?}");
+    }
+}
+
+fn flags(pki: &Pki, keystore: impl AsRef<[u8]>, settings: &[&str]) -> Vec<String> {
+    let stores = [
+        format!("ssl.keystore.location={}", pki.write("keystore", keystore)),
+        format!("ssl.truststore.location={}", pki.truststore()),
+    ];
+    let settings = stores.iter().map(String::as_str).chain(settings.iter().copied());
+    let listen = ["--listen", "SSL://127.0.0.1:0"];
+    listen.into_iter().chain(settings.flat_map(|setting| ["--set", setting])).map(str::to_owned).collect()
+}
+
+#[track_caller]
+pub fn assert_ok(done: &Done) {
+    assert_eq!(done.code, 0, "{done:?}");
+}
+
+#[track_caller]
+pub fn assert_fails(done: &Done, expected: &str) {
+    assert!(done.code != 0 && done.stderr.contains(expected), "{done:?} does not say {expected:?}");
+}
+
+/// Runs one of the tools that operators make their stores with, in the authority's directory.
+fn tool(pki: &Pki, line: &str) {
+    let mut words = line.split(' ');
+    let output = Command::new(words.next().unwrap()).args(words).current_dir(pki.path("")).output().unwrap();
+    assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[test]
+fn records_of_any_size_come_back_as_they_were_written_in_both_versions() {
+    let world = World::new(&[]);
+    let line = |len: usize| (0..len).map(|at| char::from(b'a' + (at % 23) as u8)).chain(['\n']).collect::<String>();
+    let records = [1, 16_384, 900_000, 7, 70_000, 900_001, 900_002].map(line).concat();
+    for version in ["TLSv1.2", "TLSv1.3"] {
+        let lines = format!("ssl.enabled.protocols={version}");
+        let run = |args: &[&str], input: &str| finish(world.command(&lines, args), input);
+        assert_ok(&run(&["topic", "create", version, "--config", "retention.ms=-1"], ""));
+        assert_ok(&run(&["produce", version], &records));
+        let read = run(&["consume", version, "--from", "earliest", "--count", "7"], "");
+        assert!(read.stdout == records, "{version}: {} bytes, {}", read.stdout.len(), read.stderr);
+    }
+}
+
+#[test]
+fn a_client_believes_only_the_certificates_that_it_should() {
+    let pki = Pki::new("authority");
+    let keystore = pki.sign(&params("broker", &["broker.example"])).pem();
+    let world = World::with_keystore(pki, keystore, &[]);
+    assert_fails(&world.status(""), "its certificate is not for 127.0.0.1");
+    let any_name = "ssl.endpoint.identification.algorithm=\n";
+    assert_ok(&world.status(any_name));
+    let other = Pki::new("other");
+    let lines = format!("{any_name}ssl.truststore.location={}", other.truststore());
+    assert_fails(&world.status(&lines), "signed by nobody who is trusted here");
+}
+
+#[test]
+fn a_listener_that_requires_certificates_says_in_its_log_what_was_wrong_with_one() {
+    let world = World::new(&["ssl.client.auth=required"]);
+    let showing = |pem: String| world.status(&format!("ssl.keystore.location={}", world.pki.write("client.pem", pem)));
+    assert_ok(&showing(world.pki.issue("alice").pem()));
+    assert_fails(&world.status(""), "it asks for a certificate");
+    world.assert_logs("it has shown no certificate");
+    assert_fails(&showing(world.pki.issue_expired("bob").pem()), "(CertificateUnknown)");
+    world.assert_logs(r#"has expired on Feb  3 00:00:00 2001 +00:00 (subject \"CN=bob\""#);
+    assert_fails(&showing(Pki::new("other").issue("eve").pem()), "(CertificateUnknown)");
+    world.assert_logs("signed by nobody who is trusted here");
+}
+
+#[test]
+fn a_listener_that_requests_certificates_takes_none_but_no_bad_one() {
+    let world = World::new(&["listener.name.ssl.ssl.client.auth=requested"]);
+    assert_ok(&world.status(""));
+    let foreign = world.pki.write("client.pem", Pki::new("other").issue("eve").pem());
+    assert_fails(&world.status(&format!("ssl.keystore.location={foreign}")), "it does not trust the certificate");
+}
+
+#[test]
+fn a_certificate_that_is_in_the_truststore_itself_is_believed() {
+    let (mut params, key) = (params("alone", &["127.0.0.1"]), KeyPair::generate().unwrap());
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let (pki, certificate) = (Pki::new("authority"), params.self_signed(&key).unwrap().pem());
+    let (keystore, trusted) = (key.serialize_pem() + &certificate, pki.write("alone.pem", certificate));
+    let trust = format!("ssl.truststore.location={trusted}");
+    let world = World::with_keystore(pki, keystore, &[&trust, "ssl.client.auth=required"]);
+    assert_ok(&world.status(&format!("{trust}\nssl.keystore.location={}", world.pki.path("keystore").display())));
+}
+
+#[test]
+fn a_client_of_the_wrong_protocol_gets_a_hint() {
+    let world = World::new(&[]);
+    assert_fails(&world.status("security.protocol=PLAINTEXT"), "it speaks TLS: set security.protocol");
+    world.assert_logs("it does not speak TLS");
+    let plain = Broker::start(&world.pki.path("plain"));
+    let done = finish(world.command("", &["topic", "list", "-b", &plain.address().to_string()]), "");
+    assert_fails(&done, "is its listener one without TLS?");
+    assert_eq!(plain.wait_for_log("connection closed")["reason"], "the client speaks TLS, and this listener does not");
+}
+
+#[test]
+fn nothing_below_tls_1_2_is_accepted_and_no_suite_that_is_not_enabled() {
+    let world = World::new(&["ssl.enabled.protocols=TLSv1,TLSv1.1,TLSv1.2,TLSv1.3"]);
+    let connects = |world: &World, flags: &[&str]| {
+        let mut openssl = Command::new("openssl");
+        openssl.args(["s_client", "-connect", &world.broker.address().to_string(), "-cipher", "ALL:@SECLEVEL=0"]);
+        openssl.args(flags).stdin(Stdio::null()).output().unwrap().status.success()
+    };
+    let accepted = ["-tls1", "-tls1_1", "-tls1_2", "-tls1_3"].map(|version| connects(&world, &[version]));
+    assert_eq!(accepted, [false, false, true, true]);
+    world.assert_logs("none below TLSv1.2");
+    assert!(!connects(&world, &["-tls1_2", "-cipher", "ALL:eNULL:!AESGCM:!CHACHA20:@SECLEVEL=0"]));
+
+    let world = World::new(&["ssl.cipher.suites=TLS_AES_256_GCM_SHA384"]);
+    assert!(connects(&world, &["-ciphersuites", "TLS_AES_256_GCM_SHA384"]));
+    assert!(!connects(&world, &["-ciphersuites", "TLS_AES_128_GCM_SHA256"]));
+}
+
+#[test]
+fn a_handshake_that_stops_halfway_is_ended_and_delays_nobody() {
+    let world = World::new(&["ssl.handshake.timeout.ms=2000"]);
+    let mut stopped = TcpStream::connect(world.broker.address()).unwrap();
+    stopped.write_all(&[0x16, 3, 1, 2, 0, 1, 0]).unwrap();
+    assert_ok(&world.status(""));
+    world.assert_logs("it has not finished within ssl.handshake.timeout.ms=2000");
+    assert_eq!(stopped.read(&mut [0; 16]).unwrap(), 0);
+}
+
+#[test]
+fn new_certificates_count_for_new_connections_and_bad_ones_for_none() {
+    let world = World::new(&[]);
+    assert_ok(&finish(world.command("", &["topic", "create", "t"]), ""));
+    assert_ok(&finish(world.command("", &["produce", "t"]), "before\n"));
+    let mut reader = world.command("", &["consume", "t", "--from", "earliest", "--count", "2"]);
+    let mut reader = reader.stdout(Stdio::piped()).spawn().unwrap();
+    let mut read = BufReader::new(reader.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let other = Pki::new("other");
+    let (trusts_other, new) = (format!("ssl.truststore.location={}", other.truststore()), other.issue("broker"));
+    assert_eq!(read.next().unwrap(), "before");
+
+    let check_kept = |keystore: &str, expected: &str| {
+        world.pki.write("keystore", keystore);
+        let reason = world.broker.wait_for_log("new certificates are not used")["reason"].to_string();
+        assert!(reason.contains(expected), "{reason}");
+        assert_ok(&world.status(""));
+    };
+    check_kept(&new.pem()[..new.pem().len() - 100], "cut off or damaged");
+    check_kept(&(other.issue("broker").key + &new.certificate), "has no certificate for the private key");
+    check_kept(&other.issue_expired("broker").pem(), "has expired");
+
+    world.pki.write("keystore", new.pem());
+    world.broker.wait_for_log("new certificates are in use");
+    assert_fails(&world.status(""), "signed by nobody who is trusted here");
+    assert_ok(&finish(world.command(&trusts_other, &["produce", "t"]), "after\n"));
+    // The reader could not connect again: it does not trust the new certificate.
+    assert_eq!(read.next().unwrap(), "after");
+    assert!(reader.wait().unwrap().success());
+}
+
+#[test]
+fn stores_are_read_as_editors_and_openssl_write_them() {
+    let world = World::new(&["ssl.client.auth=required"]);
+    let (pki, own) = (&world.pki, world.pki.issue("alice"));
+    let (key, certificate) = (pki.write("key", &own.key), pki.write("own", &own.certificate));
+    let from_windows = pki.write("windows", format!("\u{feff}{}{}", own.certificate, own.key).replace('\n', "\r\n"));
+    assert_ok(&world.status(&format!("ssl.keystore.location={from_windows}")));
+    let [inline_key, inline] = [&own.key, &own.certificate].map(|pem| pem.trim().replace('\n', " \\\n  "));
+    assert_ok(&world.status(&format!("ssl.keystore.key={inline_key}\nssl.keystore.certificate.chain={inline}")));
+
+    let with_key = |path: &str, more: &str| {
+        world.status(&format!("ssl.certificate.location={certificate}\nssl.key.location={path}\n{more}"))
+    };
+    assert_ok(&with_key(&key, ""));
+    tool(pki, "openssl ec -in key -out key.sec1");
+    assert_ok(&with_key(&format!("{key}.sec1"), ""));
+    tool(pki, "openssl pkcs8 -topk8 -in key -out key.hidden -passout pass:hush");
+    assert_ok(&with_key(&format!("{key}.hidden"), "ssl.key.password=hush"));
+    assert_fails(&with_key(&format!("{key}.hidden"), ""), "has an encrypted key: set ssl.key.password");
+    assert_fails(&with_key(&format!("{key}.hidden"), "ssl.key.password=x"), "does not open with ssl.key.password");
+    tool(pki, "openssl ec -in key -out key.old -aes128 -passout pass:hush");
+    assert_fails(&with_key(&format!("{key}.old"), "ssl.key.password=hush"), "convert it: openssl pkcs8");
+
+    tool(pki, "openssl pkcs12 -export -inkey key -in own -certfile authority.pem -out key.p12 -passout pass:hush");
+    let with_password =
+        |password| world.status(&format!("ssl.keystore.location={key}.p12\nssl.keystore.password={password}"));
+    assert_ok(&with_password("hush"));
+    assert_fails(&with_password("x"), "does not open with the password");
+}
+
+#[test]
+fn a_keystore_that_is_of_no_use_keeps_the_broker_from_starting() {
+    let pki = Pki::new("authority");
+    let check = |keystore: &[u8], settings: &[&str], expected: &str| {
+        let flags = flags(&pki, keystore, settings);
+        let ended = refused(&pki.path("data"), &flags.iter().map(String::as_str).collect::<Vec<_>>());
+        assert!(ended.code == Some(1) && ended.stderr.contains(expected), "{ended:?} does not say {expected:?}");
+    };
+    let own = pki.issue("broker");
+    check(b"\xFE\xED\xFE\xED\0\0\0\x02", &[], "convert it: keytool -importkeystore");
+    check(b"", &[], "is neither PEM nor PKCS12");
+    check(b"\x30\x82\xff\xff", &[], "cannot be read as PKCS12");
+    check(own.certificate.as_bytes(), &[], "holds no private key");
+    check(own.key.as_bytes(), &[], "holds no certificate");
+    check(own.pem().as_bytes(), &["ssl.cipher.suites=TLS_RSA_WITH_RC4_128_MD5"], "names no suite");
+    check(own.pem().as_bytes(), &["ssl.client.auth=required", "ssl.truststore.location="], "whose certificates");
+}
+
+#[test]
+fn nodes_show_each_other_certificates_whatever_is_asked_of_clients() {
+    let (pki, ports) = (Pki::new("authority"), [free_port(), free_port()]);
+    let start = |node: usize, more: &[&str]| {
+        let settings = [
+            format!("node.id={node}"),
+            format!("listener.name.internal.ssl.keystore.location={}", pki.write("node", pki.issue("node").pem())),
+            format!("listener.name.internal.ssl.truststore.location={}", pki.truststore()),
+            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,INTERNAL:SSL".to_owned(),
+            "cluster.id=highwaterExample00000w".to_owned(),
+            "controller.quorum.founding.delay.ms=0".to_owned(),
+        ];
+        let internal = format!("INTERNAL://127.0.0.1:{}", ports[node]);
+        let mut flags = vec!["--listen", "127.0.0.1:0", "--listen", &internal];
+        flags.extend(settings.iter().map(String::as_str).chain(more.iter().copied()).flat_map(|it| ["--set", it]));
+        Broker::start_with(&pki.path(&node.to_string()), &flags)
+    };
+    let broker = start(0, &[]);
+    let _second = start(1, &[&format!("controller.quorum.bootstrap.servers=127.0.0.1:{}", ports[0])]);
+    let world = World { pki, broker };
+    let run = |args: &[&str], input| finish(world.command("security.protocol=PLAINTEXT", args), input);
+    assert_ok(&run(&["topic", "create", "t", "--replication-factor", "2", "-c", "min.insync.replicas=2"], ""));
+    assert_ok(&run(&["produce", "t"], "on both\n"));
+    assert_fails(&world.status(&format!("bootstrap.servers=127.0.0.1:{}", ports[0])), "it asks for a certificate");
+}
