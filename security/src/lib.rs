@@ -5,8 +5,12 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod acl;
 mod mapping;
+mod principal;
+pub mod sasl;
 mod secret;
 
 pub use mapping::MappingRules;
+pub use principal::Principal;
 pub use secret::{HIDDEN, Secret};

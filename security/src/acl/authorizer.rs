@@ -1,0 +1,218 @@
+//! The one place that says yes or no, to a socket, an HTTP caller or a node alike.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::net::IpAddr;
+
+use super::{Acl, AclSet, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
+use crate::Principal;
+
+/// What a broker's configuration says beside the rules.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Policy {
+    /// `super.users`.
+    pub super_users: BTreeSet<Principal>,
+    /// `allow.everyone.if.no.acl.found`.
+    pub is_open_without_rules: bool,
+}
+
+/// Rules and policy together.
+#[derive(Clone, Copy, Debug)]
+pub struct Authorizer<'a> {
+    /// What the configuration says.
+    pub policy: &'a Policy,
+    /// The user that the cluster was founded with, who is a super user too.
+    pub administrator: Option<&'a str>,
+    /// The rules.
+    pub acls: &'a AclSet,
+}
+
+/// Yes or no, and what has decided.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict<'a> {
+    /// Yes: no rule binds this principal.
+    SuperUser,
+    /// As this rule says.
+    Rule(&'a Acl),
+    /// Yes: no rule is about the resource, and the policy opens such resources.
+    Open,
+    /// No: no rule allows it.
+    NotAllowed,
+}
+
+impl<'a> Authorizer<'a> {
+    /// Whether a principal at an address may do something. A rule that denies is stronger than all that allow.
+    pub fn decide(&self, who: &Principal, host: IpAddr, operation: Operation, resource: Resource<'_>) -> Verdict<'a> {
+        let Some(user) = self.bound_user(who) else { return Verdict::SuperUser };
+        let mut verdict = if self.policy.is_open_without_rules { Verdict::Open } else { Verdict::NotAllowed };
+        for acl in self.acls.covering(resource) {
+            let applies = match acl.permission {
+                Permission::Deny => acl.names(operation),
+                Permission::Allow => acl.names(operation) || acl.operation.implies(operation),
+            };
+            match (applies && acl.is_about(user, host), acl.permission, verdict) {
+                (true, Permission::Deny, _) => return Verdict::Rule(acl),
+                (_, _, Verdict::Rule(_)) => {}
+                (true, Permission::Allow, _) => verdict = Verdict::Rule(acl),
+                (false, ..) => verdict = Verdict::NotAllowed,
+            }
+        }
+        verdict
+    }
+
+    /// Whether there is any resource of a type to which a principal may do something (KIP-679).
+    pub fn allows_some(&self, who: &Principal, host: IpAddr, operation: Operation, kind: ResourceType) -> bool {
+        let Some(user) = self.bound_user(who) else { return true };
+        // No topic can be called so, hence only the wildcard and the policy speak of it.
+        if self.decide(who, host, operation, Resource { kind, name: "" }).is_allowed() {
+            return true;
+        }
+        let says =
+            |acl: &Acl, permission| acl.permission == permission && acl.names(operation) && acl.is_about(user, host);
+        let is_in_vain = |allowing: &Acl| {
+            let mut denying = self.acls.covering(Resource { kind, name: &allowing.name });
+            // A single name that is denied leaves the rest of a prefix allowed.
+            let covers_all = |acl: &Acl| {
+                allowing.pattern_type == PatternType::Literal
+                    || acl.pattern_type == PatternType::Prefixed
+                    || *acl.name == *WILDCARD
+            };
+            denying.any(|acl| says(acl, Permission::Deny) && covers_all(acl))
+        };
+        self.acls.of_type(kind).any(|acl| says(acl, Permission::Allow) && !is_in_vain(acl))
+    }
+
+    /// Whether no rule binds a principal.
+    pub fn is_super_user(&self, who: &Principal) -> bool {
+        self.bound_user(who).is_none()
+    }
+
+    fn bound_user<'b>(&self, who: &'b Principal) -> Option<&'b str> {
+        let name: &str = who.name()?;
+        (self.administrator != Some(name) && !self.policy.super_users.contains(who)).then_some(name)
+    }
+}
+
+impl Verdict<'_> {
+    /// Whether it is a yes.
+    pub fn is_allowed(self) -> bool {
+        match self {
+            Self::SuperUser | Self::Open => true,
+            Self::Rule(acl) => acl.permission == Permission::Allow,
+            Self::NotAllowed => false,
+        }
+    }
+}
+
+impl fmt::Display for Verdict<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::SuperUser => f.write_str("the principal is a super user"),
+            Self::Rule(acl) => write!(f, "the rule: {acl}"),
+            Self::Open => f.write_str("no rule is about the resource, and allow.everyone.if.no.acl.found is true"),
+            Self::NotAllowed => f.write_str("no rule allows it"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Rules about topics, as `Allow alice Read orders`, `Deny * All pre…` or `Allow alice@::1 Read *`.
+    fn rules(lines: &[&str]) -> AclSet {
+        let mut set = AclSet::default();
+        for line in lines {
+            let [permission, who, operation, name] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
+            let (user, host) = who.split_once('@').unwrap_or((who, WILDCARD));
+            let acl = Acl {
+                resource_type: ResourceType::Topic,
+                pattern_type: if name.ends_with('…') { PatternType::Prefixed } else { PatternType::Literal },
+                name: name.trim_end_matches('…').into(),
+                principal: format!("User:{user}").into(),
+                host: host.into(),
+                operation: operation.parse().unwrap(),
+                permission: permission.parse().unwrap(),
+            };
+            set.set(&acl, true);
+        }
+        set
+    }
+
+    const HERE: IpAddr = IpAddr::V6(std::net::Ipv6Addr::LOCALHOST);
+
+    /// Whether alice may do something to the topic `orders`.
+    fn may(policy: &Policy, lines: &[&str], operation: Operation) -> bool {
+        let authorizer = Authorizer { policy, administrator: Some("admin"), acls: &rules(lines) };
+        authorizer.decide(&Principal::user("alice"), HERE, operation, Resource::topic("orders")).is_allowed()
+    }
+
+    #[test]
+    fn only_a_rule_about_user_host_operation_and_resource_allows() {
+        let reads = |line| may(&Policy::default(), &[line], Operation::Read);
+        for line in
+            ["Allow alice Read orders", "Allow * All *", "Allow alice Read ord…", "Allow alice@0:0:0:0:0:0:0:1 Read *"]
+        {
+            assert!(reads(line), "{line}");
+        }
+        for line in [
+            "Allow bob Read orders",
+            "Allow alice Write orders",
+            "Allow alice Read ord",
+            "Allow alice@::2 Read *",
+            "Allow alice Read *…",
+        ] {
+            assert!(!reads(line), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_rule_that_denies_wins_wherever_it_stands() {
+        for denying in ["Deny alice Read orders", "Deny * All *", "Deny alice Read o…"] {
+            for allowing in ["Allow alice Read orders", "Allow alice All *", "Allow * Read order…"] {
+                assert!(!may(&Policy::default(), &[allowing, denying], Operation::Read), "{allowing}, {denying}");
+            }
+        }
+    }
+
+    #[test]
+    fn allowing_implies_describing_but_denying_does_not() {
+        let policy = Policy::default();
+        assert!(may(&policy, &["Allow alice Write orders", "Deny alice Read orders"], Operation::Describe));
+        assert!(may(&policy, &["Allow alice AlterConfigs orders"], Operation::DescribeConfigs));
+        assert!(!may(&policy, &["Allow alice AlterConfigs orders"], Operation::Describe));
+        assert!(!may(&policy, &["Allow alice Read orders", "Deny alice Describe orders"], Operation::Describe));
+    }
+
+    #[test]
+    fn an_open_policy_opens_only_what_no_rule_is_about() {
+        let policy = Policy { is_open_without_rules: true, ..Policy::default() };
+        assert!(may(&policy, &["Allow bob Read other"], Operation::Read));
+        assert!(!may(&policy, &["Allow bob Write ord…"], Operation::Read));
+    }
+
+    #[test]
+    fn no_rule_binds_super_users_the_administrator_and_nodes() {
+        let policy = Policy { super_users: [Principal::user("root")].into(), ..Policy::default() };
+        let authorizer = Authorizer { policy: &policy, administrator: Some("admin"), acls: &rules(&["Deny * All *"]) };
+        for who in [Principal::user("root"), Principal::user("admin"), Principal::Node] {
+            assert_eq!(authorizer.decide(&who, HERE, Operation::Read, Resource::topic("t")), Verdict::SuperUser);
+        }
+    }
+
+    #[test]
+    fn some_topic_is_allowed_unless_all_that_is_allowed_is_denied_too() {
+        let check = |lines: &[&str], expected| {
+            let authorizer = Authorizer { policy: &Policy::default(), administrator: None, acls: &rules(lines) };
+            let allowed =
+                authorizer.allows_some(&Principal::user("alice"), HERE, Operation::Write, ResourceType::Topic);
+            assert_eq!(allowed, expected, "{lines:?}");
+        };
+        check(&["Allow alice Read a"], false);
+        check(&["Allow alice Write a"], true);
+        check(&["Allow alice Write *", "Deny alice Write a…"], true);
+        check(&["Allow alice Write ab", "Deny alice Write a…"], false);
+        check(&["Allow alice Write a…", "Deny alice Write a"], true);
+        check(&["Allow alice Write a…", "Deny * All *"], false);
+    }
+}

@@ -1,0 +1,136 @@
+//! Access control lists: rules about who may do what, and the [`Authorizer`] that goes by them.
+//!
+//! Sources: KIP-11, KIP-290 (prefixes), KIP-801 (StandardAuthorizer).
+
+mod authorizer;
+mod filter;
+mod kinds;
+mod set;
+
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+pub use self::authorizer::{Authorizer, Policy, Verdict};
+pub use self::filter::{AclFilter, NameMatch};
+pub use self::kinds::{Operation, PatternType, Permission, ResourceType};
+pub use self::set::AclSet;
+use crate::principal::user_name;
+
+/// In a rule: every resource of its type, every user, or every host.
+pub const WILDCARD: &str = "*";
+
+/// The longest name, principal or host in a rule.
+pub const TEXT_BYTES_MAX: usize = 4096;
+
+/// Something that can be asked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Resource<'a> {
+    /// What kind of thing it is.
+    pub kind: ResourceType,
+    /// Its name.
+    pub name: &'a str,
+}
+
+impl<'a> Resource<'a> {
+    /// The cluster, which has the same name everywhere.
+    pub const CLUSTER: Self = Self { kind: ResourceType::Cluster, name: "kafka-cluster" };
+
+    /// The topic of this name.
+    pub fn topic(name: &'a str) -> Self {
+        Self { kind: ResourceType::Topic, name }
+    }
+
+    /// The group of this id.
+    pub fn group(name: &'a str) -> Self {
+        Self { kind: ResourceType::Group, name }
+    }
+
+    /// This transactional id.
+    pub fn transactional_id(name: &'a str) -> Self {
+        Self { kind: ResourceType::TransactionalId, name }
+    }
+}
+
+/// One rule.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Acl {
+    /// What kind of resources it is about.
+    pub resource_type: ResourceType,
+    /// How their name is meant.
+    pub pattern_type: PatternType,
+    /// Their name.
+    pub name: Arc<str>,
+    /// Whom it is about: `User:NAME` or `User:*`. A principal of another type is kept, and is nobody.
+    pub principal: Arc<str>,
+    /// From where: an IP address or `*`.
+    pub host: Arc<str>,
+    /// Which operation.
+    pub operation: Operation,
+    /// Yes or no.
+    pub permission: Permission,
+}
+
+/// Why a rule is not taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AclError {
+    /// It names no resource.
+    #[error("the resource's name is empty")]
+    NoName,
+    /// It names a cluster that there is not.
+    #[error("the only name of the cluster is {}", Resource::CLUSTER.name)]
+    OtherCluster,
+    /// Its principal has no type.
+    #[error("a principal is written as TYPE:NAME, such as User:alice")]
+    NoPrincipalType,
+    /// One of its texts is beyond [`TEXT_BYTES_MAX`].
+    #[error("name, principal and host may have {TEXT_BYTES_MAX} bytes each")]
+    TooLong,
+}
+
+impl Acl {
+    /// Checks a rule that somebody wants to add.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn check(&self) -> Result<(), AclError> {
+        if [&self.name, &self.principal, &self.host].iter().any(|text| text.len() > TEXT_BYTES_MAX) {
+            Err(AclError::TooLong)
+        } else if self.resource_type == ResourceType::Cluster && *self.name != *Resource::CLUSTER.name {
+            Err(AclError::OtherCluster)
+        } else if self.name.is_empty() {
+            Err(AclError::NoName)
+        } else if !self.principal.contains(':') {
+            Err(AclError::NoPrincipalType)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether it is about a resource of its type with this name.
+    fn covers(&self, name: &str) -> bool {
+        match self.pattern_type {
+            PatternType::Literal => *self.name == *name || *self.name == *WILDCARD,
+            PatternType::Prefixed => name.starts_with(&*self.name),
+        }
+    }
+
+    /// Whether it is about this user at this address. Addresses are compared as such: Java writes `::1` as `0:0:0:0:0:0:0:1`.
+    fn is_about(&self, user: &str, host: IpAddr) -> bool {
+        user_name(&self.principal).is_some_and(|name| name == user || name == WILDCARD)
+            && (*self.host == *WILDCARD || self.host.parse().is_ok_and(|own: IpAddr| own.to_canonical() == host))
+    }
+
+    /// Whether it names this operation, or all.
+    fn names(&self, operation: Operation) -> bool {
+        self.operation == operation || self.operation == Operation::All
+    }
+}
+
+impl fmt::Display for Acl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { resource_type, name, principal, host, operation, permission, .. } = self;
+        let prefix = if self.pattern_type == PatternType::Prefixed { "prefix " } else { "" };
+        write!(f, "{permission} {principal:?} from {host:?} to {operation} {resource_type} {prefix}{name:?}")
+    }
+}

@@ -1,0 +1,263 @@
+//! The broker's side of a login.
+
+use std::fmt;
+use std::sync::Arc;
+
+use super::scram::{self, ClientFinal, ClientFirst, ServerFirst};
+use super::{BearerRules, Credential, Hash, Mechanism, Nonces, SigningKeys, TokenError, USER_BYTES_MAX};
+use crate::{Principal, Secret};
+
+/// The longest message of a login by password. It is kept until it is checked, so this bounds what a stranger can make the broker hold.
+const MESSAGE_BYTES_MAX: usize = 4096;
+
+/// Whom a listener knows.
+pub trait Accounts {
+    /// The account of a user who logs in with a password.
+    fn user(&self, name: &str, hash: Hash) -> Option<Account>;
+
+    /// The account of a delegation token that has not expired.
+    fn token(&self, id: &str) -> Option<Account>;
+
+    /// What bearer tokens must say, and the keys that sign them, once those are known.
+    fn bearer(&self) -> Option<(Arc<BearerRules>, Arc<dyn SigningKeys>)>;
+
+    /// A salt for a name that has no credential: the same on every broker and every time, like a real one, and not to be foreseen.
+    fn salt(&self, name: &str, hash: Hash) -> Vec<u8>;
+}
+
+/// Somebody who can log in.
+#[derive(Clone, Debug)]
+pub struct Account {
+    /// Who they are then.
+    pub identity: Identity,
+    /// What they must know.
+    pub proof: Proof,
+}
+
+/// What a password is checked against.
+#[derive(Clone, Debug)]
+pub enum Proof {
+    /// What was kept of it.
+    Credential(Credential),
+    /// The password itself, which is salted anew for each login.
+    Password(Secret),
+}
+
+impl Proof {
+    fn into_credential(self, hash: Hash, salt: Vec<u8>) -> Credential {
+        match self {
+            Self::Credential(credential) => credential,
+            Self::Password(password) => Credential::of_password(hash, &password, salt),
+        }
+    }
+}
+
+/// Who has logged in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Identity {
+    /// In whose name they act.
+    pub principal: Principal,
+    /// Whether they have shown a delegation token, which gives no right to make more.
+    pub has_token: bool,
+    /// When what they have shown expires, in milliseconds since 1970.
+    pub expires_ms: Option<i64>,
+}
+
+impl Identity {
+    /// Somebody whose proof does not expire.
+    pub fn of(principal: Principal) -> Self {
+        Self { principal, has_token: false, expires_ms: None }
+    }
+}
+
+/// Why a login has failed. For the operator alone.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Failure {
+    /// A message is not what the mechanism has in that place.
+    #[error("a message does not follow the mechanism")]
+    Malformed,
+    /// The client wants to act as another user.
+    #[error("{0:?} wants to act in another user's name")]
+    Impersonation(String),
+    /// Nobody of that name can log in so.
+    #[error("there is no credential of this mechanism for the user {0:?}")]
+    UnknownUser(String),
+    /// There is no such delegation token.
+    #[error("the delegation token {0:?} does not exist, or has expired")]
+    UnknownToken(String),
+    /// The proof is wrong.
+    #[error("the password of {0:?} is wrong")]
+    WrongPassword(String),
+    /// A bearer token is not accepted.
+    #[error("the bearer token is refused: {0}")]
+    Bearer(#[from] TokenError),
+}
+
+/// A login that waits for the client's next message.
+pub struct Exchange(Stage);
+
+enum Stage {
+    First(Mechanism),
+    ScramFinal(Box<Challenged>),
+}
+
+/// A client of SCRAM that has been told how to salt its password.
+struct Challenged {
+    hash: Hash,
+    user: String,
+    account: Result<Account, Failure>,
+    header: String,
+    challenge: ServerFirst,
+    /// The first two messages.
+    transcript: String,
+}
+
+/// What comes of a message.
+#[derive(Debug)]
+pub enum Step {
+    /// The client gets these bytes, and must go on.
+    Challenge(Exchange, Vec<u8>),
+    /// The next step takes a millisecond or more: too long for a thread that serves others.
+    Slow(Check),
+    /// The client is in, and gets these bytes.
+    Done(Identity, Vec<u8>),
+    /// The client stays out.
+    Failed(Failure),
+}
+
+/// The slow part of a login. It needs nothing but itself.
+pub struct Check(Box<dyn FnOnce() -> Outcome + Send>);
+
+type Outcome = Result<(Identity, Vec<u8>), Failure>;
+
+impl Check {
+    /// Does it: the login is done, or has failed.
+    pub fn run(self) -> Step {
+        (self.0)().into()
+    }
+}
+
+impl Exchange {
+    /// A login of which nothing is known but the mechanism.
+    pub fn new(mechanism: Mechanism) -> Self {
+        Self(Stage::First(mechanism))
+    }
+
+    /// Takes the client's next message.
+    pub fn step(self, message: &[u8], accounts: &impl Accounts, nonces: &mut Nonces, now_ms: i64) -> Step {
+        let Ok(text) = str::from_utf8(message) else { return Step::Failed(Failure::Malformed) };
+        let step = match self.0 {
+            Stage::First(Mechanism::OAuthBearer) => bearer(text, accounts, now_ms),
+            _ if text.len() > MESSAGE_BYTES_MAX => Err(Failure::Malformed),
+            Stage::First(Mechanism::Plain) => plain(text, accounts),
+            Stage::First(Mechanism::Scram(hash)) => scram_first(text, hash, accounts, nonces),
+            Stage::ScramFinal(challenged) => challenged.finish(text),
+        };
+        step.unwrap_or_else(Step::Failed)
+    }
+}
+
+fn plain(text: &str, accounts: &impl Accounts) -> Result<Step, Failure> {
+    let [acting_as, user, password] = text.splitn(3, '\0').collect::<Vec<_>>()[..] else {
+        return Err(Failure::Malformed);
+    };
+    check_user(user, Some(acting_as).filter(|name| !name.is_empty()))?;
+    let account = Hash::ALL.into_iter().find_map(|hash| accounts.user(user, hash));
+    let (user, password, salt) = (user.to_owned(), Secret::from(password), accounts.salt(user, Hash::Sha256));
+    Ok(slow(move || {
+        let Some(Account { identity, proof }) = account else {
+            // An unknown user takes as long as a known one.
+            std::hint::black_box(Credential::of_password(Hash::Sha256, &password, salt));
+            return Err(Failure::UnknownUser(user));
+        };
+        match proof.into_credential(Hash::Sha256, salt).has_password(password.expose().as_bytes()) {
+            true => Ok((identity, Vec::new())),
+            false => Err(Failure::WrongPassword(user)),
+        }
+    }))
+}
+
+fn bearer(text: &str, accounts: &impl Accounts, now_ms: i64) -> Result<Step, Failure> {
+    let (_, acting_as, pairs) = scram::split_header(text).ok_or(Failure::Malformed)?;
+    let authorization = pairs.split('\x01').find_map(|pair| pair.strip_prefix("auth=")?.split_once(' '));
+    let (_, token) =
+        authorization.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("Bearer")).ok_or(Failure::Malformed)?;
+    let (rules, keys) = accounts.bearer().ok_or(TokenError::NoKeys)?;
+    let token = Secret::from(token.trim());
+    Ok(slow(move || {
+        let (user, expires_ms) = keys.check(&token, &rules, now_ms)?;
+        check_user(&user, acting_as.as_deref())?;
+        Ok((Identity { expires_ms: Some(expires_ms), ..Identity::of(Principal::user(&user)) }, Vec::new()))
+    }))
+}
+
+fn scram_first(text: &str, hash: Hash, accounts: &impl Accounts, nonces: &mut Nonces) -> Result<Step, Failure> {
+    let (header, acting_as, bare) = scram::split_header(text).ok_or(Failure::Malformed)?;
+    let ClientFirst { user, nonce, is_token } = ClientFirst::parse(bare).ok_or(Failure::Malformed)?;
+    check_user(&user, acting_as.as_deref())?;
+    let account = match is_token {
+        true => accounts.token(&user).ok_or_else(|| Failure::UnknownToken(user.clone())),
+        false => accounts.user(&user, hash).ok_or_else(|| Failure::UnknownUser(user.clone())),
+    };
+    let (salt, iterations) = match &account {
+        Ok(Account { proof: Proof::Credential(credential), .. }) => (credential.salt.clone(), credential.iterations),
+        Ok(_) | Err(_) => (accounts.salt(&user, hash), *Credential::ITERATIONS.start()),
+    };
+    let challenge = ServerFirst { nonce: format!("{nonce}{}", nonces.draw()), salt, iterations };
+    let reply = challenge.to_text();
+    let transcript = format!("{bare},{reply}");
+    let challenged = Challenged { hash, user, account, header: header.to_owned(), challenge, transcript };
+    Ok(Step::Challenge(Exchange(Stage::ScramFinal(Box::new(challenged))), reply.into()))
+}
+
+impl Challenged {
+    fn finish(self, text: &str) -> Result<Step, Failure> {
+        let ClientFinal { proven, header, nonce, proof } = ClientFinal::parse(text).ok_or(Failure::Malformed)?;
+        // librdkafka before 2.6.1 puts its own nonce in front once more. The proof covers the real one all the same.
+        if header != self.header.as_bytes() || !nonce.ends_with(&self.challenge.nonce) {
+            return Err(Failure::Malformed);
+        }
+        let (account, transcript) = (self.account?, format!("{},{proven}", self.transcript));
+        let is_slow = matches!(account.proof, Proof::Password(_));
+        let check = move || {
+            let credential = account.proof.into_credential(self.hash, self.challenge.salt);
+            if !credential.is_proven(&transcript, &proof) {
+                return Err(Failure::WrongPassword(self.user));
+            }
+            Ok((account.identity, scram::server_final(&credential.server_signature(&transcript)).into()))
+        };
+        Ok(if is_slow { slow(check) } else { check().into() })
+    }
+}
+
+fn check_user(user: &str, acting_as: Option<&str>) -> Result<(), Failure> {
+    if user.is_empty() || user.len() > USER_BYTES_MAX {
+        return Err(Failure::Malformed);
+    }
+    if acting_as.is_some_and(|other| other != user) {
+        return Err(Failure::Impersonation(user.to_owned()));
+    }
+    Ok(())
+}
+
+fn slow(check: impl FnOnce() -> Outcome + Send + 'static) -> Step {
+    Step::Slow(Check(Box::new(check)))
+}
+
+impl From<Outcome> for Step {
+    fn from(outcome: Outcome) -> Self {
+        outcome.map_or_else(Self::Failed, |(identity, reply)| Self::Done(identity, reply))
+    }
+}
+
+impl fmt::Debug for Exchange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Exchange").finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Check").finish_non_exhaustive()
+    }
+}
