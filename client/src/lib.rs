@@ -40,7 +40,7 @@ use tokio::time::sleep_until;
 
 pub use self::clock::Clock;
 pub use self::connector::{Connector, LinkError, Stream, TlsStream};
-pub use self::socket::{Event, Link};
+pub use self::socket::{Event, HUNG_UP, Link};
 
 /// Events of connections that wait for the machine: more make the sockets wait.
 const EVENTS_MAX: usize = 16;
@@ -72,7 +72,7 @@ pub enum SessionError {
     /// No bootstrap address accepts connections.
     #[error("cannot connect to {0}")]
     NoBroker(String),
-    /// A bootstrap address accepts connections, but not with this session's TLS, and no other accepts any.
+    /// A bootstrap address accepts connections, but not with this session's TLS, and no other accepts any; or a broker refuses its login.
     #[error("cannot connect to {0}")]
     Refused(String),
     /// The call failed.
@@ -133,7 +133,7 @@ impl Session {
     /// Waits for the next completion. Dropping the future loses nothing.
     ///
     /// # Errors
-    /// No bootstrap address has ever accepted a connection, and each has failed by now.
+    /// No bootstrap address has ever accepted a connection, and each has failed by now; or a broker refuses the login.
     pub async fn next(&mut self) -> Result<Completion, SessionError> {
         loop {
             if let Some(completion) = self.completions.pop_front() {
@@ -237,7 +237,10 @@ impl Session {
 
     /// Gives up where nobody has ever been reached and every address has been tried: waiting would not help.
     fn watch_bootstrap(&mut self, completion: &Completion) -> Result<(), SessionError> {
-        let Completion::Unreachable { address, reason } = completion else { return Ok(()) };
+        let Completion::Unreachable { address, reason, is_kept_out } = completion else { return Ok(()) };
+        if *is_kept_out {
+            return Err(SessionError::Refused(format!("{address}: {reason}")));
+        }
         let Some(failed) = &mut self.failed_bootstrap else { return Ok(()) };
         failed.insert(address.clone(), reason.clone());
         if self.bootstrap.iter().any(|address| !failed.contains_key(address)) {

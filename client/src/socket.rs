@@ -32,6 +32,9 @@ const PIECE_BYTES: usize = 256 * 1024;
 /// How often at most it is told that a part of a frame has moved.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
+/// Why a connection has ended that the other end has closed in good order.
+pub const HUNG_UP: &str = "the broker closed the connection";
+
 /// What happens on a connection.
 #[derive(Debug)]
 pub enum Event {
@@ -89,7 +92,7 @@ fn last_event(ended: Result<(), LinkError>) -> Event {
             Event::Closed(error.to_string())
         }
         // Few brokers say goodbye in TLS. Frames have lengths, so nothing can be cut off unnoticed.
-        Ok(()) | Err(LinkError::Network(_)) => Event::Closed("the broker closed the connection".to_owned()),
+        Ok(()) | Err(LinkError::Network(_)) => Event::Closed(HUNG_UP.to_owned()),
         Err(error @ (LinkError::Tls(_) | LinkError::NoTls | LinkError::OnlyTls)) => Event::Refused(error.to_string()),
     }
 }
@@ -170,7 +173,9 @@ async fn read_frames(
 fn bad_frame(error: FrameError) -> LinkError {
     match error {
         FrameError::TooLarge { len, .. } if len.to_be_bytes().starts_with(&ALERT_MARK) => LinkError::OnlyTls,
-        FrameError::TooLarge { .. } | FrameError::Negative(_) => LinkError::Network(io::Error::other(error)),
+        FrameError::TooLarge { .. } | FrameError::TooEarly(_) | FrameError::Negative(_) => {
+            LinkError::Network(io::Error::other(error))
+        }
     }
 }
 

@@ -1,8 +1,16 @@
 //! What a broker reports about itself: typed, without prose. `node` renders events as log lines and metrics, `sim` draws
 //! them on its timeline.
 
+use std::net::IpAddr;
+
+use highwater_security::Principal;
+use highwater_security::acl::{Operation, ResourceType};
+use highwater_security::sasl::Mechanism;
+use highwater_wire::ApiKey;
+
 use crate::controller::ControllerEvent;
 use crate::controller::quorum::QuorumEvent;
+use crate::gateway::LoginRefusal;
 use crate::group::GroupEvent;
 use crate::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionId, ProducerId};
 use crate::log::Compacted;
@@ -216,6 +224,8 @@ pub enum Event {
         /// Records that it does not know, of share groups for example: it has skipped them.
         skipped: u64,
     },
+    /// Somebody was let in, kept out, or refused something.
+    Access(AccessEvent),
     /// Something has happened to a group.
     Group(GroupEvent),
     /// The active controller has decided something, or refused somebody.
@@ -229,4 +239,50 @@ pub enum Event {
         /// Why.
         reason: CloseReason,
     },
+}
+
+/// Who gets in, and who may not do what. None of these holds a secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AccessEvent {
+    /// A connection has logged in.
+    LoggedIn {
+        /// As whom.
+        principal: Principal,
+        /// From where.
+        peer: IpAddr,
+        /// How.
+        mechanism: Mechanism,
+    },
+    /// A connection is closed because it is not known who is there.
+    KeptOut {
+        /// The listener's name.
+        listener: String,
+        /// From where it has come.
+        peer: IpAddr,
+        /// What the client is not told.
+        reason: LoginRefusal,
+    },
+    /// A request, or a part of it, is refused for want of a right.
+    Refused {
+        /// Who has asked.
+        principal: Principal,
+        /// From where.
+        peer: IpAddr,
+        /// By which API.
+        api: ApiKey,
+        /// What is not allowed.
+        operation: Operation,
+        /// To what kind of thing.
+        resource_type: ResourceType,
+        /// To which.
+        resource: String,
+    },
+}
+
+impl AccessEvent {
+    /// As much of a client's text as an event takes.
+    pub(crate) fn shortened(text: &str) -> String {
+        const BYTES_MAX: usize = 256;
+        text[..text.floor_char_boundary(BYTES_MAX)].to_owned()
+    }
 }

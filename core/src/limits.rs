@@ -203,3 +203,39 @@ pub const TRANSACTION_WRITE_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// How long a request waits for the markers of its producer's last transaction, before it is told to come back.
 pub const TRANSACTION_END_WAIT_MAX: Duration = Duration::from_millis(500);
+
+/// Credentials of users in the metadata.
+pub const CREDENTIALS_MAX: usize = 100_000;
+
+/// The salt of one of them.
+pub const SALT_BYTES_MAX: usize = 256;
+
+/// Rules about who may do what.
+pub const ACLS_MAX: usize = 100_000;
+
+/// Filters of one request that removes rules: each looks at all of them.
+pub const ACL_FILTERS_MAX: usize = 1000;
+
+/// Delegation tokens. To renew one, the controller computes the secrets of all.
+pub const TOKENS_MAX: usize = 10_000;
+
+/// Users beside its owner who may renew a token.
+pub const TOKEN_RENEWERS_MAX: usize = 100;
+
+/// Quotas that are set.
+pub const QUOTAS_MAX: usize = 100_000;
+
+/// Those who use a quota and whom one shard keeps apart. Clients choose their ids, so there could be any number.
+pub const QUOTA_ACCOUNTS_MAX: usize = 100_000;
+
+/// How long a connection may take to log in.
+pub const LOGIN_WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// Requests of a connection until it has logged in.
+pub const LOGIN_REQUESTS_MAX: u8 = 8;
+
+/// Each of those. A bearer token with many claims is the largest.
+pub const LOGIN_REQUEST_BYTES_MAX: u32 = 64 * 1024;
+
+/// Refusals of one request that become events.
+pub const REPORTED_REFUSALS_MAX: usize = 10;

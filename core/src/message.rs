@@ -32,6 +32,8 @@ pub enum ShardMessage {
     },
     /// The sender has stopped, and all that it had is durable.
     Stopped,
+    /// The clients of the sender have used so much of their quotas since it last told.
+    QuotaUsed(crate::gateway::QuotaUse),
     /// Asks the controller to decide something.
     ControllerRequest {
         /// Comes back with the answer.

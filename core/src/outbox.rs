@@ -6,14 +6,17 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_security::sasl::{Check, SigningKeys, Step};
 use highwater_wire::GroupRecord;
 
 use crate::client::Effect;
 use crate::disk::{FileSlice, LogPath, Pin};
 use crate::event::Event;
+use crate::gateway::LoginRefusal;
 use crate::gauge::Gauge;
 use crate::ids::{ConnectionId, JobId, ShardId, SyncToken};
 use crate::message::ShardMessage;
@@ -53,6 +56,13 @@ pub enum Input {
         job: JobId,
         /// What it found.
         output: Box<JobOutput>,
+    },
+    /// The driver has read the keys that sign the bearer tokens of a listener. Only data shards are told.
+    SigningKeys {
+        /// The listener's name.
+        listener: String,
+        /// They replace those before.
+        keys: Arc<dyn SigningKeys>,
     },
     /// The time of `poll_timeout` has come.
     Timeout,
@@ -193,6 +203,8 @@ pub enum Flow {
     Pause,
     /// Read again.
     Resume,
+    /// The client has logged in: its requests may be larger than [`LOGIN_REQUEST_BYTES_MAX`](crate::limits::LOGIN_REQUEST_BYTES_MAX).
+    LoggedIn,
     /// Send what is queued, then close.
     Close(CloseReason),
 }
@@ -214,6 +226,12 @@ pub enum CloseReason {
     /// A produce request with `acks=0` failed, and closing is the only answer it can get.
     #[error("a produce request with acks=0 failed: {0}")]
     UnansweredError(String),
+    /// It is not known who is there.
+    #[error("it is kept out: {0}")]
+    Login(LoginRefusal),
+    /// Too many connections come from its address.
+    #[error("its address is beyond its connection_creation_rate")]
+    TooManyConnections,
     /// The broker stops.
     #[error("the broker is shutting down")]
     Stopping,
@@ -243,7 +261,7 @@ pub enum Halt {
     },
 }
 
-/// Work over a read-only disk, off the shard's thread.
+/// Work that reads a disk or takes its time, off the shard's thread.
 #[derive(Debug)]
 pub enum Job {
     /// Look for a timestamp in a sealed segment.
@@ -254,6 +272,8 @@ pub enum Job {
     LoadTransactions(Vec<FileSlice>),
     /// A step of a log's compaction.
     Compact(crate::log::CompactionStep),
+    /// Hash a password, or check a signature.
+    CheckLogin(Check),
 }
 
 /// What a job found.
@@ -267,6 +287,8 @@ pub enum JobOutput {
     TransactionsLoaded(Result<Replay<TxnRecord>, ReplayError>),
     /// The end of [`Job::Compact`].
     Compacted(crate::log::CompactionStepDone),
+    /// The answer to [`Job::CheckLogin`].
+    LoginChecked(Step),
 }
 
 impl Job {
@@ -277,6 +299,7 @@ impl Job {
             Self::LoadGroups(slices) => JobOutput::GroupsLoaded(Replay::read(&slices)),
             Self::LoadTransactions(slices) => JobOutput::TransactionsLoaded(Replay::read(&slices)),
             Self::Compact(step) => JobOutput::Compacted(step.run()),
+            Self::CheckLogin(check) => JobOutput::LoginChecked(check.run()),
         }
     }
 }

@@ -16,6 +16,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use highwater_security::sasl::Login;
 use highwater_wire::AnyRequest;
 
 use crate::client::{Address, Answer, Arrival, Completion, Network, NetworkConfig, Outbox as Effects, Wake};
@@ -74,6 +75,8 @@ pub struct PeersConfig {
     pub client_id: String,
     /// Where to look for the cluster; may be empty.
     pub bootstrap: Vec<Address>,
+    /// What to log in with, where the listener between nodes has SASL.
+    pub login: Option<Login>,
     /// How long an answer may take.
     pub request_timeout: Duration,
     /// Where the jitter of retries comes from.
@@ -88,6 +91,7 @@ impl<P> Peers<P> {
         Self {
             network: Network::new(NetworkConfig {
                 bootstrap: config.bootstrap,
+                login: config.login,
                 client_id: config.client_id.into(),
                 connect_timeout: CONNECT_TIMEOUT,
                 request_timeout: config.request_timeout,
@@ -251,7 +255,7 @@ fn lost<P>(purpose: P, reason: &str) -> PeerEvent<P> {
 
 fn unreachable(completion: Completion) -> Option<Event> {
     match completion {
-        Completion::Unreachable { address, reason } => {
+        Completion::Unreachable { address, reason, .. } => {
             Some(Event::PeerUnreachable { address: address.to_string(), reason })
         }
         Completion::Produced { .. }
@@ -287,6 +291,7 @@ mod tests {
     impl Net {
         fn new() -> Self {
             let config = PeersConfig {
+                login: None,
                 client_id: "broker-1".into(),
                 bootstrap: Vec::new(),
                 request_timeout: Duration::from_secs(2),

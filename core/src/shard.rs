@@ -19,7 +19,7 @@ use crate::gateway::Gateway;
 use crate::ids::{BrokerId, ConnectionId, ShardId};
 use crate::message::ShardMessage;
 use crate::metadata::Image;
-use crate::outbox::{Halt, Input, Machine, Outbox};
+use crate::outbox::{Halt, Input, JobOutput, Machine, Outbox};
 use crate::partition::{FetchNumber, Partitions, PartitionsConfig};
 use crate::peer::{Peer, PeerEvent, Peers, PeersConfig};
 use crate::replicated::{Asker, Origin};
@@ -69,6 +69,7 @@ impl<D: Disk> Shard<D> {
         let peers = PeersConfig {
             client_id: format!("broker-{}", config.node_id),
             bootstrap: Vec::new(),
+            login: config.access.node_login.clone(),
             request_timeout: fetch_timeout(&config),
             seed: u64::from_le_bytes(seed[..8].try_into().expect("a seed has 32 bytes")),
             first_connection: ConnectionId(0),
@@ -79,7 +80,7 @@ impl<D: Disk> Shard<D> {
             couriers: Couriers::new(config.node_id, &peers),
             leaders: Peers::new(peers),
             addresses: BTreeMap::new(),
-            gateway: Gateway::new(id, shards, Arc::clone(&config)),
+            gateway: Gateway::new(id, shards, Arc::clone(&config), &seed),
             config,
         })
     }
@@ -119,6 +120,7 @@ impl<D: Disk> Shard<D> {
                 Asker::Partitions(ticket) => self.partitions.handle_controller(now, ticket, *response, out),
                 Asker::Node => unreachable!("the node asks from the controller's shard"),
             },
+            ShardMessage::QuotaUsed(used) => self.gateway.handle_quota_use(now, used),
             ShardMessage::Image(image) => self.adopt(now, image, out),
             ShardMessage::NotController { ticket } => self.gateway.handle_not_controller(now, ticket, out),
             ShardMessage::QuorumResponse { ticket, response } => {
@@ -140,7 +142,7 @@ impl<D: Disk> Shard<D> {
         }
         self.partitions.adopt(now, &image, out);
         let offset = image.offset();
-        self.gateway.adopt(image);
+        self.gateway.adopt(image, out);
         out.shards.push((ShardId::CONTROLLER, ShardMessage::ImageAdopted { offset }));
     }
 
@@ -223,7 +225,11 @@ impl<D: Disk> Machine for Shard<D> {
             }
             Input::Shard(from, message) => self.handle_message(now, from, message, out),
             Input::Synced { token, result } => self.partitions.handle_synced(now, token, result, out),
-            Input::JobDone { job, output } => self.partitions.handle_job(now, job, *output, out),
+            Input::JobDone { job, output } => match *output {
+                JobOutput::LoginChecked(step) => self.gateway.handle_login_checked(now, job, step, out),
+                output => self.partitions.handle_job(now, job, output, out),
+            },
+            Input::SigningKeys { listener, keys } => self.gateway.set_signing_keys(listener, keys),
             Input::Timeout => {
                 self.gateway.handle_timeout(now, out);
                 let events = self.leaders.handle_timeout(now.mono, out);

@@ -63,7 +63,7 @@ impl<M, D, F: FnOnce(D) -> Result<M, Halt> + Send + 'static> Open<M, D> for F {}
 /// Runs a broker until it halts or a signal asks it to stop. A second signal, unless it follows at once, ends it immediately.
 ///
 /// # Errors
-/// The process cannot hear signals.
+/// The process cannot hear signals, or start a thread.
 pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open<S, T::Disk>>(
     mut setup: Setup,
     storage: T,
@@ -72,6 +72,8 @@ pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open
 ) -> io::Result<Exit> {
     let mut signals = Signals::listen()?;
     let (mut broker, inboxes) = Broker::new(&setup);
+    #[cfg(not(madsim))]
+    crate::signing_keys::follow(&setup.config, &broker.inboxes[1..], &setup.log)?;
     let started = broker.start(&mut setup, &storage, inboxes, open_controller, open_shard);
     tokio::select! {
         biased;
@@ -191,6 +193,7 @@ impl Broker {
                 request_bytes_max: setup.config.socket_request_max_bytes,
                 idle_max: setup.config.connections_max_idle,
                 tls: setup.tls.clone(),
+                has_sasl: setup.config.listeners.iter().map(|listener| listener.protocol.has_sasl()).collect(),
             },
             log: setup.log.new(slog::o!("shard" => id.0)),
         };

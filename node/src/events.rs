@@ -2,13 +2,17 @@
 
 use highwater_core::controller::ControllerEvent;
 use highwater_core::controller::quorum::{Member, QuorumEvent, Role};
-use highwater_core::event::Event;
+use highwater_core::event::{AccessEvent, Event};
 use highwater_core::group::GroupEvent;
 use slog::{Logger, debug, error, info, trace, warn};
+use tokio::time::Instant;
 
-/// Writes one event to the log.
-pub fn log(log: &Logger, event: &Event) {
+use crate::repeats::Repeats;
+
+/// Writes one event to the log. Of those that any client can cause at will, `repeats` leaves some out.
+pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
     match event {
+        Event::Access(event) => log_access(log, event, repeats),
         Event::Ready => debug!(log, "shard ready"),
         Event::Left => debug!(log, "other brokers have taken over"),
         Event::ClusterFounded { cluster_id } => info!(log, "founded a new cluster"; "cluster" => cluster_id),
@@ -130,6 +134,27 @@ pub fn log(log: &Logger, event: &Event) {
         Event::Quorum(event) => log_quorum(log, event),
         Event::ConnectionClosed { connection, reason } => {
             info!(log, "connection closed"; "connection" => connection.0, "reason" => %reason);
+        }
+    }
+}
+
+/// What clients have chosen is quoted, so that no name can forge a line.
+fn log_access(log: &Logger, event: &AccessEvent, repeats: &Repeats) {
+    let left_out = || repeats.count(Instant::now(), format!("{event:?}"));
+    let quoted = |text: &dyn ToString| text.to_string().escape_debug().to_string();
+    match event {
+        AccessEvent::LoggedIn { principal, peer, mechanism } => {
+            debug!(log, "logged in"; "principal" => quoted(principal), "peer" => %peer, "mechanism" => %mechanism);
+        }
+        AccessEvent::KeptOut { listener, peer, reason } => {
+            let Some(left_out) = left_out() else { return };
+            let reason = reason.to_string().replace(char::is_control, " ");
+            warn!(log, "kept out"; "listener" => listener, "peer" => %peer, "reason" => reason, "left_out" => left_out);
+        }
+        AccessEvent::Refused { principal, peer, api, operation, resource_type, resource } => {
+            let Some(left_out) = left_out() else { return };
+            info!(log, "not allowed"; "principal" => quoted(principal), "peer" => %peer, "api" => %api,
+                "operation" => %operation, "resource" => format!("{resource_type} {resource:?}"), "left_out" => left_out);
         }
     }
 }

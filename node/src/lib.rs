@@ -11,6 +11,8 @@
 
 pub mod acceptor;
 #[cfg(not(madsim))]
+pub mod administrator;
+#[cfg(not(madsim))]
 pub mod args;
 pub mod broker;
 #[cfg(not(madsim))]
@@ -21,9 +23,12 @@ pub mod connection;
 pub mod data_dir;
 pub mod disk;
 pub mod disk_watch;
+pub mod entropy;
 pub mod events;
 pub mod exit;
 pub mod host;
+#[cfg(not(madsim))]
+pub mod http;
 pub mod limits;
 #[cfg(not(madsim))]
 pub mod listeners;
@@ -33,6 +38,8 @@ pub mod repeats;
 #[cfg(not(madsim))]
 pub mod serve;
 pub mod shard;
+#[cfg(not(madsim))]
+pub mod signing_keys;
 #[cfg(not(madsim))]
 pub mod status;
 pub mod text;

@@ -11,14 +11,15 @@ use highwater_core::ids::BootId;
 use highwater_core::outbox::Halt;
 use highwater_core::shard::Shard;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use rustix::rand::GetRandomFlags;
 use slog::{Logger, debug, info, warn};
 
+use crate::administrator;
 use crate::args::ServeArgs;
 use crate::broker::{self, Setup};
 use crate::config;
 use crate::data_dir::DataDir;
 use crate::disk::DataDirectory;
+use crate::entropy;
 use crate::exit::Exit;
 use crate::host;
 use crate::listeners;
@@ -55,6 +56,8 @@ fn prepare(mut config: BrokerConfig, log: &Logger) -> Result<(Setup, DataDir), B
     let bound = listeners::bind(&mut config.listeners)?;
     let (tls, watch) = Tls::load(&config, log)?;
     watch.start()?;
+    administrator::prepare(&mut config, directory.path(), log)
+        .map_err(|error| format!("cannot write {} into the data directory: {error}", administrator::FILE))?;
     raise_descriptor_limit(log);
     warn_of_unreachable(config.listeners.clone(), log.clone());
     let data_shards = match config.num_shards {
@@ -96,16 +99,9 @@ fn boot_id() -> Option<BootId> {
     u128::from_str_radix(&text.trim().replace('-', ""), 16).ok().map(BootId)
 }
 
-/// Entropy for one start of a shard: core has none of its own.
+/// Entropy for one start of a shard.
 fn seed() -> Result<[u8; 32], Halt> {
-    let mut seed = [0; 32];
-    let filled = rustix::rand::getrandom(&mut seed, GetRandomFlags::empty()).map_err(|error| Halt::Io {
-        action: "cannot read",
-        path: "random bytes".into(),
-        error: error.into(),
-    })?;
-    assert_eq!(filled, seed.len(), "the kernel fills a request of this size at once");
-    Ok(seed)
+    entropy::seed().map_err(|error| Halt::Io { action: "cannot read", path: "random bytes".into(), error })
 }
 
 /// Connections and segments each hold a descriptor: take as many as the system allows.

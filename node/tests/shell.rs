@@ -78,6 +78,7 @@ impl Machine for Echo {
             Input::Stop => out.halt(Halt::Stopped),
             Input::Connection(..)
             | Input::Peer(..)
+            | Input::SigningKeys { .. }
             | Input::Shard(..)
             | Input::JobDone { .. }
             | Input::DiskWait(_)

@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 
 use highwater::events;
+use highwater::repeats::Repeats;
 use highwater_core::controller::quorum::{QuorumEvent, Role, Standing};
 use highwater_core::event::Event;
 use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, PartitionIndex, TopicId};
@@ -29,7 +30,7 @@ impl Write for Lines {
 fn page(logged: &[Event]) -> String {
     let lines = Lines::default();
     let log = Logger::root(Mutex::new(slog_json::Json::default(lines.clone())).fuse(), slog::o!());
-    logged.iter().for_each(|event| events::log(&log, event));
+    logged.iter().for_each(|event| events::log(&log, event, &Repeats::default()));
     let lines = String::from_utf8(lines.0.lock().unwrap().clone()).unwrap();
     assert_eq!(lines.lines().count(), logged.len(), "{lines}");
     let mut timeline = Timeline::new("a run");

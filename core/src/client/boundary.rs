@@ -259,6 +259,8 @@ pub enum Completion {
         address: Address,
         /// What was said.
         reason: String,
+        /// Whether the broker was there, and has refused the login.
+        is_kept_out: bool,
     },
 }
 

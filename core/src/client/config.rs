@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use highwater_security::sasl::Login;
 use highwater_wire::Isolation;
 use highwater_wire::records::Compression;
 
@@ -14,6 +15,8 @@ pub struct ClientConfig {
     pub bootstrap: Vec<Address>,
     /// What brokers write into their logs (`client.id`).
     pub client_id: String,
+    /// What to log in with by SASL. Its nonces come from `seed`, which must be random then.
+    pub login: Option<Login>,
     /// How long an attempt to connect may take (`socket.connection.setup.timeout.ms`).
     pub connect_timeout: Duration,
     /// How long an answer may take before its connection is given up (`request.timeout.ms`).
@@ -43,6 +46,7 @@ impl ClientConfig {
         Self {
             bootstrap,
             client_id: "highwater".to_owned(),
+            login: None,
             connect_timeout: Duration::from_secs(10),
             request_timeout: Duration::from_secs(30),
             call_timeout: Duration::from_secs(60),

@@ -1,7 +1,7 @@
 //! One connection to a broker: which versions it speaks, and which answer belongs to which request.
 //!
 //! Invariants:
-//! * Nothing but ApiVersions is sent before the broker has said what it speaks.
+//! * Nothing but ApiVersions is sent before the broker has said what it speaks, and nothing but the login before that is done.
 //! * Answers come in the order of the requests; any other correlation id ends the connection.
 //! * At most [`IN_FLIGHT_MAX`](crate::limits::CLIENT_REQUESTS_IN_FLIGHT_MAX) requests wait for an answer.
 //!
@@ -12,12 +12,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_security::sasl::{Login, Nonces};
 use highwater_wire::api_versions::ApiVersionsRequest;
 use highwater_wire::{AnyRequest, ApiKey, EncodeError, ErrorCode};
 
 use super::answer::Answer;
 use super::boundary::{Effect, Outbox};
 use super::error_of;
+use super::login::{LoggingIn, LoginFailure, Next};
 use crate::ids::ConnectionId;
 use crate::limits::CLIENT_REQUESTS_IN_FLIGHT_MAX;
 use crate::metadata::features::{TRANSACTION_VERSION, TRANSACTIONS_BUMP_EPOCHS};
@@ -27,6 +29,9 @@ use crate::time::Instant;
 #[derive(Clone, Debug)]
 pub(crate) struct ConnectionConfig {
     pub client_id: Arc<str>,
+    pub login: Option<Arc<Login>>,
+    /// Where the nonces of logins come from.
+    pub seed: u64,
     pub connect_timeout: Duration,
     pub request_timeout: Duration,
 }
@@ -44,6 +49,8 @@ pub(crate) enum ConnectionError {
     Unexpected(i32),
     #[error("it refuses ApiVersions: {0}")]
     Refused(ErrorCode),
+    #[error("cannot log in: {0}")]
+    Login(#[from] LoginFailure),
 }
 
 /// A request that the other end does not serve in any version that we could send.
@@ -67,14 +74,17 @@ pub(crate) struct Connection<P> {
     versions: BTreeMap<i16, (i16, i16)>,
     /// Whether its cluster gives each transaction an epoch of its own.
     pub bumps_epochs: bool,
+    /// When it logs in again before it sends anything else.
+    renew_at: Option<Instant>,
     next_correlation_id: i32,
     in_flight: VecDeque<InFlight<P>>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 enum State {
     Connecting { deadline: Instant },
     Negotiating,
+    LoggingIn(LoggingIn),
     Ready,
 }
 
@@ -97,6 +107,7 @@ impl<P> Connection<P> {
             state: State::Connecting { deadline },
             versions: BTreeMap::new(),
             bumps_epochs: false,
+            renew_at: None,
             next_correlation_id: 0,
             in_flight: VecDeque::new(),
         }
@@ -107,7 +118,7 @@ impl<P> Connection<P> {
     }
 
     pub fn is_ready(&self) -> bool {
-        self.state == State::Ready
+        matches!(self.state, State::Ready)
     }
 
     pub fn has_room(&self) -> bool {
@@ -122,7 +133,9 @@ impl<P> Connection<P> {
     pub fn deadline(&self) -> Option<Instant> {
         match self.state {
             State::Connecting { deadline } => Some(deadline),
-            State::Negotiating | State::Ready => self.in_flight.iter().map(|request| request.deadline).min(),
+            State::Negotiating | State::LoggingIn(_) | State::Ready => {
+                self.in_flight.iter().map(|request| request.deadline).min()
+            }
         }
     }
 
@@ -150,7 +163,7 @@ impl<P> Connection<P> {
         }
     }
 
-    /// Takes a response frame; `None` where it was only about versions.
+    /// Takes a response frame; `None` where it was only about versions or the login.
     pub fn on_frame(
         &mut self,
         now: Instant,
@@ -164,10 +177,20 @@ impl<P> Connection<P> {
         self.on_progress(now);
         let answer = Answer::new(request.api, request.version, frame);
         let Some(purpose) = request.purpose else {
-            self.on_versions(now, &answer, out)?;
+            match std::mem::replace(&mut self.state, State::Negotiating) {
+                State::LoggingIn(login) => self.on_login(now, login, &answer, out)?,
+                State::Connecting { .. } | State::Negotiating | State::Ready => self.on_versions(now, &answer, out)?,
+            }
             return Ok(None);
         };
         Ok(Some((purpose, answer)))
+    }
+
+    /// Logs in again if the session is about to end. Answers that are due arrive meanwhile as ever.
+    pub fn maybe_log_in_again(&mut self, now: Instant, out: &mut Outbox) {
+        if self.has_room() && self.renew_at.take_if(|at| *at <= now).is_some() {
+            self.log_in(now, out);
+        }
     }
 
     /// The highest version of a request that both ends speak.
@@ -254,7 +277,43 @@ impl<P> Connection<P> {
         self.bumps_epochs = response.finalized_features.iter().any(|feature| {
             feature.name == TRANSACTION_VERSION && feature.max_version_level >= TRANSACTIONS_BUMP_EPOCHS
         });
-        self.state = State::Ready;
+        self.log_in(now, out);
         Ok(())
+    }
+
+    fn log_in(&mut self, now: Instant, out: &mut Outbox) {
+        let next = self.config.login.as_deref().map_or(Next::In(None), LoggingIn::begin);
+        self.go_on(now, next, out);
+    }
+
+    fn on_login(
+        &mut self,
+        now: Instant,
+        stage: LoggingIn,
+        answer: &Answer,
+        out: &mut Outbox,
+    ) -> Result<(), LoginFailure> {
+        let login = self.config.login.as_deref().expect("only a connection with a login logs in");
+        let mut nonces =
+            Nonces::new(format!("{}:{}:{}", self.config.seed, self.id.0, self.next_correlation_id).as_bytes());
+        let next = stage.step(login, &mut nonces, answer)?;
+        self.go_on(now, next, out);
+        Ok(())
+    }
+
+    fn go_on(&mut self, now: Instant, next: Next, out: &mut Outbox) {
+        /// Of both APIs: every broker that can let a connection log in again has it.
+        const VERSION: i16 = 1;
+        match next {
+            Next::Send(stage, request) => {
+                self.transmit(&request, VERSION, out).expect("the messages of a login are bytes");
+                self.expect_answer(now, request.key(), VERSION, None);
+                self.state = State::LoggingIn(stage);
+            }
+            Next::In(lifetime) => {
+                self.renew_at = lifetime.map(|lifetime| now + lifetime / 4 * 3);
+                self.state = State::Ready;
+            }
+        }
     }
 }

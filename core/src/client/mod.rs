@@ -15,6 +15,7 @@ mod calls;
 mod config;
 mod connection;
 mod consumer;
+mod login;
 mod member;
 mod metadata;
 mod network;
@@ -26,6 +27,8 @@ mod transaction;
 mod wake;
 
 use highwater_wire::ErrorCode;
+
+pub use highwater_security::sasl::Login;
 
 pub use self::answer::Answer;
 pub use self::boundary::{

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_security::sasl::Login;
 
 use super::answer::Answer;
 use super::boundary::{Address, Completion, Effect, Outbox};
@@ -61,6 +62,7 @@ pub(crate) struct NetworkConfig {
     /// Whom to ask for the others.
     pub bootstrap: Vec<Address>,
     pub client_id: Arc<str>,
+    pub login: Option<Login>,
     pub connect_timeout: Duration,
     pub request_timeout: Duration,
     pub retry_backoff: Duration,
@@ -75,6 +77,7 @@ impl From<&ClientConfig> for NetworkConfig {
         Self {
             bootstrap: config.bootstrap.clone(),
             client_id: config.client_id.as_str().into(),
+            login: config.login.clone(),
             connect_timeout: config.connect_timeout,
             request_timeout: config.request_timeout,
             retry_backoff: config.retry_backoff,
@@ -124,6 +127,8 @@ impl<P> Network<P> {
         let mut network = Self {
             connection_config: ConnectionConfig {
                 client_id: config.client_id,
+                login: config.login.map(Arc::new),
+                seed: config.seed,
                 connect_timeout: config.connect_timeout,
                 request_timeout: config.request_timeout,
             },
@@ -314,12 +319,20 @@ impl<P> Network<P> {
             out.effects.push(Effect::Connect { connection, address: node.address.clone() });
             node.connection = Some(Connection::new(connection, self.connection_config.clone(), now));
         }
-        node.connection.as_mut().filter(|connection| connection.has_room())
+        let connection = node.connection.as_mut()?;
+        connection.maybe_log_in_again(now, out);
+        connection.has_room().then_some(connection)
     }
 
     fn give_up(&mut self, now: Instant, id: ConnectionId, error: &ConnectionError, out: &mut Outbox) -> Arrival<P> {
         out.effects.push(Effect::Close { connection: id });
-        self.drop_connection(now, id, &error.to_string(), out)
+        let lost = self.drop_connection(now, id, &error.to_string(), out);
+        if let (ConnectionError::Login(_), Some(Completion::Unreachable { is_kept_out, .. })) =
+            (error, out.completions.last_mut())
+        {
+            *is_kept_out = true;
+        }
+        lost
     }
 
     fn drop_connection(&mut self, now: Instant, id: ConnectionId, reason: &str, out: &mut Outbox) -> Arrival<P> {
@@ -334,7 +347,11 @@ impl<P> Network<P> {
         let failure = format!("{}: {reason}", node.address);
         // Brokers close idle connections: nobody needs to hear of that.
         if !was_ready || !lost.is_empty() {
-            out.completions.push(Completion::Unreachable { address: node.address.clone(), reason: reason.to_owned() });
+            out.completions.push(Completion::Unreachable {
+                address: node.address.clone(),
+                reason: reason.to_owned(),
+                is_kept_out: false,
+            });
             self.last_failure = Some(failure.clone());
         }
         let broker = match owner {

@@ -1,11 +1,18 @@
 //! Who gets in, and what they may do.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
 
-use highwater_security::MappingRules;
+use highwater_security::acl::Policy;
+use highwater_security::sasl::{BearerRules, Credential, Login, Mechanism, jaas_options};
+use highwater_security::{MappingRules, Secret};
 
+use super::access_keys::super_users;
 use super::error::Refusal;
+use super::key::Value;
 use super::listener::Listener;
+use super::reader::Reader;
 use super::{Configs, listener_keys};
 
 /// The keys of logins and rights.
@@ -13,22 +20,141 @@ use super::{Configs, listener_keys};
 pub struct AccessConfig {
     /// How clients prove who they are, by the name of the listener.
     pub logins: BTreeMap<String, LoginConfig>,
+    /// What nodes log in with at each other, if their listener has SASL. It is not in the metadata, which they need it to read.
+    pub node_login: Option<Login>,
+    /// `connection.failed.authentication.delay.ms`.
+    pub failure_delay: Duration,
+    /// None without an authorizer: everybody may do everything.
+    pub policy: Option<Policy>,
+    /// None without delegation tokens.
+    pub tokens: Option<TokenConfig>,
+    /// The user that this node founds its cluster with, if it founds one. The driver fills it in, having written the password down.
+    pub administrator: Option<(String, Vec<Credential>)>,
 }
 
 /// How the clients of one listener prove who they are.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LoginConfig {
+    /// `sasl.enabled.mechanisms`; none on a listener without SASL.
+    pub mechanisms: Vec<Mechanism>,
+    /// `connections.max.reauth.ms`.
+    pub session_max: Option<Duration>,
     /// `ssl.principal.mapping.rules`.
     pub mapping_rules: MappingRules,
+    /// There if the mechanisms have OAUTHBEARER.
+    pub bearer: Option<BearerConfig>,
+}
+
+/// The keys that begin with `sasl.oauthbearer.`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BearerConfig {
+    /// What a token must say.
+    pub rules: Arc<BearerRules>,
+    /// Where the driver reads the issuer's keys.
+    pub keys_url: String,
+    /// How often.
+    pub keys_refresh: Duration,
+}
+
+/// The keys that begin with `delegation.token.`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TokenConfig {
+    /// `secret.key`.
+    pub secret_key: Secret,
+    /// `expiry.time.ms`.
+    pub renewal_ms_max: i64,
+    /// `max.lifetime.ms`.
+    pub lifetime_ms_max: i64,
 }
 
 impl AccessConfig {
-    pub(super) fn read(settings: &Configs, listeners: &[Listener]) -> Result<Self, Refusal> {
-        let login = |listener: &Listener| {
-            let rules = listener_keys::reader(settings, &listener.name).text("ssl.principal.mapping.rules");
-            let mapping_rules = MappingRules::parse(&rules).expect("the rules have passed their check");
-            (listener.name.clone(), LoginConfig { mapping_rules })
+    pub(super) fn read<F: Fn(&str) -> Option<Value>>(
+        read: &Reader<F>,
+        settings: &Configs,
+        listeners: &[Listener],
+        internal: &str,
+    ) -> Result<Self, Refusal> {
+        let (mut logins, mut node_login) = (BTreeMap::new(), None);
+        for listener in listeners {
+            let mut login = LoginConfig::read(&listener_keys::reader(settings, &listener.name), listener)?;
+            if listener.protocol.has_sasl() && listener.name.eq_ignore_ascii_case(internal) {
+                let own = node_login.insert(read_node_login(settings, listener)?);
+                login = LoginConfig { mechanisms: vec![own.mechanism], session_max: None, bearer: None, ..login };
+            }
+            logins.insert(listener.name.clone(), login);
+        }
+        let policy = Policy {
+            super_users: super_users(&read.text("super.users")).expect("they passed their check").into_iter().collect(),
+            is_open_without_rules: read.boolean("allow.everyone.if.no.acl.found"),
         };
-        Ok(Self { logins: listeners.iter().map(login).collect() })
+        let tokens =
+            read.maybe_text("delegation.token.secret.key").filter(|key| !key.is_empty()).map(|key| TokenConfig {
+                secret_key: key.into(),
+                renewal_ms_max: read.integer("delegation.token.expiry.time.ms"),
+                lifetime_ms_max: read.integer("delegation.token.max.lifetime.ms"),
+            });
+        Ok(Self {
+            logins,
+            node_login,
+            failure_delay: Duration::from_millis(read.integer("connection.failed.authentication.delay.ms")),
+            policy: (!read.text("authorizer.class.name").is_empty()).then_some(policy),
+            tokens,
+            administrator: None,
+        })
     }
+}
+
+impl LoginConfig {
+    fn read<F: Fn(&str) -> Option<Value>>(read: &Reader<F>, listener: &Listener) -> Result<Self, Refusal> {
+        const KEY: &str = "sasl.enabled.mechanisms";
+        let named = if listener.protocol.has_sasl() { read.list(KEY) } else { Vec::new() };
+        if listener.protocol.has_sasl() && named.is_empty() {
+            return Err(Refusal::contradiction(KEY, "listeners", &format!("{} needs a mechanism", listener.name)));
+        }
+        let mechanisms: Vec<_> = named.iter().filter_map(|name| Mechanism::named(name)).collect();
+        let rules = MappingRules::parse(&read.text("ssl.principal.mapping.rules"));
+        Ok(Self {
+            bearer: mechanisms.contains(&Mechanism::OAuthBearer).then(|| BearerConfig::read(read)).transpose()?,
+            mechanisms,
+            session_max: Some(Duration::from_millis(read.integer("connections.max.reauth.ms")))
+                .filter(|max| !max.is_zero()),
+            mapping_rules: rules.expect("the rules passed their check"),
+        })
+    }
+}
+
+impl BearerConfig {
+    /// Issuer and audience must be named: one key often signs the tokens of many tenants, for many services.
+    fn read<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> Result<Self, Refusal> {
+        const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
+        let missing = |key: &str| {
+            Refusal::contradiction("sasl.enabled.mechanisms", key, "OAUTHBEARER needs a value for that key")
+        };
+        let text = |key: &str| read.maybe_text(key).filter(|text| !text.is_empty()).ok_or_else(|| missing(key));
+        let keys_url = text("sasl.oauthbearer.jwks.endpoint.url")?;
+        let rules = BearerRules {
+            issuer: text("sasl.oauthbearer.expected.issuer")?,
+            audiences: Some(read.list(AUDIENCE)).filter(|list| !list.is_empty()).ok_or_else(|| missing(AUDIENCE))?,
+            scopes: read.list("sasl.oauthbearer.required.scope"),
+            scope_claim: read.text("sasl.oauthbearer.scope.claim.name"),
+            user_claim: read.text("sasl.oauthbearer.sub.claim.name"),
+            clock_skew: Duration::from_secs(read.integer("sasl.oauthbearer.clock.skew.seconds")),
+        };
+        let keys_refresh = Duration::from_millis(read.integer("sasl.oauthbearer.jwks.endpoint.refresh.ms"));
+        Ok(Self { rules: rules.into(), keys_url, keys_refresh })
+    }
+}
+
+fn read_node_login(settings: &Configs, listener: &Listener) -> Result<Login, Refusal> {
+    const KEY: &str = "sasl.jaas.config";
+    let name = listener_keys::reader(settings, &listener.name).text("sasl.mechanism.inter.broker.protocol");
+    let mechanism = Mechanism::named(&name).expect("it passed its check");
+    // Kafka's files have a line for each mechanism, of which only one needs to name a user.
+    let mut lines =
+        listener_keys::own_values(settings, &listener.name, KEY).chain(settings.get(KEY).map(String::as_str));
+    lines.find_map(|line| Login::of_options(mechanism, &jaas_options(line).ok()?)).ok_or_else(|| {
+        let reason =
+            format!("nodes log in at each other on {}, and need a username and a password for that", listener.name);
+        Refusal::contradiction("listener.security.protocol.map", KEY, &reason)
+    })
 }

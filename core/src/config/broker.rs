@@ -230,7 +230,7 @@ impl BrokerConfig {
         }
         let config = Self {
             tls,
-            access: AccessConfig::read(&settings, &listeners)?,
+            access: AccessConfig::read(&read, &settings, &listeners, &inter_broker_listener_name)?,
             node_id: BrokerId(read.integer("node.id")),
             rack: read.maybe_text("broker.rack"),
             is_broker: read.list("process.roles").iter().any(|role| role == "broker"),

@@ -17,6 +17,7 @@ pub const KEPT_KEYS: &[Key] = &[
     fixed("controller.quorum.request.timeout.ms", "2000", "How long a voter waits for an answer."),
     fixed("controller.quorum.retry.backoff.ms", "20", "How long a voter waits before it asks again."),
     fixed("controller.socket.timeout.ms", "30000", "How long a broker waits for the controller."),
+    long("delegation.token.expiry.check.interval.ms", "3600000", "How often expired tokens are cleared away."),
     fixed("delete.records.purgatory.purge.interval.requests", "1", "How often answered deletions are cleared away."),
     fixed("fetch.purgatory.purge.interval.requests", "1000", "How often answered fetches are cleared away."),
     fixed("group.coordinator.threads", "4", "How many threads coordinate groups."),

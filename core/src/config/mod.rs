@@ -34,8 +34,8 @@ mod tls_keys;
 mod topic;
 mod topic_keys;
 
-pub use access::{AccessConfig, LoginConfig};
-pub use access_keys::ACCESS_KEYS;
+pub use access::{AccessConfig, BearerConfig, LoginConfig, TokenConfig};
+pub use access_keys::{ACCESS_KEYS, AUTHORIZER};
 pub use broker::{BrokerConfig, LogFormat, LogLevel, check_broker_value, key_of};
 pub use broker_keys::{BROKER_KEYS, broker_key};
 pub use error::{ConfigError, ConfigErrors, Refusal};

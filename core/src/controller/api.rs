@@ -109,7 +109,13 @@ pub(crate) use any_controller_request;
 impl ControllerRequest {
     /// Whether it is for new things, which need room; everything else may make some, or must go on without any.
     pub(super) fn makes_more(&self) -> bool {
-        matches!(self, Self::CreateTopics(_) | Self::CreatePartitions(_) | Self::AllocateProducerIds(_))
+        matches!(
+            self,
+            Self::CreateTopics(_)
+                | Self::CreatePartitions(_)
+                | Self::AllocateProducerIds(_)
+                | Self::CreateDelegationToken(_)
+        )
     }
 }
 

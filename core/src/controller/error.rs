@@ -18,6 +18,11 @@ impl ApiError {
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }
+
+    /// The code and the message of a row that has this error, or none.
+    pub fn on_wire(error: Option<&Self>) -> (i16, Option<String>) {
+        error.map_or((ErrorCode::None.code(), None), |error| (error.code.code(), Some(error.message.clone())))
+    }
 }
 
 impl From<ErrorCode> for ApiError {

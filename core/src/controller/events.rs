@@ -94,7 +94,11 @@ fn of_record(image: &Image, record: &Record) -> Option<ControllerEvent> {
         | Record::RemoveTopic(_)
         | Record::Config(_)
         | Record::ProducerIds(_)
-        | Record::Feature(_) => None,
+        | Record::Feature(_)
+        | Record::Credential(_)
+        | Record::Acl(_)
+        | Record::Token(_)
+        | Record::Quota(_) => None,
     }
 }
 

@@ -17,7 +17,8 @@ use crate::ids::BrokerId;
 const FORMAT: u32 = 1;
 
 /// The file's name.
-const FILE: &str = "highwater.meta";
+/// Its name. A directory without it is new.
+pub const META_FILE: &str = "highwater.meta";
 
 /// The file that says why the directory cannot be used any more.
 const GIVEN_UP_FILE: &str = "given-up";
@@ -39,7 +40,7 @@ pub(super) struct Identity {
 /// Why a directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum IdentityError {
-    #[error("{FILE} is damaged: {0}; restore it, or move the data directory away to start with an empty one")]
+    #[error("{META_FILE} is damaged: {0}; restore it, or move the data directory away to start with an empty one")]
     Damaged(&'static str),
     #[error("the data directory has format {0}, which is newer than this version of Highwater; use a newer one")]
     Newer(u32),
@@ -51,7 +52,7 @@ pub(super) enum IdentityError {
     OtherCluster { found: String, wanted: String },
     #[error("{0}")]
     GivenUp(String),
-    #[error("cannot read {FILE}: {0}")]
+    #[error("cannot read {META_FILE}: {0}")]
     Io(#[from] io::Error),
 }
 
@@ -121,7 +122,7 @@ pub(super) fn give_up(disk: &mut impl Disk, reason: &str) {
 }
 
 fn path() -> LogPath {
-    LogPath::root().join(FILE)
+    LogPath::root().join(META_FILE)
 }
 
 #[cfg(test)]

@@ -334,6 +334,7 @@ impl<D: Disk> ControllerShard<D> {
                 Ok(())
             }
             ShardMessage::Image(_)
+            | ShardMessage::QuotaUsed(_)
             | ShardMessage::ControllerResponse { .. }
             | ShardMessage::NotController { .. }
             | ShardMessage::QuorumResponse { .. }
@@ -541,7 +542,7 @@ impl<D: Disk> Machine for ControllerShard<D> {
                 }
                 Ok(())
             }
-            Input::Connection(..) | Input::JobDone { .. } => {
+            Input::Connection(..) | Input::SigningKeys { .. } | Input::JobDone { .. } => {
                 unreachable!("the controller has no connections and no jobs")
             }
         };

@@ -13,7 +13,6 @@ use highwater_wire::api_versions::{
 use highwater_wire::{ApiKey, ErrorCode};
 
 use super::call::Context;
-use super::connection::Principal;
 use crate::metadata::features;
 
 /// What our own client calls itself.
@@ -21,12 +20,12 @@ const OWN_SOFTWARE: &str = "highwater";
 
 /// The versions of an API that clients are served; `None` where only brokers are.
 pub fn served(api: ApiKey) -> Option<RangeInclusive<i16>> {
-    served_to(Principal::Client, api)
+    served_to(Asker::Clients, api)
 }
 
 /// The versions of an API that are served to whoever it is. Brokers get everything.
-pub(super) fn served_to(principal: Principal, api: ApiKey) -> Option<RangeInclusive<i16>> {
-    let may_ask = principal == Principal::Broker || api.asker() == Asker::Clients;
+pub(super) fn served_to(asker: Asker, api: ApiKey) -> Option<RangeInclusive<i16>> {
+    let may_ask = asker == Asker::Brokers || api.asker() == Asker::Clients;
     may_ask.then(|| api.versions())
 }
 
@@ -46,9 +45,10 @@ pub(super) fn respond(request: &ApiVersionsRequest, context: &Context<'_>) -> Ap
         return ApiVersionsResponse { error_code: ErrorCode::InvalidRequest.code(), ..Default::default() };
     }
     let is_own = request.client_software_name == OWN_SOFTWARE;
-    let row = |api: ApiKey| match context.caller.principal {
-        Principal::Broker => internal_row(api),
-        Principal::Client => row(api).filter(|_| is_own || !api.is_private()),
+    // By the listener: a node asks this before it has logged in.
+    let row = |api: ApiKey| match context.config.is_internal(context.caller.listener) {
+        true => internal_row(api),
+        false => row(api).filter(|_| is_own || !api.is_private()),
     };
     ApiVersionsResponse {
         api_keys: ApiKey::ALL.iter().copied().filter_map(row).collect(),
@@ -99,7 +99,7 @@ fn row(api: ApiKey) -> Option<ApiVersion> {
 }
 
 fn internal_row(api: ApiKey) -> Option<ApiVersion> {
-    let versions = served_to(Principal::Broker, api)?;
+    let versions = served_to(Asker::Brokers, api)?;
     Some(ApiVersion { api_key: api as i16, min_version: *versions.start(), max_version: *versions.end() })
 }
 

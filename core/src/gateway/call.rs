@@ -1,18 +1,24 @@
 //! A request that is being served, and what serving one may do.
 
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
 
-use highwater_wire::{AnyResponse, Piece};
+use highwater_security::Principal;
+use highwater_security::sasl::Identity;
+use highwater_wire::{AnyResponse, ApiKey, Piece};
 
-use super::connection::Principal;
 use super::fetch_session::FetchSessions;
+use super::login::Logins;
 use super::producer_ids::ProducerIds;
+use super::throttle::Throttle;
 use crate::config::BrokerConfig;
 use crate::controller::ControllerRequest;
 use crate::disk::FileSlice;
+use crate::event::AccessEvent;
 use crate::group::{Client, GroupAsk, GroupCall};
-use crate::ids::{PartitionId, ShardId, Ticket};
+use crate::ids::{ConnectionId, PartitionId, ShardId, Ticket};
 use crate::message::{PartitionRequest, QuorumRequest, ShardMessage};
 use crate::metadata::Image;
 use crate::outbox::{CloseReason, Outbox, Part, Reply};
@@ -25,11 +31,15 @@ use crate::txn::TxnCall;
 pub(super) struct CallId(pub(super) u64);
 
 /// Who a request comes from, and what its header says.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Caller {
+    pub(super) api: ApiKey,
     /// The version of the request.
     pub(super) version: i16,
     pub(super) correlation_id: i32,
+    pub(super) request_bytes: usize,
+    /// None for the gateway's own shard.
+    pub(super) connection: Option<ConnectionId>,
     /// Which listener the client came through.
     pub(super) listener: usize,
     /// What the client calls itself.
@@ -37,28 +47,47 @@ pub(super) struct Caller {
     /// The other end of its connection.
     pub(super) peer: IpAddr,
     /// Who is at the other end.
-    pub(super) principal: Principal,
+    pub(super) identity: Identity,
     /// Whether it still waits for the answer to something that it has asked before.
     pub(super) is_behind: bool,
+    /// What it was refused and the operator has not been told yet. Rights are asked for from code that only looks.
+    pub(super) refusals: RefCell<Vec<AccessEvent>>,
+    /// How long it must pause for the partitions that it has made or deleted.
+    pub(super) pause: Cell<Duration>,
 }
 
 impl Caller {
-    /// The gateway's own shard.
-    pub(super) fn own(version: i16) -> Self {
+    /// The gateway's own shard, which asks in the newest version.
+    pub(super) fn own(api: ApiKey) -> Self {
         Self {
-            version,
+            api,
+            version: *api.versions().end(),
             correlation_id: 0,
+            request_bytes: 0,
+            connection: None,
             listener: 0,
             client_id: None,
             peer: Ipv4Addr::LOCALHOST.into(),
-            principal: Principal::Broker,
+            identity: Identity::of(Principal::Node),
             is_behind: false,
+            refusals: RefCell::default(),
+            pause: Cell::default(),
         }
     }
 
-    /// The client, as groups show it.
+    /// In whose name it acts.
+    pub(super) fn principal(&self) -> &Principal {
+        &self.identity.principal
+    }
+
+    /// Whether it is a node of the cluster, which may ask for what only nodes ask for.
+    pub(super) fn is_node(&self) -> bool {
+        *self.principal() == Principal::Node
+    }
+
+    /// The client, as groups know it.
     fn client(&self) -> Client {
-        Client { id: self.client_id.clone().unwrap_or_default(), host: format!("/{}", self.peer) }
+        Client { id: self.client_id.clone().unwrap_or_default(), peer: self.peer, principal: self.principal().clone() }
     }
 }
 
@@ -66,10 +95,31 @@ impl Caller {
 pub(super) enum Outcome {
     /// It is answered.
     Answer(Box<Answer>),
+    /// It is answered, and then the connection is closed.
+    Last(Box<AnyResponse>, CloseReason),
+    /// It was a message of a login without Kafka's header, and so is the answer.
+    Bare(Vec<u8>),
     /// It is done, and the protocol wants no answer.
     Silent,
     /// It cannot be answered: the connection is closed.
     Close(CloseReason),
+}
+
+impl Outcome {
+    /// What the client is sent, and why its connection is closed then.
+    pub(super) fn into_reply(self, caller: &Caller) -> (Option<Reply>, Option<CloseReason>) {
+        let encode = |answer: Answer| Some(answer.into_reply(caller.version, caller.correlation_id));
+        match self {
+            Self::Answer(answer) => (encode(*answer), None),
+            Self::Last(response, reason) => (encode(Answer { response: *response, records: Vec::new() }), Some(reason)),
+            Self::Bare(message) => {
+                let len = u32::try_from(message.len()).expect("a message of a login is short");
+                (Some(Reply { parts: vec![Part::Bytes([&len.to_be_bytes(), &message[..]].concat().into())] }), None)
+            }
+            Self::Silent => (None, None),
+            Self::Close(reason) => (None, Some(reason)),
+        }
+    }
 }
 
 impl<R: Into<AnyResponse>> From<R> for Outcome {
@@ -87,8 +137,13 @@ pub(super) struct Answer {
 }
 
 impl Answer {
+    /// How many bytes of records it has.
+    pub(super) fn records_bytes(&self) -> u64 {
+        self.records.iter().flatten().map(|slice| slice.len).sum()
+    }
+
     /// The answer as a frame.
-    pub(super) fn into_reply(self, version: i16, correlation_id: i32) -> Reply {
+    fn into_reply(self, version: i16, correlation_id: i32) -> Reply {
         let encoded = self.response.encode_frame(version, correlation_id);
         let encoded = encoded.expect("the gateway makes only responses that the version can represent");
         let mut records = self.records.into_iter();
@@ -122,12 +177,14 @@ pub(super) struct Context<'a> {
     pub(super) tickets: &'a mut Tickets,
     pub(super) sessions: &'a mut FetchSessions,
     pub(super) producer_ids: &'a mut ProducerIds,
+    pub(super) logins: &'a mut Logins,
+    pub(super) throttle: &'a mut Throttle,
     pub(super) out: &'a mut Outbox,
 }
 
-impl Context<'_> {
+impl<'a> Context<'a> {
     /// The name of the listener that the client came through: decides the addresses that it is told.
-    pub(super) fn listener_name(&self) -> &str {
+    pub(super) fn listener_name(&self) -> &'a str {
         &self.config.listeners[self.caller.listener].name
     }
 
@@ -164,7 +221,7 @@ impl Context<'_> {
     /// Asks the controller. The answer comes to this call.
     pub(super) fn ask_controller(&mut self, request: ControllerRequest) {
         let ticket = self.tickets.issue(self.call);
-        let is_forwarded = self.caller.principal == Principal::Broker;
+        let is_forwarded = self.caller.is_node();
         let asker = Asker::Gateway(ticket);
         let message = ShardMessage::ControllerRequest { asker, request: Box::new(request), is_forwarded };
         self.out.shards.push((ShardId::CONTROLLER, message));
@@ -190,7 +247,8 @@ pub(super) struct Tickets {
 }
 
 impl Tickets {
-    fn issue(&mut self, call: CallId) -> Ticket {
+    /// A ticket for one more question of a call.
+    pub(super) fn issue(&mut self, call: CallId) -> Ticket {
         let ticket = self.next;
         self.next = Ticket(ticket.0 + 1);
         self.calls.insert(ticket, call);

@@ -2,6 +2,7 @@
 //!
 //! Sources: KIP-133, KIP-226 (synonyms), KIP-569 (types and documentation).
 
+use highwater_security::acl::Operation;
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResponse,
@@ -9,13 +10,9 @@ use highwater_wire::describe_configs::{
 };
 
 use super::call::Context;
+use super::rights::{BROKER_CONFIGS, GROUP_CONFIGS, TOPIC_CONFIGS};
 use crate::config::describe::{Detail, all_brokers_rows, broker_rows, group_rows, topic_rows};
 use crate::controller::check_topic_name;
-
-/// The types of resources that have a configuration here.
-const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
-const GROUP: i8 = 32;
 
 /// Answers DescribeConfigs.
 pub(super) fn describe(context: &Context<'_>, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
@@ -46,26 +43,28 @@ fn rows(
     detail: Detail<'_>,
 ) -> Result<Vec<DescribeConfigsResourceResult>, (ErrorCode, String)> {
     let (image, name) = (context.image, resource.resource_name.as_str());
+    let allowed = context.require_for_configs(Operation::DescribeConfigs, resource.resource_type, name);
+    allowed.map_err(|code| (code, code.description().to_owned()))?;
     match resource.resource_type {
-        TOPIC => {
+        TOPIC_CONFIGS => {
             check_topic_name(name).map_err(|error| (error.code, error.message))?;
             let topic = image
                 .topic(name)
                 .ok_or_else(|| (ErrorCode::UnknownTopicOrPartition, format!("there is no topic {name:?}")))?;
             Ok(image.with_layers(|layers| topic_rows(&topic.configs, topic.isr_min(), layers, detail)))
         }
-        BROKER if name.is_empty() => Ok(all_brokers_rows(&image.dynamic_configs(None), detail)),
-        BROKER if name.parse() == Ok(context.config.node_id.0) => {
+        BROKER_CONFIGS if name.is_empty() => Ok(all_brokers_rows(&image.dynamic_configs(None), detail)),
+        BROKER_CONFIGS if name.parse() == Ok(context.config.node_id.0) => {
             Ok(image.with_layers(|layers| broker_rows(layers, detail)))
         }
-        BROKER => {
+        BROKER_CONFIGS => {
             let here = context.config.node_id;
             Err((ErrorCode::InvalidRequest, format!("this is broker {here}; it cannot describe broker {name:?}")))
         }
-        GROUP if name.is_empty() => {
+        GROUP_CONFIGS if name.is_empty() => {
             Err((ErrorCode::InvalidRequest, "a group's configuration needs the group's id".to_owned()))
         }
-        GROUP => Ok(image.with_layers(|layers| group_rows(&image.group_configs(name), layers, detail))),
+        GROUP_CONFIGS => Ok(image.with_layers(|layers| group_rows(&image.group_configs(name), layers, detail))),
         other => Err((ErrorCode::InvalidRequest, format!("resources of type {other} have no configuration here"))),
     }
 }

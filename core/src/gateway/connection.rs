@@ -2,10 +2,12 @@
 //!
 //! Invariants, asserted by [`Connection::check`]:
 //! * The first slot of the queue is never ready: it would have been sent.
-//! * A connection that has more in progress than it may, or that the gateway holds, is paused.
+//! * A connection that has more in progress than it may, or that the gateway holds or has muted, is paused.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
+
+use highwater_security::sasl::Identity;
 
 use crate::ids::ConnectionId;
 use crate::limits;
@@ -15,31 +17,24 @@ use crate::outbox::{CloseReason, Flow, Outbox, Reply};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Slot(u64);
 
-/// Who is at the other end of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Principal {
-    /// Anybody: nobody has to prove yet who they are.
-    Client,
-    /// A node of the cluster, which may ask for what only nodes ask for: it came through their listener.
-    Broker,
-}
-
 /// A connection and its unanswered requests.
 #[derive(Debug)]
 pub(super) struct Connection {
-    id: ConnectionId,
+    pub(super) id: ConnectionId,
     /// Which listener accepted it: decides the addresses that the client is told.
     pub(super) listener: usize,
     /// Where the other end is.
     pub(super) peer: IpAddr,
-    /// Who is there.
-    pub(super) principal: Principal,
+    /// Who is there; none where that is for a login to say.
+    pub(super) identity: Option<Identity>,
     first: u64,
     queue: VecDeque<Pending>,
     bytes_in_progress: usize,
     paused: bool,
     /// Not to be read until the gateway as a whole has less in progress.
     held: bool,
+    /// Not to be read until its client has paused for a quota.
+    muted: bool,
     closing: Option<CloseReason>,
 }
 
@@ -58,18 +53,18 @@ enum State {
 }
 
 impl Connection {
-    pub(super) fn new(id: ConnectionId, listener: usize, peer: IpAddr, principal: Principal) -> Self {
+    pub(super) fn new(id: ConnectionId, listener: usize, peer: IpAddr) -> Self {
         Self {
             id,
             listener,
             peer,
-            principal,
-
+            identity: None,
             first: 0,
             queue: VecDeque::new(),
             bytes_in_progress: 0,
             paused: false,
             held: false,
+            muted: false,
             closing: None,
         }
     }
@@ -101,6 +96,12 @@ impl Connection {
     /// Reads no more, or again, for the gateway's reasons.
     pub(super) fn hold(&mut self, held: bool, out: &mut Outbox) {
         self.held = held;
+        self.adjust_flow(out);
+    }
+
+    /// Reads no more, or again, for a quota.
+    pub(super) fn mute(&mut self, muted: bool, out: &mut Outbox) {
+        self.muted = muted;
         self.adjust_flow(out);
     }
 
@@ -137,7 +138,7 @@ impl Connection {
 
     /// Pauses and resumes; what was paused for having too much in progress resumes at half of that.
     fn adjust_flow(&mut self, out: &mut Outbox) {
-        let must_pause = self.held || self.is_over(if self.paused { 2 } else { 1 });
+        let must_pause = self.held || self.muted || self.is_over(if self.paused { 2 } else { 1 });
         if must_pause != self.paused {
             self.paused = must_pause;
             out.flow.push((self.id, if must_pause { Flow::Pause } else { Flow::Resume }));
@@ -160,7 +161,7 @@ impl Connection {
     pub(super) fn check(&self) {
         let first = self.queue.front();
         assert!(first.is_none_or(|pending| matches!(pending.state, State::Waiting)), "ready answers are sent");
-        assert!(self.paused || !(self.held || self.is_over(1)), "a connection over its limit is paused");
+        assert!(self.paused || !(self.held || self.muted || self.is_over(1)), "a connection over its limit is paused");
         let bytes: usize = self.queue.iter().map(|pending| pending.request_bytes).sum();
         assert_eq!(bytes, self.bytes_in_progress, "bytes in progress are those of the unanswered requests");
     }
@@ -189,7 +190,7 @@ mod tests {
     #[test]
     fn answers_leave_in_the_order_of_their_requests() {
         let mut out = Outbox::default();
-        let mut connection = Connection::new(ConnectionId(1), 0, Ipv4Addr::LOCALHOST.into(), Principal::Client);
+        let mut connection = Connection::new(ConnectionId(1), 0, Ipv4Addr::LOCALHOST.into());
         let slots: Vec<Slot> = (0..4).map(|_| connection.begin(10, &mut out)).collect();
         connection.finish(slots[2], reply("c"), &mut out);
         connection.finish(slots[1], None, &mut out);
@@ -204,7 +205,7 @@ mod tests {
     #[test]
     fn a_connection_with_too_much_in_progress_is_paused_until_half_is_answered() {
         let mut out = Outbox::default();
-        let mut connection = Connection::new(ConnectionId(1), 0, Ipv4Addr::LOCALHOST.into(), Principal::Client);
+        let mut connection = Connection::new(ConnectionId(1), 0, Ipv4Addr::LOCALHOST.into());
         let slots: Vec<Slot> = (0..=limits::CONNECTION_REQUESTS_MAX).map(|_| connection.begin(1, &mut out)).collect();
         assert_eq!(out.flow, [(ConnectionId(1), Flow::Pause)]);
         out.flow.clear();
@@ -220,7 +221,7 @@ mod tests {
     #[test]
     fn a_held_connection_is_paused_until_it_is_let_go() {
         let mut out = Outbox::default();
-        let mut connection = Connection::new(ConnectionId(1), 0, Ipv4Addr::LOCALHOST.into(), Principal::Client);
+        let mut connection = Connection::new(ConnectionId(1), 0, Ipv4Addr::LOCALHOST.into());
         connection.hold(true, &mut out);
         let slot = connection.begin(1, &mut out);
         connection.finish(slot, None, &mut out);
@@ -233,7 +234,7 @@ mod tests {
     #[test]
     fn a_closing_connection_answers_what_came_before() {
         let mut out = Outbox::default();
-        let mut connection = Connection::new(ConnectionId(1), 0, Ipv4Addr::LOCALHOST.into(), Principal::Client);
+        let mut connection = Connection::new(ConnectionId(1), 0, Ipv4Addr::LOCALHOST.into());
         let slot = connection.begin(1, &mut out);
         connection.close(CloseReason::Stopping, &mut out);
         assert!(!connection.is_open() && out.flow.is_empty());

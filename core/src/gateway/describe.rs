@@ -1,10 +1,11 @@
 //! Answers that need nothing but the metadata image.
 //!
 //! Sources: KIP-430 (authorized operations), KIP-516 (topic ids), KIP-700 and KIP-919 (DescribeCluster), KIP-966
-//! (DescribeTopicPartitions). Nobody is authorized yet, so everybody may do everything.
+//! (DescribeTopicPartitions). Lists leave out the topics that the caller may not see.
 
 use std::collections::BTreeSet;
 
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::describe_cluster::{DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse};
 use highwater_wire::describe_topic_partitions::{
     Cursor, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponsePartition,
@@ -25,12 +26,6 @@ use crate::metadata::{Broker, Image, Partition, Topic};
 /// The field's value where a client did not ask.
 const NOT_ASKED: i32 = i32::MIN;
 
-/// Read, write, create, delete, alter, describe, describe and alter configurations: bits by the codes of AclOperation.
-const TOPIC_OPERATIONS: i32 = 1 << 3 | 1 << 4 | 1 << 5 | 1 << 6 | 1 << 7 | 1 << 8 | 1 << 10 | 1 << 11;
-
-/// Create, alter, describe, cluster action, describe and alter configurations, idempotent write.
-const CLUSTER_OPERATIONS: i32 = 1 << 5 | 1 << 7 | 1 << 8 | 1 << 9 | 1 << 10 | 1 << 11 | 1 << 12;
-
 /// The `endpoint_type` that asks for brokers.
 const BROKERS: i8 = 1;
 /// The `endpoint_type` that asks for controllers.
@@ -39,20 +34,26 @@ const CONTROLLERS: i8 = 2;
 /// Answers Metadata, all topics that are missing having been created as far as they may be.
 pub(super) fn metadata(context: &Context<'_>, request: &MetadataRequest) -> MetadataResponse {
     let image = context.image;
-    let operations = operations(request.include_topic_authorized_operations, TOPIC_OPERATIONS);
     // Version 0 has no null: nothing named means all.
     let named = request.topics.as_ref().filter(|topics| context.version > 0 || !topics.is_empty());
     let mut topics: Vec<MetadataResponseTopic> = match named {
-        None => image.topics().map(|topic| metadata_topic(image, topic)).collect(),
+        None => image
+            .topics()
+            .filter(|topic| may_see(context, &topic.name))
+            .map(|topic| metadata_topic(image, topic))
+            .collect(),
         Some(named) => {
             let mut seen = BTreeSet::new();
             let different = named.iter().filter(|wanted| seen.insert((&wanted.name, wanted.topic_id)));
-            different.map(|wanted| named_topic(image, wanted)).collect()
+            different.map(|wanted| named_topic(context, wanted)).collect()
         }
     };
-    // Of an id that no topic has, nobody knows who may do what.
-    for topic in topics.iter_mut().filter(|topic| topic.error_code != ErrorCode::UnknownTopicId.code()) {
-        topic.topic_authorized_operations = operations;
+    if request.include_topic_authorized_operations {
+        for topic in topics.iter_mut().filter(|topic| topic.error_code != ErrorCode::TopicAuthorizationFailed.code()) {
+            // Of an id that no topic has, nobody knows who may do what.
+            topic.topic_authorized_operations =
+                topic.name.as_deref().map_or(NOT_ASKED, |name| context.operations(Resource::topic(name)));
+        }
     }
     let running = image.brokers().filter(|broker| !broker.is_fenced);
     let brokers = running
@@ -63,27 +64,30 @@ pub(super) fn metadata(context: &Context<'_>, request: &MetadataRequest) -> Meta
         cluster_id: Some(image.cluster_id().to_owned()),
         controller_id: controller_id(context),
         topics,
-        cluster_authorized_operations: self::operations(
-            request.include_cluster_authorized_operations,
-            CLUSTER_OPERATIONS,
-        ),
+        cluster_authorized_operations: cluster_operations(context, request.include_cluster_authorized_operations),
         ..Default::default()
     }
 }
 
 /// A topic as Metadata names it: by its id if there is one, else by its name.
-fn named_topic(image: &Image, wanted: &MetadataRequestTopic) -> MetadataResponseTopic {
+fn named_topic(context: &Context<'_>, wanted: &MetadataRequestTopic) -> MetadataResponseTopic {
     let refuse = |name: Option<&String>, code: ErrorCode| MetadataResponseTopic {
         error_code: code.code(),
         name: name.cloned(),
         topic_id: wanted.topic_id,
         ..Default::default()
     };
+    let image = context.image;
+    let require = |name| context.require(Operation::Describe, Resource::topic(name));
     if wanted.topic_id != Uuid::ZERO {
-        let topic = image.topic_by_id(TopicId(wanted.topic_id.0));
-        return topic.map_or_else(|| refuse(None, ErrorCode::UnknownTopicId), |topic| metadata_topic(image, topic));
+        let topic = image.topic_by_id(TopicId(wanted.topic_id.0)).ok_or(ErrorCode::UnknownTopicId);
+        let allowed = topic.and_then(|topic| require(&topic.name).map(|()| topic));
+        return allowed.map_or_else(|code| refuse(None, code), |topic| metadata_topic(image, topic));
     }
     let Some(name) = &wanted.name else { return refuse(None, ErrorCode::InvalidTopicException) };
+    if let Err(code) = require(name) {
+        return refuse(Some(name), code);
+    }
     match image.topic(name) {
         Some(topic) => metadata_topic(image, topic),
         None if check_topic_name(name).is_err() => refuse(Some(name), ErrorCode::InvalidTopicException),
@@ -130,7 +134,7 @@ pub(super) fn cluster(context: &Context<'_>, request: &DescribeClusterRequest) -
         cluster_id: context.image.cluster_id().to_owned(),
         controller_id: controller_id(context),
         brokers: brokers.collect(),
-        cluster_authorized_operations: operations(request.include_cluster_authorized_operations, CLUSTER_OPERATIONS),
+        cluster_authorized_operations: cluster_operations(context, request.include_cluster_authorized_operations),
         ..Default::default()
     }
 }
@@ -151,7 +155,7 @@ pub(super) fn topic_partitions(
     }
     let (from, first) = request.cursor.as_ref().map_or(("", 0), |cursor| (&cursor.topic_name, cursor.partition_index));
     let names: Box<dyn Iterator<Item = &str>> = if named.is_empty() {
-        Box::new(context.image.topics_from(from).map(|topic| &*topic.name))
+        Box::new(context.image.topics_from(from).map(|topic| &*topic.name).filter(|name| may_see(context, name)))
     } else {
         Box::new(named.into_iter().filter(|name| *name >= from))
     };
@@ -164,7 +168,7 @@ pub(super) fn topic_partitions(
             response.next_cursor = Some(Cursor { topic_name: name.to_owned(), partition_index: begin.0 });
             break;
         }
-        let (topic, cursor) = described_topic(context.image, name, begin, room);
+        let (topic, cursor) = described_topic(context, name, begin, room);
         room -= topic.partitions.len();
         response.topics.push(topic);
         if cursor.is_some() {
@@ -181,24 +185,25 @@ fn is_among(cursor: &Cursor, named: &BTreeSet<&str>) -> bool {
 }
 
 fn described_topic(
-    image: &Image,
+    context: &Context<'_>,
     name: &str,
     begin: PartitionIndex,
     room: usize,
 ) -> (DescribeTopicPartitionsResponseTopic, Option<Cursor>) {
+    let (image, resource) = (context.image, Resource::topic(name));
+    let refuse = |code: ErrorCode, topic_authorized_operations| DescribeTopicPartitionsResponseTopic {
+        error_code: code.code(),
+        name: Some(name.to_owned()),
+        topic_authorized_operations,
+        ..Default::default()
+    };
+    if let Err(code) = context.require(Operation::Describe, resource) {
+        return (refuse(code, NOT_ASKED), None);
+    }
     let Some(topic) = image.topic(name) else {
-        let code = match check_topic_name(name) {
-            Ok(()) => ErrorCode::UnknownTopicOrPartition,
-            Err(_) => ErrorCode::InvalidTopicException,
-        };
-        let name = Some(name.to_owned());
-        let described = DescribeTopicPartitionsResponseTopic {
-            error_code: code.code(),
-            name,
-            topic_authorized_operations: TOPIC_OPERATIONS,
-            ..Default::default()
-        };
-        return (described, None);
+        let code =
+            check_topic_name(name).map_or(ErrorCode::InvalidTopicException, |()| ErrorCode::UnknownTopicOrPartition);
+        return (refuse(code, context.operations(resource)), None);
     };
     let mut rest = topic.partitions_from(begin);
     let partitions = rest.by_ref().take(room).map(|(index, partition)| DescribeTopicPartitionsResponsePartition {
@@ -217,7 +222,7 @@ fn described_topic(
         topic_id: Uuid(topic.id.0),
         is_internal: topic.is_internal(),
         partitions: partitions.collect(),
-        topic_authorized_operations: TOPIC_OPERATIONS,
+        topic_authorized_operations: context.operations(resource),
         ..Default::default()
     };
     let next = rest.next();
@@ -244,8 +249,16 @@ fn offline_replicas(image: &Image, partition: &Partition) -> Vec<i32> {
     offline.map(|replica| replica.0).collect()
 }
 
-fn operations(asked: bool, all: i32) -> i32 {
-    if asked { all } else { NOT_ASKED }
+fn may_see(context: &Context<'_>, topic: &str) -> bool {
+    context.may(Operation::Describe, Resource::topic(topic))
+}
+
+fn cluster_operations(context: &Context<'_>, is_asked: bool) -> i32 {
+    match is_asked {
+        true if context.may(Operation::Describe, Resource::CLUSTER) => context.operations(Resource::CLUSTER),
+        true => 0,
+        false => NOT_ASKED,
+    }
 }
 
 fn leader_code(partition: &Partition) -> ErrorCode {

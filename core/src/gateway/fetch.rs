@@ -2,7 +2,7 @@
 //!
 //! First the owners are asked how much there is. When that is enough, or something failed, or time is up, the answer's
 //! byte budget is shared out in the request's order and the owners are asked for records. Until then the owners tell of
-//! changes. Who owns everything that a fetch wants reads by itself as soon as there is enough.
+//! changes. A shard that owns every partition of a fetch answers alone once there are enough bytes.
 //!
 //! A partition that the metadata does not have is refused when the others are answered, so that a consumer which names one
 //! still waits for records. A replica is told at once: its leader may have heard of a new partition a moment later than it.
@@ -17,6 +17,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use highwater_security::acl::Operation;
 use highwater_wire::fetch::{
     EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
     ReplicaState,
@@ -24,10 +25,10 @@ use highwater_wire::fetch::{
 use highwater_wire::{ErrorCode, Isolation, Records};
 
 use super::call::{Answer, Context, Outcome};
-use super::connection::Principal;
 use super::fetch_session::{PartitionKey, SessionRequest, SessionUse, Wanted};
 use super::gather::{Gather, by_owner};
 use super::new_leaders::NewLeaders;
+use super::throttle::fetch_rate;
 use super::topics::TopicRef;
 use crate::disk::FileSlice;
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, ShardId, Ticket};
@@ -93,9 +94,12 @@ impl FetchCall {
         let refuse = |code: ErrorCode| Outcome::from(FetchResponse { error_code: code.code(), ..Default::default() });
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(limits::FETCH_WAIT_MAX);
         let max_bytes = u64::try_from(request.max_bytes).unwrap_or(0).min(u64::from(context.config.fetch_max_bytes));
+        // A larger answer would be followed by a pause in which a consumer's session runs out.
+        let max_bytes =
+            fetch_rate(context.image.access(), context.caller).map_or(max_bytes, |rate| max_bytes.min(rate));
         let min_bytes = u64::try_from(request.min_bytes).unwrap_or(0).min(max_bytes);
         let replica = replica_of(&request);
-        if replica.is_some() && context.caller.principal != Principal::Broker {
+        if replica.is_some() && !context.caller.is_node() {
             return Err(refuse(ErrorCode::NotLeaderOrFollower));
         }
         let isolation = Isolation::from_code(request.isolation_level);
@@ -293,7 +297,10 @@ impl ResponseBuilder {
         // As Kafka has it: a list for who reads committed records only, and where there is no such partition.
         let has_list = match outcome.code {
             ErrorCode::None => self.isolation == Isolation::ReadCommitted,
-            code => matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId),
+            code => matches!(
+                code,
+                ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId | ErrorCode::TopicAuthorizationFailed
+            ),
         };
         let mut data = PartitionData {
             partition_index,
@@ -393,7 +400,7 @@ fn row(
     replica: Option<&ReplicaState>,
     rack: Option<&str>,
 ) -> Row {
-    let target = key.0.partition(context.image, key.1).map(|partition| FetchTarget {
+    let target = key.0.partition_to(Operation::Read, context, key.1).map(|partition| FetchTarget {
         partition,
         offset: wanted.offset,
         bytes_max: wanted.bytes_max,

@@ -2,6 +2,7 @@
 //!
 //! Sources: KIP-98, KIP-699 (several keys at once). Deliberately absent: coordinators of share groups.
 
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use highwater_wire::find_coordinator::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};
 use highwater_wire::{AnyResponse, ErrorCode};
@@ -27,7 +28,15 @@ impl FindCoordinatorCall {
     /// # Errors
     /// The answer, if there is nothing to wait for.
     pub(super) fn begin(context: &mut Context<'_>, request: FindCoordinatorRequest) -> Result<Self, Outcome> {
-        let missing = topic_of(context, request.key_type).ok().filter(|topic| context.image.topic(topic).is_none());
+        let keys = if context.version < SEVERAL_KEYS_VERSION {
+            std::slice::from_ref(&request.key)
+        } else {
+            &request.coordinator_keys
+        };
+        let is_allowed = || keys.is_empty() || keys.iter().any(|key| require(context, request.key_type, key).is_ok());
+        let missing = topic_of(context, request.key_type)
+            .ok()
+            .filter(|topic| context.image.topic(topic).is_none() && is_allowed());
         let Some(topic) = missing.and_then(|topic| coordinator_topic(context.config, context.image, topic)) else {
             return Err(respond(context, &request).into());
         };
@@ -92,6 +101,14 @@ fn topic_of(context: &Context<'_>, key_type: i8) -> Result<&'static str, (ErrorC
     }
 }
 
+fn require(context: &Context<'_>, key_type: i8, key: &str) -> Result<(), ErrorCode> {
+    match key_type {
+        FindCoordinatorRequest::GROUPS => context.require(Operation::Describe, Resource::group(key)),
+        FindCoordinatorRequest::TRANSACTIONS => context.require(Operation::Describe, Resource::transactional_id(key)),
+        _ => Ok(()),
+    }
+}
+
 fn respond(context: &Context<'_>, request: &FindCoordinatorRequest) -> AnyResponse {
     if context.version >= SEVERAL_KEYS_VERSION {
         let coordinators = request.coordinator_keys.iter().map(|key| find(context, request.key_type, key)).collect();
@@ -113,6 +130,9 @@ fn find(context: &Context<'_>, key_type: i8, key: &str) -> Coordinator {
         error_message: Some(code.to_string()),
         ..Default::default()
     };
+    if let Err(code) = require(context, key_type, key) {
+        return refuse(code);
+    }
     let topic = match topic_of(context, key_type) {
         Ok(topic) => topic,
         Err((code, why)) => return Coordinator { error_message: Some(why.to_owned()), ..refuse(code) },

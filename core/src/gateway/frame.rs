@@ -7,6 +7,8 @@
 
 use bytes::{Bytes, BytesMut};
 
+use crate::limits::LOGIN_REQUEST_BYTES_MAX;
+
 /// A frame's length prefix that cannot be served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
@@ -21,12 +23,16 @@ pub enum FrameError {
         /// The largest that is accepted.
         len_max: u32,
     },
+    /// The frame is larger than a client may send that has not logged in.
+    #[error("frame of {0} bytes is larger than the {LOGIN_REQUEST_BYTES_MAX} that are allowed before a login")]
+    TooEarly(u32),
 }
 
 /// The frame that a connection is in the middle of.
 #[derive(Debug)]
 pub struct FrameReader {
     len_max: u32,
+    expects_login: bool,
     prefix: [u8; 4],
     prefix_len: usize,
     body: BytesMut,
@@ -42,7 +48,12 @@ const GROWTH: usize = 16;
 impl FrameReader {
     /// A reader at a frame's start that refuses frames of more than `len_max` bytes.
     pub fn new(len_max: u32) -> Self {
-        Self { len_max, prefix: [0; 4], prefix_len: 0, body: BytesMut::new(), body_len: None }
+        Self { len_max, expects_login: false, prefix: [0; 4], prefix_len: 0, body: BytesMut::new(), body_len: None }
+    }
+
+    /// Takes only frames that are small enough for a login from now on, or all again.
+    pub fn expect_login(&mut self, expects_login: bool) {
+        self.expects_login = expects_login;
     }
 
     /// Takes bytes off the front of `input` until a frame is whole or `input` is empty. Call it again for as long as it
@@ -100,6 +111,9 @@ impl FrameReader {
         }
         let len = i32::from_be_bytes(self.prefix);
         let len = u32::try_from(len).map_err(|_| FrameError::Negative(len))?;
+        if self.expects_login && len > LOGIN_REQUEST_BYTES_MAX {
+            return Err(FrameError::TooEarly(len));
+        }
         if len > self.len_max {
             return Err(FrameError::TooLarge { len, len_max: self.len_max });
         }

@@ -4,13 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
     DescribeLogDirsTopic,
 };
 
-use super::call::Context;
+use super::call::{Context, Outcome};
 use crate::disk::Space;
 use crate::ids::{PartitionId, ShardId};
 use crate::message::PartitionRequest;
@@ -26,7 +27,12 @@ pub(super) struct LogDirsCall {
 
 impl LogDirsCall {
     /// Asks every shard.
-    pub(super) fn begin(context: &mut Context<'_>, request: DescribeLogDirsRequest) -> Self {
+    ///
+    /// # Errors
+    /// The answer to a caller without the right.
+    pub(super) fn begin(context: &mut Context<'_>, request: DescribeLogDirsRequest) -> Result<Self, Outcome> {
+        let refuse = |code: ErrorCode| DescribeLogDirsResponse { error_code: code.code(), ..Default::default() };
+        context.require(Operation::Describe, Resource::CLUSTER).map_err(refuse)?;
         let wanted = request.topics.map(|topics| {
             let names = topics
                 .into_iter()
@@ -36,7 +42,7 @@ impl LogDirsCall {
         for shard in 1..=context.shards {
             context.ask(ShardId(shard), PartitionRequest::DescribeLogDirs);
         }
-        Self { wanted, sizes: Vec::new(), space: None, missing: context.shards }
+        Ok(Self { wanted, sizes: Vec::new(), space: None, missing: context.shards })
     }
 
     /// Takes the sizes of one shard's logs.

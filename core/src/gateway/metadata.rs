@@ -1,15 +1,16 @@
-//! What is answered from the metadata image, and what the controller must decide first.
+//! Metadata, with the topics that are made on first use.
 
 use std::collections::BTreeMap;
 
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::create_topics::{CreatableTopic, CreateTopicsRequest};
 use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic};
-use highwater_wire::{AnyResponse, ErrorCode, Uuid};
+use highwater_wire::{ErrorCode, Uuid};
 
 use super::call::{Context, Outcome};
 use super::describe;
 use super::find::coordinator_topic;
-use super::work::Work;
+use super::passed_on::require_creation;
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::limits;
 use crate::time::Instant;
@@ -17,10 +18,11 @@ use crate::time::Instant;
 /// A Metadata request, which may create the topics that it names.
 pub(super) struct MetadataCall {
     request: MetadataRequest,
-    /// Why topics could not be created, once that is known.
-    refused: Option<BTreeMap<String, ErrorCode>>,
-    /// When it is answered without the topics that are to be created: others must not wait until there is a controller.
-    deadline: Instant,
+    /// Why topics could not be created.
+    refused: BTreeMap<String, ErrorCode>,
+    /// When it is answered without the topics that are to be created: others must not wait until there is a controller. None if
+    /// nothing is waited for.
+    deadline: Option<Instant>,
 }
 
 /// The first version whose response may leave out a topic's name. Requests have topic ids from version 10 on, but what
@@ -37,18 +39,21 @@ impl MetadataCall {
         if context.version < TOPIC_ID_VERSION && !request.topics.iter().flatten().all(named) {
             return Err(refuse_all(request).into());
         }
-        let missing = if request.allow_auto_topic_creation && context.config.auto_create_topics_enable {
+        let mut missing = if request.allow_auto_topic_creation && context.config.auto_create_topics_enable {
             missing_topics(context, &request)
         } else {
             Vec::new()
         };
-        let refused = missing.is_empty().then(BTreeMap::new);
+        let forbidden = missing.iter().filter_map(|name| Some((name.clone(), require_creation(context, name).err()?)));
+        let refused: BTreeMap<_, _> = forbidden.collect();
+        missing.retain(|name| !refused.contains_key(name));
+        let deadline = (!missing.is_empty()).then(|| context.now.mono + limits::TOPIC_CREATION_WAIT_MAX);
         if !missing.is_empty() {
             let topics = missing.into_iter().map(|name| new_topic(context, name));
             let create = CreateTopicsRequest { topics: topics.collect(), ..Default::default() };
             context.ask_controller(ControllerRequest::CreateTopics(create));
         }
-        Ok(Self { request, refused, deadline: context.now.mono + limits::TOPIC_CREATION_WAIT_MAX })
+        Ok(Self { request, refused, deadline })
     }
 
     /// Takes the controller's word on the topics that were missing.
@@ -61,31 +66,31 @@ impl MetadataCall {
             let code = ErrorCode::try_from(topic.error_code).ok()?;
             (!matches!(code, ErrorCode::None | ErrorCode::TopicAlreadyExists)).then_some((topic.name, code))
         });
-        self.refused = Some(refused.collect());
+        self.refused.extend(refused);
+        self.deadline = None;
     }
 
     /// Answers without the topics that have not been created: the client asks again.
     pub(super) fn handle_deadline(&mut self, context: &mut Context<'_>) {
         context.tickets.forget(context.call);
-        self.refused = Some(BTreeMap::new());
+        self.deadline = None;
     }
 
     /// When it is answered whatever the controller does; `None` if nothing is waited for.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.refused.is_none().then_some(self.deadline)
+        self.deadline
     }
 
     /// Whether nothing is waited for.
     pub(super) fn is_complete(&self) -> bool {
-        self.refused.is_some()
+        self.deadline.is_none()
     }
 
     /// The answer to a complete request.
     pub(super) fn end(self, context: &Context<'_>) -> MetadataResponse {
         let mut response = describe::metadata(context, &self.request);
-        let refused = self.refused.expect("only complete requests end");
         for topic in &mut response.topics {
-            let code = topic.name.as_ref().and_then(|name| refused.get(name));
+            let code = topic.name.as_ref().and_then(|name| self.refused.get(name));
             if let Some(code) = code.filter(|_| topic.error_code == ErrorCode::UnknownTopicOrPartition.code()) {
                 topic.error_code = code.code();
             }
@@ -115,34 +120,9 @@ fn new_topic(context: &Context<'_>, name: String) -> CreatableTopic {
 
 fn missing_topics(context: &Context<'_>, request: &MetadataRequest) -> Vec<String> {
     let mut missing: Vec<String> = request.topics.iter().flatten().filter_map(|topic| topic.name.clone()).collect();
-    missing.retain(|name| context.image.topic(name).is_none());
+    missing
+        .retain(|name| context.image.topic(name).is_none() && context.may(Operation::Describe, Resource::topic(name)));
     missing.sort();
     missing.dedup();
     missing
-}
-
-/// A request that the controller decides, answer and all.
-pub(super) struct ControllerCall(Option<AnyResponse>);
-
-impl ControllerCall {
-    /// Passes the request on.
-    pub(super) fn begin(context: &mut Context<'_>, request: ControllerRequest) -> Work {
-        context.ask_controller(request);
-        Work::Controller(Self(None))
-    }
-
-    /// Takes the answer.
-    pub(super) fn handle_controller(&mut self, response: ControllerResponse) {
-        self.0 = Some(response.into());
-    }
-
-    /// Whether the controller has answered.
-    pub(super) fn is_complete(&self) -> bool {
-        self.0.is_some()
-    }
-
-    /// The answer to a complete request.
-    pub(super) fn end(self) -> AnyResponse {
-        self.0.expect("only complete requests end")
-    }
 }

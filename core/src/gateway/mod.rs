@@ -6,14 +6,15 @@
 //! * A call that waits for time to pass has exactly one deadline.
 //!
 //! Sources: Kafka's protocol guide, KIP-511 (ApiVersions), KIP-227 (fetch sessions).
-//! Deliberately absent: authentication (every client is let in), quotas.
 
-mod acls;
+mod access;
+mod alarms;
 mod api_versions;
 mod call;
 mod configs;
 mod connection;
 mod describe;
+mod doorway;
 mod envelope;
 mod fetch;
 mod fetch_session;
@@ -22,12 +23,16 @@ mod frame;
 mod gather;
 mod groups;
 mod log_dirs;
+mod login;
 mod metadata;
 mod new_leaders;
 mod offsets;
+mod passed_on;
 mod produce;
 mod producer_ids;
 mod repeated;
+mod rights;
+mod throttle;
 mod topics;
 mod transactions;
 mod work;
@@ -35,11 +40,12 @@ mod work;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bytes::Bytes;
-use highwater_wire::{AnyRequest, AnyResponse, ApiKey, DecodeError, Decoder, RequestHeader, frame::HeaderError};
+use highwater_wire::{AnyRequest, AnyResponse};
 
 pub use api_versions::{advertised, served};
 pub use frame::{FrameError, FrameReader};
+pub use login::LoginRefusal;
+pub use throttle::QuotaUse;
 
 use crate::config::BrokerConfig;
 use crate::controller::ControllerResponse;
@@ -53,9 +59,11 @@ use crate::outbox::{CloseReason, ConnectionInput, Outbox};
 use crate::time::{Instant, Now, Reason};
 use crate::txn::TxnResponse;
 use call::{CallId, Caller, Context, Outcome, Tickets};
-use connection::{Connection, Principal, Slot};
+use connection::{Connection, Slot};
 use fetch_session::FetchSessions;
+use login::Logins;
 use producer_ids::ProducerIds;
+use throttle::Throttle;
 use work::Work;
 
 /// The connections of one shard and the requests in progress on them.
@@ -72,6 +80,8 @@ pub struct Gateway {
     deadlines: BTreeSet<(Instant, CallId)>,
     sessions: FetchSessions,
     producer_ids: ProducerIds,
+    logins: Logins,
+    throttle: Throttle,
     /// Bytes of all unanswered requests.
     bytes_in_progress: usize,
     /// Connections that are not read until that is less.
@@ -98,8 +108,8 @@ enum Sender {
 }
 
 impl Gateway {
-    /// The gateway of `shard`, one of `shards` data shards. It serves nothing before it has an image.
-    pub fn new(shard: ShardId, shards: u16, config: Arc<BrokerConfig>) -> Self {
+    /// The gateway of `shard`, one of `shards` data shards. It serves nothing before it has an image. The nonces of logins come from `seed`.
+    pub fn new(shard: ShardId, shards: u16, config: Arc<BrokerConfig>, seed: &[u8]) -> Self {
         let slots = (config.max_incremental_fetch_session_cache_slots as usize).div_ceil(usize::from(shards));
         Self {
             shards,
@@ -113,6 +123,8 @@ impl Gateway {
             deadlines: BTreeSet::new(),
             sessions: FetchSessions::new(shard, slots),
             producer_ids: ProducerIds::default(),
+            logins: Logins::new(seed),
+            throttle: Throttle::new(shard, shards),
             bytes_in_progress: 0,
             held: BTreeSet::new(),
             own_answers: Vec::new(),
@@ -121,7 +133,11 @@ impl Gateway {
     }
 
     /// Follows the metadata.
-    pub fn adopt(&mut self, image: Arc<Image>) {
+    pub fn adopt(&mut self, image: Arc<Image>, out: &mut Outbox) {
+        if !image.access().has_quotas_of(self.image.access()) {
+            self.throttle.forgive();
+            self.unmute(Instant(u64::MAX), out);
+        }
         self.image = image;
         self.is_adopted = true;
     }
@@ -129,14 +145,8 @@ impl Gateway {
     /// Takes what happened on a connection.
     pub fn handle_connection(&mut self, now: Now, id: ConnectionId, input: ConnectionInput, out: &mut Outbox) {
         match input {
-            ConnectionInput::Opened { listener, peer, .. } => {
-                let principal = if self.config.is_internal(listener) { Principal::Broker } else { Principal::Client };
-                let mut connection = Connection::new(id, listener, peer, principal);
-                let is_early = !self.is_adopted && principal == Principal::Client;
-                if self.stopping || is_early {
-                    connection.close(CloseReason::Stopping, out);
-                }
-                self.connections.insert(id, connection);
+            ConnectionInput::Opened { listener, peer, certificate } => {
+                self.handle_opened(now, Connection::new(id, listener, peer), certificate.as_deref(), out);
             }
             ConnectionInput::Frame(frame) => self.handle_frame(now, id, &frame, out),
             ConnectionInput::Closed => self.handle_closed(now, id, out),
@@ -145,7 +155,7 @@ impl Gateway {
 
     /// Serves a request of the shard itself as it would another broker's. The answer comes out of [`Self::take_own_answer`].
     pub fn handle_own(&mut self, now: Now, ticket: Ticket, request: AnyRequest, out: &mut Outbox) {
-        self.begin(now, Sender::Shard(ticket), Caller::own(*request.key().versions().end()), request, out);
+        self.begin(now, Sender::Shard(ticket), Caller::own(request.key()), request, out);
     }
 
     /// An answer to such a request.
@@ -200,11 +210,15 @@ impl Gateway {
 
     /// When a request has waited long enough.
     pub fn poll_timeout(&self) -> Option<(Instant, Reason)> {
-        self.deadlines.first().map(|&(deadline, _)| (deadline, "deadline of a request"))
+        let request = self.deadlines.first().map(|&(deadline, _)| (deadline, "deadline of a request"));
+        let login = self.logins.poll_timeout().map(|at| (at, "deadline of a login"));
+        let quota = self.throttle.poll_timeout().map(|at| (at, "quota"));
+        [request, login, quota].into_iter().flatten().min()
     }
 
     /// Answers what has waited long enough.
     pub fn handle_timeout(&mut self, now: Now, out: &mut Outbox) {
+        self.handle_alarms(now.mono, out);
         while let Some(&(deadline, call)) = self.deadlines.first() {
             if deadline > now.mono {
                 return;
@@ -246,37 +260,12 @@ impl Gateway {
         }
     }
 
-    fn handle_frame(&mut self, now: Now, id: ConnectionId, frame: &Bytes, out: &mut Outbox) {
-        let Some(connection) = self.connections.get_mut(&id).filter(|connection| connection.is_open()) else { return };
-        let principal = connection.principal;
-        let (header, request) = match decode(frame, principal) {
-            Ok(decoded) => decoded,
-            Err(reason) => return close(connection, id, reason, out),
-        };
-        let is_behind = connection.is_waiting();
-        let slot = connection.begin(frame.len(), out);
-        self.bytes_in_progress += frame.len();
-        if self.bytes_in_progress as u64 > self.config.queued_max_unsynced_bytes {
-            connection.hold(true, out);
-            self.held.insert(id);
-        }
-        let sender = Sender::Connection(id, slot);
-        let (listener, peer) = (connection.listener, connection.peer);
-        let Decoded::Request(request) = request else {
-            let outcome = Outcome::from(api_versions::unsupported_version());
-            return self.finish(sender, 0, header.correlation_id, outcome, out);
-        };
-        let RequestHeader { version, correlation_id, client_id, .. } = header;
-        let caller = Caller { version, correlation_id, listener, client_id, peer, principal, is_behind };
-        self.begin(now, sender, caller, *request, out);
-    }
-
     fn begin(&mut self, now: Now, sender: Sender, caller: Caller, request: AnyRequest, out: &mut Outbox) {
         let id = self.next_call;
         self.next_call = CallId(id.0 + 1);
         match Work::begin(&mut self.context(now, id, &caller, out), request) {
             Ok(work) => self.settle(now, id, Box::new(Call { sender, caller, work, deadline: None }), out),
-            Err(outcome) => self.finish(sender, caller.version, caller.correlation_id, outcome, out),
+            Err(outcome) => self.finish(now, sender, &caller, outcome, out),
         }
     }
 
@@ -284,6 +273,8 @@ impl Gateway {
     fn handle_closed(&mut self, now: Now, id: ConnectionId, out: &mut Outbox) {
         let connection = self.connections.remove(&id);
         self.held.remove(&id);
+        self.logins.close(id);
+        self.throttle.muted.clear(id);
         self.free(connection.map_or(0, |connection| connection.bytes_in_progress()), out);
         let calls = self
             .calls
@@ -316,16 +307,17 @@ impl Gateway {
             }
         }
         if !call.work.is_complete() {
+            report_refusals(&call.caller, out);
             self.calls.insert(id, call);
             return;
         }
         let Call { sender, caller, work, deadline } = *call;
         assert!(deadline.is_none(), "a complete call waits for nothing");
         let outcome = work.end(&mut self.context(now, id, &caller, out));
-        self.finish(sender, caller.version, caller.correlation_id, outcome, out);
+        self.finish(now, sender, &caller, outcome, out);
     }
 
-    fn finish(&mut self, sender: Sender, version: i16, correlation_id: i32, outcome: Outcome, out: &mut Outbox) {
+    fn finish(&mut self, now: Now, sender: Sender, caller: &Caller, mut outcome: Outcome, out: &mut Outbox) {
         let (id, slot) = match sender {
             Sender::Connection(id, slot) => (id, slot),
             Sender::Shard(ticket) => {
@@ -333,17 +325,18 @@ impl Gateway {
                 return self.own_answers.push((ticket, answer.response));
             }
         };
+        report_refusals(caller, out);
+        if self.image.access().has_quotas() {
+            self.charge(now.mono, id, caller, &mut outcome, out);
+        }
         let connection = self.connections.get_mut(&id).expect("calls end with their connection");
         let before = connection.bytes_in_progress();
-        match outcome {
-            Outcome::Answer(answer) => connection.finish(slot, Some(answer.into_reply(version, correlation_id)), out),
-            Outcome::Silent => connection.finish(slot, None, out),
-            Outcome::Close(reason) => {
-                connection.finish(slot, None, out);
-                close(connection, id, reason, out);
-            }
-        }
+        let (reply, closing) = outcome.into_reply(caller);
+        connection.finish(slot, reply, out);
         let freed = before - connection.bytes_in_progress();
+        if let Some(reason) = closing {
+            self.close(id, reason, out);
+        }
         self.free(freed, out);
     }
 
@@ -371,37 +364,13 @@ impl Gateway {
             tickets: &mut self.tickets,
             sessions: &mut self.sessions,
             producer_ids: &mut self.producer_ids,
+            logins: &mut self.logins,
+            throttle: &mut self.throttle,
             out,
         }
     }
 }
 
-fn close(connection: &mut Connection, id: ConnectionId, reason: CloseReason, out: &mut Outbox) {
-    out.events.push(Event::ConnectionClosed { connection: id, reason: reason.clone() });
-    connection.close(reason, out);
-}
-
-/// A frame that can be answered.
-enum Decoded {
-    Request(Box<AnyRequest>),
-    /// ApiVersions in a version that does not exist: answered all the same, so that the client can step down.
-    UnsupportedApiVersions,
-}
-
-fn decode(frame: &Bytes, principal: Principal) -> Result<(RequestHeader, Decoded), CloseReason> {
-    let malformed = |error: DecodeError| CloseReason::Malformed(error.to_string());
-    let mut input = Decoder::new(frame);
-    let header = RequestHeader::decode(&mut input).map_err(|error| match error {
-        HeaderError::UnknownApi { key, version } => CloseReason::Unsupported { key, version },
-        HeaderError::Malformed(error) => malformed(error),
-    })?;
-    let (api, version) = (header.api, header.version);
-    if !api_versions::served_to(principal, api).is_some_and(|versions| versions.contains(&version)) {
-        return match api {
-            ApiKey::ApiVersions => Ok((header, Decoded::UnsupportedApiVersions)),
-            _ => Err(CloseReason::Unsupported { key: api as i16, version }),
-        };
-    }
-    let request = AnyRequest::decode(api, version, input).map_err(malformed)?;
-    Ok((header, Decoded::Request(request.into())))
+fn report_refusals(caller: &Caller, out: &mut Outbox) {
+    out.events.extend(caller.refusals.take().into_iter().map(Event::Access));
 }

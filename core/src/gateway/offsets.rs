@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::delete_records::{
     DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse,
     DeleteRecordsTopicResult,
@@ -63,10 +64,15 @@ impl OffsetsCall {
             context,
             topics.into_iter(),
             index_of,
-            |name, partition| match is_known_timestamp(partition.timestamp, version) {
-                _ if twice.contains(&(name.to_owned(), partition.partition_index)) => Err(ErrorCode::InvalidRequest),
-                true => Ok(()),
-                false => Err(ErrorCode::UnsupportedVersion),
+            |context, name, partition| {
+                context.require(Operation::Describe, Resource::topic(name))?;
+                match is_known_timestamp(partition.timestamp, version) {
+                    _ if twice.contains(&(name.to_owned(), partition.partition_index)) => {
+                        Err(ErrorCode::InvalidRequest)
+                    }
+                    true => Ok(()),
+                    false => Err(ErrorCode::UnsupportedVersion),
+                }
             },
             |_, partition, wanted| {
                 let current_leader_epoch = believed_epoch(wanted.current_leader_epoch);
@@ -93,7 +99,10 @@ impl OffsetsCall {
             context,
             topics,
             |partition| partition.partition,
-            |_, _| Ok(()),
+            |context, name, _| match context.may(Operation::ClusterAction, Resource::CLUSTER) {
+                true => Ok(()),
+                false => context.require(Operation::Describe, Resource::topic(name)),
+            },
             target,
             |targets| PartitionRequest::EpochEnds { targets },
         );
@@ -126,7 +135,7 @@ impl OffsetsCall {
             context,
             topics.into_iter(),
             index_of,
-            |_, _| Ok(()),
+            |context, name, _| context.require(Operation::Delete, Resource::topic(name)),
             target,
             |targets| PartitionRequest::DeleteRecords { deadline, targets },
         );
@@ -181,7 +190,7 @@ impl<T> Asked<T> {
         context: &mut Context<'_>,
         topics: impl Iterator<Item = (String, Vec<P>)>,
         index_of: impl Fn(&P) -> i32,
-        check: impl Fn(&str, &P) -> Result<(), ErrorCode>,
+        check: impl Fn(&Context<'_>, &str, &P) -> Result<(), ErrorCode>,
         target: impl Fn(&Context<'_>, PartitionId, P) -> Result<Q, ErrorCode>,
         request: impl Fn(Vec<Q>) -> PartitionRequest,
     ) -> Self {
@@ -194,7 +203,7 @@ impl<T> Asked<T> {
             let mut indexes = Vec::with_capacity(partitions.len());
             for wanted in partitions {
                 let index = index_of(&wanted);
-                let found = check(&name, &wanted).and_then(|()| reference.partition(context.image, index));
+                let found = check(context, &name, &wanted).and_then(|()| reference.partition(context.image, index));
                 match found.and_then(|partition| Ok((partition, target(context, partition, wanted)?))) {
                     Ok((partition, target)) => targets.push((row, partition, target)),
                     Err(code) => refused.push((row, code)),

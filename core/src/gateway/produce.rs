@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData, PartitionProduceResponse,
     ProduceRequest, ProduceResponse, TopicProduceResponse,
@@ -57,6 +58,7 @@ impl ProduceCall {
             -1 => (Acks::All, true),
             _ => (Acks::Leader, false),
         };
+        let may_transact = require_transaction(context, &request);
         let total = request.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
         let mut call = Self { named: Vec::with_capacity(request.topic_data.len()), acks, gather: Gather::new(total) };
         let mut batches = Vec::with_capacity(total);
@@ -66,7 +68,7 @@ impl ProduceCall {
             let mut named = Vec::with_capacity(topic.partition_data.len());
             for data in topic.partition_data {
                 named.push(data.index);
-                match batch_for(context, &reference, data) {
+                match may_transact.map_err(Into::into).and_then(|()| batch_for(context, &reference, data)) {
                     Ok(_) if !is_valid => call.gather.set(index, Err(ErrorCode::InvalidRequiredAcks.into())),
                     Ok((partition, batch)) => batches.push((index, partition, (partition, batch))),
                     Err(refusal) => call.gather.set(index, Err(refusal)),
@@ -135,12 +137,23 @@ fn wait(timeout_ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0)).min(limits::REPLICATION_WAIT_MAX)
 }
 
+/// A batch of a transaction needs the right to its id, and so must come with one.
+fn require_transaction(context: &Context<'_>, request: &ProduceRequest) -> Result<(), ErrorCode> {
+    let mut batches = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
+    let is_transactional = |data: &PartitionProduceData| matches!(&data.records, Records::Inline(batch) if BatchHeader::parse(batch).is_ok_and(|header| header.is_transactional()));
+    if context.image.authorizer().is_none() || !batches.any(is_transactional) {
+        return Ok(());
+    }
+    let id = request.transactional_id.as_deref().ok_or(ErrorCode::TransactionalIdAuthorizationFailed)?;
+    context.require(Operation::Write, Resource::transactional_id(id))
+}
+
 fn batch_for(
     context: &Context<'_>,
     topic: &TopicRef,
     data: PartitionProduceData,
 ) -> Result<(PartitionId, Bytes), ProduceRefusal> {
-    let partition = topic.partition(context.image, data.index)?;
+    let partition = topic.partition_to(Operation::Write, context, data.index)?;
     if context.image.topic_by_id(partition.topic).is_some_and(Topic::is_internal) {
         return Err(ErrorCode::InvalidTopicException.into());
     }

@@ -1,7 +1,9 @@
 //! How requests name topics, and what the metadata says of those names.
 
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::{ErrorCode, Uuid};
 
+use super::call::Context;
 use crate::ids::{PartitionId, PartitionIndex, TopicId};
 use crate::metadata::Image;
 
@@ -26,6 +28,26 @@ impl TopicRef {
             Self::Name(name) => (name, Uuid::ZERO),
             Self::Id(id) => (String::new(), Uuid(id.0)),
         }
+    }
+
+    /// The partition that is meant, if the caller may do this to its topic.
+    ///
+    /// # Errors
+    /// As [`Self::partition`], but `TOPIC_AUTHORIZATION_FAILED` for a name whether a topic has it or not.
+    pub(super) fn partition_to(
+        &self,
+        operation: Operation,
+        context: &Context<'_>,
+        index: i32,
+    ) -> Result<PartitionId, ErrorCode> {
+        if context.image.authorizer().is_some() {
+            let name = match self {
+                Self::Name(name) => name.as_str(),
+                Self::Id(id) => &context.image.topic_by_id(*id).ok_or(ErrorCode::UnknownTopicId)?.name,
+            };
+            context.require(operation, Resource::topic(name))?;
+        }
+        self.partition(context.image, index)
     }
 
     /// The partition that is meant.

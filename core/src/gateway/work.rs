@@ -1,5 +1,6 @@
 //! What serving each API takes: dispatch only.
 
+use highwater_security::sasl::Step;
 use highwater_wire::{AnyRequest, AnyResponse};
 
 use super::api_versions;
@@ -9,11 +10,13 @@ use super::fetch::FetchCall;
 use super::find::FindCoordinatorCall;
 use super::groups::GroupsCall;
 use super::log_dirs::LogDirsCall;
-use super::metadata::{ControllerCall, MetadataCall};
+use super::login::{self, LoginCall};
+use super::metadata::MetadataCall;
 use super::offsets::OffsetsCall;
+use super::passed_on::ControllerCall;
 use super::produce::ProduceCall;
 use super::transactions::{MarkersCall, ProducersCall, TransactionsCall};
-use super::{acls, configs, describe};
+use super::{access, configs, describe};
 use crate::controller::{ControllerResponse, any_controller_request};
 use crate::group::GroupResponse;
 use crate::ids::Ticket;
@@ -36,6 +39,7 @@ pub(super) enum Work {
     Producers(ProducersCall),
     FindCoordinator(FindCoordinatorCall),
     Groups(GroupsCall),
+    Login(LoginCall),
 }
 
 impl Work {
@@ -53,11 +57,11 @@ impl Work {
             AnyRequest::ListOffsets(request) => Self::Offsets(OffsetsCall::list(context, request)),
             AnyRequest::OffsetForLeaderEpoch(request) => Self::Offsets(OffsetsCall::epoch_ends(context, request)),
             AnyRequest::DeleteRecords(request) => Self::Offsets(OffsetsCall::delete(context, request)),
-            AnyRequest::DescribeLogDirs(request) => Self::LogDirs(LogDirsCall::begin(context, request)),
+            AnyRequest::DescribeLogDirs(request) => Self::LogDirs(LogDirsCall::begin(context, request)?),
             AnyRequest::Metadata(request) => Self::Metadata(MetadataCall::begin(context, request)?),
             AnyRequest::InitProducerId(request) => Self::Transactions(TransactionsCall::init(context, request)),
             AnyRequest::AddPartitionsToTxn(request) => {
-                Self::Transactions(TransactionsCall::add_partitions(context, request))
+                Self::Transactions(TransactionsCall::add_partitions(context, request)?)
             }
             AnyRequest::AddOffsetsToTxn(request) => {
                 Self::Transactions(TransactionsCall::add_offsets(context, &request))
@@ -71,7 +75,7 @@ impl Work {
             AnyRequest::DescribeProducers(request) => Self::Producers(ProducersCall::begin(context, &request)),
             AnyRequest::TxnOffsetCommit(request) => Self::Groups(GroupsCall::commit_in_transaction(context, request)),
             request @ any_controller_request!() => {
-                ControllerCall::begin(context, request.try_into().expect("they are the controller's"))
+                Self::Controller(ControllerCall::begin(context, request.try_into().expect("they are the controller's")))
             }
             AnyRequest::RaftMessages(request) => {
                 context.ask_quorum(QuorumRequest::RaftMessages(request));
@@ -82,9 +86,17 @@ impl Work {
                 Self::Quorum(None)
             }
             AnyRequest::Envelope(request) => Self::Envelope(EnvelopeCall::begin(context, &request)?),
-            AnyRequest::DescribeAcls(_) => return Err(acls::describe().into()),
-            AnyRequest::CreateAcls(request) => return Err(acls::create(&request).into()),
-            AnyRequest::DeleteAcls(request) => return Err(acls::delete(&request).into()),
+            AnyRequest::SaslHandshake(request) => return Err(login::handshake(context, &request)),
+            AnyRequest::SaslAuthenticate(request) => Self::Login(LoginCall::begin(context, &request)?),
+            AnyRequest::DescribeAcls(request) => return Err(access::describe_acls(context, request).into()),
+            AnyRequest::ExplainAccess(request) => return Err(access::explain(context, &request).into()),
+            AnyRequest::DescribeUserScramCredentials(request) => {
+                return Err(access::describe_users(context, &request).into());
+            }
+            AnyRequest::DescribeDelegationToken(request) => {
+                return Err(access::describe_tokens(context, &request).into());
+            }
+            AnyRequest::DescribeClientQuotas(request) => return Err(access::describe_quotas(context, &request).into()),
             AnyRequest::DescribeConfigs(request) => return Err(configs::describe(context, &request).into()),
             AnyRequest::DescribeCluster(request) => return Err(describe::cluster(context, &request).into()),
             AnyRequest::DescribeTopicPartitions(request) => {
@@ -153,6 +165,7 @@ impl Work {
             | Self::Markers(_)
             | Self::Producers(_)
             | Self::Quorum(_)
+            | Self::Login(_)
             | Self::Groups(_) => {
                 unreachable!("nothing was asked of the controller: {response:?}")
             }
@@ -163,6 +176,12 @@ impl Work {
     pub(super) fn handle_quorum(&mut self, response: Box<AnyResponse>) {
         let Self::Quorum(answer) = self else { unreachable!("the quorum was not asked: {response:?}") };
         *answer = Some(response);
+    }
+
+    /// Takes what the slow part of a login has found.
+    pub(super) fn handle_login_checked(&mut self, context: &mut Context<'_>, step: Step) {
+        let Self::Login(call) = self else { unreachable!("only logins are checked") };
+        call.handle_checked(context, step);
     }
 
     /// This broker is not the active controller, as another one believed.
@@ -176,6 +195,7 @@ impl Work {
         match self {
             Self::Fetch(call) => call.handle_deadline(context),
             Self::Metadata(call) => call.handle_deadline(context),
+            Self::Login(call) => call.handle_deadline(),
             Self::Produce(_)
             | Self::Offsets(_)
             | Self::LogDirs(_)
@@ -195,6 +215,7 @@ impl Work {
         match self {
             Self::Fetch(call) => call.deadline(),
             Self::Metadata(call) => call.deadline(),
+            Self::Login(call) => call.deadline(),
             Self::Produce(_)
             | Self::Offsets(_)
             | Self::LogDirs(_)
@@ -223,6 +244,7 @@ impl Work {
             Self::Transactions(call) => call.is_complete(),
             Self::FindCoordinator(call) => call.is_complete(),
             Self::Groups(call) => call.is_complete(),
+            Self::Login(call) => call.is_complete(),
             Self::Markers(call) => call.outcomes.is_complete(),
             Self::Producers(call) => call.outcomes.is_complete(),
         }
@@ -236,7 +258,7 @@ impl Work {
             Self::Offsets(call) => call.end(context.version).into(),
             Self::LogDirs(call) => call.end(context).into(),
             Self::Metadata(call) => call.end(context).into(),
-            Self::Controller(call) => call.end().into(),
+            Self::Controller(call) => call.end(context).into(),
             Self::Envelope(call) => call.end(context).into(),
             Self::Quorum(response) => (*response.expect("only complete requests end")).into(),
             Self::Transactions(call) => call.end(context).into(),
@@ -244,12 +266,15 @@ impl Work {
             Self::Producers(call) => call.end().into(),
             Self::FindCoordinator(call) => call.end(context).into(),
             Self::Groups(call) => call.end(context).into(),
+            Self::Login(call) => call.end(),
         }
     }
 
     /// Stops what goes on elsewhere for a request that nobody waits for any more.
     pub(super) fn cancel(&self, context: &mut Context<'_>) {
         if let Self::Fetch(call) = self {
+            call.cancel(context);
+        } else if let Self::Login(call) = self {
             call.cancel(context);
         }
         context.tickets.forget(context.call);

@@ -3,8 +3,10 @@
 //! The messages are Kafka's own. The gateway splits what names several groups or shards, resolves topic ids and names
 //! into both, and removes what the answer's version cannot say.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
+use highwater_security::Principal;
 use highwater_wire::delete_groups::DeletableGroupResult;
 use highwater_wire::describe_groups::DescribedGroup;
 use highwater_wire::heartbeat::{HeartbeatRequest, HeartbeatResponse};
@@ -48,12 +50,21 @@ pub enum GroupRequest {
 }
 
 /// A client, as groups show it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Client {
     /// Its client id.
     pub id: String,
+    /// Its address.
+    pub peer: IpAddr,
+    /// In whose name it acts.
+    pub principal: Principal,
+}
+
+impl Client {
     /// Its address, as Kafka writes it.
-    pub host: String,
+    pub fn host(&self) -> String {
+        format!("/{}", self.peer)
+    }
 }
 
 /// A request as it comes from a client.

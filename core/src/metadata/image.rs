@@ -10,11 +10,13 @@
 //! * What [`Partition`] says of each partition.
 //! * Every member of an ISR is registered and not fenced.
 
+mod access;
 mod broker;
 mod partition;
 
 use std::sync::Arc;
 
+use highwater_security::acl::Authorizer;
 use rpds::RedBlackTreeMapSync as Map;
 
 use super::is_internal;
@@ -27,6 +29,7 @@ use crate::config::{
     topic_key,
 };
 use crate::ids::{BrokerId, Offset, PartitionId, PartitionIndex, RaftId, TopicId};
+pub use access::Access;
 pub use broker::Broker;
 pub use partition::Partition;
 
@@ -45,6 +48,7 @@ pub struct Image {
     group_configs: Map<Arc<str>, Arc<ConfiguredGroup>>,
     features: Map<Arc<str>, i32>,
     next_producer_id: i64,
+    access: Arc<Access>,
     broker: Arc<BrokerConfig>,
     topic_defaults: Arc<TopicDefaults>,
 }
@@ -86,6 +90,7 @@ impl Image {
             group_configs: Map::new_sync(),
             features: Map::new_sync(),
             next_producer_id: 0,
+            access: Arc::default(),
             broker,
             topic_defaults,
         }
@@ -235,6 +240,17 @@ impl Image {
         self.next_producer_id
     }
 
+    /// Users, their rights and their quotas.
+    pub fn access(&self) -> &Access {
+        &self.access
+    }
+
+    /// What says who may do what on this broker, whichever way they ask; none where everybody may do everything.
+    pub fn authorizer(&self) -> Option<Authorizer<'_>> {
+        let policy = self.broker.access.policy.as_ref()?;
+        Some(Authorizer { policy, administrator: self.access.administrator(), acls: self.access.acls() })
+    }
+
     /// Calls `f` with the places where this broker's keys are set.
     pub fn with_layers<T>(&self, f: impl FnOnce(&Layers<'_>) -> T) -> T {
         let dynamic = self.dynamic_configs(Some(self.broker.node_id));
@@ -274,6 +290,7 @@ impl Image {
             let next_producer_id = self.next_producer_id;
             records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next_producer_id }));
         }
+        records.extend(self.access.to_records());
         records
     }
 
@@ -315,6 +332,10 @@ impl Image {
             Record::RemoveTopic(record) => self.apply_remove_topic(record),
             Record::Config(record) => self.apply_config(record),
             Record::ProducerIds(record) => self.next_producer_id = record.next_producer_id,
+            Record::Credential(record) => Arc::make_mut(&mut self.access).apply_credential(record),
+            Record::Acl(record) => Arc::make_mut(&mut self.access).apply_acl(record),
+            Record::Token(record) => Arc::make_mut(&mut self.access).apply_token(record),
+            Record::Quota(record) => Arc::make_mut(&mut self.access).apply_quota(record),
         }
     }
 

@@ -1,4 +1,4 @@
-//! The cluster's metadata: brokers, topics, partitions, configuration, producer ids.
+//! The cluster's metadata: brokers, topics, partitions, configuration, producer ids, users and their rights.
 //!
 //! Every shard of every broker reads them as an [`Image`], which is what the [records](record) of the metadata log say up to some
 //! offset. What they should say next, only the [controller](crate::controller) decides.
@@ -6,12 +6,13 @@
 mod coordinators;
 pub mod features;
 mod image;
+pub mod quota;
 pub mod record;
 
 use crate::ids::{PartitionId, PartitionIndex, TopicId};
 
 pub use coordinators::{coordinator_index, coordinator_partition, coordinator_topics};
-pub use image::{Broker, Image, Partition, Topic};
+pub use image::{Access, Broker, Image, Partition, Topic};
 pub use record::Endpoint;
 
 /// The name by which tools ask for the metadata log.

@@ -4,9 +4,12 @@
 //! and numbers are only ever added (protobuf); a record of an unknown kind stops an older broker instead of being
 //! skipped.
 
+mod access;
+
 use bytes::Bytes;
 use prost::Message;
 
+pub use self::access::{AclRecord, CredentialKeys, CredentialRecord, QuotaRecord, Token, TokenRecord};
 use crate::client::Address;
 use crate::ids::{Incarnation, TopicId};
 use crate::replicated::{LogRecord, RecordError};
@@ -44,6 +47,18 @@ pub enum Record {
     /// A broker is gone for good.
     #[prost(message, tag = "10")]
     RemoveBroker(RemoveBrokerRecord),
+    /// A user has a password, or none any more.
+    #[prost(message, tag = "11")]
+    Credential(CredentialRecord),
+    /// A rule holds, or does not any more.
+    #[prost(message, tag = "12")]
+    Acl(AclRecord),
+    /// A delegation token is in this state, or gone.
+    #[prost(message, tag = "13")]
+    Token(TokenRecord),
+    /// A quota has a value, or none any more.
+    #[prost(message, tag = "14")]
+    Quota(QuotaRecord),
 }
 
 /// The founding of the cluster.
@@ -91,9 +106,9 @@ pub struct BrokerRecord {
     /// The time in which its page cache has lost nothing, if that is known.
     #[prost(message, optional, tag = "10")]
     pub page_cache_id: Option<Id>,
-    /// Whether its version serves transactions.
-    #[prost(bool, tag = "11")]
-    pub knows_transactions: bool,
+    /// What its version [knows](super::features::Knowledge).
+    #[prost(int32, tag = "11")]
+    pub knowledge: i32,
 }
 
 /// What has changed about a broker; what is absent has not.
@@ -111,9 +126,9 @@ pub struct BrokerChangeRecord {
     /// Whether it is to get rid of its replicas.
     #[prost(bool, optional, tag = "4")]
     pub is_drained: Option<bool>,
-    /// Whether its version serves transactions.
-    #[prost(bool, optional, tag = "5")]
-    pub knows_transactions: Option<bool>,
+    /// What its version [knows](super::features::Knowledge).
+    #[prost(int32, optional, tag = "5")]
+    pub knowledge: Option<i32>,
 }
 
 /// A broker that is gone for good.
@@ -317,7 +332,7 @@ impl From<Id> for Incarnation {
 /// A record on its way to the log or back.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Envelope {
-    #[prost(oneof = "Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
     record: Option<Record>,
 }
 
@@ -332,6 +347,9 @@ impl LogRecord for Record {
         let envelope = Envelope::decode(value).map_err(|error| RecordError::Malformed(error.to_string()))?;
         match envelope.record {
             Some(Self::Config(ConfigRecord { owner: None, .. })) | None => Err(RecordError::Newer),
+            Some(Self::Credential(record)) if record.read().is_none() => Err(RecordError::Newer),
+            Some(Self::Acl(record)) if record.read().is_none() => Err(RecordError::Newer),
+            Some(Self::Quota(record)) if record.read().is_none() => Err(RecordError::Newer),
             Some(record) => Ok(Some(record)),
         }
     }

@@ -285,6 +285,7 @@ impl<D: Disk> Partitions<D> {
             }
             JobOutput::TransactionsLoaded(loaded) => self.handle_loaded::<TxnCoordinator>(now, job, loaded, out),
             JobOutput::GroupsLoaded(loaded) => self.handle_loaded::<GroupCoordinator>(now, job, loaded, out),
+            JobOutput::LoginChecked(_) => unreachable!("the gateway has asked for that"),
         }
     }
 

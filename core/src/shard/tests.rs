@@ -23,12 +23,27 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
+/// Asks, lets everything be synced, and returns the answer.
+macro_rules! ask {
+    ($world:expr, $api:ident, $request:expr, $version:expr) => {{
+        $world.send($request, $version);
+        $world.sync_all();
+        let Some(AnyResponse::$api(response)) = $world.answers.pop() else { panic!("no such answer") };
+        response
+    }};
+}
+
 mod full_disk;
 mod groups;
 mod groups_bad_input;
 mod internal_listener;
+mod logins;
 mod new_leaders;
+mod quotas;
 mod random_requests;
+mod rights;
+mod secured;
+mod tokens;
 mod transactions;
 
 const CLIENT: ConnectionId = ConnectionId(1);

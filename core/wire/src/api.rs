@@ -26,6 +26,7 @@ macro_rules! with_kafka_apis {
             SyncGroup = 14, sync_group, SyncGroupRequest, SyncGroupResponse, Clients -> Broker;
             DescribeGroups = 15, describe_groups, DescribeGroupsRequest, DescribeGroupsResponse, Clients -> Broker;
             ListGroups = 16, list_groups, ListGroupsRequest, ListGroupsResponse, Clients -> Broker;
+            SaslHandshake = 17, sasl_handshake, SaslHandshakeRequest, SaslHandshakeResponse, Clients -> Broker;
             ApiVersions = 18, api_versions, ApiVersionsRequest, ApiVersionsResponse, Clients -> Broker;
             CreateTopics = 19, create_topics, CreateTopicsRequest, CreateTopicsResponse, Clients -> Controller;
             DeleteTopics = 20, delete_topics, DeleteTopicsRequest, DeleteTopicsResponse, Clients -> Controller;
@@ -38,18 +39,27 @@ macro_rules! with_kafka_apis {
             WriteTxnMarkers = 27, write_txn_markers, WriteTxnMarkersRequest, WriteTxnMarkersResponse, Clients -> Broker;
             TxnOffsetCommit = 28, txn_offset_commit, TxnOffsetCommitRequest, TxnOffsetCommitResponse, Clients -> Broker;
             DescribeAcls = 29, describe_acls, DescribeAclsRequest, DescribeAclsResponse, Clients -> Broker;
-            CreateAcls = 30, create_acls, CreateAclsRequest, CreateAclsResponse, Clients -> Broker;
-            DeleteAcls = 31, delete_acls, DeleteAclsRequest, DeleteAclsResponse, Clients -> Broker;
+            CreateAcls = 30, create_acls, CreateAclsRequest, CreateAclsResponse, Clients -> Controller;
+            DeleteAcls = 31, delete_acls, DeleteAclsRequest, DeleteAclsResponse, Clients -> Controller;
             DescribeConfigs = 32, describe_configs, DescribeConfigsRequest, DescribeConfigsResponse, Clients -> Broker;
             AlterConfigs = 33, alter_configs, AlterConfigsRequest, AlterConfigsResponse, Clients -> Controller;
             DescribeLogDirs = 35, describe_log_dirs, DescribeLogDirsRequest, DescribeLogDirsResponse, Clients -> Broker;
+            SaslAuthenticate = 36, sasl_authenticate, SaslAuthenticateRequest, SaslAuthenticateResponse, Clients -> Broker;
             CreatePartitions = 37, create_partitions, CreatePartitionsRequest, CreatePartitionsResponse, Clients -> Controller;
+            CreateDelegationToken = 38, create_delegation_token, CreateDelegationTokenRequest, CreateDelegationTokenResponse, Clients -> Controller;
+            RenewDelegationToken = 39, renew_delegation_token, RenewDelegationTokenRequest, RenewDelegationTokenResponse, Clients -> Controller;
+            ExpireDelegationToken = 40, expire_delegation_token, ExpireDelegationTokenRequest, ExpireDelegationTokenResponse, Clients -> Controller;
+            DescribeDelegationToken = 41, describe_delegation_token, DescribeDelegationTokenRequest, DescribeDelegationTokenResponse, Clients -> Broker;
             DeleteGroups = 42, delete_groups, DeleteGroupsRequest, DeleteGroupsResponse, Clients -> Broker;
             ElectLeaders = 43, elect_leaders, ElectLeadersRequest, ElectLeadersResponse, Clients -> Controller;
             IncrementalAlterConfigs = 44, incremental_alter_configs, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, Clients -> Controller;
             AlterPartitionReassignments = 45, alter_partition_reassignments, AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, Clients -> Controller;
             ListPartitionReassignments = 46, list_partition_reassignments, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, Clients -> Controller;
             OffsetDelete = 47, offset_delete, OffsetDeleteRequest, OffsetDeleteResponse, Clients -> Broker;
+            DescribeClientQuotas = 48, describe_client_quotas, DescribeClientQuotasRequest, DescribeClientQuotasResponse, Clients -> Broker;
+            AlterClientQuotas = 49, alter_client_quotas, AlterClientQuotasRequest, AlterClientQuotasResponse, Clients -> Controller;
+            DescribeUserScramCredentials = 50, describe_user_scram_credentials, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse, Clients -> Broker;
+            AlterUserScramCredentials = 51, alter_user_scram_credentials, AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, Clients -> Controller;
             DescribeQuorum = 55, describe_quorum, DescribeQuorumRequest, DescribeQuorumResponse, Clients -> Controller;
             AlterPartition = 56, alter_partition, AlterPartitionRequest, AlterPartitionResponse, Brokers -> Controller;
             UpdateFeatures = 57, update_features, UpdateFeaturesRequest, UpdateFeaturesResponse, Clients -> Controller;
@@ -80,6 +90,7 @@ macro_rules! with_apis {
             RaftMessages = 10000, raft_messages, RaftMessagesRequest, RaftMessagesResponse, Brokers -> Broker;
             JoinQuorum = 10001, join_quorum, JoinQuorumRequest, JoinQuorumResponse, Brokers -> Broker;
             DrainBroker = 10002, drain_broker, DrainBrokerRequest, DrainBrokerResponse, Clients -> Controller;
+            ExplainAccess = 10003, explain_access, ExplainAccessRequest, ExplainAccessResponse, Clients -> Broker;
         }
     };
 }
@@ -201,6 +212,13 @@ macro_rules! define_apis {
         }
 
         impl AnyResponse {
+            /// See [`Message::set_throttle_time`].
+            pub fn set_throttle_time(&mut self, version: i16, millis: i32) {
+                match self {
+                    $(Self::$name(response) => response.set_throttle_time(version, millis),)+
+                }
+            }
+
             /// Reads the body, which must be the rest of the frame.
             ///
             /// # Errors

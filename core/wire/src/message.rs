@@ -18,6 +18,9 @@ pub trait Message: Field {
     /// The first flexible version; `i16::MAX` if there is none.
     const FLEXIBLE_FROM: i16;
 
+    /// Tells the client how long to pause because of a quota, if the message has a `throttle_time_ms` in this version.
+    fn set_throttle_time(&mut self, _version: i16, _millis: i32) {}
+
     /// Writes the message behind what was written before.
     ///
     /// # Errors

@@ -190,7 +190,7 @@ impl Consuming<'_> {
                 return outcome
                     .map_err(|error| CliError::member(self.args.group.as_deref().unwrap_or_default(), &error));
             }
-            Completion::Unreachable { address, reason } => self.warnings.unreachable(&address, reason),
+            Completion::Unreachable { address, reason, .. } => self.warnings.unreachable(&address, reason),
             Completion::Produced { .. } | Completion::Answered { .. } | Completion::Transacted(_) => {
                 unreachable!("nothing else was asked for")
             }

@@ -102,7 +102,6 @@ struct ProducedRow<'a> {
 pub async fn run(args: Args) -> Result<(), CliError> {
     let mut config = args.client.config();
     config.create_topics = true;
-    config.seed = seed();
     config.producer.compression = args.compression.into();
     config.producer.acks = args.acks.into();
     config.producer.idempotent = config.producer.acks == Acks::All;
@@ -165,7 +164,7 @@ impl Producing<'_> {
                 self.failed += 1;
                 self.report(&error);
             }
-            Completion::Unreachable { address, reason } => {
+            Completion::Unreachable { address, reason, .. } => {
                 self.warnings.unreachable(&address, reason);
             }
             Completion::Fetched { .. }
@@ -251,12 +250,6 @@ impl From<AcksArg> for Acks {
 fn parse_separator(text: &str) -> Result<Separator, String> {
     let bytes = parse_escapes(text)?;
     if bytes.is_empty() { Err("the separator is empty".to_owned()) } else { Ok(Separator(bytes)) }
-}
-
-/// Different for each process, so that they do not all begin with the same partition.
-fn seed() -> u64 {
-    let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    since_epoch.as_nanos() as u64 ^ u64::from(std::process::id()).rotate_left(32)
 }
 
 /// Reads the input on a thread of its own, since reading standard input blocks.

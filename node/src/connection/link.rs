@@ -13,6 +13,8 @@ use super::writer::Writer;
 pub struct Link {
     pub(super) writer: RefCell<Writer>,
     pub(super) paused: Cell<bool>,
+    /// Whether its client has logged in, or need not.
+    pub(super) is_in: Cell<bool>,
     pub(super) closing: RefCell<Option<Closing>>,
     /// When a byte last came or went.
     pub(super) active_at: Cell<Instant>,
@@ -37,10 +39,11 @@ pub enum Closing {
 
 impl Link {
     /// A connection on which nothing has happened yet.
-    pub fn new() -> Self {
+    pub fn new(is_in: bool) -> Self {
         Self {
             writer: RefCell::default(),
             paused: Cell::new(false),
+            is_in: Cell::new(is_in),
             closing: RefCell::new(None),
             active_at: Cell::new(Instant::now()),
             large_frame_since: Cell::new(None),
@@ -59,6 +62,7 @@ impl Link {
         match flow {
             Flow::Pause => self.paused.set(true),
             Flow::Resume => self.paused.set(false),
+            Flow::LoggedIn => self.is_in.set(true),
             Flow::Close(reason) => {
                 self.closing.borrow_mut().get_or_insert(Closing::Core(reason));
             }
@@ -97,11 +101,5 @@ impl Link {
         if let Some(task) = &*self.task.borrow() {
             task.wake_by_ref();
         }
-    }
-}
-
-impl Default for Link {
-    fn default() -> Self {
-        Self::new()
     }
 }

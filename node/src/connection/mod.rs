@@ -172,6 +172,7 @@ impl Connection {
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, Ended>> {
+        self.reader.expect_login(!self.link.is_in.get());
         let missing = self.reader.missing();
         if missing >= DIRECT_BYTES_MIN {
             let read = ready!(self.stream.poll_read_into(cx, self.reader.body_mut(), missing))?;

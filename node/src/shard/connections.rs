@@ -31,6 +31,8 @@ pub struct ConnectionConfig {
     pub idle_max: Option<Duration>,
     /// The TLS of each listener, and of connections to other nodes.
     pub tls: Tls,
+    /// Whether the clients of each listener must log in.
+    pub has_sasl: Vec<bool>,
 }
 
 /// How often idle and slow connections are looked for.
@@ -108,7 +110,7 @@ impl Connections {
 
     fn serve(&self, arrival: Arrival, Greeted { stream, certificate }: Greeted) {
         let Arrival { id, listener, peer, permit, log } = arrival;
-        let link = Rc::new(Link::new());
+        let link = Rc::new(Link::new(!self.config.has_sasl[listener]));
         self.open.links.borrow_mut().insert(id, Rc::clone(&link));
         self.frames.push(id, ConnectionInput::Opened { listener, peer, certificate });
         let connection = Connection {
@@ -183,10 +185,12 @@ impl Connections {
 
 fn explain(error: FrameError) -> String {
     match error {
-        FrameError::TooLarge { len, .. } if len.to_be_bytes().starts_with(&HANDSHAKE_MARK) => {
+        FrameError::TooLarge { len, .. } | FrameError::TooEarly(len)
+            if len.to_be_bytes().starts_with(&HANDSHAKE_MARK) =>
+        {
             "the client speaks TLS, and this listener does not".to_owned()
         }
-        FrameError::TooLarge { .. } | FrameError::Negative(_) => error.to_string(),
+        FrameError::TooLarge { .. } | FrameError::TooEarly(_) | FrameError::Negative(_) => error.to_string(),
     }
 }
 

@@ -29,6 +29,7 @@ pub use self::inbox::{Accepted, Inbox, InboxSender, Message, inbox};
 use self::peers::PeerConnections;
 use self::sync_lane::SyncLane;
 use crate::disk::MakeDurable;
+use crate::repeats::Repeats;
 use crate::{events, planted};
 use highwater_client::Clock;
 
@@ -115,6 +116,7 @@ struct Shard<M> {
     messages: Vec<Message>,
     batch: Vec<Input>,
     out: Outbox,
+    repeats: Repeats,
 }
 
 impl<M: Machine> Shard<M> {
@@ -130,6 +132,7 @@ impl<M: Machine> Shard<M> {
             messages: Vec::new(),
             batch: Vec::new(),
             out: Outbox::default(),
+            repeats: Repeats::default(),
         }
     }
 
@@ -236,7 +239,7 @@ impl<M: Machine> Shard<M> {
     }
 
     fn tell(&self, event: &Event) {
-        events::log(&self.context.log, event);
+        events::log(&self.context.log, event, &self.repeats);
         let report = match event {
             Event::Ready => Report::Ready(self.context.id),
             Event::Left => Report::Left,

@@ -21,7 +21,7 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Told> {
         | CoreEvent::BecameLeader { .. }
         | CoreEvent::BecameFollower { .. }
         | CoreEvent::ReplicaLeft { .. } => None,
-        CoreEvent::ConnectionClosed { .. } | CoreEvent::PeerUnreachable { .. } => None,
+        CoreEvent::Access(_) | CoreEvent::ConnectionClosed { .. } | CoreEvent::PeerUnreachable { .. } => None,
         CoreEvent::IsrChanged { partition, isr, .. } => {
             Some((Kind::IsrChange, format!("in sync: broker {}", numbers(isr)), of(*partition)))
         }

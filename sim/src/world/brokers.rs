@@ -348,7 +348,7 @@ impl World {
             CoreEvent::Controller(ControllerEvent::BrokerFenced { broker }) => {
                 self.brokers[broker.0 as usize - 1].fenced_at = self.queue.now();
             }
-            CoreEvent::Controller(_) => {}
+            CoreEvent::Controller(_) | CoreEvent::Access(_) => {}
             CoreEvent::DiskHangs { .. } => self.outcome.branch("disk found hanging"),
             CoreEvent::DiskAnswers => self.outcome.branch("disk answers again"),
             CoreEvent::PeerUnreachable { .. } => self.outcome.branch("peer unreachable"),

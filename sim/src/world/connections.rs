@@ -211,6 +211,7 @@ impl World {
                     self.read(id, &bytes);
                 }
             }
+            Flow::LoggedIn => {}
             Flow::Close(_) => self.close_by_broker(id),
         }
     }

@@ -211,7 +211,7 @@ fn completion(completion: &Completion) -> String {
         Completion::Left { outcome: Err(error) } => format!("left {error}"),
         Completion::Answered { id, outcome: Ok(_) } => format!("answered {id}"),
         Completion::Answered { id, outcome: Err(error) } => format!("unanswered {id} {error}"),
-        Completion::Unreachable { address, reason } => format!("unreachable {address} {reason}"),
+        Completion::Unreachable { address, reason, .. } => format!("unreachable {address} {reason}"),
     }
 }
 

@@ -12,6 +12,7 @@ use crate::config::BrokerConfig;
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::ids::{BrokerId, Incarnation};
 use crate::metadata::Image;
+use crate::metadata::features::Knowledge;
 use crate::planted::{self, Bug};
 use crate::time::Instant;
 
@@ -85,7 +86,7 @@ impl Lifecycle {
                 broker_epoch,
                 current_metadata_offset: image.offset().0,
                 want_shut_down: self.hands_over(image),
-                knows_transactions: true,
+                knowledge: Knowledge::OWN.code(),
                 ..Default::default()
             }),
         })

@@ -147,6 +147,7 @@ impl Cluster {
         let peers = |request_timeout, first_connection, bootstrap| PeersConfig {
             client_id: format!("broker-{}", config.node_id),
             bootstrap,
+            login: config.access.node_login.clone(),
             request_timeout,
             seed,
             first_connection,

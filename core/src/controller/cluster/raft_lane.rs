@@ -153,6 +153,7 @@ mod tests {
 
     fn config() -> PeersConfig {
         PeersConfig {
+            login: None,
             client_id: "broker-1".into(),
             bootstrap: Vec::new(),
             request_timeout: std::time::Duration::from_secs(2),

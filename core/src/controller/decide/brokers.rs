@@ -12,6 +12,7 @@ use super::liveness::{Liveness, Soft, deadline, doubtful_deadline};
 use super::transition::settle;
 use crate::controller::error::ApiError;
 use crate::ids::{BrokerId, Offset};
+use crate::metadata::features::Knowledge;
 use crate::metadata::record::{BrokerChangeRecord, Record, RemoveBrokerRecord};
 use crate::metadata::{Broker, Image};
 use crate::planted::{self, Bug};
@@ -32,9 +33,7 @@ pub(super) fn decide_heartbeat(
     let metadata_offset = Offset(request.current_metadata_offset);
     let is_caught_up = metadata_offset.0 >= before.epoch || planted::is(Bug::UnfencedBeforeCaughtUp);
     change(draft, &before, is_caught_up, request);
-    if request.knows_transactions {
-        features::note_upgraded(draft, id);
-    }
+    features::note_upgraded(draft, id, Knowledge::from_code(request.knowledge.into()));
     let broker = draft.image().broker(id).expect("a heartbeat does not remove its broker");
     let heard =
         Soft::Heard { broker: id, epoch: broker.epoch, deadline: deadline(draft.image(), now), metadata_offset };

@@ -6,9 +6,9 @@ use highwater_wire::{ErrorCode, UpdateFeaturesRequest, UpdateFeaturesResponse};
 use super::draft::Draft;
 use crate::controller::error::ApiError;
 use crate::ids::BrokerId;
-use crate::metadata::features::{SUPPORTED, TRANSACTION_VERSION, has_transactions, level};
+use crate::metadata::features::{Knowledge, SUPPORTED, TRANSACTION_VERSION, has_security, has_transactions, level};
 use crate::metadata::record::{BrokerChangeRecord, FeatureRecord, Record};
-use crate::metadata::{Image, TRANSACTIONS_TOPIC};
+use crate::metadata::{Broker, Image, TRANSACTIONS_TOPIC};
 
 /// Decides an UpdateFeatures request: all of its changes, or none.
 pub(super) fn decide_update(draft: &mut Draft, request: &UpdateFeaturesRequest) -> UpdateFeaturesResponse {
@@ -38,23 +38,48 @@ pub(super) fn refuse_update(error: &ApiError) -> UpdateFeaturesResponse {
     }
 }
 
-/// Whether logs may hold transactions, so that no older broker may have them.
-pub(super) fn uses_transactions(image: &Image) -> bool {
-    has_transactions(image) && image.topic(TRANSACTIONS_TOPIC).is_some()
+/// What a broker must know to be part of the cluster: an older one could not read what its logs may hold.
+pub(super) fn needed(image: &Image) -> Knowledge {
+    if image.access().to_records().next().is_some() {
+        Knowledge::Security
+    } else if has_transactions(image) && image.topic(TRANSACTIONS_TOPIC).is_some() {
+        Knowledge::Transactions
+    } else {
+        Knowledge::Basics
+    }
 }
 
-/// A broker serves transactions, and so does the controller's own. The metadata do not say so yet if an older controller has registered
-/// them. The others are named again, since the snapshots that the broker made before its upgrade have left the field out.
-pub(super) fn note_upgraded(draft: &mut Draft, id: BrokerId) {
-    let upgraded = [id, draft.image().broker_config().node_id];
-    if upgraded.iter().filter_map(|id| draft.image().broker(*id)).all(|broker| broker.knows_transactions) {
+/// A broker knows so much, and the controller's own what this version does. The metadata do not say so yet if an older controller has
+/// registered them. The others are named again, since the snapshots that the broker made before its upgrade have left the field out.
+pub(super) fn note_upgraded(draft: &mut Draft, id: BrokerId, knowledge: Knowledge) {
+    let image = draft.image();
+    let known = |broker: &Broker| match broker.id {
+        own if own == image.broker_config().node_id => Knowledge::OWN,
+        other if other == id => knowledge.max(broker.knowledge),
+        _ => broker.knowledge,
+    };
+    if knowledge == Knowledge::Basics || image.brokers().all(|broker| known(broker) == broker.knowledge) {
         return;
     }
-    let knowing = draft.image().brokers().filter(|broker| broker.knows_transactions || upgraded.contains(&broker.id));
-    for broker_id in knowing.map(|broker| broker.id.0).collect::<Vec<_>>() {
-        let change = BrokerChangeRecord { broker_id, knows_transactions: Some(true), ..Default::default() };
+    let knowing =
+        image.brokers().map(|broker| (broker.id.0, known(broker))).filter(|(_, known)| *known > Knowledge::Basics);
+    for (broker_id, known) in knowing.collect::<Vec<_>>() {
+        let change = BrokerChangeRecord { broker_id, knowledge: Some(known.code().into()), ..Default::default() };
         draft.push(Record::BrokerChange(change));
     }
+}
+
+/// Refuses users, rules and quotas while a broker would stop at their records.
+pub(super) fn check_security(image: &Image) -> Result<(), ApiError> {
+    let message = "users, rules and quotas are served when every broker of the cluster is upgraded";
+    has_security(image).then_some(()).ok_or_else(|| ApiError::new(ErrorCode::UnsupportedVersion, message))
+}
+
+/// Refuses to add more of something than the metadata may hold.
+pub(super) fn check_room(what: &str, count: usize, added: usize, max: usize) -> Result<(), ApiError> {
+    let fits = added == 0 || count + added <= max;
+    fits.then_some(())
+        .ok_or_else(|| ApiError::new(ErrorCode::PolicyViolation, format!("a cluster may have {max} {what}")))
 }
 
 fn check(image: &Image, update: &FeatureUpdateKey) -> Result<(), String> {

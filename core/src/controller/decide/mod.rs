@@ -1,5 +1,6 @@
 //! The controller's decisions, as a machine over its log.
 
+mod acls;
 mod alter;
 mod brokers;
 mod draft;
@@ -11,10 +12,13 @@ mod isr;
 mod liveness;
 mod partitions;
 mod placement;
+mod quotas;
 mod reassignment;
 mod registration;
+mod tokens;
 mod topics;
 mod transition;
+mod users;
 
 use std::sync::Arc;
 
@@ -31,10 +35,12 @@ use crate::metadata::Image;
 use crate::replicated::{Decision, Origin, Refusal, StateMachine};
 use crate::time::{Instant, Reason};
 
+pub(crate) use self::acls::acl_filter;
 pub(super) use self::brokers::{check_unregister, refuse_unregister};
 pub use self::liveness::Soft;
 pub(super) use self::liveness::doubtful_deadline;
 pub use self::registration::{METADATA_FEATURE, Registration};
+pub(crate) use self::tokens::token_owner;
 pub use self::topics::check_topic_name;
 
 /// Decides about the cluster's metadata. Its state is the newest appended [`Image`], and who was heard of when.
@@ -112,7 +118,7 @@ impl StateMachine for Controller {
     type View = Arc<Image>;
 
     fn decide(&self, now: Now, request: &Request) -> Decision<Self> {
-        let now = now.mono;
+        let (wall, now) = (now.wall, now.mono);
         let mut draft = Draft::new(&self.image);
         let (mut replies, mut soft) = (Vec::new(), Vec::new());
         match request {
@@ -133,7 +139,7 @@ impl StateMachine for Controller {
             }
             Request::Timeout => soft.extend(self.decide_timeout(&mut draft, now)),
             Request::Ask { origin, entropy, request } => {
-                let (response, heard) = self.decide_request(&mut draft, now, request, *entropy);
+                let (response, heard) = self.decide_request(&mut draft, Now { mono: now, wall }, request, *entropy);
                 replies.push((*origin, response));
                 soft.extend(heard);
             }
@@ -184,7 +190,7 @@ impl Controller {
     fn decide_request(
         &self,
         draft: &mut Draft,
-        now: Instant,
+        Now { mono: now, wall }: Now,
         request: &ControllerRequest,
         entropy: u128,
     ) -> (ControllerResponse, Option<Soft>) {
@@ -227,57 +233,62 @@ impl Controller {
             Asked::UnregisterBroker(request) => Answer::UnregisterBroker(brokers::decide_unregister(draft, request)),
             Asked::UpdateFeatures(request) => Answer::UpdateFeatures(features::decide_update(draft, request)),
             Asked::DrainBroker(request) => Answer::DrainBroker(drain::decide_drain(draft, request)),
+            Asked::CreateAcls(request) => Answer::CreateAcls(acls::decide_create(draft, request)),
+            Asked::DeleteAcls(request) => Answer::DeleteAcls(acls::decide_delete(draft, request)),
+            Asked::AlterUserScramCredentials(request) => {
+                Answer::AlterUserScramCredentials(users::decide_alter(draft, request))
+            }
+            Asked::AlterClientQuotas(request) => Answer::AlterClientQuotas(quotas::decide_alter(draft, request)),
+            Asked::CreateDelegationToken(request) => {
+                Answer::CreateDelegationToken(tokens::decide_create(draft, request, wall, entropy))
+            }
+            Asked::RenewDelegationToken(request) => {
+                Answer::RenewDelegationToken(tokens::decide_renew(draft, request, wall))
+            }
+            Asked::ExpireDelegationToken(request) => {
+                Answer::ExpireDelegationToken(tokens::decide_expire(draft, request, wall))
+            }
         };
         (response, None)
     }
 }
 
-fn refuse_request(request: &ControllerRequest, error: &ApiError) -> ControllerResponse {
+/// Answers a request, and each of its parts, with an error.
+pub(crate) fn refuse_request(request: &ControllerRequest, error: &ApiError) -> ControllerResponse {
+    use ControllerRequest as Asked;
+    use ControllerResponse as Answer;
     match request {
-        ControllerRequest::CreateTopics(request) => {
-            ControllerResponse::CreateTopics(topics::refuse_create(request, error))
+        Asked::CreateTopics(request) => Answer::CreateTopics(topics::refuse_create(request, error)),
+        Asked::DeleteTopics(request) => Answer::DeleteTopics(topics::refuse_delete(request, error)),
+        Asked::CreatePartitions(request) => Answer::CreatePartitions(partitions::refuse_create(request, error)),
+        Asked::AlterConfigs(request) => Answer::AlterConfigs(alter::refuse_replace(request, error)),
+        Asked::IncrementalAlterConfigs(request) => {
+            Answer::IncrementalAlterConfigs(alter::refuse_incremental(request, error))
         }
-        ControllerRequest::DeleteTopics(request) => {
-            ControllerResponse::DeleteTopics(topics::refuse_delete(request, error))
+        Asked::AllocateProducerIds(_) => Answer::AllocateProducerIds(registration::refuse_producer_ids(error.code)),
+        Asked::AlterPartition(_) => Answer::AlterPartition(isr::refuse_alter(error)),
+        Asked::BrokerRegistration(_) => Answer::BrokerRegistration(registration::refuse_request(error.code)),
+        Asked::BrokerHeartbeat(_) => Answer::BrokerHeartbeat(brokers::refuse_heartbeat(error.code)),
+        Asked::ElectLeaders(request) => Answer::ElectLeaders(election::refuse_elect(request, error)),
+        Asked::AlterPartitionReassignments(_) => Answer::AlterPartitionReassignments(reassignment::refuse_alter(error)),
+        Asked::ListPartitionReassignments(_) => Answer::ListPartitionReassignments(reassignment::refuse_list(error)),
+        Asked::DescribeQuorum(_) => Answer::DescribeQuorum(describe_quorum::refuse_describe(error)),
+        Asked::UnregisterBroker(_) => Answer::UnregisterBroker(brokers::refuse_unregister(error)),
+        Asked::AddRaftVoter(_) => Answer::AddRaftVoter(host::refuse_add(error)),
+        Asked::RemoveRaftVoter(_) => Answer::RemoveRaftVoter(host::refuse_remove(error)),
+        Asked::UpdateFeatures(_) => Answer::UpdateFeatures(features::refuse_update(error)),
+        Asked::DrainBroker(_) => Answer::DrainBroker(drain::refuse_drain(error)),
+        Asked::CreateAcls(request) => Answer::CreateAcls(acls::refuse_create(request, error)),
+        Asked::DeleteAcls(request) => Answer::DeleteAcls(acls::refuse_delete(request, error)),
+        Asked::AlterUserScramCredentials(request) => {
+            Answer::AlterUserScramCredentials(users::refuse_alter(request, error))
         }
-        ControllerRequest::CreatePartitions(request) => {
-            ControllerResponse::CreatePartitions(partitions::refuse_create(request, error))
+        Asked::AlterClientQuotas(request) => Answer::AlterClientQuotas(quotas::refuse_alter(request, error)),
+        Asked::CreateDelegationToken(request) => {
+            Answer::CreateDelegationToken(tokens::refuse_create(request, error.code))
         }
-        ControllerRequest::AlterConfigs(request) => {
-            ControllerResponse::AlterConfigs(alter::refuse_replace(request, error))
-        }
-        ControllerRequest::IncrementalAlterConfigs(request) => {
-            ControllerResponse::IncrementalAlterConfigs(alter::refuse_incremental(request, error))
-        }
-        ControllerRequest::AllocateProducerIds(_) => {
-            ControllerResponse::AllocateProducerIds(registration::refuse_producer_ids(error.code))
-        }
-        ControllerRequest::AlterPartition(_) => ControllerResponse::AlterPartition(isr::refuse_alter(error)),
-        ControllerRequest::BrokerRegistration(_) => {
-            ControllerResponse::BrokerRegistration(registration::refuse_request(error.code))
-        }
-        ControllerRequest::BrokerHeartbeat(_) => {
-            ControllerResponse::BrokerHeartbeat(brokers::refuse_heartbeat(error.code))
-        }
-        ControllerRequest::ElectLeaders(request) => {
-            ControllerResponse::ElectLeaders(election::refuse_elect(request, error))
-        }
-        ControllerRequest::AlterPartitionReassignments(_) => {
-            ControllerResponse::AlterPartitionReassignments(reassignment::refuse_alter(error))
-        }
-        ControllerRequest::ListPartitionReassignments(_) => {
-            ControllerResponse::ListPartitionReassignments(reassignment::refuse_list(error))
-        }
-        ControllerRequest::DescribeQuorum(_) => {
-            ControllerResponse::DescribeQuorum(describe_quorum::refuse_describe(error))
-        }
-        ControllerRequest::UnregisterBroker(_) => {
-            ControllerResponse::UnregisterBroker(brokers::refuse_unregister(error))
-        }
-        ControllerRequest::AddRaftVoter(_) => ControllerResponse::AddRaftVoter(host::refuse_add(error)),
-        ControllerRequest::RemoveRaftVoter(_) => ControllerResponse::RemoveRaftVoter(host::refuse_remove(error)),
-        ControllerRequest::UpdateFeatures(_) => ControllerResponse::UpdateFeatures(features::refuse_update(error)),
-        ControllerRequest::DrainBroker(_) => ControllerResponse::DrainBroker(drain::refuse_drain(error)),
+        Asked::RenewDelegationToken(_) => Answer::RenewDelegationToken(tokens::refuse_renew(error.code)),
+        Asked::ExpireDelegationToken(_) => Answer::ExpireDelegationToken(tokens::refuse_expire(error.code)),
     }
 }
 

@@ -14,8 +14,10 @@ use super::transition::{Transition, settle_each};
 use crate::config::{BrokerConfig, Flush};
 use crate::ids::{BrokerId, Incarnation, Offset, PartitionId, PartitionIndex, RaftId, TopicId};
 use crate::limits::PRODUCER_IDS_PER_BLOCK;
-use crate::metadata::features::{SUPPORTED, TRANSACTION_VERSION};
-use crate::metadata::record::{BrokerRecord, ClusterRecord, Endpoint, FeatureRecord, Id, ProducerIdsRecord, Record};
+use crate::metadata::features::{Knowledge, SUPPORTED, TRANSACTION_VERSION};
+use crate::metadata::record::{
+    BrokerRecord, ClusterRecord, CredentialRecord, Endpoint, FeatureRecord, Id, ProducerIdsRecord, Record,
+};
 use crate::metadata::{Broker, Image};
 use crate::planted::{self, Bug, refuses};
 use crate::time::Instant;
@@ -44,8 +46,8 @@ pub struct Registration {
     pub sole: BTreeSet<PartitionId>,
     /// The time in which its page cache has lost nothing, if that is known.
     pub page_cache_id: Option<u128>,
-    /// Whether its version serves transactions.
-    pub knows_transactions: bool,
+    /// What its version knows.
+    pub knowledge: Knowledge,
 }
 
 impl Registration {
@@ -72,7 +74,7 @@ impl Registration {
             lost: BTreeSet::new(),
             sole: BTreeSet::new(),
             page_cache_id: None,
-            knows_transactions: true,
+            knowledge: Knowledge::OWN,
         }
     }
 
@@ -89,6 +91,8 @@ impl Registration {
             port: listener.port.into(),
             security_protocol: listener.security_protocol.into(),
         };
+        // A version that knows transactions and no more says so by its features alone.
+        let has_transactions = request.features.iter().any(|feature| feature.name == TRANSACTION_VERSION);
         Ok(Self {
             broker: BrokerId(request.broker_id),
             incarnation: Incarnation(request.incarnation_id.0),
@@ -99,7 +103,7 @@ impl Registration {
             lost: from_wire(&request.lost_replicas),
             sole: from_wire(&request.sole_replicas),
             page_cache_id: Some(request.page_cache_id.0).filter(|id| *id != 0),
-            knows_transactions: request.features.iter().any(|feature| feature.name == TRANSACTION_VERSION),
+            knowledge: Knowledge::from_code(i32::from(request.knowledge).max(has_transactions.into())),
         })
     }
 
@@ -133,6 +137,7 @@ impl Registration {
             lost_replicas: to_wire(&self.lost),
             sole_replicas: to_wire(&self.sole),
             page_cache_id: Uuid(self.page_cache_id.unwrap_or(0)),
+            knowledge: self.knowledge.code(),
             ..Default::default()
         }
     }
@@ -163,6 +168,11 @@ pub(super) fn decide_founding(draft: &mut Draft, cluster_id: &str, founder: Opti
     }));
     let (name, level) = METADATA_FEATURE;
     draft.push(Record::Feature(FeatureRecord { name: name.to_owned(), level }));
+    if let Some((user, credentials)) = draft.image().broker_config().access.administrator.clone() {
+        for credential in &credentials {
+            draft.push(Record::Credential(CredentialRecord::new(&user, credential, true)));
+        }
+    }
 }
 
 /// Decides a registration that has come as a request.
@@ -177,7 +187,7 @@ pub(super) fn decide_request(
         false => Err(ErrorCode::InconsistentClusterId),
     };
     match registration {
-        Ok(registration) if !registration.knows_transactions && features::uses_transactions(draft.image()) => {
+        Ok(registration) if registration.knowledge < features::needed(draft.image()) => {
             refuse_request(ErrorCode::UnsupportedVersion)
         }
         Ok(registration) if has_rival(draft.image(), liveness, now, &registration) => {
@@ -231,9 +241,7 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
     if let Some(before) = before.as_ref().filter(|before| before.incarnation == registration.incarnation) {
         return before.epoch;
     }
-    if registration.knows_transactions {
-        features::note_upgraded(draft, id);
-    }
+    features::note_upgraded(draft, id, registration.knowledge);
     let epoch = draft.offset().0;
     draft.push(Record::Broker(BrokerRecord {
         broker_id: id.0,
@@ -246,7 +254,7 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
         stopping_since: None,
         is_drained: before.as_ref().is_some_and(|before| before.is_drained),
         page_cache_id: registration.page_cache_id.map(Id::new),
-        knows_transactions: registration.knows_transactions,
+        knowledge: registration.knowledge.code().into(),
     }));
     let loss = Loss::of(registration, before.as_ref());
     settle_each(

@@ -27,6 +27,7 @@ use crate::config::BrokerConfig;
 use crate::controller::*;
 use crate::ids::{BrokerId, Incarnation, Offset, PartitionId, PartitionIndex, ShardId, Ticket};
 use crate::metadata::Partition;
+use crate::metadata::features::Knowledge;
 use crate::replicated::{Origin, StateMachine};
 use crate::time::{Instant, Now, WallMs};
 
@@ -487,7 +488,7 @@ fn without(cluster: &mut Cluster, broker: i32, lost: &[&str]) -> Registration {
         lost: lost.iter().map(id).collect(),
         sole: BTreeSet::new(),
         page_cache_id: None,
-        knows_transactions: true,
+        knowledge: Knowledge::OWN,
     }
 }
 

@@ -26,6 +26,7 @@ use proptest::prelude::*;
 use crate::config::BrokerConfig;
 use crate::controller::*;
 use crate::ids::{BrokerId, Incarnation, Offset, PartitionId, ShardId, Ticket};
+use crate::metadata::features::Knowledge;
 use crate::metadata::{Image, Partition};
 use crate::replicated::{Origin, StateMachine};
 use crate::time::{Instant, Now, WallMs};
@@ -250,7 +251,7 @@ impl World {
             lost,
             sole,
             page_cache_id: None,
-            knows_transactions: true,
+            knowledge: Knowledge::OWN,
         };
         if broker == OWN {
             self.decide(&Request::Register(registration));
@@ -402,7 +403,7 @@ impl World {
             lost: BTreeSet::new(),
             sole: BTreeSet::new(),
             page_cache_id: None,
-            knows_transactions: true,
+            knowledge: Knowledge::OWN,
         };
         assert_ne!(self.register(&registration), 0, "a living broker has no rival");
     }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse};
 use highwater_wire::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup};
 use highwater_wire::list_groups::{ListGroupsRequest, ListGroupsResponse};
@@ -15,26 +16,23 @@ use crate::group::{GroupCall, GroupResponse};
 use crate::ids::PartitionId;
 use crate::metadata::OFFSETS_TOPIC;
 
-/// Read, delete, describe, describe and alter configurations: what may be done to a group, as bits by the codes of
-/// AclOperation. Everybody may do it.
-const GROUP_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
-
 /// Where the answer for each group of the request stands: in which coordinator's answer, at which place.
 pub(super) struct Order {
     rows: Vec<(usize, usize)>,
-    /// What to say that clients may do to each group, if they have asked.
-    operations: Option<i32>,
+    /// Whether the client has asked what it may do to each group.
+    tells_operations: bool,
 }
 
 impl GroupsCall {
     /// Describes groups.
     pub(in crate::gateway) fn describe(context: &mut Context<'_>, request: DescribeGroupsRequest) -> Self {
         let version = context.version;
-        let operations = request.include_authorized_operations.then_some(GROUP_OPERATIONS);
+        let tells_operations = request.include_authorized_operations;
         Self::spread(
             context,
+            Operation::Describe,
             request.groups,
-            |rows| Assemble::Describe(Order { rows, operations }),
+            |rows| Assemble::Describe(Order { rows, tells_operations }),
             |groups| GroupCall::DescribeGroups { version, groups },
         )
     }
@@ -44,18 +42,18 @@ impl GroupsCall {
         context: &mut Context<'_>,
         request: ConsumerGroupDescribeRequest,
     ) -> Self {
-        let operations = request.include_authorized_operations.then_some(GROUP_OPERATIONS);
-        let order = |rows| Assemble::DescribeConsumers(Order { rows, operations });
-        Self::spread(context, request.group_ids, order, GroupCall::ConsumerGroupDescribe)
+        let tells_operations = request.include_authorized_operations;
+        let order = |rows| Assemble::DescribeConsumers(Order { rows, tells_operations });
+        Self::spread(context, Operation::Describe, request.group_ids, order, GroupCall::ConsumerGroupDescribe)
     }
 
     /// Deletes groups. One that is named twice is answered once.
     pub(in crate::gateway) fn delete_groups(context: &mut Context<'_>, request: DeleteGroupsRequest) -> Self {
-        let order = |rows| Assemble::DeleteGroups(Order { rows, operations: None });
+        let order = |rows| Assemble::DeleteGroups(Order { rows, tells_operations: false });
         let mut seen = BTreeSet::new();
         let mut groups = request.groups_names;
         groups.retain(|group| seen.insert(group.clone()));
-        Self::spread(context, groups, order, GroupCall::DeleteGroups)
+        Self::spread(context, Operation::Delete, groups, order, GroupCall::DeleteGroups)
     }
 
     /// Lists the groups of every coordinator that is here.
@@ -71,6 +69,7 @@ impl GroupsCall {
     /// Asks each coordinator about its groups, and remembers their order.
     fn spread(
         context: &mut Context<'_>,
+        operation: Operation,
         groups: Vec<String>,
         assemble: impl FnOnce(Vec<(usize, usize)>) -> Assemble,
         ask: impl Fn(Vec<String>) -> GroupCall,
@@ -79,8 +78,8 @@ impl GroupsCall {
         let mut parts: Vec<(Result<PartitionId, ErrorCode>, Vec<String>)> = Vec::new();
         let mut rows = Vec::with_capacity(groups.len());
         for group in groups {
-            let at = coordinator_of(context, &group);
-            let part = *places.entry(at.ok()).or_insert(parts.len());
+            let at = coordinator_of(context, operation, &group);
+            let part = *places.entry(at.map_err(ErrorCode::code)).or_insert(parts.len());
             if part == parts.len() {
                 parts.push((at, Vec::new()));
             }
@@ -96,9 +95,10 @@ impl GroupsCall {
 }
 
 impl Order {
-    /// What clients may do to a group that was described with this error.
-    fn operations_of(&self, error_code: i16) -> i32 {
-        self.operations.filter(|_| error_code == ErrorCode::None.code()).unwrap_or(i32::MIN)
+    /// What the client may do to a group that was described with this error.
+    fn operations_of(&self, context: &Context<'_>, group: &str, error_code: i16) -> i32 {
+        let is_told = self.tells_operations && error_code == ErrorCode::None.code();
+        if is_told { context.operations(Resource::group(group)) } else { i32::MIN }
     }
 
     /// One answer for each group of the request, in its order.
@@ -108,27 +108,40 @@ impl Order {
 }
 
 /// The answer to DescribeGroups.
-pub(super) fn described(order: &Order, answers: Vec<GroupResponse>) -> AnyResponse {
+pub(super) fn described(context: &Context<'_>, order: &Order, answers: Vec<GroupResponse>) -> AnyResponse {
     let parts = answers.into_iter().map(|answer| match answer {
         GroupResponse::DescribeGroups(groups) => groups,
         answer => unreachable!("not an answer to what was asked: {answer:?}"),
     });
     let mut groups: Vec<DescribedGroup> = order.restore(parts.collect());
     for group in &mut groups {
-        group.authorized_operations = order.operations_of(group.error_code);
+        group.authorized_operations = order.operations_of(context, &group.group_id, group.error_code);
     }
     DescribeGroupsResponse { groups, ..Default::default() }.into()
 }
 
 /// The answer to ConsumerGroupDescribe.
-pub(super) fn consumers_described(order: &Order, answers: Vec<GroupResponse>) -> AnyResponse {
+pub(super) fn consumers_described(context: &Context<'_>, order: &Order, answers: Vec<GroupResponse>) -> AnyResponse {
     let parts = answers.into_iter().map(|answer| match answer {
         GroupResponse::ConsumerGroupDescribe(groups) => groups,
         answer => unreachable!("not an answer to what was asked: {answer:?}"),
     });
     let mut groups: Vec<consumer_group_describe::DescribedGroup> = order.restore(parts.collect());
     for group in &mut groups {
-        group.authorized_operations = order.operations_of(group.error_code);
+        let assigned = group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
+        let require = |name: &String| context.require(Operation::Describe, Resource::topic(name));
+        let allowed = assigned
+            .flat_map(|assignment| &assignment.topic_partitions)
+            .try_for_each(|topic| require(&topic.topic_name));
+        if let Err(code) = allowed {
+            *group = consumer_group_describe::DescribedGroup {
+                group_id: std::mem::take(&mut group.group_id),
+                error_code: code.code(),
+                error_message: Some("the group reads topics that the caller may not describe".to_owned()),
+                ..Default::default()
+            };
+        }
+        group.authorized_operations = order.operations_of(context, &group.group_id, group.error_code);
     }
     ConsumerGroupDescribeResponse { groups, ..Default::default() }.into()
 }
@@ -143,8 +156,8 @@ pub(super) fn deleted(order: &Order, answers: Vec<GroupResponse>) -> AnyResponse
     DeleteGroupsResponse { results, ..Default::default() }.into()
 }
 
-/// The answer to ListGroups: everything, or why some of it is missing.
-pub(super) fn listed(answers: Vec<GroupResponse>) -> AnyResponse {
+/// The answer to ListGroups: all that the caller may see, or why some of it is missing.
+pub(super) fn listed(context: &Context<'_>, answers: Vec<GroupResponse>) -> AnyResponse {
     let mut response = ListGroupsResponse::default();
     for answer in answers {
         match answer {
@@ -154,6 +167,9 @@ pub(super) fn listed(answers: Vec<GroupResponse>) -> AnyResponse {
             }
             answer => unreachable!("not an answer to what was asked: {answer:?}"),
         }
+    }
+    if !context.may(Operation::Describe, Resource::CLUSTER) {
+        response.groups.retain(|group| context.may(Operation::Describe, Resource::group(&group.group_id)));
     }
     response.into()
 }

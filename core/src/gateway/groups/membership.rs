@@ -1,5 +1,6 @@
 //! Joining, syncing, keeping and leaving a group: one coordinator, one answer.
 
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::heartbeat::HeartbeatRequest;
 use highwater_wire::join_group::JoinGroupRequest;
 use highwater_wire::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
@@ -35,9 +36,7 @@ impl GroupsCall {
         if context.version < SYNC_PROTOCOL_VERSION || tells_protocol {
             return Self::ask_one(context, Assemble::Only, &group, call);
         }
-        let mut refused = Self::new(Assemble::Only, 1);
-        refused.ask_at(context, Err(ErrorCode::InconsistentGroupProtocol), call);
-        refused
+        Self::refuse(context, ErrorCode::InconsistentGroupProtocol, call)
     }
 
     /// Keeps a member.
@@ -52,8 +51,15 @@ impl GroupsCall {
         request: ConsumerGroupHeartbeatRequest,
     ) -> Self {
         let group = request.group_id.clone();
+        let mut topics = request.subscribed_topic_names.iter().flatten();
+        let allowed = context
+            .require(Operation::Read, Resource::group(&group))
+            .and_then(|()| topics.try_for_each(|topic| context.require(Operation::Describe, Resource::topic(topic))));
         let call = GroupCall::ConsumerGroupHeartbeat { version: context.version, request };
-        Self::ask_one(context, Assemble::Only, &group, call)
+        match allowed {
+            Ok(()) => Self::ask_one(context, Assemble::Only, &group, call),
+            Err(code) => Self::refuse(context, code, call),
+        }
     }
 
     /// Removes members.
@@ -66,9 +72,15 @@ impl GroupsCall {
         Self::ask_one(context, Assemble::Leave, &group, GroupCall::LeaveGroup(request))
     }
 
+    fn refuse(context: &mut Context<'_>, code: ErrorCode, ask: GroupCall) -> Self {
+        let mut call = Self::new(Assemble::Only, 1);
+        call.ask_at(context, Err(code), ask);
+        call
+    }
+
     fn ask_one(context: &mut Context<'_>, assemble: Assemble, group: &str, ask: GroupCall) -> Self {
         let mut call = Self::new(assemble, 1);
-        call.ask(context, group, ask);
+        call.ask(context, Operation::Read, group, ask);
         call
     }
 }

@@ -10,6 +10,7 @@ mod membership;
 mod offsets;
 mod transactional;
 
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::{AnyResponse, ErrorCode};
 
 use super::call::Context;
@@ -46,9 +47,9 @@ impl GroupsCall {
         Self { answers: Gather::new(asks), asked: 0, assemble }
     }
 
-    /// Asks the coordinator of a group.
-    fn ask(&mut self, context: &mut Context<'_>, group: &str, call: GroupCall) {
-        let coordinator = coordinator_of(context, group);
+    /// Asks the coordinator of a group, if the caller may do this to it.
+    fn ask(&mut self, context: &mut Context<'_>, operation: Operation, group: &str, call: GroupCall) {
+        let coordinator = coordinator_of(context, operation, group);
         self.ask_at(context, coordinator, call);
     }
 
@@ -87,18 +88,19 @@ impl GroupsCall {
             Assemble::CommitInTransaction(commit) => {
                 transactional::committed(commit.end(answers.pop()), version).into()
             }
-            Assemble::Fetch(fetch) => fetch.end(answers, version),
+            Assemble::Fetch(fetch) => fetch.end(context, answers),
             Assemble::Delete(delete) => delete.end(answers.pop().expect("one coordinator was asked")),
-            Assemble::Describe(order) => listing::described(&order, answers),
-            Assemble::List => listing::listed(answers),
+            Assemble::Describe(order) => listing::described(context, &order, answers),
+            Assemble::List => listing::listed(context, answers),
             Assemble::DeleteGroups(order) => listing::deleted(&order, answers),
-            Assemble::DescribeConsumers(order) => listing::consumers_described(&order, answers),
+            Assemble::DescribeConsumers(order) => listing::consumers_described(context, &order, answers),
         }
     }
 }
 
-/// The partition whose leader coordinates a group, if that is this broker.
-fn coordinator_of(context: &Context<'_>, group: &str) -> Result<PartitionId, ErrorCode> {
+/// The partition whose leader coordinates a group, if that is this broker and the caller may do this to the group.
+fn coordinator_of(context: &Context<'_>, operation: Operation, group: &str) -> Result<PartitionId, ErrorCode> {
+    context.require(operation, Resource::group(group))?;
     let partition = coordinator_partition(context.image, OFFSETS_TOPIC, group).ok_or(ErrorCode::NotCoordinator)?;
     let leader = context.image.partition(partition).and_then(|state| state.leader);
     let is_here = leader == Some(context.config.node_id) || planted::is(Bug::DeposedCoordinatorAnswers);

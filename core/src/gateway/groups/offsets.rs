@@ -2,6 +2,7 @@
 //!
 //! Sources: KIP-709 (several groups at once), KIP-516 (topic ids; versions 10 have nothing else).
 
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -22,7 +23,7 @@ use crate::gateway::call::Context;
 use crate::gateway::repeated::merged_rows;
 use crate::group::{CommitKind, GroupCall, GroupResponse};
 use crate::ids::{PartitionIndex, TopicId};
-use crate::metadata::{Image, Topic};
+use crate::metadata::Topic;
 
 /// The first version of OffsetCommit and OffsetFetch that names topics by their ids.
 const TOPIC_ID_VERSION: i16 = 10;
@@ -64,15 +65,23 @@ impl GroupsCall {
         assemble: fn(Commit) -> Assemble,
     ) -> Self {
         let by_id = matches!(kind, CommitKind::Plain(TOPIC_ID_VERSION..));
+        let may_transact = match &kind {
+            CommitKind::Transactional(_, transaction) => {
+                context.require(Operation::Write, Resource::transactional_id(&transaction.id))
+            }
+            CommitKind::Plain(_) => Ok(()),
+        };
+        let allowed = may_transact.and_then(|()| context.require(Operation::Read, Resource::group(&request.group_id)));
         let mut refused = Vec::new();
         for topic in std::mem::take(&mut request.topics) {
-            let found = match find_topic(context.image, by_id, &topic.name, topic.topic_id) {
-                Ok(found) => found,
-                Err(code) => {
-                    refused.push(refuse_commit(topic, code));
-                    continue;
-                }
-            };
+            let found =
+                match allowed.and_then(|()| find_topic(context, Operation::Read, by_id, &topic.name, topic.topic_id)) {
+                    Ok(found) => found,
+                    Err(code) => {
+                        refused.push(refuse_commit(topic, code));
+                        continue;
+                    }
+                };
             let exists = |one: &OffsetCommitRequestPartition| has_partition(found, one.partition_index);
             let (known, missing) = topic.partitions.into_iter().partition::<Vec<_>, _>(exists);
             let (name, topic_id) = (found.name.to_string(), Uuid(found.id.0));
@@ -84,11 +93,11 @@ impl GroupsCall {
                 request.topics.push(OffsetCommitRequestTopic { name, topic_id, partitions: known });
             }
         }
-        let asks = usize::from(!request.topics.is_empty() || refused.is_empty());
+        let asks = usize::from(allowed.is_ok() && (!request.topics.is_empty() || refused.is_empty()));
         let mut call = Self::new(assemble(Commit(refused)), asks);
         if asks > 0 {
             let group = request.group_id.clone();
-            call.ask(context, &group, GroupCall::OffsetCommit { kind, request });
+            call.ask(context, Operation::Read, &group, GroupCall::OffsetCommit { kind, request });
         }
         call
     }
@@ -107,7 +116,7 @@ impl GroupsCall {
         let mut call = Self::new(Assemble::Fetch(Fetch(unknown)), asks.len());
         for ask in asks {
             let group = ask.group_id.clone();
-            call.ask(context, &group, GroupCall::OffsetFetch { group: ask, requires_stable });
+            call.ask(context, Operation::Describe, &group, GroupCall::OffsetFetch { group: ask, requires_stable });
         }
         call
     }
@@ -116,13 +125,13 @@ impl GroupsCall {
     pub(in crate::gateway) fn delete_offsets(context: &mut Context<'_>, mut request: OffsetDeleteRequest) -> Self {
         let mut refused = Vec::new();
         for OffsetDeleteRequestTopic { name, partitions } in std::mem::take(&mut request.topics) {
-            let found = context.image.topic(&name);
-            let exists = |one: &OffsetDeleteRequestPartition| {
-                found.is_some_and(|topic| has_partition(topic, one.partition_index))
-            };
+            let found = find_topic(context, Operation::Read, false, &name, Uuid::ZERO);
+            let exists =
+                |one: &OffsetDeleteRequestPartition| found.is_ok_and(|topic| has_partition(topic, one.partition_index));
             let (known, missing) = partitions.into_iter().partition::<Vec<_>, _>(exists);
             if !missing.is_empty() {
-                refused.push(refuse_delete(OffsetDeleteRequestTopic { name: name.clone(), partitions: missing }));
+                let code = found.err().unwrap_or(ErrorCode::UnknownTopicOrPartition);
+                refused.push(refuse_delete(OffsetDeleteRequestTopic { name: name.clone(), partitions: missing }, code));
             }
             if !known.is_empty() {
                 request.topics.push(OffsetDeleteRequestTopic { name, partitions: known });
@@ -131,7 +140,7 @@ impl GroupsCall {
         // Even where nothing is left to delete: only its coordinator knows whether there is such a group.
         let mut call = Self::new(Assemble::Delete(Delete(refused)), 1);
         let group = request.group_id.clone();
-        call.ask(context, &group, GroupCall::OffsetDelete(request));
+        call.ask(context, Operation::Delete, &group, GroupCall::OffsetDelete(request));
         call
     }
 }
@@ -156,12 +165,14 @@ impl Commit {
 
 impl Fetch {
     /// The answer, from what each group's coordinator says.
-    pub(super) fn end(self, answers: Vec<GroupResponse>, version: i16) -> AnyResponse {
+    pub(super) fn end(self, context: &Context<'_>, answers: Vec<GroupResponse>) -> AnyResponse {
+        let version = context.version;
         let groups = answers.into_iter().zip(self.0).map(|(answer, unknown)| {
             let GroupResponse::OffsetFetch(mut group) = answer else {
                 unreachable!("not an answer to what was asked: {answer:?}")
             };
             if group.error_code == ErrorCode::None.code() {
+                group.topics.retain(|topic| context.may(Operation::Describe, Resource::topic(&topic.name)));
                 group.topics.extend(unknown.topics);
             } else if version < GROUP_ERROR_VERSION {
                 group.topics = unknown.asked.into_iter().map(|topic| refuse_fetch(topic, group.error_code)).collect();
@@ -192,13 +203,20 @@ impl Delete {
     }
 }
 
-/// A topic, by the one of name and id that the version has.
-fn find_topic<'a>(image: &'a Image, by_id: bool, name: &str, id: Uuid) -> Result<&'a Topic, ErrorCode> {
-    if by_id {
-        image.topic_by_id(TopicId(id.0)).ok_or(ErrorCode::UnknownTopicId)
-    } else {
-        image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)
-    }
+/// A topic, by the one of name and id that the version has, if the caller may do this to it.
+fn find_topic<'a>(
+    context: &Context<'a>,
+    operation: Operation,
+    by_id: bool,
+    name: &str,
+    id: Uuid,
+) -> Result<&'a Topic, ErrorCode> {
+    let topic = match by_id {
+        true => Some(context.image.topic_by_id(TopicId(id.0)).ok_or(ErrorCode::UnknownTopicId)?),
+        false => context.image.topic(name),
+    };
+    context.require(operation, Resource::topic(topic.map_or(name, |topic| &topic.name)))?;
+    topic.ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
 fn has_partition(topic: &Topic, index: i32) -> bool {
@@ -217,7 +235,7 @@ fn only_group(request: OffsetFetchRequest) -> OffsetFetchRequestGroup {
     OffsetFetchRequestGroup { group_id: request.group_id, topics, ..Default::default() }
 }
 
-/// What to ask a group's coordinator, and the answer for topic ids that no topic has. A name that no topic has is asked
+/// What to ask a group's coordinator, and the answer for topics that the caller may not see and for ids that no topic has. A name that no topic has is asked
 /// all the same: the group may have read the topic once.
 fn resolve_group(context: &Context<'_>, mut group: OffsetFetchRequestGroup) -> (OffsetFetchRequestGroup, Unknown) {
     let by_id = context.version >= TOPIC_ID_VERSION;
@@ -225,16 +243,16 @@ fn resolve_group(context: &Context<'_>, mut group: OffsetFetchRequestGroup) -> (
     let Some(named) = group.topics.take() else { return (group, unknown) };
     let mut topics = Vec::with_capacity(named.len());
     for mut topic in named {
-        match find_topic(context.image, by_id, &topic.name, topic.topic_id) {
+        if context.version < GROUP_ERROR_VERSION {
+            unknown.asked.push((topic.name.clone(), topic.partition_indexes.clone()));
+        }
+        match find_topic(context, Operation::Describe, by_id, &topic.name, topic.topic_id) {
             Ok(found) => (topic.name, topic.topic_id) = (found.name.to_string(), Uuid(found.id.0)),
-            Err(code) if by_id => {
+            Err(ErrorCode::UnknownTopicOrPartition) => {}
+            Err(code) => {
                 unknown.topics.push(refused_topic(topic, code));
                 continue;
             }
-            Err(_) => {}
-        }
-        if context.version < GROUP_ERROR_VERSION {
-            unknown.asked.push((topic.name.clone(), topic.partition_indexes.clone()));
         }
         topics.push(topic);
     }
@@ -251,10 +269,10 @@ fn refuse_commit(topic: OffsetCommitRequestTopic, code: ErrorCode) -> OffsetComm
     OffsetCommitResponseTopic { name: topic.name, topic_id: topic.topic_id, partitions }
 }
 
-fn refuse_delete(topic: OffsetDeleteRequestTopic) -> OffsetDeleteResponseTopic {
+fn refuse_delete(topic: OffsetDeleteRequestTopic, code: ErrorCode) -> OffsetDeleteResponseTopic {
     let partitions = topic.partitions.iter().map(|partition| OffsetDeleteResponsePartition {
         partition_index: partition.partition_index,
-        error_code: ErrorCode::UnknownTopicOrPartition.code(),
+        error_code: code.code(),
     });
     let partitions = partitions.collect();
     OffsetDeleteResponseTopic { name: topic.name, partitions }

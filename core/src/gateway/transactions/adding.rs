@@ -1,5 +1,6 @@
 //! AddPartitionsToTxn and AddOffsetsToTxn.
 
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
     AddPartitionsToTxnTransaction,
@@ -7,7 +8,7 @@ use highwater_wire::add_partitions_to_txn::{
 use highwater_wire::{AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ErrorCode};
 
 use super::{Asked, TransactionsCall, ask};
-use crate::gateway::call::Context;
+use crate::gateway::call::{Context, Outcome};
 use crate::gateway::gather::Gather;
 use crate::ids::Producer;
 use crate::metadata::{OFFSETS_TOPIC, coordinator_index, coordinator_partition, is_internal};
@@ -21,15 +22,26 @@ pub(super) type Adding = AddPartitionsToTxnResult;
 
 impl TransactionsCall {
     /// Adds partitions to transactions, all of one transaction or none; or says whether those have them.
-    pub(in crate::gateway) fn add_partitions(context: &mut Context<'_>, request: AddPartitionsToTxnRequest) -> Self {
+    ///
+    /// # Errors
+    /// The answer to a client that asks as only brokers may.
+    pub(in crate::gateway) fn add_partitions(
+        context: &mut Context<'_>,
+        request: AddPartitionsToTxnRequest,
+    ) -> Result<Self, Outcome> {
         let is_broker = context.version >= BROKERS_VERSION;
+        if is_broker {
+            let refuse = |code: ErrorCode| AddPartitionsToTxnResponse { error_code: code.code(), ..Default::default() };
+            context.require(Operation::ClusterAction, Resource::CLUSTER).map_err(refuse)?;
+        }
         let transactions = if is_broker { request.transactions } else { vec![only_transaction(request)] };
         let (mut answers, mut asked) = (Gather::new(transactions.len()), Vec::new());
         for (index, transaction) in transactions.into_iter().enumerate() {
             let producer = Producer::new(transaction.producer_id, transaction.producer_epoch);
             let partitions =
                 PartitionNames::of_topics(transaction.topics.iter().map(|topic| (&topic.name, &topic.partitions)));
-            let topic_results: Vec<_> = partitions.topics().map(|topic| look_up(context, topic)).collect();
+            let topic_results: Vec<_> =
+                partitions.topics().map(|topic| look_up(context, &transaction.transactional_id, topic)).collect();
             let call = match transaction.verify_only {
                 true => TxnCall::Verify { producer, partitions },
                 false => TxnCall::Add { producer, partitions, bumps_epoch: is_broker },
@@ -44,7 +56,7 @@ impl TransactionsCall {
             }
             asked.push(Adding { transactional_id: transaction.transactional_id, topic_results });
         }
-        Self { asked: Asked::AddPartitions(asked), answers, awaits_producer_id: false }
+        Ok(Self { asked: Asked::AddPartitions(asked), answers, awaits_producer_id: false })
     }
 
     /// Adds the partition that holds a group's offsets, or will when its topic is made.
@@ -59,7 +71,11 @@ impl TransactionsCall {
             bumps_epoch: false,
         };
         let mut call = Self::new(Asked::AddOffsets, 1);
-        ask(&mut call.answers, 0, context, &request.transactional_id, add);
+        let allowed = context.require(Operation::Write, Resource::transactional_id(&request.transactional_id));
+        match allowed.and_then(|()| context.require(Operation::Read, Resource::group(&request.group_id))) {
+            Ok(()) => ask(&mut call.answers, 0, context, &request.transactional_id, add),
+            Err(code) => call.answers.set(0, Err(code)),
+        }
         call
     }
 }
@@ -98,14 +114,22 @@ fn only_transaction(request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnTra
     }
 }
 
-fn look_up(context: &Context<'_>, (name, indexes): (String, Vec<i32>)) -> AddPartitionsToTxnTopicResult {
+fn look_up(context: &Context<'_>, id: &str, (name, indexes): (String, Vec<i32>)) -> AddPartitionsToTxnTopicResult {
+    let allowed = if context.version < BROKERS_VERSION { require_writing(context, id, &name) } else { Ok(()) };
     let rows = indexes.into_iter().map(|partition_index| {
-        let error = match context.image.partition_named((&name, partition_index)) {
-            _ if is_internal(&name) && context.version < BROKERS_VERSION => ErrorCode::TopicAuthorizationFailed,
-            None => ErrorCode::UnknownTopicOrPartition,
-            Some(_) => ErrorCode::None,
-        };
+        let exists =
+            || context.image.partition_named((&name, partition_index)).ok_or(ErrorCode::UnknownTopicOrPartition);
+        let error = allowed.and_then(|()| exists()).err().unwrap_or(ErrorCode::None);
         AddPartitionsToTxnPartitionResult { partition_index, partition_error_code: error.code() }
     });
     AddPartitionsToTxnTopicResult { results_by_partition: rows.collect(), name }
+}
+
+fn require_writing(context: &Context<'_>, id: &str, topic: &str) -> Result<(), ErrorCode> {
+    context.require(Operation::Write, Resource::transactional_id(id))?;
+    if is_internal(topic) {
+        Err(ErrorCode::TopicAuthorizationFailed)
+    } else {
+        context.require(Operation::Write, Resource::topic(topic))
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::describe_transactions::{TopicData, TransactionState};
 use highwater_wire::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ErrorCode, ListTransactionsRequest,
@@ -13,7 +14,6 @@ use crate::gateway::call::Context;
 use crate::gateway::gather::Gather;
 use crate::metadata::TRANSACTIONS_TOPIC;
 use crate::pattern::Pattern;
-use crate::time::WallMs;
 use crate::txn::{KnownTransactions, Status, TxnAnswer, TxnCall, TxnResponse, TxnState};
 
 /// States that Kafka has names for, and never lists.
@@ -26,7 +26,10 @@ impl TransactionsCall {
         ids.retain(|id| seen.insert(id.clone()));
         let mut answers = Gather::new(ids.len());
         for (index, id) in ids.iter().enumerate() {
-            ask(&mut answers, index, context, id, TxnCall::Look);
+            match context.require(Operation::Describe, Resource::transactional_id(id)) {
+                Ok(()) => ask(&mut answers, index, context, id, TxnCall::Look),
+                Err(code) => answers.set(index, Err(code)),
+            }
         }
         Self { asked: Asked::Describe(ids), answers, awaits_producer_id: false }
     }
@@ -42,7 +45,12 @@ impl TransactionsCall {
     }
 }
 
-pub(super) fn described(ids: Vec<String>, answers: &[TxnResponse]) -> DescribeTransactionsResponse {
+pub(super) fn described(
+    context: &Context<'_>,
+    ids: Vec<String>,
+    answers: &[TxnResponse],
+) -> DescribeTransactionsResponse {
+    let may_see = |(topic, _): &(String, Vec<i32>)| context.may(Operation::Describe, Resource::topic(topic));
     let states = ids.into_iter().zip(answers).map(|(transactional_id, answer)| {
         match known(answer).and_then(|known| known.get(&transactional_id).ok_or(ErrorCode::TransactionalIdNotFound)) {
             Ok(state) => TransactionState {
@@ -53,7 +61,12 @@ pub(super) fn described(ids: Vec<String>, answers: &[TxnResponse]) -> DescribeTr
                 transaction_start_time_ms: state.began.0,
                 producer_id: state.producer.id.0,
                 producer_epoch: state.producer.epoch.0,
-                topics: state.partitions.topics().map(|(topic, partitions)| TopicData { topic, partitions }).collect(),
+                topics: state
+                    .partitions
+                    .topics()
+                    .filter(may_see)
+                    .map(|(topic, partitions)| TopicData { topic, partitions })
+                    .collect(),
             },
             Err(code) => TransactionState { error_code: code.code(), transactional_id, ..Default::default() },
         }
@@ -62,13 +75,13 @@ pub(super) fn described(ids: Vec<String>, answers: &[TxnResponse]) -> DescribeTr
 }
 
 pub(super) fn listed(
+    context: &Context<'_>,
     request: &ListTransactionsRequest,
     answers: &[TxnResponse],
-    now: WallMs,
 ) -> ListTransactionsResponse {
     let is_state = |name: &str| Status::ALL.map(Status::name).contains(&name) || PASSING_STATES.contains(&name);
     let unknown: BTreeSet<_> = request.state_filters.iter().filter(|name| !is_state(name)).cloned().collect();
-    match select(request, answers, now) {
+    match select(context, request, answers) {
         Ok(transaction_states) => ListTransactionsResponse {
             transaction_states,
             unknown_state_filters: unknown.into_iter().collect(),
@@ -79,9 +92,9 @@ pub(super) fn listed(
 }
 
 fn select(
+    context: &Context<'_>,
     request: &ListTransactionsRequest,
     answers: &[TxnResponse],
-    now: WallMs,
 ) -> Result<Vec<list_transactions::TransactionState>, ErrorCode> {
     // Clients ask again only after this error.
     let all: Vec<_> =
@@ -91,9 +104,13 @@ fn select(
     let passes = |state: &TxnState| {
         (states.is_empty() || states.contains(state.status.name()))
             && (producers.is_empty() || producers.contains(&state.producer.id.0))
-            && (request.duration_filter < 0 || now.0.saturating_sub(state.began.0) > request.duration_filter)
+            && (request.duration_filter < 0
+                || context.now.wall.0.saturating_sub(state.began.0) > request.duration_filter)
     };
-    let found = all.into_iter().flat_map(KnownTransactions::iter).filter(|(_, state)| passes(state));
+    let found = all
+        .into_iter()
+        .flat_map(KnownTransactions::iter)
+        .filter(|(id, state)| passes(state) && context.may(Operation::Describe, Resource::transactional_id(id)));
     let rows = found.map(|(id, state)| list_transactions::TransactionState {
         transactional_id: id.to_string(),
         producer_id: state.producer.id.0,

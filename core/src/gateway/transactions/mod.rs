@@ -6,6 +6,7 @@ mod adding;
 mod listing;
 mod partitions;
 
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::records::ControlType;
 use highwater_wire::{
     AddOffsetsToTxnResponse, AnyResponse, EndTxnRequest, EndTxnResponse, ErrorCode, InitProducerIdRequest,
@@ -52,7 +53,13 @@ impl TransactionsCall {
     /// Gives a producer its id and epoch. One without a transactional id needs no coordinator.
     pub(super) fn init(context: &mut Context<'_>, request: InitProducerIdRequest) -> Self {
         let timeouts = 1..=context.config.transactions.timeout_ms_max;
+        let allowed = match &request.transactional_id {
+            Some(id) => context.require(Operation::Write, Resource::transactional_id(id)),
+            None if context.may_write_somewhere() => Ok(()),
+            None => context.require(Operation::IdempotentWrite, Resource::CLUSTER),
+        };
         let refusal = match request.transactional_id.as_deref() {
+            _ if allowed.is_err() => allowed.err(),
             // A producer that knows one of the two without the other is confused.
             _ if (request.producer_id == -1) != (request.producer_epoch == -1) => Some(ErrorCode::InvalidRequest),
             Some("") => Some(ErrorCode::InvalidRequest),
@@ -73,11 +80,12 @@ impl TransactionsCall {
     /// Commits or aborts.
     pub(super) fn end_transaction(context: &mut Context<'_>, request: EndTxnRequest) -> Self {
         let needs_id = context.version >= BUMPING_VERSION && request.producer_epoch >= TxnState::EPOCH_MAX.0;
+        let allowed = context.require(Operation::Write, Resource::transactional_id(&request.transactional_id));
         let mut call = Self::new(Asked::End(request), 1);
-        if needs_id {
+        if needs_id && allowed.is_ok() {
             call.take_producer_id(context)
         } else {
-            call.go_on(context, Ok(None))
+            call.go_on(context, allowed.map(|()| None))
         }
         call
     }
@@ -120,8 +128,8 @@ impl TransactionsCall {
             Asked::End(_) => EndTxnResponse { error_code, producer_id, producer_epoch, ..Default::default() }.into(),
             Asked::AddOffsets => AddOffsetsToTxnResponse { error_code, ..Default::default() }.into(),
             Asked::AddPartitions(asked) => adding::added(asked, &answers, context.version).into(),
-            Asked::Describe(ids) => listing::described(ids, &answers).into(),
-            Asked::List(request) => listing::listed(&request, &answers, context.now.wall).into(),
+            Asked::Describe(ids) => listing::described(context, ids, &answers).into(),
+            Asked::List(request) => listing::listed(context, &request, &answers).into(),
         }
     }
 

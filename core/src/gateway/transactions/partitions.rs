@@ -1,5 +1,6 @@
 //! What partitions are asked about transactions: WriteTxnMarkers and DescribeProducers.
 
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::describe_producers::{PartitionResponse, ProducerState, TopicResponse};
 use highwater_wire::records::{ControlType, Marker};
 use highwater_wire::write_txn_markers::{
@@ -34,12 +35,16 @@ pub(in crate::gateway) struct ProducersCall {
 impl MarkersCall {
     /// Sends the markers to the owners of their partitions.
     pub fn begin(context: &mut Context<'_>, WriteTxnMarkersRequest { markers }: WriteTxnMarkersRequest) -> Self {
+        let allowed = match context.may(Operation::Alter, Resource::CLUSTER) {
+            true => Ok(()),
+            false => context.require(Operation::ClusterAction, Resource::CLUSTER),
+        };
         let mut targets = Vec::new();
         for marker in &markers {
             let end = end_of(context, marker);
             for topic in &marker.topics {
                 targets.extend(topic.partition_indexes.iter().enumerate().map(|(at, index)| {
-                    let id = find(context, (&topic.name, *index))?;
+                    let id = allowed.and_then(|()| find(context, (&topic.name, *index)))?;
                     Ok((id, (id, topic.leader_epochs.get(at).copied().map(LeaderEpoch), end?)))
                 }));
             }
@@ -78,6 +83,7 @@ impl ProducersCall {
             PartitionNames::of_topics(request.topics.iter().map(|topic| (&topic.name, &topic.partition_indexes)));
         let targets = partitions.iter().map(|name| {
             check_topic_name(name.0).map_err(|_| ErrorCode::InvalidTopicException)?;
+            context.require(Operation::Read, Resource::topic(name.0))?;
             find(context, name).map(|id| (id, id))
         });
         let targets = targets.collect();

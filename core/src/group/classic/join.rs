@@ -62,7 +62,7 @@ impl Join<'_> {
             id,
             instance_id: self.instance_id().map(Arc::from),
             client_id: self.client.id.as_str().into(),
-            client_host: self.client.host.as_str().into(),
+            client_host: self.client.host().into(),
             rebalance_timeout: Default::default(),
             session_timeout: Default::default(),
             protocols: Protocols::new(&[]),

@@ -60,8 +60,8 @@ impl Consumer<'_, '_> {
         let before = self.find_member(&id, join.instance_id(), may_be_new, None)?;
         let owned = to_reported(&subscription.owned_partitions, self.draft.coordinator.image());
         let updated = update(&before, join, protocols, subscription);
-        let change = self.take_over(&before, &updated)?;
-        self.check_topics(change.as_deref());
+        let change = self.take_over(&before, &updated, join.client)?;
+        self.check_topics(change.as_deref(), join.client);
         let had_consumers = before.classic.is_none() && before.instance_id.is_some();
         if had_consumers && self.can_downgrade() {
             // It takes over what its former self owned: there is nothing to join for, unless it wants something else, or somebody
@@ -225,7 +225,7 @@ fn update(
         instance_id: join.instance_id().map(Arc::from).or_else(|| member.instance_id.clone()),
         rack_id: subscription.rack_id.as_deref().map(Arc::from).or_else(|| member.rack_id.clone()),
         client_id: join.client.id.as_str().into(),
-        client_host: join.client.host.as_str().into(),
+        client_host: join.client.host().into(),
         topics: Arc::new(subscription.topics.into_iter().collect()),
         regex: None,
         rebalance_timeout_ms: match join.request.rebalance_timeout_ms {

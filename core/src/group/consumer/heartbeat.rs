@@ -150,8 +150,8 @@ impl Consumer<'_, '_> {
         let said = Said { epoch: request.member_epoch, owned: request.topic_partitions.as_deref() };
         let before = self.find_member(&id, request.instance_id.as_deref(), is_joining, Some(said))?;
         let updated = update(&before, heartbeat);
-        let change = self.take_over(&before, &updated)?;
-        self.check_topics(change.as_deref());
+        let change = self.take_over(&before, &updated, heartbeat.client)?;
+        self.check_topics(change.as_deref(), heartbeat.client);
         self.update_targets();
         self.reconcile(&id, request.topic_partitions.as_deref());
         let times = self.draft.coordinator.member_times(&self.id);
@@ -217,6 +217,7 @@ impl Consumer<'_, '_> {
         &mut self,
         before: &ConsumerMember,
         updated: &ConsumerMember,
+        client: &Client,
     ) -> Result<Option<String>, ErrorCode> {
         let is_new = !self.group.members.contains_key(&updated.id);
         if is_new || *before != *updated {
@@ -224,7 +225,7 @@ impl Consumer<'_, '_> {
         }
         if before.regex != updated.regex {
             if let Some(regex) = &updated.regex {
-                self.resolve(regex)?;
+                self.resolve(regex, client)?;
             }
             self.forget_unused_regexes();
         }
@@ -234,7 +235,7 @@ impl Consumer<'_, '_> {
     }
 
     /// Begins another epoch if a member wants something else, or if there is something else to read.
-    pub(super) fn check_topics(&mut self, change: Option<&str>) {
+    pub(super) fn check_topics(&mut self, change: Option<&str>, client: &Client) {
         let reason = change.unwrap_or("topics have changed");
         let image = self.draft.coordinator.image().offset();
         // What was seen before the group was a classic one does not count.
@@ -244,7 +245,7 @@ impl Consumer<'_, '_> {
             let now = self.draft.now.mono;
             let may_resolve = seen.is_none_or(|seen| now.since(seen.at) >= RESOLVE_INTERVAL);
             if self.group.resolved.is_empty() || may_resolve {
-                self.resolve_all();
+                self.resolve_all(client);
                 self.draft.soft(Soft::Seen(Arc::clone(&self.id), Seen { image, at: now }));
             }
             if self.group.hash_topics(self.draft.coordinator.image()) != self.group.metadata_hash {
@@ -308,7 +309,7 @@ fn update(member: &ConsumerMember, heartbeat: &Heartbeat<'_>) -> ConsumerMember 
         instance_id: text(&request.instance_id, &member.instance_id),
         rack_id: text(&request.rack_id, &member.rack_id),
         client_id: heartbeat.client.id.as_str().into(),
-        client_host: heartbeat.client.host.as_str().into(),
+        client_host: heartbeat.client.host().into(),
         topics: match &request.subscribed_topic_names {
             Some(names) => Arc::new(names.iter().cloned().collect()),
             None => Arc::clone(&member.topics),

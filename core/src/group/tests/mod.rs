@@ -58,7 +58,11 @@ impl World {
     pub fn ask(&mut self, client: &str, call: GroupCall) -> u64 {
         self.asked += 1;
         let origin = Origin::client(ShardId(1), Ticket(self.asked));
-        let client = Client { id: client.to_owned(), host: "/127.0.0.1".to_owned() };
+        let client = Client {
+            id: client.to_owned(),
+            peer: [127, 0, 0, 1].into(),
+            principal: highwater_security::Principal::anonymous(),
+        };
         self.handle(&GroupRequest::Call { origin, entropy: self.asked.into(), client, call: call.into() });
         self.run_timers();
         self.asked

@@ -1,6 +1,7 @@
 //! A broker as the controller knows it.
 
 use crate::ids::{BrokerId, Incarnation, Offset};
+use crate::metadata::features::Knowledge;
 use crate::metadata::record::{BrokerChangeRecord, BrokerRecord, Endpoint, Id, Record};
 
 /// A broker that has registered.
@@ -26,8 +27,8 @@ pub struct Broker {
     pub is_drained: bool,
     /// The time in which its page cache has lost nothing, if that is known.
     pub page_cache_id: Option<u128>,
-    /// Whether its version serves transactions.
-    pub knows_transactions: bool,
+    /// What its version knows.
+    pub knowledge: Knowledge,
 }
 
 impl Broker {
@@ -44,7 +45,7 @@ impl Broker {
             stopping_since: record.stopping_since.map(Offset),
             is_drained: record.is_drained,
             page_cache_id: record.page_cache_id.map(Id::bits),
-            knows_transactions: record.knows_transactions,
+            knowledge: Knowledge::from_code(record.knowledge),
         }
     }
 
@@ -57,7 +58,7 @@ impl Broker {
                 None => self.stopping_since,
             },
             is_drained: record.is_drained.unwrap_or(self.is_drained),
-            knows_transactions: record.knows_transactions.unwrap_or(self.knows_transactions),
+            knowledge: record.knowledge.map_or(self.knowledge, Knowledge::from_code),
             ..self.clone()
         }
     }
@@ -79,7 +80,7 @@ impl Broker {
             stopping_since: self.stopping_since.map(|offset| offset.0),
             is_drained: self.is_drained,
             page_cache_id: self.page_cache_id.map(Id::new),
-            knows_transactions: self.knows_transactions,
+            knowledge: self.knowledge.code().into(),
         })
     }
 }

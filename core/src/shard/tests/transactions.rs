@@ -9,16 +9,7 @@ use highwater_wire::{
 use super::groups::{commit, fetched};
 use super::*;
 use crate::ids::{BrokerId, Ticket};
-
-/// Asks, lets everything be synced, and returns the answer.
-macro_rules! ask {
-    ($world:expr, $api:ident, $request:expr, $version:expr) => {{
-        $world.send($request, $version);
-        $world.sync_all();
-        let Some(AnyResponse::$api(response)) = $world.answers.pop() else { panic!("no such answer") };
-        response
-    }};
-}
+use crate::metadata::features::Knowledge;
 
 fn find(world: &mut World) -> i16 {
     let request = FindCoordinatorRequest {
@@ -130,12 +121,16 @@ fn transactions_are_refused_for_good_until_the_last_broker_is_upgraded() {
         features.find(|feature| feature.name == "transaction.version").map(|feature| feature.max_version_level)
     };
     let own = Registration::new(world.controller.image().broker_config(), Incarnation(9), 9);
-    world.controller_decides(Request::Register(Registration { broker: BrokerId(2), knows_transactions: false, ..own }));
+    world.controller_decides(Request::Register(Registration {
+        broker: BrokerId(2),
+        knowledge: Knowledge::Basics,
+        ..own
+    }));
     world.publish();
     assert_eq!((level(&mut world), find(&mut world)), (None, ErrorCode::UnsupportedVersion.code()));
     let broker_epoch = world.controller.image().broker(BrokerId(2)).unwrap().epoch;
     let heartbeat =
-        BrokerHeartbeatRequest { broker_id: 2, broker_epoch, knows_transactions: true, ..Default::default() };
+        BrokerHeartbeatRequest { broker_id: 2, broker_epoch, knowledge: Knowledge::OWN.code(), ..Default::default() };
     world.answer_as_controller(Asker::Gateway(Ticket(u64::MAX)), ControllerRequest::BrokerHeartbeat(heartbeat));
     assert_eq!(level(&mut world), Some(2));
 }

@@ -5,6 +5,7 @@
 
 use proc_macro2::TokenStream;
 use quote::quote;
+use syn::ext::IdentExt as _;
 
 use crate::parse::{Message, Part, PartField, Versions};
 
@@ -14,6 +15,16 @@ pub fn message(message: &Message) -> TokenStream {
     let text = name.to_string();
     let Versions { first, last } = message.versions;
     let flexible_from = message.flexible_from;
+    let throttle = message.part.fields.iter().find(|field| field.name == "throttle_time_ms").map(|field| {
+        let exists = exists(field.versions);
+        quote! {
+            fn set_throttle_time(&mut self, version: i16, millis: i32) {
+                if #exists {
+                    self.throttle_time_ms = millis;
+                }
+            }
+        }
+    });
     quote! {
         #part
 
@@ -22,6 +33,8 @@ pub fn message(message: &Message) -> TokenStream {
             const NAME: &'static str = #text;
             const VERSIONS: ::std::ops::RangeInclusive<i16> = #first..=#last;
             const FLEXIBLE_FROM: i16 = #flexible_from;
+
+            #throttle
         }
     }
 }
@@ -262,7 +275,7 @@ fn sample(part: &Part) -> TokenStream {
 fn to_tree(part: &Part) -> TokenStream {
     let name = &part.name;
     let fields = part.fields.iter().filter(|field| !field.own).map(|field| {
-        let (name, label) = (&field.name, field.name.to_string());
+        let (name, label) = (&field.name, field.name.unraw().to_string());
         quote! { (#label, ::highwater_wire::testing::ToTree::to_tree(&self.#name)) }
     });
     quote! {

@@ -25,9 +25,9 @@ pub struct BrokerHeartbeatRequest {
     /// Its data directories that take no new partitions; null while it does not know.
     #[field(versions = 2.., tag = 1)]
     pub cordoned_log_dirs: Option<Vec<Uuid>>,
-    /// Whether the broker serves transactions. An older controller has not written that down with its registration.
+    /// What the broker's version knows. An older controller has not written all of that down with its registration.
     #[field(tag = 10_000, ignorable, own)]
-    pub knows_transactions: bool,
+    pub knowledge: i8,
 }
 
 /// What [`BrokerHeartbeatRequest`] is answered with.

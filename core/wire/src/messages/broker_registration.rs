@@ -43,6 +43,9 @@ pub struct BrokerRegistrationRequest {
     /// Names the time in which the broker's machine has lost nothing that was only in its page cache; zero if that is not known.
     #[field(tag = 10_003, ignorable, own)]
     pub page_cache_id: Uuid,
+    /// What the broker's version knows.
+    #[field(tag = 10_004, ignorable, own)]
+    pub knowledge: i8,
 }
 
 /// Replicas of one topic's partitions.

@@ -1,0 +1,66 @@
+//! A connection's login by SASL: what to send next, until the broker has let it in.
+//!
+//! Sources: KIP-152, KIP-368.
+
+use std::time::Duration;
+
+use highwater_security::sasl::{Attempt, Login, LoginError, Nonces};
+use highwater_wire::{AnyRequest, DecodeError, ErrorCode, SaslAuthenticateRequest, SaslHandshakeRequest};
+
+use super::answer::Answer;
+use super::error_of;
+
+/// Why a connection is not let in. Asking again would not help.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum LoginFailure {
+    #[error("the listener has no SASL: security.protocol should be PLAINTEXT or SSL")]
+    NoSasl,
+    #[error("the listener's mechanisms are {0}")]
+    Mechanism(String),
+    #[error("{0}")]
+    Refused(String),
+    #[error(transparent)]
+    Broker(#[from] LoginError),
+    #[error("malformed answer: {0}")]
+    Malformed(#[from] DecodeError),
+}
+
+/// A login that waits for an answer.
+#[derive(Debug)]
+pub(super) enum LoggingIn {
+    Handshake,
+    Exchange(Attempt),
+}
+
+/// What comes of an answer.
+pub(super) enum Next {
+    Send(LoggingIn, Box<AnyRequest>),
+    /// The connection is in, and must log in again within this time if there is one.
+    In(Option<Duration>),
+}
+
+impl LoggingIn {
+    pub fn begin(login: &Login) -> Next {
+        Next::Send(Self::Handshake, Box::new(SaslHandshakeRequest { mechanism: login.mechanism.to_string() }.into()))
+    }
+
+    pub fn step(self, login: &Login, nonces: &mut Nonces, answer: &Answer) -> Result<Next, LoginFailure> {
+        let send = |(attempt, message): (Attempt, Vec<u8>)| {
+            Next::Send(Self::Exchange(attempt), Box::new(SaslAuthenticateRequest { auth_bytes: message.into() }.into()))
+        };
+        let Self::Exchange(attempt) = self else {
+            let response = answer.decode::<SaslHandshakeRequest>()?;
+            return match error_of(response.error_code) {
+                None => Ok(send(login.begin(nonces.draw()))),
+                Some(ErrorCode::IllegalSaslState) => Err(LoginFailure::NoSasl),
+                Some(_) => Err(LoginFailure::Mechanism(response.mechanisms.join(", "))),
+            };
+        };
+        let response = answer.decode::<SaslAuthenticateRequest>()?;
+        if let Some(code) = error_of(response.error_code) {
+            return Err(LoginFailure::Refused(response.error_message.unwrap_or_else(|| code.to_string())));
+        }
+        let lifetime = u64::try_from(response.session_lifetime_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+        Ok(attempt.step(&response.auth_bytes)?.map_or(Next::In(lifetime), send))
+    }
+}

@@ -1,0 +1,83 @@
+//! DescribeAcls, and ExplainAccess, which names what decides.
+
+use std::net::IpAddr;
+
+use highwater_security::Principal;
+use highwater_security::acl::{Acl, Operation, Resource, ResourceType};
+use highwater_wire::delete_acls::DeleteAclsFilter;
+use highwater_wire::describe_acls::{AclDescription, DescribeAclsResource};
+use highwater_wire::{
+    DescribeAclsRequest, DescribeAclsResponse, ErrorCode, ExplainAccessRequest, ExplainAccessResponse,
+};
+
+use crate::controller::{ApiError, acl_filter};
+use crate::gateway::call::Context;
+
+/// What clients are told with SECURITY_DISABLED.
+pub(in crate::gateway) const NO_AUTHORIZER: &str = "this broker has no authorizer: everybody may do everything";
+
+/// Answers DescribeAcls.
+pub(in crate::gateway) fn describe_acls(context: &Context<'_>, request: DescribeAclsRequest) -> DescribeAclsResponse {
+    let resources = matching(context, request);
+    let (error_code, error_message) = ApiError::on_wire(resources.as_ref().err());
+    DescribeAclsResponse { error_code, error_message, resources: resources.unwrap_or_default(), ..Default::default() }
+}
+
+fn matching(context: &Context<'_>, request: DescribeAclsRequest) -> Result<Vec<DescribeAclsResource>, ApiError> {
+    context.require(Operation::Describe, Resource::CLUSTER)?;
+    let authorizer =
+        context.image.authorizer().ok_or_else(|| ApiError::new(ErrorCode::SecurityDisabled, NO_AUTHORIZER))?;
+    let filter = DeleteAclsFilter {
+        resource_type_filter: request.resource_type_filter,
+        resource_name_filter: request.resource_name_filter,
+        pattern_type_filter: request.pattern_type_filter,
+        principal_filter: request.principal_filter,
+        host_filter: request.host_filter,
+        operation: request.operation,
+        permission_type: request.permission_type,
+    };
+    let filter = acl_filter(&filter)?;
+    let found: Vec<&Acl> = authorizer.acls.iter().filter(|acl| filter.matches(acl)).collect();
+    let same_resource =
+        |a: &&Acl, b: &&Acl| (a.resource_type, a.pattern_type, &a.name) == (b.resource_type, b.pattern_type, &b.name);
+    let describe = |acl: &&Acl| AclDescription {
+        principal: acl.principal.to_string(),
+        host: acl.host.to_string(),
+        operation: acl.operation.code(),
+        permission_type: acl.permission.code(),
+    };
+    let resources = found.chunk_by(same_resource).map(|acls| DescribeAclsResource {
+        resource_type: acls[0].resource_type.code(),
+        resource_name: acls[0].name.to_string(),
+        pattern_type: acls[0].pattern_type.code(),
+        acls: acls.iter().map(describe).collect(),
+    });
+    Ok(resources.collect())
+}
+
+/// Answers ExplainAccess. It tells no more than DescribeAcls does, and needs the same right.
+pub(in crate::gateway) fn explain(context: &Context<'_>, request: &ExplainAccessRequest) -> ExplainAccessResponse {
+    match verdict(context, request) {
+        Ok((is_allowed, reason)) => ExplainAccessResponse { is_allowed, reason: Some(reason), ..Default::default() },
+        Err(error) => ExplainAccessResponse {
+            error_code: error.code.code(),
+            error_message: Some(error.message),
+            ..Default::default()
+        },
+    }
+}
+
+fn verdict(context: &Context<'_>, request: &ExplainAccessRequest) -> Result<(bool, String), ApiError> {
+    context.require(Operation::Describe, Resource::CLUSTER)?;
+    let invalid = |message| ApiError::new(ErrorCode::InvalidRequest, message);
+    let principal = Principal::parse(&request.principal).ok_or_else(|| invalid("the principal is not User:NAME"))?;
+    let host: IpAddr = request.host.parse().map_err(|_| invalid("the host is no IP address"))?;
+    let kind =
+        ResourceType::from_code(request.resource_type).ok_or_else(|| invalid("there is no such kind of resource"))?;
+    let operation = Operation::from_code(request.operation).filter(|operation| *operation != Operation::All);
+    let operation = operation.ok_or_else(|| invalid("a request asks for one operation"))?;
+    let Some(authorizer) = context.image.authorizer() else { return Ok((true, NO_AUTHORIZER.to_owned())) };
+    let verdict =
+        authorizer.decide(&principal, host.to_canonical(), operation, Resource { kind, name: &request.resource_name });
+    Ok((verdict.is_allowed(), verdict.to_string()))
+}

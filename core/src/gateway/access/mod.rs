@@ -1,0 +1,11 @@
+//! What is told about users, rules, tokens and quotas, from the metadata image.
+
+mod acls;
+mod quotas;
+mod tokens;
+mod users;
+
+pub(super) use self::acls::{NO_AUTHORIZER, describe_acls, explain};
+pub(super) use self::quotas::describe_quotas;
+pub(super) use self::tokens::{describe_tokens, token_requester};
+pub(super) use self::users::describe_users;

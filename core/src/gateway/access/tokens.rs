@@ -1,0 +1,71 @@
+//! DescribeDelegationToken, and who may ask about tokens at all.
+
+use highwater_security::Principal;
+use highwater_security::acl::{Operation, Resource, ResourceType};
+use highwater_security::sasl::token_hmac;
+use highwater_wire::create_delegation_token::TokenPrincipal;
+use highwater_wire::describe_delegation_token::DescribedDelegationToken;
+use highwater_wire::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse, ErrorCode};
+
+use crate::gateway::call::Context;
+use crate::metadata::record::Token;
+
+/// The user who asks about tokens.
+///
+/// # Errors
+/// The caller has not said who it is, or has shown a token: with that it could make itself the next one, for ever.
+pub(in crate::gateway) fn token_requester<'a>(context: &Context<'a>) -> Result<&'a str, ErrorCode> {
+    let identity = &context.caller.identity;
+    let name =
+        identity.principal.name().filter(|_| !identity.has_token && identity.principal != Principal::anonymous());
+    name.map(|name| &**name).ok_or(ErrorCode::DelegationTokenRequestNotAllowed)
+}
+
+/// Answers DescribeDelegationToken.
+pub(in crate::gateway) fn describe_tokens(
+    context: &Context<'_>,
+    request: &DescribeDelegationTokenRequest,
+) -> DescribeDelegationTokenResponse {
+    match visible(context, request) {
+        Ok(tokens) => DescribeDelegationTokenResponse { tokens, ..Default::default() },
+        Err(code) => DescribeDelegationTokenResponse { error_code: code.code(), ..Default::default() },
+    }
+}
+
+fn visible(
+    context: &Context<'_>,
+    request: &DescribeDelegationTokenRequest,
+) -> Result<Vec<DescribedDelegationToken>, ErrorCode> {
+    let requester = token_requester(context)?;
+    let config = context.config.access.tokens.as_ref().ok_or(ErrorCode::DelegationTokenAuthDisabled)?;
+    let is_wanted = |token: &Token| {
+        let has_it = |user: &TokenPrincipal| {
+            user.principal_type == Principal::USER_TYPE && token.is_in_care_of(&user.principal_name)
+        };
+        context.now.wall.0 <= token.expires_ms && request.owners.as_ref().is_none_or(|owners| owners.iter().any(has_it))
+    };
+    let may_see = |id: &str, token: &Token| {
+        let owner = Principal::user(&token.owner).to_string();
+        token.is_in_care_of(requester)
+            || context.may(Operation::Describe, Resource { kind: ResourceType::DelegationToken, name: id })
+            || context.may(Operation::DescribeTokens, Resource { kind: ResourceType::User, name: &owner })
+    };
+    let tokens = context.image.access().tokens().filter(|(id, token)| is_wanted(token) && may_see(id, token));
+    let user = |name: &String| TokenPrincipal {
+        principal_type: Principal::USER_TYPE.to_owned(),
+        principal_name: name.clone(),
+    };
+    let described = tokens.map(|(id, token)| DescribedDelegationToken {
+        principal_type: Principal::USER_TYPE.to_owned(),
+        principal_name: token.owner.clone(),
+        token_requester_principal_type: Principal::USER_TYPE.to_owned(),
+        token_requester_principal_name: token.requester.clone(),
+        issue_timestamp: token.issued_ms,
+        expiry_timestamp: token.expires_ms,
+        max_timestamp: token.expires_ms_max,
+        token_id: id.to_owned(),
+        hmac: token_hmac(&config.secret_key, id).into(),
+        renewers: token.renewers.iter().map(user).collect(),
+    });
+    Ok(described.collect())
+}

@@ -1,0 +1,215 @@
+//! Where connections come in and frames become requests: who is let in, who must wait, who is shown out.
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_security::Principal;
+use highwater_security::sasl::{SigningKeys, Step};
+use highwater_wire::api::Asker;
+use highwater_wire::frame::HeaderError;
+use highwater_wire::{AnyRequest, ApiKey, DecodeError, Decoder, RequestHeader, SaslAuthenticateRequest};
+
+use super::call::{Caller, Outcome};
+use super::connection::Connection;
+use super::{Gateway, LoginRefusal, QuotaUse, Sender, api_versions, login};
+use crate::event::{AccessEvent, Event};
+use crate::ids::{ConnectionId, JobId, Ticket};
+use crate::outbox::{CloseReason, Outbox};
+use crate::time::{Instant, Now};
+
+impl Gateway {
+    /// Takes the keys by which a listener checks bearer tokens from now on.
+    pub fn set_signing_keys(&mut self, listener: String, keys: Arc<dyn SigningKeys>) {
+        self.logins.set_signing_keys(listener, keys);
+    }
+
+    /// Takes what the slow part of a login has found.
+    pub fn handle_login_checked(&mut self, now: Now, job: JobId, step: Step, out: &mut Outbox) {
+        self.logins.handle_checked(out);
+        let ticket = Ticket(job.0);
+        let Some(call) = self.tickets.call(ticket) else { return };
+        self.tickets.redeem(ticket);
+        self.advance(now, call, out, |work, context| work.handle_login_checked(context, step));
+    }
+
+    /// Takes what the clients of another shard have used of their quotas.
+    pub fn handle_quota_use(&mut self, now: Now, used: QuotaUse) {
+        self.throttle.handle_use(now.mono, used);
+    }
+
+    pub(super) fn handle_opened(
+        &mut self,
+        now: Now,
+        mut connection: Connection,
+        certificate: Option<&str>,
+        out: &mut Outbox,
+    ) {
+        let id = connection.id;
+        // Before the first image only nodes are served: they are needed to get one.
+        let is_early = !self.is_adopted && !self.config.is_internal(connection.listener);
+        if self.stopping || is_early {
+            connection.close(CloseReason::Stopping, out);
+            self.connections.insert(id, connection);
+            return;
+        }
+        let wait = self.let_in(now.mono, &mut connection, certificate);
+        self.connections.insert(id, connection);
+        match wait {
+            Ok(wait) => self.mute(now.mono, id, wait, out),
+            Err(reason) => self.close(id, reason, out),
+        }
+    }
+
+    /// Finds out who is there, or begins to; returns how long the connection must wait for the quota of its address.
+    fn let_in(
+        &mut self,
+        now: Instant,
+        connection: &mut Connection,
+        certificate: Option<&str>,
+    ) -> Result<Duration, CloseReason> {
+        let listener = connection.listener;
+        if self.config.listeners[listener].protocol.has_sasl() {
+            self.logins.open(now, connection.id);
+        } else {
+            connection.identity =
+                Some(login::identify(&self.config, listener, certificate).map_err(CloseReason::Login)?);
+        }
+        if self.config.is_internal(listener) {
+            return Ok(Duration::ZERO);
+        }
+        self.throttle
+            .charge_connection(now, self.image.access(), connection.peer)
+            .ok_or(CloseReason::TooManyConnections)
+    }
+
+    pub(super) fn handle_frame(&mut self, now: Now, id: ConnectionId, frame: &Bytes, out: &mut Outbox) {
+        let Some(connection) = self.connections.get_mut(&id).filter(|connection| connection.is_open()) else { return };
+        let identity = connection.identity.clone().unwrap_or_else(|| self.logins.identity(id));
+        let decoded = if self.logins.expects_bare(id) { Ok(bare(frame)) } else { decode(frame, &identity.principal) };
+        let admitted = decoded.and_then(|(header, request)| {
+            self.logins.admit(now.mono, id, header.api).map_err(CloseReason::Login)?;
+            Ok((header, request))
+        });
+        let (RequestHeader { api, version, correlation_id, client_id }, request) = match admitted {
+            Ok(decoded) => decoded,
+            Err(reason) => return self.close(id, reason, out),
+        };
+        let caller = Caller {
+            api,
+            version: if matches!(request, Decoded::Request(_)) { version } else { 0 },
+            correlation_id,
+            request_bytes: frame.len(),
+            connection: Some(id),
+            listener: connection.listener,
+            client_id,
+            peer: connection.peer,
+            identity,
+            is_behind: connection.is_waiting(),
+            refusals: RefCell::default(),
+            pause: Cell::default(),
+        };
+        let sender = Sender::Connection(id, connection.begin(frame.len(), out));
+        self.bytes_in_progress += frame.len();
+        if self.bytes_in_progress as u64 > self.config.queued_max_unsynced_bytes {
+            connection.hold(true, out);
+            self.held.insert(id);
+        }
+        match request {
+            Decoded::Request(request) => self.begin(now, sender, caller, *request, out),
+            Decoded::UnsupportedApiVersions => {
+                self.finish(now, sender, &caller, api_versions::unsupported_version().into(), out)
+            }
+        }
+    }
+
+    /// Charges a request to its caller's quotas. The answer says how long to pause, and for so long nothing is read.
+    pub(super) fn charge(
+        &mut self,
+        now: Instant,
+        id: ConnectionId,
+        caller: &Caller,
+        outcome: &mut Outcome,
+        out: &mut Outbox,
+    ) {
+        let answer = if let Outcome::Answer(answer) = outcome { Some(answer) } else { None };
+        let records_bytes = answer.as_ref().map_or(0, |answer| answer.records_bytes());
+        let pause =
+            self.throttle.charge_request(now, self.image.access(), caller, records_bytes).max(caller.pause.get());
+        if let Some(answer) = answer {
+            answer.response.set_throttle_time(caller.version, i32::try_from(pause.as_millis()).unwrap_or(i32::MAX));
+        }
+        self.mute(now, id, pause, out);
+    }
+
+    /// Gives up logins that take too long, and reads those again that have paused.
+    pub(super) fn handle_alarms(&mut self, now: Instant, out: &mut Outbox) {
+        while let Some(id) = self.logins.take_overdue(now) {
+            self.close(id, CloseReason::Login(LoginRefusal::Unfinished), out);
+        }
+        self.unmute(now, out);
+        self.throttle.maybe_share(now, out);
+    }
+
+    fn mute(&mut self, now: Instant, id: ConnectionId, pause: Duration, out: &mut Outbox) {
+        if !pause.is_zero() {
+            self.throttle.muted.set(id, now + pause);
+            self.connections.get_mut(&id).expect(IS_THERE).mute(true, out);
+        }
+    }
+
+    /// Reads the connections again that are muted until this time.
+    pub(super) fn unmute(&mut self, until: Instant, out: &mut Outbox) {
+        while let Some(id) = self.throttle.muted.take_due(until) {
+            self.connections.get_mut(&id).expect(IS_THERE).mute(false, out);
+        }
+    }
+
+    /// Closes a connection once it has its answers, and tells the operator why.
+    pub(super) fn close(&mut self, id: ConnectionId, reason: CloseReason, out: &mut Outbox) {
+        let connection = self.connections.get_mut(&id).expect(IS_THERE);
+        out.events.push(match reason.clone() {
+            CloseReason::Login(reason) => {
+                let listener = self.config.listeners[connection.listener].name.clone();
+                Event::Access(AccessEvent::KeptOut { listener, peer: connection.peer, reason })
+            }
+            reason => Event::ConnectionClosed { connection: id, reason },
+        });
+        connection.close(reason, out);
+    }
+}
+
+const IS_THERE: &str = "calls and alarms end with their connection";
+
+/// A frame that can be answered.
+enum Decoded {
+    Request(Box<AnyRequest>),
+    /// ApiVersions in a version that does not exist: answered all the same, so that the client can step down.
+    UnsupportedApiVersions,
+}
+
+fn decode(frame: &Bytes, principal: &Principal) -> Result<(RequestHeader, Decoded), CloseReason> {
+    let malformed = |error: DecodeError| CloseReason::Malformed(error.to_string());
+    let mut input = Decoder::new(frame);
+    let header = RequestHeader::decode(&mut input).map_err(|error| match error {
+        HeaderError::UnknownApi { key, version } => CloseReason::Unsupported { key, version },
+        HeaderError::Malformed(error) => malformed(error),
+    })?;
+    let (api, version) = (header.api, header.version);
+    let asker = if *principal == Principal::Node { Asker::Brokers } else { Asker::Clients };
+    if !api_versions::served_to(asker, api).is_some_and(|versions| versions.contains(&version)) {
+        return match api {
+            ApiKey::ApiVersions => Ok((header, Decoded::UnsupportedApiVersions)),
+            _ => Err(CloseReason::Unsupported { key: api as i16, version }),
+        };
+    }
+    let request = AnyRequest::decode(api, version, input).map_err(malformed)?;
+    Ok((header, Decoded::Request(request.into())))
+}
+
+/// The request that a bare message of a login stands for.
+fn bare(frame: &Bytes) -> (RequestHeader, Decoded) {
+    let header = RequestHeader { api: ApiKey::SaslAuthenticate, version: 0, correlation_id: 0, client_id: None };
+    (header, Decoded::Request(Box::new(SaslAuthenticateRequest { auth_bytes: frame.clone() }.into())))
+}

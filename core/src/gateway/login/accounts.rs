@@ -1,0 +1,60 @@
+//! Whom a listener knows: the users and tokens of the metadata or, between nodes, the one login of the configuration.
+
+use std::sync::Arc;
+
+use highwater_security::Principal;
+use highwater_security::sasl::{
+    Account, Accounts, BearerRules, Hash, Identity, Nonces, Proof, SigningKeys, token_hmac, token_password,
+};
+
+use crate::config::BrokerConfig;
+use crate::metadata::Image;
+use crate::time::WallMs;
+
+/// See the [module](self).
+pub(super) struct ListenerAccounts<'a> {
+    pub config: &'a BrokerConfig,
+    pub image: &'a Image,
+    pub listener: usize,
+    pub signing_keys: Option<Arc<dyn SigningKeys>>,
+    pub now: WallMs,
+}
+
+impl Accounts for ListenerAccounts<'_> {
+    fn user(&self, name: &str, hash: Hash) -> Option<Account> {
+        if self.config.is_internal(self.listener) {
+            let login = self.config.access.node_login.as_ref().filter(|login| login.user == name)?;
+            return Some(Account {
+                identity: Identity::of(Principal::Node),
+                proof: Proof::Password(login.secret.clone()),
+            });
+        }
+        let credential = self.image.access().credential(name, hash)?;
+        Some(Account { identity: Identity::of(Principal::user(name)), proof: Proof::Credential(credential.clone()) })
+    }
+
+    fn token(&self, id: &str) -> Option<Account> {
+        let tokens = self.config.access.tokens.as_ref().filter(|_| !self.config.is_internal(self.listener))?;
+        let token = self.image.access().token(id).filter(|token| self.now.0 < token.expires_ms)?;
+        Some(Account {
+            identity: Identity {
+                principal: Principal::user(&token.owner),
+                has_token: true,
+                expires_ms: Some(token.expires_ms),
+            },
+            proof: Proof::Password(token_password(&token_hmac(&tokens.secret_key, id))),
+        })
+    }
+
+    fn bearer(&self) -> Option<(Arc<BearerRules>, Arc<dyn SigningKeys>)> {
+        let bearer = self.config.access.logins[&self.config.listeners[self.listener].name].bearer.as_ref()?;
+        Some((Arc::clone(&bearer.rules), self.signing_keys.clone()?))
+    }
+
+    /// The founder's raft id is random, the same on all brokers, and unknown to whoever is not in.
+    fn salt(&self, name: &str, hash: Hash) -> Vec<u8> {
+        let founder = self.image.founder().map_or(0, |founder| founder.0);
+        let seed = format!("{}:{founder}:{}", self.image.cluster_id(), hash.code());
+        Nonces::new(seed.as_bytes()).derive(name.as_bytes()).into()
+    }
+}

@@ -1,0 +1,190 @@
+//! SaslHandshake and SaslAuthenticate.
+
+use std::time::Duration;
+
+use highwater_security::sasl::{Exchange, Identity, Mechanism, Step};
+use highwater_wire::{
+    ErrorCode, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+};
+
+use super::accounts::ListenerAccounts;
+use super::{LoginRefusal, Method, Session, Stage};
+use crate::event::{AccessEvent, Event};
+use crate::gateway::call::{Context, Outcome};
+use crate::ids::{ConnectionId, Ticket};
+use crate::limits::LOGIN_WAIT_MAX;
+use crate::outbox::{CloseReason, Flow};
+use crate::time::Instant;
+
+/// The first version of SaslHandshake after which the login goes on in SaslAuthenticate.
+const FRAMED_VERSION: i16 = 1;
+
+/// Answers SaslHandshake.
+pub(in crate::gateway) fn handshake(context: &mut Context<'_>, request: &SaslHandshakeRequest) -> Outcome {
+    let enabled = &context.config.access.logins[context.listener_name()].mechanisms;
+    let answer = |code: ErrorCode| SaslHandshakeResponse {
+        error_code: code.code(),
+        mechanisms: enabled.iter().map(Mechanism::to_string).collect(),
+    };
+    let (now, is_bare) = (context.now.mono, context.version < FRAMED_VERSION);
+    let Some((id, session)) = session(context) else { return answer(ErrorCode::IllegalSaslState).into() };
+    let is_as_before = |wanted: &Mechanism| session.admitted.as_ref().is_none_or(|(_, before)| before == wanted);
+    let Some(mechanism) = Mechanism::named(&request.mechanism).filter(|it| enabled.contains(it) && is_as_before(it))
+    else {
+        let refusal = LoginRefusal::Mechanism(AccessEvent::shortened(&request.mechanism));
+        return Outcome::Last(
+            Box::new(answer(ErrorCode::UnsupportedSaslMechanism).into()),
+            CloseReason::Login(refusal),
+        );
+    };
+    let is_again = matches!(session.stage, Stage::In { .. });
+    session.stage = Stage::Exchanging(Method { mechanism, is_bare }, Exchange::new(mechanism));
+    if is_again {
+        context.logins.deadlines.set(id, now + LOGIN_WAIT_MAX);
+    }
+    answer(ErrorCode::None).into()
+}
+
+/// A SaslAuthenticate request in progress.
+pub(in crate::gateway) struct LoginCall {
+    method: Method,
+    phase: Phase,
+}
+
+enum Phase {
+    Checking(Ticket),
+    /// The client hears of its failure only then, so that it cannot try passwords as fast as it can connect.
+    Delaying(Instant, LoginRefusal),
+    Ended(Outcome),
+}
+
+impl LoginCall {
+    /// Takes the client's message.
+    ///
+    /// # Errors
+    /// The answer, where no login is under way.
+    pub fn begin(context: &mut Context<'_>, request: &SaslAuthenticateRequest) -> Result<Self, Outcome> {
+        let under_way = session(context).map(|(_, session)| &mut session.stage);
+        let under_way = under_way.filter(|stage| matches!(stage, Stage::Exchanging(..)));
+        let Some(Stage::Exchanging(method, exchange)) = under_way.map(|stage| std::mem::replace(stage, Stage::Judging))
+        else {
+            return Err(
+                refused(ErrorCode::IllegalSaslState, "no SaslHandshake has begun a login on this connection").into()
+            );
+        };
+        let accounts = ListenerAccounts {
+            config: context.config,
+            image: context.image,
+            listener: context.caller.listener,
+            signing_keys: context.logins.signing_keys.get(context.listener_name()).cloned(),
+            now: context.now.wall,
+        };
+        let step = exchange.step(&request.auth_bytes, &accounts, &mut context.logins.nonces, context.now.wall.0);
+        Ok(Self { method, phase: method.take(context, step) })
+    }
+
+    /// Takes what a slow check has found.
+    pub fn handle_checked(&mut self, context: &mut Context<'_>, step: Step) {
+        self.phase = self.method.take(context, step);
+    }
+
+    /// When the client is told of its failure.
+    pub fn deadline(&self) -> Option<Instant> {
+        match self.phase {
+            Phase::Delaying(until, _) => Some(until),
+            Phase::Checking(_) | Phase::Ended(_) => None,
+        }
+    }
+
+    /// Tells it, and nothing of the reason.
+    pub fn handle_deadline(&mut self) {
+        let Phase::Delaying(_, refusal) = &self.phase else { unreachable!("only a failure waits for time to pass") };
+        let reason = CloseReason::Login(refusal.clone());
+        let message = format!("Authentication failed: the credentials for {} are not valid", self.method.mechanism);
+        self.phase = Phase::Ended(match self.method.is_bare {
+            true => Outcome::Close(reason),
+            false => Outcome::Last(Box::new(refused(ErrorCode::SaslAuthenticationFailed, &message).into()), reason),
+        });
+    }
+
+    /// Whether the client can be answered.
+    pub fn is_complete(&self) -> bool {
+        matches!(self.phase, Phase::Ended(_))
+    }
+
+    /// What has become of a complete request.
+    pub fn end(self) -> Outcome {
+        let Phase::Ended(outcome) = self.phase else { unreachable!("only complete requests end") };
+        outcome
+    }
+
+    /// Checks nothing for a client that has gone away.
+    pub fn cancel(&self, context: &mut Context<'_>) {
+        if let Phase::Checking(ticket) = self.phase {
+            context.logins.checks.remove(&ticket);
+        }
+    }
+}
+
+impl Method {
+    fn take(self, context: &mut Context<'_>, step: Step) -> Phase {
+        let admitted = match step {
+            Step::Slow(check) => {
+                let ticket = context.tickets.issue(context.call);
+                context.logins.checks.insert(ticket, check);
+                context.logins.maybe_check(context.out);
+                return Phase::Checking(ticket);
+            }
+            Step::Challenge(exchange, reply) => {
+                session(context).expect(HAS_SESSION).1.stage = Stage::Exchanging(self, exchange);
+                Ok((reply, None))
+            }
+            Step::Done(identity, reply) => self.admit(context, identity).map(|lifetime| (reply, lifetime)),
+            Step::Failed(failure) => Err(LoginRefusal::Unproven(self.mechanism, failure)),
+        };
+        match admitted {
+            Ok((reply, _)) if self.is_bare => Phase::Ended(Outcome::Bare(reply)),
+            Ok((reply, lifetime)) => {
+                let session_lifetime_ms =
+                    lifetime.map_or(0, |time| i64::try_from(time.as_millis()).unwrap_or(i64::MAX));
+                Phase::Ended(
+                    SaslAuthenticateResponse { auth_bytes: reply.into(), session_lifetime_ms, ..Default::default() }
+                        .into(),
+                )
+            }
+            Err(refusal) => Phase::Delaying(context.now.mono + context.config.access.failure_delay, refusal),
+        }
+    }
+
+    /// Lets a connection in, and returns for how long.
+    fn admit(self, context: &mut Context<'_>, identity: Identity) -> Result<Option<Duration>, LoginRefusal> {
+        let now = context.now;
+        let left =
+            identity.expires_ms.map(|at| Duration::from_millis(at.saturating_sub(now.wall.0).max(1).unsigned_abs()));
+        let lifetime = left.into_iter().chain(context.config.access.logins[context.listener_name()].session_max).min();
+        let (id, session) = session(context).expect(HAS_SESSION);
+        let principal = identity.principal.clone();
+        if let Some((before, _)) = session.admitted.as_ref().filter(|(before, _)| before.principal != principal) {
+            return Err(LoginRefusal::OtherPrincipal(before.principal.clone(), principal));
+        }
+        let stage = Stage::In { until: lifetime.map(|lifetime| now.mono + lifetime) };
+        *session = Session { stage, admitted: Some((identity, self.mechanism)), requests: 0 };
+        context.logins.deadlines.clear(id);
+        context.out.flow.push((id, Flow::LoggedIn));
+        let event = AccessEvent::LoggedIn { principal, peer: context.caller.peer, mechanism: self.mechanism };
+        context.out.events.push(Event::Access(event));
+        Ok(lifetime)
+    }
+}
+
+const HAS_SESSION: &str = "a call ends with its connection";
+
+/// The caller's session; none on a listener without SASL.
+fn session<'a>(context: &'a mut Context<'_>) -> Option<(ConnectionId, &'a mut Session)> {
+    let id = context.caller.connection?;
+    Some((id, context.logins.sessions.get_mut(&id)?))
+}
+
+fn refused(code: ErrorCode, message: &str) -> SaslAuthenticateResponse {
+    SaslAuthenticateResponse { error_code: code.code(), error_message: Some(message.to_owned()), ..Default::default() }
+}

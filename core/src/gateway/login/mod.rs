@@ -1,0 +1,211 @@
+//! Who is at the other end of a connection: by its listener, by its certificate, or by SASL.
+//!
+//! ```text
+//! Choosing ──SaslHandshake──▶ Exchanging ──SaslAuthenticate──▶ Judging ──▶ In ──SaslHandshake──▶ Exchanging …
+//!                                  ▲──────────── a challenge ─────┘└──▶ after a delay, the connection is closed
+//! ```
+//!
+//! Invariants:
+//! * Until a connection is `In` it is answered nothing but ApiVersions and the login, a few small requests, for a limited time.
+//! * A connection that logs in again stays the same principal.
+//! * One slow check runs at a time, off the shard's thread: a flood of passwords delays other passwords, and nothing else.
+//!
+//! Sources: KIP-43, KIP-152, KIP-306 (delayed failures), KIP-368 (logging in again).
+
+mod accounts;
+mod call;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use highwater_security::Principal;
+use highwater_security::sasl::{Check, Exchange, Identity, Mechanism, Nonces, SigningKeys, USER_BYTES_MAX};
+use highwater_wire::ApiKey;
+
+pub(super) use self::call::{LoginCall, handshake};
+use super::alarms::Alarms;
+use crate::config::BrokerConfig;
+use crate::event::AccessEvent;
+use crate::ids::{ConnectionId, JobId, Ticket};
+use crate::limits::{LOGIN_REQUESTS_MAX, LOGIN_WAIT_MAX};
+use crate::outbox::{Job, Outbox};
+use crate::time::Instant;
+
+/// The connections of one shard that log in by SASL.
+pub(super) struct Logins {
+    sessions: BTreeMap<ConnectionId, Session>,
+    /// When those that are not in yet are given up.
+    deadlines: Alarms,
+    /// Slow checks that have not begun, the oldest first.
+    checks: BTreeMap<Ticket, Check>,
+    is_checking: bool,
+    nonces: Nonces,
+    /// What signs bearer tokens, by the name of the listener.
+    signing_keys: BTreeMap<String, Arc<dyn SigningKeys>>,
+}
+
+struct Session {
+    stage: Stage,
+    /// Who has logged in last, and how.
+    admitted: Option<(Identity, Mechanism)>,
+    /// Since it was last `In`.
+    requests: u8,
+}
+
+enum Stage {
+    Choosing,
+    Exchanging(Method, Exchange),
+    Judging,
+    In { until: Option<Instant> },
+}
+
+/// How a connection has chosen to log in.
+#[derive(Clone, Copy)]
+struct Method {
+    mechanism: Mechanism,
+    /// Whether the messages come without Kafka's headers.
+    is_bare: bool,
+}
+
+/// Why a connection is not let in, or not any more.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LoginRefusal {
+    /// It has asked for something before it was in.
+    #[error("it asks for {0} before it has logged in: the listener needs SASL")]
+    OutOfTurn(ApiKey),
+    /// It takes too long, or too many requests.
+    #[error("it has not logged in within {} s and {LOGIN_REQUESTS_MAX} requests", LOGIN_WAIT_MAX.as_secs())]
+    Unfinished,
+    /// It has not logged in again in time.
+    #[error("its session has expired")]
+    Expired,
+    /// It wants a mechanism that it cannot have.
+    #[error("the mechanism {0:?} is not in sasl.enabled.mechanisms, or not the one that it has used before")]
+    Mechanism(String),
+    /// It has not proved who it is.
+    #[error("{0}: {1}")]
+    Unproven(Mechanism, highwater_security::sasl::Failure),
+    /// It has logged in again as somebody else.
+    #[error("it was {0}, and logs in again as {1}")]
+    OtherPrincipal(Principal, Principal),
+    /// Its certificate names no user.
+    #[error("ssl.principal.mapping.rules make no user's name of the certificate {0:?}")]
+    Unmapped(String),
+    /// It has come to the listener of the nodes with the certificate of a user.
+    #[error("{0} is not in super.users, as whoever uses the listener between nodes must be")]
+    NoNode(Principal),
+}
+
+/// Who is at the other end of a connection without SASL.
+///
+/// # Errors
+/// Its certificate does not let it in.
+pub(super) fn identify(
+    config: &BrokerConfig,
+    listener: usize,
+    certificate: Option<&str>,
+) -> Result<Identity, LoginRefusal> {
+    let rules = &config.access.logins[&config.listeners[listener].name].mapping_rules;
+    let user_of = |subject: &str| {
+        let name = rules.user_of(subject).filter(|name| (1..=USER_BYTES_MAX).contains(&name.len()));
+        name.map(|name| Principal::user(&name)).ok_or_else(|| LoginRefusal::Unmapped(AccessEvent::shortened(subject)))
+    };
+    let principal = match (config.is_internal(listener), certificate, &config.access.policy) {
+        (false, Some(subject), _) => user_of(subject)?,
+        (false, None, _) => Principal::anonymous(),
+        // One authority often signs the certificates of nodes and of clients.
+        (true, Some(subject), Some(policy)) => match user_of(subject)? {
+            user if policy.super_users.contains(&user) => Principal::Node,
+            user => return Err(LoginRefusal::NoNode(user)),
+        },
+        (true, ..) => Principal::Node,
+    };
+    Ok(Identity::of(principal))
+}
+
+impl Logins {
+    /// Nobody is there yet. The seed is secret, and another one at every start.
+    pub(super) fn new(seed: &[u8]) -> Self {
+        Self {
+            sessions: BTreeMap::new(),
+            deadlines: Alarms::default(),
+            checks: BTreeMap::new(),
+            is_checking: false,
+            nonces: Nonces::new(seed),
+            signing_keys: BTreeMap::new(),
+        }
+    }
+
+    /// Takes a new connection.
+    pub(super) fn open(&mut self, now: Instant, id: ConnectionId) {
+        self.sessions.insert(id, Session { stage: Stage::Choosing, admitted: None, requests: 0 });
+        self.deadlines.set(id, now + LOGIN_WAIT_MAX);
+    }
+
+    /// Forgets one that is gone.
+    pub(super) fn close(&mut self, id: ConnectionId) {
+        self.sessions.remove(&id);
+        self.deadlines.clear(id);
+    }
+
+    /// Takes the keys by which a listener checks bearer tokens from now on.
+    pub(super) fn set_signing_keys(&mut self, listener: String, keys: Arc<dyn SigningKeys>) {
+        self.signing_keys.insert(listener, keys);
+    }
+
+    /// Who a connection has logged in as; nobody until then.
+    pub(super) fn identity(&self, id: ConnectionId) -> Identity {
+        let admitted = self.sessions.get(&id).and_then(|session| session.admitted.as_ref());
+        admitted.map_or_else(|| Identity::of(Principal::anonymous()), |(identity, _)| identity.clone())
+    }
+
+    /// Whether a connection's next frame is a message of its login, and no request.
+    pub(super) fn expects_bare(&self, id: ConnectionId) -> bool {
+        matches!(
+            self.sessions.get(&id),
+            Some(Session { stage: Stage::Exchanging(Method { is_bare: true, .. }, _), .. })
+        )
+    }
+
+    /// Says whether a connection may ask for an API now.
+    pub(super) fn admit(&mut self, now: Instant, id: ConnectionId, api: ApiKey) -> Result<(), LoginRefusal> {
+        let Some(session) = self.sessions.get_mut(&id) else { return Ok(()) };
+        match (&session.stage, api) {
+            (Stage::In { .. }, ApiKey::SaslHandshake) => Ok(()),
+            (Stage::In { until }, _) if until.is_some_and(|until| until <= now) => Err(LoginRefusal::Expired),
+            (Stage::In { .. }, _) => Ok(()),
+            (Stage::Choosing, ApiKey::ApiVersions | ApiKey::SaslHandshake)
+            | (Stage::Exchanging(..), ApiKey::SaslAuthenticate) => {
+                session.requests += 1;
+                if session.requests > LOGIN_REQUESTS_MAX { Err(LoginRefusal::Unfinished) } else { Ok(()) }
+            }
+            (Stage::Choosing | Stage::Exchanging(..) | Stage::Judging, _) => Err(LoginRefusal::OutOfTurn(api)),
+        }
+    }
+
+    /// When the next connection has had its time.
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.deadlines.first()
+    }
+
+    /// A connection that has had its time.
+    pub(super) fn take_overdue(&mut self, now: Instant) -> Option<ConnectionId> {
+        self.deadlines.take_due(now)
+    }
+
+    /// The check that was running has ended.
+    pub(super) fn handle_checked(&mut self, out: &mut Outbox) {
+        self.is_checking = false;
+        self.maybe_check(out);
+    }
+
+    /// A job is named by the ticket of the call that waits for it.
+    fn maybe_check(&mut self, out: &mut Outbox) {
+        if !self.is_checking
+            && let Some((ticket, check)) = self.checks.pop_first()
+        {
+            self.is_checking = true;
+            out.jobs.push((JobId(ticket.0), Job::CheckLogin(check)));
+        }
+    }
+}

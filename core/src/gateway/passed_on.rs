@@ -1,0 +1,269 @@
+//! Requests that the controller decides. It trusts its brokers, so the broker that was asked passes on only what the client may do, and
+//! what its quota has room for. The rest is refused here, and both parts make one answer.
+
+use highwater_security::acl::{Operation, Resource, ResourceType};
+use highwater_wire::create_topics::CreatableTopicResult;
+use highwater_wire::delete_topics::{DeletableTopicResult, DeleteTopicState};
+use highwater_wire::{
+    AlterConfigsRequest, AnyResponse, CreateDelegationTokenRequest, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteTopicsRequest, ErrorCode, IncrementalAlterConfigsRequest, Uuid,
+};
+
+use super::access::{NO_AUTHORIZER, token_requester};
+use super::call::Context;
+use crate::controller::{ApiError, ControllerRequest, ControllerResponse, refuse_request, token_owner};
+use crate::ids::TopicId;
+use crate::limits::CREATED_PARTITIONS_MAX;
+use crate::metadata::Topic;
+
+/// The first versions of CreateTopics, CreatePartitions and DeleteTopics that can be refused for a quota (KIP-599).
+const STRICT_VERSIONS: (i16, i16, i16) = (6, 3, 5);
+
+/// A request that waits for the controller.
+pub(super) struct ControllerCall {
+    answer: Option<ControllerResponse>,
+    /// The answers for the parts that were not passed on.
+    withheld: Vec<ControllerResponse>,
+}
+
+impl ControllerCall {
+    /// Passes on what may be.
+    pub(super) fn begin(context: &mut Context<'_>, mut request: ControllerRequest) -> Self {
+        match screen(context, &mut request) {
+            Ok(withheld) => {
+                context.ask_controller(request);
+                Self { answer: None, withheld }
+            }
+            Err(error) => Self { answer: Some(refuse_request(&request, &error)), withheld: Vec::new() },
+        }
+    }
+
+    /// Takes the answer.
+    pub(super) fn handle_controller(&mut self, response: ControllerResponse) {
+        self.answer = Some(response);
+    }
+
+    /// Whether the controller has answered.
+    pub(super) fn is_complete(&self) -> bool {
+        self.answer.is_some()
+    }
+
+    /// The answer to a complete request.
+    pub(super) fn end(self, context: &Context<'_>) -> AnyResponse {
+        use ControllerResponse as Answer;
+        let mut answer = self.answer.expect("only complete requests end");
+        if let Answer::CreateTopics(created) = &mut answer {
+            created.topics.iter_mut().for_each(|topic| maybe_hide_configs(context, topic));
+        }
+        for part in self.withheld {
+            match (&mut answer, part) {
+                (Answer::CreateTopics(all), Answer::CreateTopics(part)) => all.topics.extend(part.topics),
+                (Answer::CreatePartitions(all), Answer::CreatePartitions(part)) => all.results.extend(part.results),
+                (Answer::DeleteTopics(all), Answer::DeleteTopics(part)) => all.responses.extend(part.responses),
+                (Answer::AlterConfigs(all), Answer::AlterConfigs(part)) => all.responses.extend(part.responses),
+                (Answer::IncrementalAlterConfigs(all), Answer::IncrementalAlterConfigs(part)) => {
+                    all.responses.extend(part.responses)
+                }
+                (_, part) => unreachable!("no such part is withheld: {part:?}"),
+            }
+        }
+        answer.into()
+    }
+}
+
+/// Takes the parts out of a request that are refused, and returns their answers.
+///
+/// # Errors
+/// It is refused as a whole.
+fn screen(context: &mut Context<'_>, request: &mut ControllerRequest) -> Result<Vec<ControllerResponse>, ApiError> {
+    use ControllerRequest as Asked;
+    let operation = match request {
+        Asked::CreateTopics(request) => return Ok(screen_creation(context, request)),
+        Asked::CreatePartitions(request) => return Ok(screen_growth(context, request)),
+        Asked::DeleteTopics(request) => return Ok(screen_deletion(context, request)),
+        Asked::AlterConfigs(request) => {
+            return Ok(withhold(
+                &mut request.resources,
+                |it| context.require_for_configs(Operation::AlterConfigs, it.resource_type, &it.resource_name),
+                |resources| Asked::AlterConfigs(AlterConfigsRequest { resources, ..Default::default() }),
+            ));
+        }
+        Asked::IncrementalAlterConfigs(request) => {
+            return Ok(withhold(
+                &mut request.resources,
+                |it| context.require_for_configs(Operation::AlterConfigs, it.resource_type, &it.resource_name),
+                |resources| {
+                    Asked::IncrementalAlterConfigs(IncrementalAlterConfigsRequest { resources, ..Default::default() })
+                },
+            ));
+        }
+        Asked::CreateDelegationToken(request) => return screen_token(context, request).map(|()| Vec::new()),
+        Asked::RenewDelegationToken(request) => return sign(context, &mut request.requester).map(|()| Vec::new()),
+        Asked::ExpireDelegationToken(request) => return sign(context, &mut request.requester).map(|()| Vec::new()),
+        Asked::CreateAcls(_) | Asked::DeleteAcls(_) if context.image.authorizer().is_none() => {
+            return Err(ApiError::new(ErrorCode::SecurityDisabled, NO_AUTHORIZER));
+        }
+        Asked::ListPartitionReassignments(_) | Asked::DescribeQuorum(_) => Operation::Describe,
+        Asked::AlterClientQuotas(_) => Operation::AlterConfigs,
+        Asked::CreateAcls(_)
+        | Asked::DeleteAcls(_)
+        | Asked::AlterUserScramCredentials(_)
+        | Asked::ElectLeaders(_)
+        | Asked::AlterPartitionReassignments(_)
+        | Asked::UpdateFeatures(_)
+        | Asked::UnregisterBroker(_)
+        | Asked::AddRaftVoter(_)
+        | Asked::RemoveRaftVoter(_)
+        | Asked::DrainBroker(_) => Operation::Alter,
+        Asked::AlterPartition(_)
+        | Asked::BrokerRegistration(_)
+        | Asked::BrokerHeartbeat(_)
+        | Asked::AllocateProducerIds(_) => Operation::ClusterAction,
+    };
+    context.require(operation, Resource::CLUSTER)?;
+    Ok(Vec::new())
+}
+
+/// Takes the rows out that `check` refuses, and answers each as a request of its own.
+fn withhold<T>(
+    rows: &mut Vec<T>,
+    mut check: impl FnMut(&T) -> Result<(), ErrorCode>,
+    request_of: impl Fn(Vec<T>) -> ControllerRequest,
+) -> Vec<ControllerResponse> {
+    let mut answers = Vec::new();
+    for row in std::mem::take(rows) {
+        match check(&row) {
+            Ok(()) => rows.push(row),
+            Err(code) => answers.push(refuse_request(&request_of(vec![row]), &code.into())),
+        }
+    }
+    answers
+}
+
+/// Whether the caller may make a topic, by a rule about all topics or about this one.
+pub(super) fn require_creation(context: &Context<'_>, name: &str) -> Result<(), ErrorCode> {
+    if context.may(Operation::Create, Resource::CLUSTER) {
+        Ok(())
+    } else {
+        context.require(Operation::Create, Resource::topic(name))
+    }
+}
+
+fn screen_creation(context: &mut Context<'_>, request: &mut CreateTopicsRequest) -> Vec<ControllerResponse> {
+    let is_real = !request.validate_only;
+    withhold(
+        &mut request.topics,
+        |topic| {
+            require_creation(context, &topic.name)?;
+            let named = if topic.num_partitions < 0 { context.config.num_partitions } else { topic.num_partitions };
+            let partitions =
+                if topic.assignments.is_empty() { named.unsigned_abs() as usize } else { topic.assignments.len() };
+            let is_new = is_real && context.image.topic(&topic.name).is_none();
+            charge(context, if is_new { partitions } else { 0 }, STRICT_VERSIONS.0)
+        },
+        |topics| ControllerRequest::CreateTopics(CreateTopicsRequest { topics, ..Default::default() }),
+    )
+}
+
+fn screen_growth(context: &mut Context<'_>, request: &mut CreatePartitionsRequest) -> Vec<ControllerResponse> {
+    let is_real = !request.validate_only;
+    withhold(
+        &mut request.topics,
+        |topic| {
+            context.require(Operation::Alter, Resource::topic(&topic.name))?;
+            let before =
+                context.image.topic(&topic.name).filter(|_| is_real).map_or(usize::MAX, Topic::partition_count);
+            charge(context, usize::try_from(topic.count).unwrap_or(0).saturating_sub(before), STRICT_VERSIONS.1)
+        },
+        |topics| ControllerRequest::CreatePartitions(CreatePartitionsRequest { topics, ..Default::default() }),
+    )
+}
+
+fn screen_deletion(context: &mut Context<'_>, request: &mut DeleteTopicsRequest) -> Vec<ControllerResponse> {
+    let request_of = |topics| ControllerRequest::DeleteTopics(DeleteTopicsRequest { topics, ..Default::default() });
+    let by_name = |name: &String| DeleteTopicState { name: Some(name.clone()), topic_id: Uuid::ZERO };
+    let mut answers = withhold(&mut request.topics, |topic| check_deletion(context, topic), request_of);
+    answers.extend(withhold(
+        &mut request.topic_names,
+        |name| check_deletion(context, &by_name(name)),
+        |names| request_of(names.iter().map(by_name).collect()),
+    ));
+    let rows = answers.iter_mut().filter_map(|answer| match answer {
+        ControllerResponse::DeleteTopics(answer) => answer.responses.first_mut(),
+        _ => None,
+    });
+    rows.for_each(|row| maybe_name(context, row));
+    answers
+}
+
+fn check_deletion(context: &mut Context<'_>, wanted: &DeleteTopicState) -> Result<(), ErrorCode> {
+    let image = context.image;
+    let topic = match &wanted.name {
+        Some(name) => image.topic(name),
+        None => image.topic_by_id(TopicId(wanted.topic_id.0)),
+    };
+    if !context.may(Operation::Delete, Resource::CLUSTER) {
+        // The controller may know a topic that this broker does not know yet: nobody has checked the right to that one.
+        if let Some(name) = &wanted.name {
+            context.require(Operation::Describe, Resource::topic(name))?;
+        }
+        let unknown =
+            if wanted.name.is_some() { ErrorCode::UnknownTopicOrPartition } else { ErrorCode::UnknownTopicId };
+        context.require(Operation::Delete, Resource::topic(&topic.ok_or(unknown)?.name))?;
+    }
+    charge(context, topic.map_or(0, Topic::partition_count), STRICT_VERSIONS.2)
+}
+
+/// Names a topic that was not deleted by its id, to a caller who may see it.
+fn maybe_name(context: &Context<'_>, row: &mut DeletableTopicResult) {
+    let topic = context.image.topic_by_id(TopicId(row.topic_id.0)).filter(|_| row.name.is_none());
+    if let Some(topic) = topic.filter(|topic| context.may(Operation::Describe, Resource::topic(&topic.name))) {
+        row.name = Some(topic.name.to_string());
+    }
+}
+
+/// Whoever may make a topic need not be allowed to read its configuration.
+fn maybe_hide_configs(context: &Context<'_>, topic: &mut CreatableTopicResult) {
+    if topic.error_code == ErrorCode::None.code()
+        && !context.may(Operation::DescribeConfigs, Resource::topic(&topic.name))
+    {
+        *topic = CreatableTopicResult {
+            name: std::mem::take(&mut topic.name),
+            topic_id: topic.topic_id,
+            topic_config_error_code: ErrorCode::TopicAuthorizationFailed.code(),
+            ..Default::default()
+        };
+    }
+}
+
+/// Charges partitions that are made or deleted. A client that is in debt is refused if its version can hear that, and else must pause.
+fn charge(context: &mut Context<'_>, partitions: usize, strict_version: i16) -> Result<(), ErrorCode> {
+    let (now, access, caller) = (context.now.mono, context.image.access(), context.caller);
+    let debt = context.throttle.charge_mutations(now, access, caller, 0);
+    if context.version >= strict_version && !debt.is_zero() {
+        caller.pause.set(debt);
+        return Err(ErrorCode::ThrottlingQuotaExceeded);
+    }
+    let debt = context.throttle.charge_mutations(now, access, caller, partitions.min(CREATED_PARTITIONS_MAX));
+    if context.version < strict_version {
+        caller.pause.set(debt);
+    }
+    Ok(())
+}
+
+fn screen_token(context: &Context<'_>, request: &mut CreateDelegationTokenRequest) -> Result<(), ApiError> {
+    sign(context, &mut request.requester)?;
+    let (kind, name) = token_owner(request);
+    if name != request.requester {
+        context
+            .require(Operation::CreateTokens, Resource { kind: ResourceType::User, name: &format!("{kind}:{name}") })?;
+    }
+    Ok(())
+}
+
+/// Tells the controller who asks about a token, whatever the client has put there.
+fn sign(context: &Context<'_>, requester: &mut String) -> Result<(), ApiError> {
+    *requester = context.caller.principal().name().map(ToString::to_string).unwrap_or_default();
+    token_requester(context)?;
+    Ok(())
+}

@@ -1,0 +1,77 @@
+//! What the caller of a request may do. Each API asks here for what it needs, part by part, before it looks at anything else: a user
+//! without the right cannot tell whether a topic exists.
+//!
+//! Source: KIP-430 (authorized operations). A test walks through every API and version as a user without rights.
+
+use highwater_security::acl::{Operation, Resource, ResourceType};
+use highwater_wire::ErrorCode;
+
+use super::call::Context;
+use crate::event::AccessEvent;
+use crate::limits::REPORTED_REFUSALS_MAX;
+
+/// The codes of the kinds of resources that have a configuration.
+pub(super) const TOPIC_CONFIGS: i8 = 2;
+pub(super) const BROKER_CONFIGS: i8 = 4;
+pub(super) const GROUP_CONFIGS: i8 = 32;
+
+impl Context<'_> {
+    /// Whether the caller may do something. A no is not reported: it only leaves something out of a list, or another right would do too.
+    pub(super) fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        let Some(authorizer) = self.image.authorizer() else { return true };
+        authorizer.decide(self.caller.principal(), self.caller.peer, operation, resource).is_allowed()
+    }
+
+    /// Whether the caller may write to any topic at all.
+    pub(super) fn may_write_somewhere(&self) -> bool {
+        let Some(authorizer) = self.image.authorizer() else { return true };
+        authorizer.allows_some(self.caller.principal(), self.caller.peer, Operation::Write, ResourceType::Topic)
+    }
+
+    /// Refuses what the caller may not do, and tells the operator.
+    ///
+    /// # Errors
+    /// Kafka's code for that kind of resource.
+    pub(super) fn require(&self, operation: Operation, resource: Resource<'_>) -> Result<(), ErrorCode> {
+        if self.may(operation, resource) {
+            return Ok(());
+        }
+        let mut refusals = self.caller.refusals.borrow_mut();
+        if refusals.len() < REPORTED_REFUSALS_MAX {
+            let refusal = AccessEvent::Refused {
+                principal: self.caller.principal().clone(),
+                peer: self.caller.peer,
+                api: self.caller.api,
+                operation,
+                resource_type: resource.kind,
+                resource: AccessEvent::shortened(resource.name),
+            };
+            if !refusals.contains(&refusal) {
+                refusals.push(refusal);
+            }
+        }
+        Err(match resource.kind {
+            ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
+            ResourceType::Group => ErrorCode::GroupAuthorizationFailed,
+            ResourceType::Cluster => ErrorCode::ClusterAuthorizationFailed,
+            ResourceType::TransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
+            ResourceType::DelegationToken | ResourceType::User => ErrorCode::DelegationTokenAuthorizationFailed,
+        })
+    }
+
+    /// The same for the configuration of something. Whatever is neither topic nor group belongs to the cluster.
+    pub(super) fn require_for_configs(&self, operation: Operation, kind: i8, name: &str) -> Result<(), ErrorCode> {
+        let resource = match kind {
+            TOPIC_CONFIGS => Resource::topic(name),
+            GROUP_CONFIGS => Resource::group(name),
+            _ => Resource::CLUSTER,
+        };
+        self.require(operation, resource)
+    }
+
+    /// All that the caller may do to a resource, as bits by the codes of the operations.
+    pub(super) fn operations(&self, resource: Resource<'_>) -> i32 {
+        let allowed = resource.kind.operations().iter().filter(|operation| self.may(**operation, resource));
+        allowed.map(|operation| 1 << operation.code()).sum()
+    }
+}

@@ -1,0 +1,192 @@
+//! Holds clients to their [quotas](crate::metadata::quota): a request is answered first, with how long to pause, and then its
+//! connection is not read for that long.
+//!
+//! An account says until when its use is paid for. With 1 MB/s, a request of 3 MB pays from a second ago, which is the burst that is
+//! allowed, until two seconds from now: that is the pause. A quota is the broker's, not a shard's, so shards tell each other what
+//! their clients have used, a little later.
+//!
+//! Sources: KIP-219 (answer first), KIP-599 (changes of metadata are refused instead).
+//! Deliberately absent: measuring the time of a request. The core has no clock for it, so a request costs by its size.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_security::sasl::USER_BYTES_MAX;
+use highwater_wire::ApiKey;
+
+use super::alarms::Alarms;
+use super::call::Caller;
+use crate::ids::ShardId;
+use crate::limits::QUOTA_ACCOUNTS_MAX;
+use crate::message::ShardMessage;
+use crate::metadata::Access;
+use crate::metadata::quota::{Entity, QuotaKind, Whom};
+use crate::outbox::Outbox;
+use crate::time::Instant;
+
+/// What every request costs of a core, in seconds.
+const REQUEST_COST: f64 = 20e-6;
+/// And each byte of it and of the records in its answer.
+const BYTE_COST: f64 = 1e-9;
+/// How long a shard gathers what its clients use before it tells the others.
+const SHARE_DELAY: Duration = Duration::from_millis(20);
+/// The most that one use costs, however small the quota.
+const COST_MAX: Duration = Duration::from_secs(3600);
+
+/// Those who share one quota. The entity names them all, and has no defaults.
+type Account = (Entity, QuotaKind);
+
+/// What the clients of a shard have used, as the time that their quotas need for it.
+#[derive(Clone, Debug, Default)]
+pub struct QuotaUse(BTreeMap<Account, Duration>);
+
+/// The accounts as one shard knows them.
+pub(super) struct Throttle {
+    others: Vec<ShardId>,
+    /// Until when each has paid, plus its burst: an account that is not ahead of now is as good as none.
+    accounts: BTreeMap<Account, Instant>,
+    unshared: QuotaUse,
+    share_at: Option<Instant>,
+    /// When connections are read again.
+    pub muted: Alarms,
+}
+
+impl Throttle {
+    /// For one of so many data shards.
+    pub(super) fn new(own: ShardId, shards: u16) -> Self {
+        Self {
+            others: (1..=shards).map(ShardId).filter(|shard| *shard != own).collect(),
+            accounts: BTreeMap::new(),
+            unshared: QuotaUse::default(),
+            share_at: None,
+            muted: Alarms::default(),
+        }
+    }
+
+    /// Charges a request that is being answered with so many bytes of records, and returns how long its client must pause.
+    pub(super) fn charge_request(
+        &mut self,
+        now: Instant,
+        access: &Access,
+        caller: &Caller,
+        records_bytes: u64,
+    ) -> Duration {
+        let (asked, answered) = (caller.request_bytes as f64, records_bytes as f64);
+        let bytes = match caller.api {
+            ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => return Duration::ZERO,
+            ApiKey::Produce => self.charge(now, quota_of(access, caller, QuotaKind::ProducedBytes), asked),
+            ApiKey::Fetch => self.charge(now, quota_of(access, caller, QuotaKind::FetchedBytes), answered),
+            _ => Duration::ZERO,
+        };
+        let percent = 100.0 * (REQUEST_COST + BYTE_COST * (asked + answered));
+        bytes.max(self.charge(now, quota_of(access, caller, QuotaKind::RequestTime), percent))
+    }
+
+    /// Charges partitions that are made or deleted; with none, only looks.
+    pub(super) fn charge_mutations(
+        &mut self,
+        now: Instant,
+        access: &Access,
+        caller: &Caller,
+        partitions: usize,
+    ) -> Duration {
+        self.charge(now, quota_of(access, caller, QuotaKind::Mutations), partitions as f64)
+    }
+
+    /// Charges a new connection, and returns how long it must wait. None if it is refused, and then it costs nothing.
+    pub(super) fn charge_connection(&mut self, now: Instant, access: &Access, peer: IpAddr) -> Option<Duration> {
+        let kind = QuotaKind::Connections;
+        let rate =
+            [Whom::Named(peer), Whom::Default].into_iter().find_map(|whom| access.quota(Entity::Address(whom), kind));
+        let quota = rate.map(|rate| ((Entity::Address(Whom::Named(peer)), kind), rate));
+        (self.charge(now, quota.clone(), 0.0) < burst(kind)).then(|| self.charge(now, quota, 1.0))
+    }
+
+    /// Takes what another shard's clients have used.
+    pub(super) fn handle_use(&mut self, now: Instant, used: QuotaUse) {
+        for (account, cost) in used.0 {
+            self.pay(now, account, cost);
+        }
+    }
+
+    /// Forgets all debts: they were reckoned by quotas that have changed.
+    pub(super) fn forgive(&mut self) {
+        self.accounts.clear();
+        self.unshared.0.clear();
+    }
+
+    /// When there is something to tell, or somebody to read again.
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.share_at.into_iter().chain(self.muted.first()).min()
+    }
+
+    /// Tells the other shards, if it is time.
+    pub(super) fn maybe_share(&mut self, now: Instant, out: &mut Outbox) {
+        if self.share_at.take_if(|at| *at <= now).is_some() {
+            let used = std::mem::take(&mut self.unshared);
+            out.shards.extend(self.others.iter().map(|shard| (*shard, ShardMessage::QuotaUsed(used.clone()))));
+        }
+    }
+
+    fn charge(&mut self, now: Instant, quota: Option<(Account, f64)>, amount: f64) -> Duration {
+        let Some((account, rate)) = quota else { return Duration::ZERO };
+        let cost = Duration::try_from_secs_f64(amount / rate).unwrap_or(COST_MAX).min(COST_MAX);
+        if !cost.is_zero() && !self.others.is_empty() {
+            *self.unshared.0.entry(account.clone()).or_default() += cost;
+            self.share_at.get_or_insert(now + SHARE_DELAY);
+        }
+        self.pay(now, account, cost)
+    }
+
+    fn pay(&mut self, now: Instant, account: Account, cost: Duration) -> Duration {
+        if self.accounts.len() >= QUOTA_ACCOUNTS_MAX {
+            self.make_room();
+        }
+        let burst = burst(account.1);
+        let until = self.accounts.entry(account).or_insert(now);
+        *until = now.max(*until) + cost;
+        until.since(now).saturating_sub(burst)
+    }
+
+    /// Forgets the half of the accounts that owe least.
+    fn make_room(&mut self) {
+        let mut paid: Vec<Instant> = self.accounts.values().copied().collect();
+        let middle = *paid.select_nth_unstable(QUOTA_ACCOUNTS_MAX / 2).1;
+        self.accounts.retain(|_, until| *until > middle);
+    }
+}
+
+/// How many bytes of records a caller may fetch in a second, if that is limited.
+pub(super) fn fetch_rate(access: &Access, caller: &Caller) -> Option<u64> {
+    quota_of(access, caller, QuotaKind::FetchedBytes).map(|(_, rate)| rate as u64)
+}
+
+/// The most specific quota for a caller, and the account that it goes on: the user counts more than the client id, a name more than
+/// the default. Nodes have none.
+fn quota_of(access: &Access, caller: &Caller, kind: QuotaKind) -> Option<(Account, f64)> {
+    let user = Whom::Named(Arc::clone(caller.principal().name().filter(|_| access.has_quotas())?));
+    let client_id = caller.client_id.as_deref().unwrap_or_default();
+    let client_id = Whom::Named(client_id[..client_id.floor_char_boundary(USER_BYTES_MAX)].into());
+    let choices = |own: &Whom<Arc<str>>| [Some(own.clone()), Some(Whom::Default), None];
+    let mut pairs = choices(&user).into_iter().flat_map(|user| choices(&client_id).map(|id| (user.clone(), id)));
+    pairs.find_map(|(for_user, for_id)| {
+        let account = Entity::Client {
+            user: for_user.is_some().then(|| user.clone()),
+            client_id: for_id.is_some().then(|| client_id.clone()),
+        };
+        Some(((account, kind), access.quota(Entity::Client { user: for_user, client_id: for_id }, kind)?))
+    })
+}
+
+/// For how long a quota that is not used adds up.
+fn burst(kind: QuotaKind) -> Duration {
+    match kind {
+        // Topics are made seldom, and then several at once.
+        QuotaKind::Mutations => Duration::from_secs(11),
+        QuotaKind::ProducedBytes | QuotaKind::FetchedBytes | QuotaKind::RequestTime | QuotaKind::Connections => {
+            Duration::from_secs(1)
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Who gets in.
+
+use highwater_security::sasl::Mechanism;
+use highwater_wire::{ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
+
+use super::secured::{SCRAM, login};
+use super::*;
+use crate::event::AccessEvent;
+use crate::limits::{LOGIN_REQUESTS_MAX, LOGIN_WAIT_MAX};
+
+/// A new connection to the listener with SASL. `root` and `alice` have the password `secret`.
+fn at_the_door(more: &[(&str, &str)]) -> World {
+    let mut world = World::secured(more);
+    world.add_user("root");
+    world.add_user("alice");
+    world.connect(1, None);
+    world
+}
+
+#[test]
+fn a_connection_acts_as_the_user_that_it_has_logged_in_as() {
+    let mut world = at_the_door(&[]);
+    for (mechanism, user, topics) in [(SCRAM, "root", 1), (Mechanism::Plain, "root", 1), (SCRAM, "alice", 0)] {
+        world.connect(1, Some("CN=root"));
+        assert_eq!(world.log_in(&login(mechanism, user, "secret")).unwrap().session_lifetime_ms, 0);
+        assert_eq!((world.visible_topics().len(), &world.flow[..]), (topics, &[Flow::LoggedIn][..]));
+    }
+}
+
+#[test]
+fn no_api_but_those_of_the_login_is_answered_before_it() {
+    let mut world = at_the_door(&[]);
+    for &api in ApiKey::ALL.iter().filter(|api| !matches!(api, ApiKey::ApiVersions | ApiKey::SaslHandshake)) {
+        for version in api.versions() {
+            world.connect(1, None);
+            world.send(AnyRequest::sample(api, &mut highwater_wire::testing::Source::new(1, version)), version);
+            assert!(world.answers.is_empty() && world.closed().is_some(), "{api} version {version}");
+        }
+    }
+}
+
+#[test]
+fn a_failure_is_told_late_and_only_the_operator_hears_why() {
+    let mut world = at_the_door(&[("connection.failed.authentication.delay.ms", "500")]);
+    let mut told = Vec::new();
+    for (user, why) in [("alice", "the password of \"alice\" is wrong"), ("bob", "no credential")] {
+        world.connect(1, None);
+        assert!(world.log_in(&login(SCRAM, user, "guess")).is_none());
+        world.advance(Duration::from_millis(499));
+        assert!(world.answers.is_empty() && world.closed().is_none());
+        world.advance(Duration::from_millis(1));
+        told.extend(world.answers.pop());
+        let Some(AccessEvent::KeptOut { reason, .. }) = world.access_events().pop() else { panic!("no event") };
+        assert!(reason.to_string().contains(why) && world.closed().is_some(), "{reason}");
+    }
+    let [AnyResponse::SaslAuthenticate(first), AnyResponse::SaslAuthenticate(second)] = &told[..] else {
+        panic!("{told:?}")
+    };
+    assert_eq!((first, first.error_code), (second, ErrorCode::SaslAuthenticationFailed.code()));
+}
+
+#[test]
+fn nothing_gets_past_a_password_that_is_still_being_checked() {
+    let mut world = at_the_door(&[]);
+    world.held_jobs = Some(Vec::new());
+    assert!(world.log_in(&login(Mechanism::Plain, "root", "secret")).is_none());
+    world.send(MetadataRequest::default(), 12);
+    for (job, work) in world.held_jobs.take().unwrap() {
+        world.handle(Input::JobDone { job, output: work.run().into() });
+    }
+    assert!(matches!(world.answers[..], [AnyResponse::SaslAuthenticate(_)]) && world.closed().is_some());
+}
+
+#[test]
+fn passwords_are_checked_one_at_a_time_and_not_for_those_who_have_left() {
+    let mut world = at_the_door(&[]);
+    world.held_jobs = Some(Vec::new());
+    for _ in 0..3 {
+        world.connect(1, None);
+        assert!(world.log_in(&login(Mechanism::Plain, "root", "secret")).is_none());
+    }
+    let mut checked = 0;
+    while let Some((job, work)) = world.held_jobs.as_mut().unwrap().pop() {
+        assert!(world.held_jobs.as_ref().unwrap().is_empty());
+        world.handle(Input::JobDone { job, output: work.run().into() });
+        checked += 1;
+    }
+    assert_eq!((checked, &world.flow[..]), (2, &[Flow::LoggedIn][..]));
+}
+
+#[test]
+fn a_login_that_stops_halfway_or_goes_on_for_ever_is_given_up() {
+    let mut world = at_the_door(&[]);
+    ask!(world, SaslHandshake, SaslHandshakeRequest { mechanism: SCRAM.to_string() }, 1);
+    world.advance(LOGIN_WAIT_MAX);
+    assert!(world.closed().unwrap().contains("has not logged in"));
+    world.connect(1, None);
+    (0..=LOGIN_REQUESTS_MAX).for_each(|_| world.send(ApiVersionsRequest::default(), 0));
+    assert_eq!((world.answers.len(), world.closed().is_some()), (LOGIN_REQUESTS_MAX.into(), true));
+}
+
+#[test]
+fn a_mechanism_that_is_not_enabled_is_answered_with_those_that_are() {
+    let mut world = at_the_door(&[("listener.name.sasl_plaintext.sasl.enabled.mechanisms", "SCRAM-SHA-512")]);
+    let answer = ask!(world, SaslHandshake, SaslHandshakeRequest { mechanism: "PLAIN".into() }, 1);
+    assert_eq!(
+        (answer.error_code, answer.mechanisms),
+        (ErrorCode::UnsupportedSaslMechanism.code(), vec!["SCRAM-SHA-512".to_owned()])
+    );
+    assert!(world.closed().is_some());
+}
+
+#[test]
+fn after_the_first_version_of_the_handshake_messages_come_and_go_bare() {
+    let mut world = at_the_door(&[]);
+    ask!(world, SaslHandshake, SaslHandshakeRequest { mechanism: SCRAM.to_string() }, 0);
+    let mut next = Some(login(SCRAM, "root", "secret").begin("nonce".into()));
+    while let Some((attempt, message)) = next {
+        world.shard.handle(
+            world.now,
+            Input::Connection(CLIENT, ConnectionInput::Frame(message.into())),
+            &mut world.out,
+        );
+        next = attempt.step(&collect(&world.out.replies.pop().unwrap().1.parts)[4..]).unwrap();
+    }
+    assert_eq!(world.visible_topics(), ["t"]);
+}
+
+#[test]
+fn a_session_goes_on_only_if_the_same_user_logs_in_again() {
+    let mut world = at_the_door(&[("connections.max.reauth.ms", "1000")]);
+    for _ in 0..3 {
+        assert_eq!(world.log_in(&login(SCRAM, "root", "secret")).unwrap().session_lifetime_ms, 1000);
+        world.advance(Duration::from_millis(999));
+        assert_eq!(world.visible_topics(), ["t"]);
+    }
+    world.advance(Duration::from_millis(1));
+    world.send(MetadataRequest::default(), 12);
+    assert!(world.answers.is_empty() && world.closed().unwrap().contains("expired"));
+
+    world.connect(1, None);
+    world.log_in(&login(SCRAM, "alice", "secret")).unwrap();
+    assert!(world.log_in(&login(SCRAM, "root", "secret")).is_none());
+    world.advance(Duration::from_millis(100));
+    assert!(world.closed().unwrap().contains("it was User:alice, and logs in again as User:root"));
+}
+
+#[test]
+fn a_listener_without_sasl_has_no_login() {
+    let mut world = World::secured(&[]);
+    let state = ErrorCode::IllegalSaslState.code();
+    assert_eq!(ask!(world, SaslHandshake, SaslHandshakeRequest { mechanism: "PLAIN".into() }, 1).error_code, state);
+    assert_eq!(ask!(world, SaslAuthenticate, SaslAuthenticateRequest::default(), 2).error_code, state);
+}
+
+#[test]
+fn a_certificate_that_no_rule_maps_does_not_get_in() {
+    let mut world = World::secured(&[]);
+    world.connect(0, Some("O=root"));
+    assert!(world.closed().unwrap().contains("make no user's name of the certificate \"O=root\""));
+}
+
+#[test]
+fn only_the_login_of_the_configuration_makes_a_node() {
+    let mut world = at_the_door(&[
+        ("inter.broker.listener.name", "SASL_PLAINTEXT"),
+        ("sasl.mechanism.inter.broker.protocol", "SCRAM-SHA-256"),
+        ("listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config", "m required username=node password=shared;"),
+    ]);
+    assert!(world.log_in(&login(SCRAM, "root", "secret")).is_none());
+    world.connect(1, None);
+    world.log_in(&login(SCRAM, "node", "shared")).unwrap();
+    ask!(world, AllocateProducerIds, highwater_wire::AllocateProducerIdsRequest::default(), 0);
+    assert!(!format!("{:?}", world.controller.image()).contains("shared"), "a panic could show the password");
+}

@@ -1,0 +1,294 @@
+//! Who may do what.
+
+use std::collections::BTreeSet;
+
+use highwater_security::Principal;
+use highwater_security::acl::Operation::{self, Create, Delete, Describe, Read, Write};
+use highwater_security::acl::{Resource, ResourceType};
+use highwater_wire::delete_topics::DeleteTopicState;
+use highwater_wire::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use highwater_wire::offset_fetch::OffsetFetchRequestGroup;
+use highwater_wire::testing::{Source, Tree};
+use highwater_wire::{
+    ConsumerGroupHeartbeatRequest, DeleteTopicsRequest, ExplainAccessRequest, FindCoordinatorRequest,
+    InitProducerIdRequest, ListGroupsRequest, OffsetCommitRequest, OffsetFetchRequest, Uuid,
+};
+
+use super::*;
+use crate::event::AccessEvent;
+
+const TOPIC: ErrorCode = ErrorCode::TopicAuthorizationFailed;
+const GROUP: ErrorCode = ErrorCode::GroupAuthorizationFailed;
+const CLUSTER: ErrorCode = ErrorCode::ClusterAuthorizationFailed;
+const TRANSACTION: ErrorCode = ErrorCode::TransactionalIdAuthorizationFailed;
+
+/// What a user without any right is refused with; nothing where an API needs none, or only leaves things out. An API that is added
+/// does not compile without its line.
+fn refusals(api: ApiKey, version: i16) -> &'static [ErrorCode] {
+    use ApiKey::*;
+    match api {
+        ApiVersions | SaslHandshake | SaslAuthenticate | DescribeCluster | ListGroups | ListTransactions => &[],
+        RenewDelegationToken | ExpireDelegationToken | DescribeDelegationToken => &[],
+        CreateDelegationToken if version < 3 => &[],
+        CreateDelegationToken => &[ErrorCode::DelegationTokenAuthorizationFailed],
+        Produce
+        | Fetch
+        | ListOffsets
+        | Metadata
+        | OffsetForLeaderEpoch
+        | DescribeProducers
+        | DescribeTopicPartitions => &[TOPIC],
+        CreateTopics | DeleteTopics | CreatePartitions | DeleteRecords => &[TOPIC],
+        JoinGroup | SyncGroup | Heartbeat | LeaveGroup | ConsumerGroupHeartbeat | OffsetCommit | OffsetFetch => {
+            &[GROUP]
+        }
+        DescribeGroups | ConsumerGroupDescribe | DeleteGroups | OffsetDelete => &[GROUP],
+        FindCoordinator if version == 0 => &[GROUP],
+        FindCoordinator => &[GROUP, TRANSACTION],
+        InitProducerId => &[CLUSTER, TRANSACTION],
+        AddPartitionsToTxn if version >= 4 => &[CLUSTER],
+        AddPartitionsToTxn | AddOffsetsToTxn | TxnOffsetCommit | EndTxn | DescribeTransactions => &[TRANSACTION],
+        DescribeConfigs | AlterConfigs | IncrementalAlterConfigs => &[TOPIC, GROUP, CLUSTER],
+        // It has no field for the error, and is answered without directories.
+        DescribeLogDirs if version < 3 => &[],
+        DescribeLogDirs | WriteTxnMarkers | ElectLeaders | AlterPartitionReassignments | ListPartitionReassignments => {
+            &[CLUSTER]
+        }
+        DescribeAcls | CreateAcls | DeleteAcls | ExplainAccess | DescribeClientQuotas | AlterClientQuotas => &[CLUSTER],
+        DescribeUserScramCredentials | AlterUserScramCredentials | UpdateFeatures | UnregisterBroker | DrainBroker => {
+            &[CLUSTER]
+        }
+        DescribeQuorum | AddRaftVoter | RemoveRaftVoter => &[CLUSTER],
+        AlterPartition | Envelope | BrokerRegistration | BrokerHeartbeat | AllocateProducerIds | RaftMessages
+        | JoinQuorum => {
+            unreachable!("only nodes are served {api}")
+        }
+    }
+}
+
+/// What a request is refused with before anybody asks for a right. None of these tells whether a named thing exists.
+const MALFORMED: [ErrorCode; 8] = [
+    ErrorCode::InvalidRequest,
+    ErrorCode::InvalidTopicException,
+    ErrorCode::UnknownTopicId,
+    ErrorCode::InconsistentGroupProtocol,
+    ErrorCode::NotLeaderOrFollower,
+    ErrorCode::FetchSessionIdNotFound,
+    ErrorCode::InvalidFetchSessionEpoch,
+    ErrorCode::InvalidPrincipalType,
+];
+
+/// The error codes of an answer's innermost rows, and those above them that are not 0.
+fn codes(tree: &Tree, depth: usize) -> Vec<i64> {
+    match tree {
+        Tree::List(rows) => rows.iter().flat_map(|row| codes(row, depth + 1)).collect(),
+        Tree::Part(fields) => {
+            let mut found: Vec<i64> = fields.iter().flat_map(|(_, value)| codes(value, depth)).collect();
+            let own = fields.iter().find(|(name, _)| matches!(*name, "error_code" | "partition_error_code"));
+            if let Some((_, Tree::Integer(code))) = own
+                && (*code != 0 || depth > 0 && found.is_empty())
+            {
+                found.push(*code);
+            }
+            found
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// A random request that gets as far as a right is asked for.
+fn draw(api: ApiKey, version: i16, seed: u64, topic: Uuid) -> AnyRequest {
+    let words = ["t", "g"].map(str::to_owned);
+    let mut source = Source::new(seed, version).with_words(words).with_ids([topic]).with_records([batch(&["a"])]);
+    let mut request = AnyRequest::sample(api, &mut source);
+    match &mut request {
+        AnyRequest::Produce(produce) => produce.acks = -1,
+        AnyRequest::Fetch(fetch) => {
+            (fetch.replica_id, fetch.replica_state) = (-1, Default::default());
+            (fetch.session_id, fetch.session_epoch) = (0, -1);
+        }
+        AnyRequest::FindCoordinator(find) if version > 0 => find.key_type = (seed % 2) as i8,
+        _ => {}
+    }
+    request
+}
+
+#[test]
+fn a_user_without_rights_is_refused_every_api_in_every_version_and_changes_nothing() {
+    let mut world = world_with_a_group();
+    ask!(world, FindCoordinator, FindCoordinatorRequest { key_type: 1, key: "x".into(), ..Default::default() }, 3);
+    world.be("alice");
+    let (topic, before) = (world.controller.image().topic("t").unwrap().id, Arc::clone(world.controller.image()));
+    for (api, version) in
+        ApiKey::ALL.iter().flat_map(|api| crate::gateway::served(*api).into_iter().flatten().map(|it| (*api, it)))
+    {
+        let expected = refusals(api, version);
+        let mut seen = BTreeSet::new();
+        for seed in 0..if expected.is_empty() { 0 } else { 60 } {
+            let mut request = draw(api, version, seed, Uuid(topic.0));
+            if let AnyRequest::CreateDelegationToken(token) = &mut request {
+                token.owner_principal_name = Some("root".to_owned());
+            }
+            world.send(request, version);
+            assert!(world.out.syncs.is_empty(), "{api} version {version} seed {seed} has written something");
+            let answer =
+                world.answers.pop().unwrap_or_else(|| panic!("{api} version {version} seed {seed} has no answer"));
+            seen.extend(
+                codes(&answer.to_tree(), 0).into_iter().map(|code| ErrorCode::try_from(code as i16).unwrap().code()),
+            );
+        }
+        seen.retain(|code| !MALFORMED.map(ErrorCode::code).contains(code));
+        let is_as_expected = seen.iter().all(|code| expected.iter().any(|refusal| refusal.code() == *code));
+        assert!(
+            is_as_expected && seen.is_empty() == expected.is_empty(),
+            "{api} version {version} is answered with {seen:?}"
+        );
+    }
+    assert_eq!(before, *world.controller.image());
+}
+
+/// With the topics `t` and `u`, and the group `g` that has offsets of both.
+fn world_with_a_group() -> World {
+    let mut world = World::secured(&[]);
+    world.create_topic("u", 1);
+    ask!(world, FindCoordinator, FindCoordinatorRequest { key: "g".into(), ..Default::default() }, 3);
+    assert_eq!(commit(&mut world), [0, 0]);
+    world
+}
+
+fn commit(world: &mut World) -> Vec<i16> {
+    let topic = |name: &str| OffsetCommitRequestTopic {
+        name: name.to_owned(),
+        partitions: vec![OffsetCommitRequestPartition::default()],
+        ..Default::default()
+    };
+    let request =
+        OffsetCommitRequest { group_id: "g".into(), topics: vec![topic("t"), topic("u")], ..Default::default() };
+    let mut topics = ask!(world, OffsetCommit, request, 9).topics;
+    topics.sort_by(|left, right| left.name.cmp(&right.name));
+    topics.iter().map(|topic| topic.partitions[0].error_code).collect()
+}
+
+#[test]
+fn a_right_opens_its_own_operation_on_its_own_topic_and_a_refusal_is_an_event() {
+    let mut world = World::secured(&[]);
+    world.allow(&[(Write, Resource::topic("t"))]);
+    world.append(0, &["a"]);
+    world.send(fetch(&[(0, 0), (1, 0)], 500), 12);
+    assert_eq!(world.fetched().responses[0].partitions[0].error_code, TOPIC.code());
+    let refused = AccessEvent::Refused {
+        principal: Principal::user("alice"),
+        peer: Ipv4Addr::LOCALHOST.into(),
+        api: ApiKey::Fetch,
+        operation: Read,
+        resource_type: ResourceType::Topic,
+        resource: "t".to_owned(),
+    };
+    assert_eq!(world.access_events(), [refused]);
+    world.allow(&[(Read, Resource::topic("t"))]);
+    world.send(fetch(&[(0, 0)], 0), 12);
+    assert_eq!(world.fetched().responses[0].partitions[0].high_watermark, 1);
+}
+
+#[test]
+fn lists_leave_out_what_the_caller_may_not_see() {
+    let mut world = world_with_a_group();
+    world.allow(&[(Read, Resource::topic("t"))]);
+    assert_eq!(world.visible_topics(), ["t"]);
+    assert_eq!(ask!(world, ListGroups, ListGroupsRequest::default(), 5).groups, []);
+    world.allow(&[(Read, Resource::group("g"))]);
+    assert_eq!(ask!(world, ListGroups, ListGroupsRequest::default(), 5).groups.len(), 1);
+    assert_eq!(commit(&mut world), [0, TOPIC.code()]);
+    for version in [9, 10] {
+        let groups = vec![OffsetFetchRequestGroup { group_id: "g".into(), topics: None, ..Default::default() }];
+        assert_eq!(
+            ask!(world, OffsetFetch, OffsetFetchRequest { groups, ..Default::default() }, version).groups[0]
+                .topics
+                .len(),
+            1
+        );
+    }
+}
+
+#[test]
+fn a_regular_expression_matches_only_what_its_member_may_see() {
+    let mut world = world_with_a_group();
+    world.allow(&[(Read, Resource::topic("u")), (Read, Resource::group("other"))]);
+    let request = ConsumerGroupHeartbeatRequest {
+        group_id: "other".into(),
+        member_id: "m".into(),
+        rebalance_timeout_ms: 1000,
+        subscribed_topic_regex: Some(".*".into()),
+        topic_partitions: Some(Vec::new()),
+        ..Default::default()
+    };
+    let assigned = ask!(world, ConsumerGroupHeartbeat, request, 1).assignment.unwrap().topic_partitions;
+    let allowed = Uuid(world.controller.image().topic("u").unwrap().id.0);
+    assert_eq!(assigned.iter().map(|topic| topic.topic_id).collect::<Vec<_>>(), [allowed]);
+}
+
+#[test]
+fn a_topic_is_made_on_first_use_only_for_who_may_make_it() {
+    let mut world = World::secured(&[]);
+    world.allow(&[(Describe, Resource::topic("*")), (Create, Resource::topic("mine"))]);
+    let topics =
+        ["mine", "other"].map(|name| MetadataRequestTopic { name: Some(name.to_owned()), ..Default::default() });
+    let request = MetadataRequest {
+        topics: Some(topics.into()),
+        include_topic_authorized_operations: true,
+        ..Default::default()
+    };
+    let topics = ask!(world, Metadata, request, 12).topics;
+    assert_eq!((topics[0].error_code, topics[1].error_code), (0, TOPIC.code()));
+    assert_eq!(topics[0].topic_authorized_operations, 1 << Describe.code() | 1 << Create.code());
+    assert_eq!(world.visible_topics(), ["mine", "t"]);
+}
+
+#[test]
+fn a_request_is_served_in_the_parts_that_are_allowed() {
+    let mut world = world_with_a_group();
+    world.allow(&[(Delete, Resource::topic("u"))]);
+    let by_id =
+        |name| DeleteTopicState { name: None, topic_id: Uuid(world.controller.image().topic(name).unwrap().id.0) };
+    let request = DeleteTopicsRequest { topics: vec![by_id("t"), by_id("u")], ..Default::default() };
+    let rows = ask!(world, DeleteTopics, request, 6).responses;
+    let rows: Vec<_> = rows.iter().map(|row| (row.name.as_deref(), row.error_code)).collect();
+    assert_eq!(rows, [(Some("u"), 0), (None, TOPIC.code())]);
+    assert!(world.controller.image().topic("t").is_some());
+}
+
+#[test]
+fn an_idempotent_producer_needs_only_a_topic_to_write_to() {
+    let mut world = World::secured(&[]);
+    let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
+    world.allow(&[(Read, Resource::topic("t"))]);
+    assert_eq!(ask!(world, InitProducerId, request.clone(), 4).error_code, CLUSTER.code());
+    world.allow(&[(Write, Resource::topic("t"))]);
+    assert_eq!(ask!(world, InitProducerId, request, 4).error_code, 0);
+}
+
+#[test]
+fn a_verdict_is_explained_by_the_rule_that_decides() {
+    let mut world = World::secured(&[]);
+    world.allow(&[(Read, Resource::topic("*"))]);
+    world.be("root");
+    let mut explain = |operation: Operation| {
+        let (principal, host, resource_name) = ("User:alice".into(), "::1".into(), "t".into());
+        let request =
+            ExplainAccessRequest { principal, host, operation: operation.code(), resource_type: 2, resource_name };
+        let response = ask!(world, ExplainAccess, request, 0);
+        (response.is_allowed, response.reason.unwrap())
+    };
+    assert_eq!(explain(Describe), (true, r#"the rule: Allow "User:alice" from "*" to Read Topic "*""#.to_owned()));
+    assert_eq!(explain(Write), (false, "no rule allows it".to_owned()));
+}
+
+#[test]
+fn users_and_rules_survive_a_snapshot() {
+    let mut world = World::secured(&[]);
+    world.add_user("alice");
+    world.allow(&[(Read, Resource::topic("t")), (Describe, Resource::CLUSTER)]);
+    let image = world.controller.image();
+    let copy = Image::from_snapshot(Arc::clone(image.broker_config()), image.offset(), &image.to_records());
+    assert_eq!((copy.access(), copy.access().acls().count()), (image.access(), 2));
+}

@@ -1,0 +1,65 @@
+//! Gives users passwords, and takes them away.
+//!
+//! Sources: KIP-554.
+
+use bytes::Bytes;
+
+use crate::{Message, Part};
+
+/// What a client asks for. See the [module](self).
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=0, flexible = 0..)]
+pub struct AlterUserScramCredentialsRequest {
+    /// Credentials that go.
+    pub deletions: Vec<ScramCredentialDeletion>,
+    /// Credentials that come, or replace others.
+    pub upsertions: Vec<ScramCredentialUpsertion>,
+}
+
+/// A credential that goes.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct ScramCredentialDeletion {
+    /// Whose.
+    pub name: String,
+    /// 1 is SCRAM-SHA-256, 2 is SCRAM-SHA-512.
+    pub mechanism: i8,
+}
+
+/// A credential that comes.
+#[derive(Part, Clone, PartialEq)]
+pub struct ScramCredentialUpsertion {
+    /// Whose.
+    pub name: String,
+    /// 1 is SCRAM-SHA-256, 2 is SCRAM-SHA-512.
+    pub mechanism: i8,
+    /// How often the password was hashed.
+    pub iterations: i32,
+    /// With what.
+    pub salt: Bytes,
+    /// What has come of that. It is as good as the password.
+    pub salted_password: Bytes,
+}
+
+debug_without_fields!(ScramCredentialUpsertion);
+
+/// What [`AlterUserScramCredentialsRequest`] is answered with.
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=0, flexible = 0..)]
+pub struct AlterUserScramCredentialsResponse {
+    /// How long the client should pause because of a quota, in milliseconds.
+    pub throttle_time_ms: i32,
+    /// One for each user.
+    pub results: Vec<AlterUserScramCredentialsResult>,
+}
+
+/// What became of one user.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct AlterUserScramCredentialsResult {
+    /// The name.
+    pub user: String,
+    /// What went wrong, 0 if nothing did.
+    pub error_code: i16,
+    /// What went wrong, in words.
+    #[field(text)]
+    pub error_message: Option<String>,
+}

@@ -1,0 +1,58 @@
+//! Tells which users have passwords.
+//!
+//! Sources: KIP-554.
+
+use crate::{Message, Part};
+
+/// What a client asks for. See the [module](self).
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=0, flexible = 0..)]
+pub struct DescribeUserScramCredentialsRequest {
+    /// Which users; null or none is all.
+    pub users: Option<Vec<UserName>>,
+}
+
+/// A user.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct UserName {
+    /// The name.
+    pub name: String,
+}
+
+/// What [`DescribeUserScramCredentialsRequest`] is answered with.
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=0, flexible = 0..)]
+pub struct DescribeUserScramCredentialsResponse {
+    /// How long the client should pause because of a quota, in milliseconds.
+    pub throttle_time_ms: i32,
+    /// What went wrong, 0 if nothing did.
+    pub error_code: i16,
+    /// What went wrong, in words.
+    #[field(text)]
+    pub error_message: Option<String>,
+    /// One for each user.
+    pub results: Vec<DescribeUserScramCredentialsResult>,
+}
+
+/// What one user has.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct DescribeUserScramCredentialsResult {
+    /// The name.
+    pub user: String,
+    /// What went wrong, 0 if nothing did.
+    pub error_code: i16,
+    /// What went wrong, in words.
+    #[field(text)]
+    pub error_message: Option<String>,
+    /// One for each mechanism.
+    pub credential_infos: Vec<CredentialInfo>,
+}
+
+/// What may be told of a credential.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct CredentialInfo {
+    /// 1 is SCRAM-SHA-256, 2 is SCRAM-SHA-512.
+    pub mechanism: i8,
+    /// How often the password is hashed.
+    pub iterations: i32,
+}

@@ -1,0 +1,34 @@
+//! Ends a delegation token.
+//!
+//! Sources: KIP-48.
+
+use bytes::Bytes;
+
+use crate::Message;
+
+/// What a client asks for. See the [module](self).
+#[derive(Message, Clone, PartialEq)]
+#[message(versions = 1..=2, flexible = 2..)]
+pub struct ExpireDelegationTokenRequest {
+    /// The token's secret.
+    pub hmac: Bytes,
+    /// After how long; below 0 it goes at once.
+    pub expiry_time_period_ms: i64,
+    /// The user who asks, as the broker that passes the request on knows them.
+    #[field(versions = 2.., tag = 10_000, ignorable, own)]
+    pub requester: String,
+}
+
+debug_without_fields!(ExpireDelegationTokenRequest);
+
+/// What [`ExpireDelegationTokenRequest`] is answered with.
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 1..=2, flexible = 2..)]
+pub struct ExpireDelegationTokenResponse {
+    /// What went wrong, 0 if nothing did.
+    pub error_code: i16,
+    /// When it expires now, in milliseconds since 1970.
+    pub expiry_timestamp_ms: i64,
+    /// How long the client should pause because of a quota, in milliseconds.
+    pub throttle_time_ms: i32,
+}

@@ -1,0 +1,34 @@
+//! Lets a delegation token live longer.
+//!
+//! Sources: KIP-48.
+
+use bytes::Bytes;
+
+use crate::Message;
+
+/// What a client asks for. See the [module](self).
+#[derive(Message, Clone, PartialEq)]
+#[message(versions = 1..=2, flexible = 2..)]
+pub struct RenewDelegationTokenRequest {
+    /// The token's secret.
+    pub hmac: Bytes,
+    /// For how long from now; up to 0 is the broker's limit.
+    pub renew_period_ms: i64,
+    /// The user who asks, as the broker that passes the request on knows them.
+    #[field(versions = 2.., tag = 10_000, ignorable, own)]
+    pub requester: String,
+}
+
+debug_without_fields!(RenewDelegationTokenRequest);
+
+/// What [`RenewDelegationTokenRequest`] is answered with.
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 1..=2, flexible = 2..)]
+pub struct RenewDelegationTokenResponse {
+    /// What went wrong, 0 if nothing did.
+    pub error_code: i16,
+    /// When it expires now, in milliseconds since 1970.
+    pub expiry_timestamp_ms: i64,
+    /// How long the client should pause because of a quota, in milliseconds.
+    pub throttle_time_ms: i32,
+}

@@ -1,0 +1,85 @@
+//! The first administrator of a cluster whose clients log in with passwords: somebody must be able to make the other users.
+//!
+//! The founder writes the login into its data directory, as a `client.properties`, *before* it founds the cluster with it. A start
+//! that is interrupted in between finds the file, and founds the cluster with the same password.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::path::Path;
+
+use highwater_core::client::Address;
+use highwater_core::config::{BrokerConfig, Listener};
+use highwater_core::controller::META_FILE;
+use highwater_security::Secret;
+use highwater_security::sasl::{Credential, Hash, Login, Mechanism, Nonces, jaas_options};
+use slog::{Logger, info};
+
+use crate::config::properties;
+use crate::entropy;
+
+/// The file in the data directory.
+pub const FILE: &str = "admin.properties";
+
+const USER: &str = "admin";
+
+/// Gives the configuration of a node that may found a cluster its administrator, and writes the file if the directory is new.
+///
+/// # Errors
+/// The file cannot be written.
+pub fn prepare(config: &mut BrokerConfig, directory: &Path, log: &Logger) -> io::Result<()> {
+    let is_founder = config.controller_quorum_bootstrap_servers.is_empty();
+    let Some((listener, mechanism)) = entrance(config).filter(|_| is_founder) else { return Ok(()) };
+    let (path, mut nonces) = (directory.join(FILE), Nonces::new(&entropy::seed::<32>()?));
+    if !path.exists() && !directory.join(META_FILE).exists() {
+        write(directory, &text(listener, mechanism, &nonces.draw().into()))?;
+        info!(log, "the first administrator of a new cluster logs in with --config {}", path.display());
+    }
+    // Once the cluster is founded, its operator may change the file or take it away.
+    if let Some(Login { user, secret, .. }) = read(&path) {
+        let credentials = Hash::ALL.map(|hash| Credential::of_password(hash, &secret, nonces.draw().into()));
+        config.access.administrator = Some((user, credentials.into()));
+    }
+    Ok(())
+}
+
+/// The safest way for a client to log in with a password.
+fn entrance(config: &BrokerConfig) -> Option<(&Listener, Mechanism)> {
+    let for_clients = config.listeners.iter().enumerate().filter(|(index, _)| !config.is_internal(*index));
+    let ways = for_clients.flat_map(|(_, listener)| {
+        config.access.logins[&listener.name].mechanisms.iter().map(move |mechanism| (listener, *mechanism))
+    });
+    let with_password = ways.filter(|(_, mechanism)| *mechanism != Mechanism::OAuthBearer);
+    with_password.max_by_key(|(listener, mechanism)| (listener.protocol.is_encrypted(), *mechanism))
+}
+
+fn text(listener: &Listener, mechanism: Mechanism, password: &Secret) -> String {
+    let address = Address { host: listener.advertised_host.clone(), port: listener.advertised_port };
+    let module = if mechanism == Mechanism::Plain { "plain.PlainLoginModule" } else { "scram.ScramLoginModule" };
+    format!(
+        "# The cluster's first administrator, whom no rule binds. For `highwater ... --config FILE` and for Kafka's tools.\n\
+         bootstrap.servers={address}\n\
+         security.protocol={}\n\
+         sasl.mechanism={mechanism}\n\
+         sasl.jaas.config=org.apache.kafka.common.security.{module} required username=\"{USER}\" password=\"{}\";\n",
+        listener.protocol.name(),
+        password.expose(),
+    )
+}
+
+/// Writes all of the file or nothing, for its owner alone. The same goes for the directory, whose metadata will hold credentials.
+fn write(directory: &Path, text: &str) -> io::Result<()> {
+    fs::set_permissions(directory, Permissions::from_mode(0o700))?;
+    let unfinished = directory.join(crate::disk::SCRATCH_DIRECTORY).join(FILE);
+    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&unfinished)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    fs::rename(unfinished, directory.join(FILE))?;
+    File::open(directory)?.sync_all()
+}
+
+fn read(path: &Path) -> Option<Login> {
+    let properties = properties::parse(&fs::read_to_string(path).ok()?);
+    let (_, line) = properties.iter().find(|(key, _)| key == "sasl.jaas.config")?;
+    Login::of_options(Mechanism::Plain, &jaas_options(line).ok()?)
+}

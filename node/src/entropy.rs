@@ -1,0 +1,14 @@
+//! Random bytes from the kernel: the core has none of its own.
+
+use rustix::rand::{GetRandomFlags, getrandom};
+
+/// A seed that nobody else knows.
+///
+/// # Errors
+/// The kernel gives none.
+pub fn seed<const BYTES: usize>() -> std::io::Result<[u8; BYTES]> {
+    let mut seed = [0; BYTES];
+    let filled = getrandom(&mut seed, GetRandomFlags::empty())?;
+    assert_eq!(filled, BYTES, "the kernel fills a request of this size at once");
+    Ok(seed)
+}

@@ -1,0 +1,99 @@
+//! What the binary itself fetches by URL: the keys that sign bearer tokens, and such tokens.
+//!
+//! Whoever can change those on their way can log in, so plain `http:` goes to this machine only, and no redirect is followed.
+
+use std::net::IpAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_security::Secret;
+use ureq::http::{Response, Uri};
+use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::{Agent, Body};
+
+use crate::text::{self, TextError};
+
+/// How long a request may take in all.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The largest answer.
+const BODY_BYTES_MAX: u64 = 1024 * 1024;
+
+/// Why a URL gives no text.
+#[derive(Debug, thiserror::Error)]
+pub enum FetchError {
+    /// It is of a kind that is not fetched.
+    #[error("it must be a file: or https: URL, or an http: URL of this machine")]
+    Unsafe,
+    /// The file cannot be read.
+    #[error(transparent)]
+    File(#[from] TextError),
+    /// The server does not answer, or refuses.
+    #[error(transparent)]
+    Server(#[from] ureq::Error),
+}
+
+/// The path in a `file:` URL.
+pub fn path_of(url: &str) -> Option<&Path> {
+    url.strip_prefix("file:").map(|path| Path::new(path.strip_prefix("//").unwrap_or(path)))
+}
+
+/// The text at a URL.
+///
+/// # Errors
+/// It cannot be had.
+pub fn get(url: &str) -> Result<String, FetchError> {
+    match path_of(url) {
+        Some(path) => Ok(text::read(path, BODY_BYTES_MAX)?),
+        None => text_of(agent(url)?.get(url).call()?),
+    }
+}
+
+/// The answer to a form.
+///
+/// # Errors
+/// There is none, or it is a refusal.
+pub fn post(url: &str, authorization: &Secret, form: &[(&str, &str)]) -> Result<String, FetchError> {
+    text_of(agent(url)?.post(url).header("Authorization", authorization.expose()).send_form(form.iter().copied())?)
+}
+
+fn agent(url: &str) -> Result<Agent, FetchError> {
+    let uri: Uri = url.parse().map_err(|_| FetchError::Unsafe)?;
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    let is_here = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+    let config = Agent::config_builder().timeout_global(Some(TIMEOUT)).max_redirects(0);
+    let config = if is_here { config.proxy(None) } else { config };
+    match uri.scheme_str() {
+        Some("https") => Ok(config.tls_config(tls()).build().into()),
+        Some("http") if is_here => Ok(config.build().into()),
+        _ => Err(FetchError::Unsafe),
+    }
+}
+
+/// Trusts what the machine trusts, or `SSL_CERT_FILE`.
+fn tls() -> TlsConfig {
+    let roots = rustls_native_certs::load_native_certs().certs;
+    let roots = roots.iter().map(|root| Certificate::from_der(root).to_owned());
+    let cryptography = Arc::new(highwater_client::tls::cryptography());
+    TlsConfig::builder().root_certs(RootCerts::from(roots)).unversioned_rustls_crypto_provider(cryptography).build()
+}
+
+fn text_of(mut response: Response<Body>) -> Result<String, FetchError> {
+    if !response.status().is_success() {
+        return Err(ureq::Error::StatusCode(response.status().as_u16()).into());
+    }
+    Ok(response.body_mut().with_config().limit(BODY_BYTES_MAX).read_to_string()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_is_fetched_in_the_clear_from_another_machine() {
+        for url in ["http://issuer.invalid/keys", "http://localhost.invalid/", "ftp://localhost/", "keys.json"] {
+            assert!(matches!(agent(url), Err(FetchError::Unsafe)), "{url}");
+        }
+        assert!(agent("http://[::1]:1/keys").is_ok());
+    }
+}
