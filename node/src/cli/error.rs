@@ -6,7 +6,7 @@ use highwater_core::client::{CallError, ConsumeError, MemberError, ProduceError,
 use highwater_wire::ErrorCode;
 
 use crate::exit::Exit;
-use highwater_client::SessionError;
+use highwater_client::{HUNG_UP, SessionError};
 
 /// Why a subcommand fails.
 #[derive(Debug, thiserror::Error)]
@@ -20,6 +20,9 @@ pub enum CliError {
     /// Stored bytes are not what they were.
     #[error("{0}")]
     Damaged(String),
+    /// The answer to a question is no, and has been printed.
+    #[error("no")]
+    No,
     /// Anything else.
     #[error("{0}")]
     Failed(String),
@@ -35,7 +38,7 @@ impl CliError {
             Self::Usage(_) => Exit::Usage,
             Self::NotFound(_) => Exit::NotFound,
             Self::Damaged(_) => Exit::Damaged,
-            Self::Failed(_) | Self::Output(_) => Exit::Failed,
+            Self::No | Self::Failed(_) | Self::Output(_) => Exit::Failed,
         }
     }
 
@@ -92,6 +95,13 @@ impl From<SessionError> for CliError {
                 Self::Failed(format!("{error}; {hint}"))
             }
             SessionError::Refused(_) => Self::Failed(format!("{error}; --config FILE says how to connect")),
+            SessionError::Call(CallError::NotSent(ref reason) | CallError::Unanswered(ref reason))
+                if reason.ends_with(HUNG_UP) =>
+            {
+                Self::Failed(format!(
+                    "{error}; a listener with SASL does that to a client without a login (--config FILE)"
+                ))
+            }
             error => Self::Failed(error.to_string()),
         }
     }
@@ -100,6 +110,11 @@ impl From<SessionError> for CliError {
 /// What an error code on the wire says, if it is one.
 pub fn error_of(code: i16) -> Option<ErrorCode> {
     (code != 0).then(|| ErrorCode::try_from(code).unwrap_or(ErrorCode::UnknownServerError))
+}
+
+/// Fails where a broker has refused to do `what`.
+pub fn check(what: &str, code: i16, message: &Option<String>) -> Result<(), CliError> {
+    error_of(code).map_or(Ok(()), |code| Err(CliError::refused(what, code, message.as_deref())))
 }
 
 /// A code by what it means, and by its name for those who look it up.

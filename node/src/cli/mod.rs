@@ -3,6 +3,7 @@
 //! Results go to standard output, as text for people or with `--json` as one object a line; everything else goes to
 //! standard error. What a command has written when it fails is true.
 
+mod acl;
 mod broker;
 mod cluster;
 mod configs;
@@ -13,15 +14,19 @@ mod format;
 mod group;
 mod json;
 mod log;
+mod login;
 mod options;
 mod produce;
 mod progress;
 mod properties;
 mod quorum;
+mod quota;
 mod table;
 mod timestamp;
+mod token;
 mod topic;
 mod transaction;
+mod user;
 
 use std::future::Future;
 
@@ -48,6 +53,18 @@ pub enum Command {
     /// Look at transactions, find those that hang, abort them.
     #[command(subcommand)]
     Transaction(transaction::Command),
+    /// Make, list and delete the users who log in with a password.
+    #[command(subcommand)]
+    User(user::Command),
+    /// Say who may do what, and find out why somebody may not.
+    #[command(subcommand)]
+    Acl(acl::Command),
+    /// Make, renew and end delegation tokens.
+    #[command(subcommand)]
+    Token(token::Command),
+    /// Limit how much of each broker a user, a client id or an address may use.
+    #[command(subcommand)]
+    Quota(quota::Command),
     /// Look at the brokers, or run a whole cluster on this machine.
     #[command(subcommand)]
     Cluster(cluster::Command),
@@ -70,6 +87,10 @@ pub fn run(command: Command) -> Exit {
         Command::Consume(args) => wait_for(consume::run(args)),
         Command::Group(command) => wait_for(group::run(command)),
         Command::Transaction(command) => wait_for(transaction::run(command)),
+        Command::User(command) => wait_for(user::run(command)),
+        Command::Acl(command) => wait_for(acl::run(command)),
+        Command::Token(command) => wait_for(token::run(command)),
+        Command::Quota(command) => wait_for(quota::run(command)),
         Command::Cluster(command) => wait_for(cluster::run(command)),
         Command::Broker(command) => wait_for(broker::run(command)),
         Command::Quorum(command) => wait_for(quorum::run(command)),
@@ -79,6 +100,7 @@ pub fn run(command: Command) -> Exit {
         Ok(()) => Exit::Ok,
         // Whoever reads our output has seen enough.
         Err(CliError::Output(error)) if error.kind() == std::io::ErrorKind::BrokenPipe => Exit::Ok,
+        Err(CliError::No) => Exit::Failed,
         Err(error) => {
             eprintln!("highwater: {error}");
             error.exit()

@@ -7,12 +7,13 @@ use std::fmt;
 use std::path::Path;
 
 use highwater_client::Connector;
-use highwater_core::client::{Address, ClientConfig};
+use highwater_core::client::{Address, ClientConfig, Login};
 use highwater_core::config::{Configs, TlsConfig};
 
+use super::login;
 use super::options::parse_address;
 use crate::config::properties;
-use crate::text;
+use crate::{entropy, text};
 
 /// The largest file.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -25,6 +26,7 @@ pub struct ClientProperties {
     /// `client.id`.
     client_id: Option<String>,
     connector: Connector,
+    login: Option<Login>,
 }
 
 /// The flag that names such a file.
@@ -50,6 +52,9 @@ impl PropertiesOption {
         let named = [bootstrap, &file.bootstrap].into_iter().find(|addresses| !addresses.is_empty());
         let mut config = ClientConfig::new(named.unwrap_or(&local).to_vec());
         config.client_id = file.client_id.unwrap_or_else(|| "highwater-cli".to_owned());
+        config.login = file.login;
+        config.seed =
+            u64::from_le_bytes(entropy::seed().expect("a kernel that has run this process gives random bytes"));
         config
     }
 
@@ -73,6 +78,7 @@ impl ClientProperties {
             bootstrap: bootstrap_servers(properties).map_err(|reason| format!("bootstrap.servers: {reason}"))?,
             client_id: properties.get("client.id").cloned(),
             connector: connector.unwrap_or_default(),
+            login: login::of_properties(properties)?,
         })
     }
 }

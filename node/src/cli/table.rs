@@ -17,7 +17,8 @@ impl Table {
     /// Adds a row, with as many cells as the head has.
     pub fn row(&mut self, cells: Vec<String>) {
         assert_eq!(cells.len(), self.rows[0].len(), "a row has a cell for each column");
-        self.rows.push(cells);
+        // Names are other people's text: none may move the cursor of a terminal.
+        self.rows.push(cells.iter().map(|cell| cell.replace(char::is_control, "\u{fffd}")).collect());
     }
 
     /// Prints the table, each line behind `indent`.
@@ -29,6 +30,11 @@ impl Table {
             writeln!(out, "{indent}{}", line.join("  ").trim_end())?;
         }
         Ok(())
+    }
+
+    /// Prints the table for people, unless its rows were printed as JSON.
+    pub fn print_unless(&self, is_json: bool) -> io::Result<()> {
+        if is_json { Ok(()) } else { self.print("") }
     }
 
     fn width(&self, column: usize) -> usize {

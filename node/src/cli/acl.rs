@@ -1,0 +1,308 @@
+//! `acl create|list|delete|why`.
+
+use std::net::IpAddr;
+
+use clap::Subcommand;
+use highwater_core::client::Target;
+use highwater_security::Principal;
+use highwater_security::acl::{
+    AclFilter, NameMatch, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD,
+};
+use highwater_wire::create_acls::AclCreation;
+use highwater_wire::delete_acls::{DeleteAclsFilter, DeleteAclsMatchingAcl};
+use highwater_wire::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, ExplainAccessRequest};
+use serde_json::json;
+
+use super::error::{CliError, check};
+use super::json;
+use super::options::{ClientOptions, usage};
+use super::table::{Table, print_line};
+
+/// Say who may do what, and find out why somebody may not.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Add a rule for each operation and resource that is named.
+    ///
+    /// A producer needs Write on its topic. A consumer needs Read on its topic and on its group. Both imply Describe.
+    Create {
+        /// Whom the rules are about: NAME or User:NAME; * is everybody.
+        #[arg(long, value_parser = parse_principal)]
+        principal: String,
+        /// Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs, ... or All.
+        #[arg(long, required = true, value_delimiter = ',', value_name = "OPERATION,...")]
+        operation: Vec<Operation>,
+        #[command(flatten)]
+        resources: Resources,
+        /// The names are prefixes.
+        #[arg(long)]
+        prefix: bool,
+        /// The rules hold only for clients at this address.
+        #[arg(long, value_name = "IP")]
+        host: Option<IpAddr>,
+        /// The rules deny, whatever others allow.
+        #[arg(long)]
+        deny: bool,
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+    /// List rules. For a resource, those that are about it by a prefix or by * are listed too.
+    List(Filter),
+    /// Remove the rules that have exactly what is named, and list them.
+    Delete {
+        #[command(flatten)]
+        filter: Filter,
+        /// Remove only the rules that take the name as a prefix; without it, only those that do not.
+        #[arg(long)]
+        prefix: bool,
+    },
+    /// Tell whether somebody may do something, and which rule decides that. Exits 0 if they may, else 1.
+    Why {
+        /// Who: NAME or User:NAME.
+        #[arg(long, value_parser = parse_principal)]
+        principal: String,
+        /// What.
+        #[arg(long)]
+        operation: Operation,
+        #[command(flatten)]
+        resources: Resources,
+        /// From where.
+        #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
+        host: IpAddr,
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+}
+
+/// What rules are about.
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Resources")]
+pub struct Resources {
+    /// A topic; * is every topic.
+    #[arg(long)]
+    topic: Vec<String>,
+    /// A group.
+    #[arg(long)]
+    group: Vec<String>,
+    /// A transactional id.
+    #[arg(long, value_name = "ID")]
+    transactional_id: Vec<String>,
+    /// The cluster.
+    #[arg(long)]
+    cluster: bool,
+    /// A delegation token.
+    #[arg(long, value_name = "ID")]
+    token: Vec<String>,
+    /// A user as the owner of delegation tokens.
+    #[arg(long, value_name = "PRINCIPAL", value_parser = parse_principal)]
+    owner: Vec<String>,
+}
+
+/// Which rules are meant.
+#[derive(Debug, clap::Args)]
+pub struct Filter {
+    /// Those about this principal.
+    #[arg(long, value_parser = parse_principal)]
+    principal: Option<String>,
+    /// Those about this operation.
+    #[arg(long)]
+    operation: Option<Operation>,
+    /// Those about this address, or *.
+    #[arg(long)]
+    host: Option<String>,
+    /// Those that Allow, or those that Deny.
+    #[arg(long)]
+    permission: Option<Permission>,
+    #[command(flatten)]
+    resources: Resources,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+/// Runs a subcommand.
+pub async fn run(command: Command) -> Result<(), CliError> {
+    match command {
+        Command::Create { principal, operation, resources, prefix, host, deny, client } => {
+            let rule = AclCreation {
+                resource_pattern_type: pattern_type(prefix).code(),
+                principal,
+                host: host.map_or_else(|| WILDCARD.to_owned(), |host| host.to_string()),
+                permission_type: if deny { Permission::Deny } else { Permission::Allow }.code(),
+                ..Default::default()
+            };
+            create(&client, &rule, &operation, &resources.named()).await
+        }
+        Command::List(filter) => list(&filter).await,
+        Command::Delete { filter, prefix } => delete(&filter, pattern_type(prefix)).await,
+        Command::Why { principal, operation, resources, host, client } => {
+            let [resource] = resources.named()[..] else {
+                return Err(usage("name one resource, such as --topic NAME"));
+            };
+            let request = ExplainAccessRequest {
+                principal,
+                host: host.to_string(),
+                operation: operation.code(),
+                resource_type: resource.kind.code(),
+                resource_name: resource.name.to_owned(),
+            };
+            why(&client, request).await
+        }
+    }
+}
+
+/// Makes `rule` for each resource, with each of the operations that can be done to it.
+async fn create(
+    options: &ClientOptions,
+    rule: &AclCreation,
+    operations: &[Operation],
+    resources: &[Resource<'_>],
+) -> Result<(), CliError> {
+    let fits = |operation: &Operation, resource: &Resource<'_>| {
+        *operation == Operation::All || resource.kind.operations().contains(operation)
+    };
+    if let Some(idle) = operations.iter().find(|operation| !resources.iter().any(|resource| fits(operation, resource)))
+    {
+        return Err(usage(format!("name a resource that {idle} can be done to, such as --topic NAME")));
+    }
+    if let Some(idle) = resources.iter().find(|resource| !operations.iter().any(|operation| fits(operation, resource)))
+    {
+        return Err(usage(format!("none of the operations can be done to a {}", idle.kind)));
+    }
+    let creations = resources.iter().flat_map(|resource| {
+        operations.iter().filter(|operation| fits(operation, resource)).map(|operation| AclCreation {
+            resource_type: resource.kind.code(),
+            resource_name: resource.name.to_owned(),
+            operation: operation.code(),
+            ..rule.clone()
+        })
+    });
+    let response = options.session().call(Target::Any, CreateAclsRequest { creations: creations.collect() }).await?;
+    response.results.iter().try_for_each(|result| check("create the rule", result.error_code, &result.error_message))
+}
+
+async fn list(filter: &Filter) -> Result<(), CliError> {
+    let (mut session, mut rules) = (filter.client.session(), Vec::new());
+    for wanted in filter.on_wire(NameMatch::Covering) {
+        let request = DescribeAclsRequest {
+            resource_type_filter: wanted.resource_type_filter,
+            resource_name_filter: wanted.resource_name_filter,
+            pattern_type_filter: wanted.pattern_type_filter,
+            principal_filter: wanted.principal_filter,
+            host_filter: wanted.host_filter,
+            operation: wanted.operation,
+            permission_type: wanted.permission_type,
+        };
+        let response = session.call(Target::Any, request).await?;
+        check("list the rules", response.error_code, &response.error_message)?;
+        for resource in response.resources {
+            rules.extend(resource.acls.into_iter().map(|acl| DeleteAclsMatchingAcl {
+                resource_type: resource.resource_type,
+                resource_name: resource.resource_name.clone(),
+                pattern_type: resource.pattern_type,
+                principal: acl.principal,
+                host: acl.host,
+                operation: acl.operation,
+                permission_type: acl.permission_type,
+                ..Default::default()
+            }));
+        }
+    }
+    show(&filter.client, &rules)
+}
+
+async fn delete(filter: &Filter, pattern_type: PatternType) -> Result<(), CliError> {
+    let name_match = match filter.resources.named()[..] {
+        [] if filter.principal.is_none() => {
+            return Err(usage("name a principal or a resource: this would remove every rule"));
+        }
+        [] if pattern_type == PatternType::Literal => NameMatch::Equal,
+        _ => NameMatch::EqualAs(pattern_type),
+    };
+    let request = DeleteAclsRequest { filters: filter.on_wire(name_match) };
+    let results = filter.client.session().call(Target::Any, request).await?.filter_results;
+    results.iter().try_for_each(|result| check("delete the rules", result.error_code, &result.error_message))?;
+    let rules: Vec<_> = results.into_iter().flat_map(|result| result.matching_acls).collect();
+    if rules.is_empty() {
+        return Err(CliError::NotFound(
+            "no rule has exactly that; `highwater acl list` shows those there are".to_owned(),
+        ));
+    }
+    show(&filter.client, &rules)
+}
+
+async fn why(options: &ClientOptions, request: ExplainAccessRequest) -> Result<(), CliError> {
+    let response = options.session().call(Target::Any, request).await?;
+    check("explain that", response.error_code, &response.error_message)?;
+    let reason = response.reason.unwrap_or_default();
+    match options.json {
+        true => json::print(&json!({ "allowed": response.is_allowed, "reason": reason }))?,
+        false => print_line(&format!("{}: {reason}", if response.is_allowed { "allowed" } else { "denied" }))?,
+    }
+    if response.is_allowed { Ok(()) } else { Err(CliError::No) }
+}
+
+fn show(options: &ClientOptions, rules: &[DeleteAclsMatchingAcl]) -> Result<(), CliError> {
+    const COLUMNS: [&str; 7] = ["PERMISSION", "PRINCIPAL", "HOST", "OPERATION", "RESOURCE", "PATTERN", "NAME"];
+    fn word<T: ToString>(code: i8, from_code: fn(i8) -> Option<T>) -> String {
+        from_code(code).map_or_else(|| code.to_string(), |known| known.to_string())
+    }
+    let mut table = Table::new(&COLUMNS);
+    for rule in rules {
+        let cells = vec![
+            word(rule.permission_type, Permission::from_code),
+            rule.principal.clone(),
+            rule.host.clone(),
+            word(rule.operation, Operation::from_code),
+            word(rule.resource_type, ResourceType::from_code),
+            word(rule.pattern_type, PatternType::from_code),
+            rule.resource_name.clone(),
+        ];
+        if options.json {
+            let fields = COLUMNS.iter().zip(&cells).map(|(column, cell)| (column.to_lowercase(), json!(cell)));
+            json::print(&fields.collect::<serde_json::Map<_, _>>())?;
+        }
+        table.row(cells);
+    }
+    Ok(table.print_unless(options.json)?)
+}
+
+impl Resources {
+    fn named(&self) -> Vec<Resource<'_>> {
+        let lists = [
+            (ResourceType::Topic, &self.topic),
+            (ResourceType::Group, &self.group),
+            (ResourceType::TransactionalId, &self.transactional_id),
+            (ResourceType::DelegationToken, &self.token),
+            (ResourceType::User, &self.owner),
+        ];
+        let named = lists.into_iter().flat_map(|(kind, names)| names.iter().map(move |name| Resource { kind, name }));
+        named.chain(self.cluster.then_some(Resource::CLUSTER)).collect()
+    }
+}
+
+impl Filter {
+    /// One filter for each resource, or one for all.
+    fn on_wire(&self, name_match: NameMatch) -> Vec<DeleteAclsFilter> {
+        let filter = |resource: Option<&Resource<'_>>| DeleteAclsFilter {
+            resource_type_filter: resource.map_or(AclFilter::ANY, |resource| resource.kind.code()),
+            resource_name_filter: resource.map(|resource| resource.name.to_owned()),
+            pattern_type_filter: name_match.code(),
+            principal_filter: self.principal.clone(),
+            host_filter: self.host.clone(),
+            operation: self.operation.map_or(AclFilter::ANY, Operation::code),
+            permission_type: self.permission.map_or(AclFilter::ANY, Permission::code),
+        };
+        match &self.resources.named()[..] {
+            [] => vec![filter(None)],
+            named => named.iter().map(Some).map(filter).collect(),
+        }
+    }
+}
+
+fn pattern_type(is_prefix: bool) -> PatternType {
+    if is_prefix { PatternType::Prefixed } else { PatternType::Literal }
+}
+
+fn parse_principal(text: &str) -> Result<String, String> {
+    let principal = Principal::parse(text).unwrap_or_else(|| Principal::user(text));
+    if principal == Principal::user("") { Err("the name is empty".to_owned()) } else { Ok(principal.to_string()) }
+}

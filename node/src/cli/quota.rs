@@ -1,0 +1,129 @@
+//! `quota set|list|delete`.
+
+use clap::Subcommand;
+use highwater_core::client::Target;
+use highwater_core::metadata::quota::{Entity, QuotaKind};
+use highwater_wire::alter_client_quotas::{OpData, QuotaChange};
+use highwater_wire::describe_client_quotas::EntityData;
+use highwater_wire::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
+use serde_json::json;
+
+use super::error::{CliError, check};
+use super::json;
+use super::options::{ClientOptions, parse_pair};
+use super::table::Table;
+
+/// What stands for a name where the default is meant.
+const DEFAULT: &str = "<default>";
+
+/// Limit how much of each broker a user, a client id or an address may use.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Set quotas, each so much a second on each broker.
+    Set {
+        /// producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate; for --ip connection_creation_rate.
+        #[arg(required = true, value_name = "QUOTA=NUMBER", value_parser = parse_quota)]
+        quotas: Vec<(QuotaKind, f64)>,
+        #[command(flatten)]
+        whom: Whom,
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+    /// List all quotas.
+    List {
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+    /// Remove quotas.
+    Delete {
+        /// Which; all if none is named.
+        #[arg(value_name = "QUOTA", value_parser = parse_kind)]
+        quotas: Vec<QuotaKind>,
+        #[command(flatten)]
+        whom: Whom,
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+}
+
+/// Whom quotas are for. The name `<default>` stands for each who has no quota of their own.
+#[derive(Debug, clap::Args)]
+#[group(required = true, multiple = true)]
+pub struct Whom {
+    /// A user, or '<default>'.
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    /// A client id, or '<default>'; with --user, only that user's.
+    #[arg(long, value_name = "ID")]
+    client_id: Option<String>,
+    /// An address, or '<default>'.
+    #[arg(long, conflicts_with_all = ["user", "client_id"])]
+    ip: Option<String>,
+}
+
+/// Runs a subcommand.
+pub async fn run(command: Command) -> Result<(), CliError> {
+    let op = |kind: QuotaKind, value: Option<f64>| OpData {
+        key: kind.name().to_owned(),
+        value: value.unwrap_or_default(),
+        remove: value.is_none(),
+    };
+    match command {
+        Command::Set { quotas, whom, client } => {
+            alter(&client, whom, quotas.into_iter().map(|(kind, rate)| op(kind, Some(rate))).collect()).await
+        }
+        Command::List { client } => list(&client).await,
+        Command::Delete { mut quotas, whom, client } => {
+            if quotas.is_empty() {
+                quotas.extend(
+                    QuotaKind::ALL.into_iter().filter(|kind| (*kind == QuotaKind::Connections) == whom.ip.is_some()),
+                );
+            }
+            alter(&client, whom, quotas.into_iter().map(|kind| op(kind, None)).collect()).await
+        }
+    }
+}
+
+async fn alter(options: &ClientOptions, whom: Whom, ops: Vec<OpData>) -> Result<(), CliError> {
+    let parts = [(Entity::USER, whom.user), (Entity::CLIENT_ID, whom.client_id), (Entity::ADDRESS, whom.ip)];
+    let entity = parts.into_iter().filter_map(|(kind, name)| {
+        Some(EntityData { entity_type: kind.to_owned(), entity_name: Some(name?).filter(|name| name != DEFAULT) })
+    });
+    let request =
+        AlterClientQuotasRequest { entries: vec![QuotaChange { entity: entity.collect(), ops }], validate_only: false };
+    let response = options.session().call(Target::Any, request).await?;
+    response.entries.iter().try_for_each(|entry| check("change the quotas", entry.error_code, &entry.error_message))
+}
+
+async fn list(options: &ClientOptions) -> Result<(), CliError> {
+    let response = options.session().call(Target::Any, DescribeClientQuotasRequest::default()).await?;
+    check("list the quotas", response.error_code, &response.error_message)?;
+    let mut table = Table::new(&["USER", "CLIENT-ID", "IP", "QUOTA", "RATE"]);
+    for entry in response.entries.iter().flatten() {
+        let names = [Entity::USER, Entity::CLIENT_ID, Entity::ADDRESS].map(|kind| {
+            let part = entry.entity.iter().find(|part| part.entity_type == kind)?;
+            Some(part.entity_name.as_deref().unwrap_or(DEFAULT))
+        });
+        for quota in &entry.values {
+            if options.json {
+                let [user, client_id, ip] = names;
+                json::print(
+                    &json!({ "user": user, "client_id": client_id, "ip": ip, "quota": quota.key, "rate": quota.value }),
+                )?;
+            }
+            let names = names.iter().map(|name| name.unwrap_or_default().to_owned());
+            table.row(names.chain([quota.key.clone(), quota.value.to_string()]).collect());
+        }
+    }
+    Ok(table.print_unless(options.json)?)
+}
+
+fn parse_kind(name: &str) -> Result<QuotaKind, String> {
+    QuotaKind::named(name).ok_or_else(|| format!("the quotas are {}", QuotaKind::ALL.map(QuotaKind::name).join(", ")))
+}
+
+fn parse_quota(text: &str) -> Result<(QuotaKind, f64), String> {
+    let (name, rate) = parse_pair(text)?;
+    let not_a_number = |_| format!("{rate:?} is no number; rates have no unit here: 1 MB a second is 1000000");
+    Ok((parse_kind(&name)?, rate.parse().map_err(not_a_number)?))
+}

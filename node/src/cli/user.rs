@@ -1,0 +1,144 @@
+//! `user create|list|delete`.
+
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use highwater_core::client::Target;
+use highwater_security::Secret;
+use highwater_security::sasl::{Credential, Hash, Mechanism, Nonces};
+use highwater_wire::alter_user_scram_credentials::{ScramCredentialDeletion, ScramCredentialUpsertion};
+use highwater_wire::describe_user_scram_credentials::{DescribeUserScramCredentialsResult, UserName};
+use highwater_wire::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest, ErrorCode};
+use serde_json::json;
+
+use super::error::{CliError, check};
+use super::json;
+use super::options::{ClientOptions, usage};
+use super::table::{Table, print_line};
+use crate::{entropy, text};
+
+/// The largest file with a password.
+const PASSWORD_BYTES_MAX: u64 = 1024;
+
+/// Make, list and delete the users who log in with a password.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Give a user a password, for PLAIN and both SCRAM mechanisms. Without --password-file one is drawn, and printed once.
+    Create {
+        /// The user's name.
+        name: String,
+        /// A file whose first line is the password; - is standard input.
+        #[arg(long, value_name = "FILE")]
+        password_file: Option<PathBuf>,
+        /// Replace the password of a user who has one.
+        #[arg(long)]
+        replace: bool,
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+    /// List the users and their mechanisms.
+    List {
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+    /// Take a user's passwords away. Connections that are open stay, and so do rules and delegation tokens.
+    Delete {
+        /// The user's name.
+        name: String,
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+}
+
+/// Runs a subcommand.
+pub async fn run(command: Command) -> Result<(), CliError> {
+    match command {
+        Command::Create { name, password_file, replace, client } => {
+            create(&client, &name, password_file.as_deref(), replace).await
+        }
+        Command::List { client } => list(&client).await,
+        Command::Delete { name, client } => delete(&client, &name).await,
+    }
+}
+
+async fn create(options: &ClientOptions, name: &str, file: Option<&Path>, may_replace: bool) -> Result<(), CliError> {
+    let seed = entropy::seed::<32>().map_err(|error| CliError::Failed(format!("cannot draw a salt: {error}")))?;
+    let mut nonces = Nonces::new(&seed);
+    let password = file.map_or_else(|| Ok(nonces.draw().into()), read_password)?;
+    if !may_replace && !users(options, Some(name)).await?.is_empty() {
+        return Err(CliError::Failed(format!("the user {name:?} exists; --replace gives it another password")));
+    }
+    let upsertions = Hash::ALL.map(|hash| {
+        let (salt, iterations) = (nonces.draw(), *Credential::ITERATIONS.start());
+        ScramCredentialUpsertion {
+            name: name.to_owned(),
+            mechanism: hash.code(),
+            iterations: iterations.cast_signed(),
+            salted_password: hash.salted(password.expose().as_bytes(), salt.as_bytes(), iterations).into(),
+            salt: salt.into(),
+        }
+    });
+    let request = AlterUserScramCredentialsRequest { upsertions: upsertions.into(), ..Default::default() };
+    alter(options, &format!("create the user {name:?}"), request).await?;
+    let drawn = file.is_none().then(|| password.expose());
+    match (options.json, drawn) {
+        (true, _) => json::print(&json!({ "user": name, "password": drawn }))?,
+        (false, Some(password)) => print_line(password)?,
+        (false, None) => {}
+    }
+    Ok(())
+}
+
+fn read_password(file: &Path) -> Result<Secret, CliError> {
+    let path = if file == Path::new("-") { Path::new("/dev/stdin") } else { file };
+    let text = text::read(path, PASSWORD_BYTES_MAX)
+        .map_err(|error| usage(format!("cannot read {}: {error}", file.display())))?;
+    let password = text.lines().next().filter(|line| !line.is_empty()).ok_or_else(|| usage("the password is empty"))?;
+    if !stringprep::saslprep(password).is_ok_and(|prepared| prepared == password) {
+        eprintln!(
+            "highwater: warning: the password counts byte by byte as it stands there. SASLprep would change it, so clients that apply \
+             that, and keyboards that compose letters otherwise, cannot log in"
+        );
+    }
+    Ok(password.into())
+}
+
+async fn list(options: &ClientOptions) -> Result<(), CliError> {
+    let mut table = Table::new(&["USER", "MECHANISMS"]);
+    for user in users(options, None).await? {
+        let hashes = user.credential_infos.iter().filter_map(|credential| Hash::from_code(credential.mechanism));
+        let mechanisms: Vec<&str> = hashes.map(|hash| Mechanism::Scram(hash).name()).collect();
+        if options.json {
+            json::print(&json!({ "user": user.user, "mechanisms": mechanisms }))?;
+        }
+        table.row(vec![user.user, mechanisms.join(",")]);
+    }
+    Ok(table.print_unless(options.json)?)
+}
+
+async fn delete(options: &ClientOptions, name: &str) -> Result<(), CliError> {
+    let missing =
+        || CliError::NotFound(format!("there is no user {name:?}; `highwater user list` shows those there are"));
+    let credentials = users(options, Some(name)).await?.pop().ok_or_else(missing)?.credential_infos;
+    let deletions =
+        credentials.iter().map(|it| ScramCredentialDeletion { name: name.to_owned(), mechanism: it.mechanism });
+    let request = AlterUserScramCredentialsRequest { deletions: deletions.collect(), ..Default::default() };
+    alter(options, &format!("delete the user {name:?}"), request).await
+}
+
+/// All users, or the one of a name if it exists.
+async fn users(
+    options: &ClientOptions,
+    name: Option<&str>,
+) -> Result<Vec<DescribeUserScramCredentialsResult>, CliError> {
+    let users = name.map(|name| vec![UserName { name: name.to_owned() }]);
+    let mut response = options.session().call(Target::Any, DescribeUserScramCredentialsRequest { users }).await?;
+    check("look at the users", response.error_code, &response.error_message)?;
+    response.results.retain(|user| user.error_code != ErrorCode::ResourceNotFound.code());
+    Ok(response.results)
+}
+
+async fn alter(options: &ClientOptions, what: &str, request: AlterUserScramCredentialsRequest) -> Result<(), CliError> {
+    let response = options.session().call(Target::Any, request).await?;
+    response.results.iter().try_for_each(|result| check(what, result.error_code, &result.error_message))
+}

@@ -1,0 +1,219 @@
+//! Logins, rights and quotas on a real broker, through the command line.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::os::unix::fs::PermissionsExt as _;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use highwater_core::config::AUTHORIZER;
+use ring::signature::{Ed25519KeyPair, KeyPair as _};
+use serde_json::json;
+use tempfile::TempDir;
+
+use crate::broker::{Broker, free_port, highwater};
+use crate::cli::{Done, finish};
+
+/// A broker with SASL and an authorizer, and a folder of files with logins.
+struct Secured {
+    broker: Broker,
+    root: TempDir,
+}
+
+impl Secured {
+    fn start(settings: &[&str]) -> Self {
+        Self::over(tempfile::tempdir().unwrap(), settings)
+    }
+
+    fn over(root: TempDir, settings: &[&str]) -> Self {
+        let authorizer = format!("authorizer.class.name={AUTHORIZER}");
+        let all =
+            ["listeners=SASL_PLAINTEXT://127.0.0.1:0", "log.format=json", &authorizer, "delegation.token.secret.key=k"];
+        let data = root.path().join("data");
+        let sets = all.iter().chain(settings).flat_map(|setting| ["--set", setting]);
+        let broker = Broker::start_from(&sets.chain(["--data", data.to_str().unwrap()]).collect::<Vec<_>>());
+        fs::copy(data.join("admin.properties"), root.path().join("admin")).ok();
+        Self { broker, root }
+    }
+
+    /// Writes the file of somebody who logs in with these lines.
+    fn login(&self, who: &str, mechanism: &str, lines: &str) {
+        fs::write(
+            self.root.path().join(who),
+            format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism={mechanism}\n{lines}"),
+        )
+        .unwrap();
+    }
+
+    fn add_user(&self, name: &str) {
+        let password = self.ok("admin", &format!("user create {name}"));
+        self.login(name, "SCRAM-SHA-256", &format!("sasl.username={name}\nsasl.password={password}"));
+    }
+
+    fn run(&self, who: &str, line: &str, input: &str) -> Done {
+        let mut command = highwater();
+        command.args(line.split(' ')).arg("--config").arg(self.root.path().join(who));
+        command.args(["--bootstrap", &self.broker.address().to_string()]);
+        finish(command, input)
+    }
+
+    fn ok(&self, who: &str, line: &str) -> String {
+        let done = self.run(who, line, "a record\n");
+        assert_eq!(done.code, 0, "{line}: {done:?}");
+        done.stdout
+    }
+
+    fn refused(&self, who: &str, line: &str, expected: &str) {
+        let done = self.run(who, line, "a record\n");
+        assert!(
+            done.code == 1 && [&done.stderr, &done.stdout].iter().any(|said| said.contains(expected)),
+            "{line}: {done:?}"
+        );
+    }
+}
+
+#[test]
+fn the_founder_s_administrator_makes_users_and_rules_that_outlive_a_crash() {
+    let world = Secured::start(&[]);
+    let mode = |path: &str| fs::metadata(world.root.path().join(path)).unwrap().permissions().mode() & 0o777;
+    assert_eq!((mode("data"), mode("data/admin.properties")), (0o700, 0o600));
+    world.add_user("alice");
+    world.ok("admin", "topic create shop.orders");
+    world.refused("alice", "produce shop.orders", "TOPIC_AUTHORIZATION_FAILED");
+    let refusal = world.broker.wait_for_log("not allowed");
+    assert_eq!((&refusal["principal"], &refusal["resource"]), (&json!("User:alice"), &json!("Topic \"shop.orders\"")));
+    world.ok("admin", "acl create --principal alice --operation write,read --topic shop. --prefix");
+    world.ok("alice", "produce shop.orders");
+
+    world.broker.kill();
+    let world = Secured::over(world.root, &[]);
+    assert_eq!(world.ok("alice", "consume shop.orders --from earliest --exit-at-end"), "a record\n");
+    world.refused("alice", "user create eve", "CLUSTER_AUTHORIZATION_FAILED");
+    assert_eq!(world.ok("admin", "acl list --topic shop.orders --json").lines().count(), 2);
+    world.ok("admin", "acl create --principal * --operation write --topic shop.orders --deny");
+    let why = "acl why --principal alice --operation write --topic shop.orders";
+    world.refused("admin", why, r#"denied: the rule: Deny "User:*" from "*" to Write Topic "shop.orders""#);
+    world.ok("admin", "acl delete --topic shop.orders");
+    assert!(world.ok("admin", why).contains(r#"Allow "User:alice" from "*" to Write Topic prefix "shop.""#));
+    world.ok("admin", "user delete alice");
+    world.refused("alice", "topic list", "Authentication failed");
+}
+
+#[test]
+fn a_password_counts_as_it_was_typed_whatever_saved_its_file() {
+    let world = Secured::start(&["sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512"]);
+    let done = world.run("admin", "user create bob --password-file -", "\u{feff}cafe\u{301}\r\n");
+    assert!(done.code == 0 && done.stderr.contains("SASLprep would change it"), "{done:?}");
+    for mechanism in ["PLAIN", "SCRAM-SHA-512"] {
+        world.login("bob", mechanism, "sasl.jaas.config=m required username=bob password=\"cafe\u{301}\";");
+        world.ok("bob", "topic list");
+        world.login("bob", mechanism, "sasl.jaas.config=m required username=bob password=\"caf\u{e9}\";");
+        world.refused("bob", "topic list", "Authentication failed");
+    }
+    let line = world.broker.wait_for_log("kept out").to_string();
+    assert!(line.contains("is wrong") && !line.contains("caf"), "{line}");
+    world.login("bob", "SCRAM-SHA-256", "sasl.username=bob\nsasl.password=x");
+    world.refused("bob", "topic list", "the listener's mechanisms are PLAIN, SCRAM-SHA-512");
+    world.refused("admin", "user create bob", "exists");
+}
+
+#[test]
+fn a_delegation_token_lets_a_job_in_until_it_is_ended() {
+    let world = Secured::start(&[]);
+    world.add_user("alice");
+    world.login("job", "SCRAM-SHA-512", &world.ok("alice", "token create"));
+    world.ok("job", "topic list");
+    let token: serde_json::Value = serde_json::from_str(&world.ok("alice", "token list --json")).unwrap();
+    world.ok("alice", &format!("token renew {}", token["id"].as_str().unwrap()));
+    world.ok("alice", &format!("token expire {}", token["id"].as_str().unwrap()));
+    world.refused("job", "topic list", "Authentication failed");
+}
+
+/// Answers every request with the same JSON, until the test ends.
+fn serve_json(body: String) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).for_each(drop);
+            write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}", body.len())
+                .unwrap();
+            let _ = stream.read_to_end(&mut Vec::new());
+        }
+    });
+    url
+}
+
+#[test]
+fn a_bearer_token_is_checked_against_the_keys_at_the_issuer_s_url() {
+    let key = Ed25519KeyPair::from_seed_unchecked(&[1; 32]).unwrap();
+    let keys = json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": URL_SAFE_NO_PAD.encode(key.public_key())}]});
+    let world = Secured::start(&[
+        "sasl.enabled.mechanisms=OAUTHBEARER",
+        &format!(
+            "listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer.jwks.endpoint.url={}",
+            serve_json(keys.to_string())
+        ),
+        "sasl.oauthbearer.expected.issuer=issuer",
+        "sasl.oauthbearer.expected.audience=brokers",
+        "super.users=User:carol",
+    ]);
+    let log_in_with = |claims: serde_json::Value| {
+        let signed = [json!({"alg": "EdDSA"}), claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+        let token = format!("{signed}.{}", URL_SAFE_NO_PAD.encode(key.sign(signed.as_bytes())));
+        let url = serve_json(json!({ "access_token": token }).to_string());
+        let lines = format!(
+            "sasl.oauthbearer.token.endpoint.url={url}\nsasl.jaas.config=m required clientId=a clientSecret=b;"
+        );
+        world.login("carol", "OAUTHBEARER", &lines);
+    };
+    log_in_with(json!({"iss": "issuer", "aud": "brokers", "sub": "carol", "exp": u32::MAX}));
+    assert!((0..50).any(|_| world.run("carol", "topic create t", "").code == 0), "the keys are never read");
+    log_in_with(json!({"iss": "issuer", "aud": "brokers", "sub": "carol"}));
+    world.refused("carol", "topic list", "Authentication failed");
+    while !world.broker.wait_for_log("kept out")["reason"].as_str().unwrap().contains("it has no claim \"exp\"") {}
+}
+
+#[test]
+fn a_client_logs_in_again_while_a_quota_holds_it_back() {
+    let world = Secured::start(&["connections.max.reauth.ms=2000"]);
+    world.ok("admin", "topic create t");
+    world.ok("admin", "quota set --user <default> producer_byte_rate=1000000");
+    assert!(world.ok("admin", "quota list").contains("producer_byte_rate  1000000"));
+    let done = world.run("admin", "produce t", &format!("{}\n", "x".repeat(100_000)).repeat(50));
+    assert_eq!(done.code, 0, "{done:?}");
+    world.ok("admin", "quota delete --user <default>");
+    assert_eq!(world.ok("admin", "quota list --json"), "");
+    assert_eq!(world.ok("admin", "consume t --from earliest --exit-at-end").lines().count(), 50);
+}
+
+#[test]
+fn a_stranger_cannot_make_the_broker_hold_a_large_request() {
+    let world = Secured::start(&[]);
+    let mut stream = TcpStream::connect(world.broker.address()).unwrap();
+    stream.write_all(&100_000_u32.to_be_bytes()).unwrap();
+    assert!(world.broker.wait_for_log("connection closed")["reason"].as_str().unwrap().contains("65536"));
+    fs::write(world.root.path().join("nobody"), "").unwrap();
+    world.refused("nobody", "topic list --timeout 1", "SASL");
+}
+
+#[test]
+fn nodes_log_in_at_each_other_and_share_their_users() {
+    let port = free_port();
+    let among_nodes = [
+        "listener.security.protocol.map=SASL_PLAINTEXT:SASL_PLAINTEXT,INTERNAL:SASL_PLAINTEXT",
+        "cluster.id=AAAAAAAAAAAAAAAAAAAAAQ",
+        "controller.quorum.founding.delay.ms=0",
+        "listener.name.internal.scram-sha-512.sasl.jaas.config=m required username=node password=shared;",
+    ];
+    let listeners = |port| format!("listeners=SASL_PLAINTEXT://127.0.0.1:0,INTERNAL://127.0.0.1:{port}");
+    let first = Secured::start(&[&among_nodes[..], &[&listeners(port)]].concat());
+    let joins = format!("controller.quorum.bootstrap.servers=127.0.0.1:{port}");
+    let second = Secured::start(&[&among_nodes[..], &[&listeners(0), "node.id=2", &joins]].concat());
+    fs::copy(first.root.path().join("admin"), second.root.path().join("admin")).unwrap();
+    second.add_user("alice");
+    second.ok("admin", "topic create t --replication-factor 2");
+    second.ok("admin", "produce t");
+    assert!(first.ok("admin", "user list").contains("alice"));
+}
