@@ -4,7 +4,7 @@
 #   python_env                 a virtual environment with the clients of clients/requirements.txt; sets PYTHON
 #   free_port                  prints a TCP port that nobody listens on
 #   broker_start DIR ARG...    `highwater serve` over DIR; sets BROKER_PID and BOOTSTRAP once it answers. The binary is
-#                              $HIGHWATER, by default the release build
+#                              $HIGHWATER, by default the release build; $LISTENER names another protocol than PLAINTEXT
 #   broker_stop                SIGTERM, and waits; fails if the broker did not end well
 #   broker_kill                SIGKILL, and waits
 
@@ -40,7 +40,7 @@ broker_start() {
   local dir=$1 _; shift
   mkdir -p "$dir"
   [ -n "${BOOTSTRAP:-}" ] || BOOTSTRAP=127.0.0.1:$(free_port)
-  "$HIGHWATER" serve --data "$dir/data" --listen "$BOOTSTRAP" "$@" >> "$dir/broker.log" 2>&1 < /dev/null &
+  "$HIGHWATER" serve --data "$dir/data" --listen "${LISTENER:+$LISTENER://}$BOOTSTRAP" "$@" >> "$dir/broker.log" 2>&1 < /dev/null &
   BROKER_PID=$!
   for _ in $(seq 300); do
     answers "$BOOTSTRAP" && return

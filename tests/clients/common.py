@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 import sys
 import time
 import traceback
@@ -12,6 +13,14 @@ CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 DEADLINE_S = 30
 
 Record = namedtuple("Record", "partition key value headers timestamp")
+
+
+def librdkafka_security():
+    """The TLS and the login that secure.sh has written down."""
+    if "CLIENT_CA" not in os.environ:
+        return {}
+    with open(os.environ["KCAT_CONFIG"], encoding="utf-8") as file:
+        return dict(line.strip().split("=", 1) for line in file)
 
 
 def load_records(path):

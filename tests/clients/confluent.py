@@ -10,9 +10,10 @@ import confluent_kafka
 from confluent_kafka import Consumer, IsolationLevel, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka import admin as adm
 
-from common import CODECS, DEADLINE_S, PARTITIONS, Checks, Record, load_records, until
+from common import CODECS, DEADLINE_S, PARTITIONS, Checks, Record, librdkafka_security, load_records, until
 
 BOOTSTRAP, RECORDS_FILE, PREFIX = sys.argv[1:]
+CONNECTION = {"bootstrap.servers": BOOTSTRAP} | librdkafka_security()
 RECORDS = load_records(RECORDS_FILE)
 MODES = [
     {"acks": "all", "enable.idempotence": True},
@@ -20,7 +21,7 @@ MODES = [
     {"acks": "1"},
     {"acks": "0"},
 ]
-ADMIN = adm.AdminClient({"bootstrap.servers": BOOTSTRAP})
+ADMIN = adm.AdminClient(CONNECTION)
 
 
 def create(name, partitions=1, **config):
@@ -34,7 +35,7 @@ def create(name, partitions=1, **config):
 def produce(topic, records, **config):
     """Writes the records and waits for every answer; returns the delivered messages."""
     errors, delivered = [], []
-    producer = Producer({"bootstrap.servers": BOOTSTRAP, "linger.ms": 50, "message.timeout.ms": DEADLINE_S * 1000} | config)
+    producer = Producer(CONNECTION | {"linger.ms": 50, "message.timeout.ms": DEADLINE_S * 1000} | config)
 
     def on_delivery(error, message):
         (errors if error else delivered).append(error or message)
@@ -49,7 +50,7 @@ def produce(topic, records, **config):
 
 
 def consumer(**config):
-    return Consumer({"bootstrap.servers": BOOTSTRAP, "group.id": PREFIX, "enable.auto.commit": False,
+    return Consumer(CONNECTION | {"group.id": PREFIX, "enable.auto.commit": False,
                      "fetch.error.backoff.ms": 50, "auto.offset.reset": "error"} | config)
 
 
@@ -267,6 +268,16 @@ def deleted_records(check):
     check.equal("what is left", [m.offset() for m in found], list(range(12, 20)))
 
 
+def rules(check):
+    rule = (adm.ResourceType.TOPIC, PREFIX, adm.ResourcePatternType.PREFIXED, "User:a", "*", adm.AclOperation.READ,
+            adm.AclPermissionType.ALLOW)
+    one, it = adm.AclBinding(*rule), adm.AclBindingFilter(*rule)
+    ADMIN.create_acls([one])[one].result()
+    check.equal("a rule that is described", ADMIN.describe_acls(it).result(), [one])
+    check.equal("a rule that is deleted", ADMIN.delete_acls([it])[it].result(), [one])
+    check.equal("what is left", ADMIN.describe_acls(it).result(), [])
+
+
 def acls(check):
     """librdkafka keeps to itself what is wrong with a description, so that is left to the Java client."""
     every = adm.AclBindingFilter(adm.ResourceType.ANY, None, adm.ResourcePatternType.ANY, None, None, adm.AclOperation.ANY,
@@ -297,7 +308,7 @@ def main():
         check.scenario(codec, name)
         check.scenario(written_by, "kafkajs", name, 4)
     for run in [offsets, small_fetches, long_poll, out_of_range, too_large, log_append_time, recompression, many_segments,
-                topics, created_on_first_use, configurations, deleted_records, acls, cluster]:
+                topics, created_on_first_use, configurations, deleted_records, rules if librdkafka_security() else acls, cluster]:
         check.scenario(run)
     check.report()
 

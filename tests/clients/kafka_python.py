@@ -1,5 +1,6 @@
 """kafka-python against a broker: `kafka_python.py BOOTSTRAP RECORDS PREFIX`."""
 
+import os
 import sys
 import time
 
@@ -10,6 +11,13 @@ from kafka.admin import ConfigResource, ConfigResourceType, OffsetSpec
 from common import CODECS, DEADLINE_S, PARTITIONS, Checks, Record, load_records, until
 
 BOOTSTRAP, RECORDS_FILE, PREFIX = sys.argv[1:]
+CONNECTION = {"bootstrap_servers": BOOTSTRAP}
+if "CLIENT_USER" in os.environ:
+    CONNECTION |= {"security_protocol": "SASL_SSL", "ssl_cafile": os.environ["CLIENT_CA"], "sasl_mechanism": "SCRAM-SHA-256",
+                   "sasl_plain_username": os.environ["CLIENT_USER"], "sasl_plain_password": os.environ["CLIENT_PASSWORD"]}
+elif "CLIENT_KEY" in os.environ:
+    CONNECTION |= {"security_protocol": "SSL", "ssl_cafile": os.environ["CLIENT_CA"],
+                   "ssl_certfile": os.environ["CLIENT_CERTIFICATE"], "ssl_keyfile": os.environ["CLIENT_KEY"]}
 # This client refuses to write a header without a value.
 RECORDS = [r._replace(headers=tuple((name, content or b"") for name, content in r.headers)) for r in load_records(RECORDS_FILE)]
 MODES = [
@@ -18,7 +26,7 @@ MODES = [
     {"acks": 1, "enable_idempotence": False},
     {"acks": 0, "enable_idempotence": False},
 ]
-ADMIN = KafkaAdminClient(bootstrap_servers=BOOTSTRAP)
+ADMIN = KafkaAdminClient(**CONNECTION)
 
 
 def create(name, partitions=1, **config):
@@ -30,7 +38,7 @@ def create(name, partitions=1, **config):
 
 
 def produce(topic, records, **config):
-    producer = KafkaProducer(**{"bootstrap_servers": BOOTSTRAP, "linger_ms": 50} | config)
+    producer = KafkaProducer(**CONNECTION | {"linger_ms": 50} | config)
     try:
         sent = [producer.send(topic, r.value, r.key, list(r.headers), r.partition, r.timestamp) for r in records]
         return [future.get(DEADLINE_S) for future in sent]
@@ -40,7 +48,7 @@ def produce(topic, records, **config):
 
 def consumer(positions, **config):
     """A consumer that starts at the given offset of each partition."""
-    reader = KafkaConsumer(**{"bootstrap_servers": BOOTSTRAP, "group_id": None, "auto_offset_reset": "none"} | config)
+    reader = KafkaConsumer(**CONNECTION | {"group_id": None, "auto_offset_reset": "none"} | config)
     reader.assign(list(positions))
     for partition, offset in positions.items():
         reader.seek(partition, offset)

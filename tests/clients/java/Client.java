@@ -48,6 +48,7 @@ import org.apache.kafka.common.header.Header;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.apache.kafka.common.utils.AppInfoParser;
+import org.apache.kafka.common.utils.Utils;
 
 /** The Apache Java client against a broker: {@code java Client.java BOOTSTRAP RECORDS PREFIX}. */
 public class Client {
@@ -60,7 +61,8 @@ public class Client {
         Map.of("acks", "1", "enable.idempotence", false),
         Map.of("acks", "0", "enable.idempotence", false));
 
-    static String bootstrap;
+    /** The address, and the TLS and the login that secure.sh has written down. */
+    static final Map<String, Object> connection = new HashMap<>();
     static String prefix;
     static List<Entry> records;
     static Admin admin;
@@ -177,7 +179,7 @@ public class Client {
     }
 
     static List<RecordMetadata> produce(String topic, List<Entry> entries, Map<String, Object> config) throws Exception {
-        var base = Map.<String, Object>of("bootstrap.servers", bootstrap, "linger.ms", 50, "max.request.size", 2_000_000);
+        var base = with(connection, Map.of("linger.ms", 50, "max.request.size", 2_000_000));
         List<RecordMetadata> answers = new ArrayList<>();
         try (var producer = new KafkaProducer<>(with(base, config), new ByteArraySerializer(), new ByteArraySerializer())) {
             List<Future<RecordMetadata>> sent = new ArrayList<>();
@@ -188,7 +190,7 @@ public class Client {
     }
 
     static KafkaConsumer<byte[], byte[]> consumer(Map<TopicPartition, Long> positions, Map<String, Object> config) {
-        var base = Map.<String, Object>of("bootstrap.servers", bootstrap, "auto.offset.reset", "none");
+        var base = with(connection, Map.of("auto.offset.reset", "none"));
         var made = new KafkaConsumer<>(with(base, config), new ByteArrayDeserializer(), new ByteArrayDeserializer());
         made.assign(positions.keySet());
         positions.forEach(made::seek);
@@ -387,11 +389,13 @@ public class Client {
     }
 
     public static void main(String[] arguments) throws Exception {
-        bootstrap = arguments[0];
+        connection.put("bootstrap.servers", arguments[0]);
+        String file = System.getenv("JAVA_CONFIG");
+        if (file != null) connection.putAll(Utils.propsToStringMap(Utils.loadProps(file)));
         prefix = arguments[2];
         records = new ArrayList<>();
         new ObjectMapper().readTree(new File(arguments[1])).forEach(node -> records.add(Entry.of(node)));
-        admin = Admin.create(Map.of("bootstrap.servers", bootstrap));
+        admin = Admin.create(connection);
         for (String name : CODECS) scenario("codec " + name, () -> codec(name));
         scenario("offsets", Client::offsets);
         scenario("fetch sessions", Client::fetchSessions);
@@ -400,7 +404,7 @@ public class Client {
         scenario("topics", Client::topics);
         scenario("configurations", Client::configurations);
         scenario("deleted records", Client::deletedRecords);
-        scenario("acls", Client::acls);
+        if (file == null) scenario("acls", Client::acls);
         scenario("cluster", Client::cluster);
         admin.close();
         System.out.printf("java %s: %d checks passed%s%n", AppInfoParser.getVersion(), passed, failed > 0 ? ", " + failed + " FAILED" : "");

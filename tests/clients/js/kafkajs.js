@@ -28,7 +28,11 @@ const messages = JSON.parse(fs.readFileSync(recordsFile, 'ascii')).map(r => ({
   partition: r.partition, key: decoded(r.key), value: decoded(r.value), headers: headersOf(r.headers), timestamp: `${r.timestamp}`,
 }))
 
-const kafka = new Kafka({ brokers: [bootstrap], logLevel: logLevel.NOTHING, retry: { retries: 5 } })
+const { CLIENT_CA, CLIENT_CERTIFICATE, CLIENT_KEY, CLIENT_USER, CLIENT_PASSWORD } = process.env
+const contents = path => path && fs.readFileSync(path)
+const ssl = CLIENT_CA && { ca: contents(CLIENT_CA), cert: contents(CLIENT_CERTIFICATE), key: contents(CLIENT_KEY) }
+const sasl = CLIENT_USER && { mechanism: 'scram-sha-512', username: CLIENT_USER, password: CLIENT_PASSWORD }
+const kafka = new Kafka({ brokers: [bootstrap], ssl, sasl, logLevel: logLevel.NOTHING, retry: { retries: 5 } })
 const admin = kafka.admin()
 let passed = 0
 let failed = 0

@@ -28,6 +28,7 @@ var (
 )
 
 func client(options ...kgo.Opt) *kgo.Client {
+	options = append(Security(), options...)
 	made, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(bootstrap), kgo.MetadataMinAge(100 * time.Millisecond)}, options...)...)
 	Must(err)
 	return made
