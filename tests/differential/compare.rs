@@ -167,7 +167,18 @@ impl Comparison<'_> {
             _ => None,
         };
         if let (Some(kind), Some(Tree::Text(name))) = (text("resource_type"), element.field("resource_name")) {
-            return Some(format!("{kind}:{name}"));
+            return Some(format!(
+                "{kind}:{name}{}",
+                text("pattern_type").map_or_else(String::new, |it| format!(":{it}"))
+            ));
+        }
+        if let Some(rule) =
+            ["principal", "host", "operation", "permission_type"].map(text).into_iter().collect::<Option<Vec<_>>>()
+        {
+            return Some(rule.join(":"));
+        }
+        if let Some(Tree::List(parts)) = element.field("entity") {
+            return Some(parts.iter().filter_map(|part| self.key(who, part)).collect());
         }
         if element.field("member_id").is_some() {
             let Some(Tree::Text(id)) = element.field("member_id") else { return None };
@@ -177,7 +188,18 @@ impl Comparison<'_> {
             return Some(self.ids.producers.name(who, id).unwrap_or(id).to_string());
         }
         let keys = ["name", "topic", "topic_name", "group_id", "key", "partition_index", "partition", "index"];
-        let more = ["node_id", "broker_id", "api_key", "log_dir", "base_offset", "offset", "batch_index"];
+        let more = [
+            "node_id",
+            "broker_id",
+            "api_key",
+            "log_dir",
+            "base_offset",
+            "offset",
+            "batch_index",
+            "user",
+            "mechanism",
+            "entity_type",
+        ];
         let named = keys.into_iter().chain(more).find_map(text);
         named.or_else(|| match element.field("topic_id") {
             Some(Tree::Id(id)) => Some(self.ids.topics.name(who, id).unwrap_or(id).to_string()),

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! differential --kafka ADDRESS --highwater ADDRESS [--seed N] [--requests N] [--steps N] [--sequence N]
-//!              [--differences FILE] [--kafka-dir DIR] [--highwater-dir DIR] [--no-shrink] [--lines]
+//!              [--differences FILE] [--kafka-dir DIR] [--highwater-dir DIR] [--no-shrink] [--lines] [--rules]
 //! ```
 //! A run is a row of sequences, each a function of the seed and its number and each begun on brokers without topics. What
 //! is known to differ stands in `differences.txt`, with the reason. A sequence that shows anything else is made as short
@@ -19,6 +19,7 @@ mod findings;
 mod generate;
 mod ids;
 mod model;
+mod rules;
 mod run;
 mod shrink;
 mod side;
@@ -58,6 +59,7 @@ struct Options {
     words: Vec<(Who, String, &'static str)>,
     shrink: bool,
     lines: bool,
+    rules: bool,
 }
 
 fn main() -> Result<ExitCode, Failure> {
@@ -69,14 +71,21 @@ fn main() -> Result<ExitCode, Failure> {
     for (who, text, word) in &options.words {
         world.add_own_word(*who, text.clone(), word);
     }
-    let served = served(&mut Side::connect(Who::Highwater, options.highwater)?)?;
+    let mut served = served(&mut Side::connect(Who::Highwater, options.highwater)?)?;
+    if options.rules {
+        world.guard()?;
+    } else {
+        served.retain(|api, _| !generate::ONLY_WITH_RULES.contains(api));
+    }
     let begin = Instant::now();
     let findings = Findings::default();
     let mut run = Run { brokers: &mut world, known: &mut known, out: io::stdout(), shrink: options.shrink, findings };
     let first = options.sequence.unwrap_or(0);
     for sequence in first.. {
-        let how = format!("--seed {} --sequence {sequence}", options.seed);
+        let how =
+            format!("--seed {} --sequence {sequence}{}", options.seed, if options.rules { " --rules" } else { "" });
         let mut dice = Dice::new(options.seed.wrapping_mul(1_000_003).wrapping_add(sequence));
+        run.brokers.rules = options.rules.then(|| rules::draw(&mut dice));
         run.play_sequence(&how, |model, number| {
             (number < options.steps).then(|| match sequence % 4 {
                 3 => model.transactional.step(&mut dice, number),
@@ -110,6 +119,7 @@ impl Options {
             words: Vec::new(),
             shrink: true,
             lines: false,
+            rules: false,
         };
         while let Some(argument) = arguments.next() {
             let mut value = || arguments.next().ok_or_else(|| format!("{argument} needs a value"));
@@ -125,6 +135,7 @@ impl Options {
                 "--highwater-dir" => options.words.push((Who::Highwater, value()?, "DIR")),
                 "--no-shrink" => options.shrink = false,
                 "--lines" => options.lines = true,
+                "--rules" => options.rules = true,
                 other => return Err(format!("unknown option {other}").into()),
             }
         }

@@ -11,6 +11,7 @@ use highwater_wire::frame::{decode_response, encode_request};
 use highwater_wire::{AnyResponse, RequestMessage};
 
 use crate::ids::{Ids, Who};
+use crate::rules::STRANGER;
 use crate::step::Step;
 
 /// A broker under test.
@@ -19,6 +20,8 @@ pub struct Side {
     who: Who,
     address: SocketAddr,
     client: Client,
+    /// For what is asked outside of sequences, where steps come from a stranger.
+    privileged: Option<Client>,
     correlation_id: i32,
     /// What its answers say that only it can say, and the word that stands for it: its address, its directory, its
     /// cluster's id.
@@ -47,7 +50,13 @@ impl Side {
     /// Connects to a broker.
     pub fn connect(who: Who, address: SocketAddr) -> io::Result<Self> {
         let own_words = vec![(address.to_string(), "ADDRESS")];
-        Ok(Self { who, address, client: open(address)?, correlation_id: 0, own_words })
+        Ok(Self { who, address, client: open(address, false)?, privileged: None, correlation_id: 0, own_words })
+    }
+
+    /// Sends steps from [`STRANGER`] from now on.
+    pub fn estrange(&mut self) -> io::Result<()> {
+        self.privileged = Some(std::mem::replace(&mut self.client, open(self.address, true)?));
+        Ok(())
     }
 
     /// Sends a request without waiting.
@@ -65,14 +74,14 @@ impl Side {
     pub fn receive(&mut self, step: &Step) -> io::Result<Answer> {
         let answer = if step.is_silent() { self.silence()? } else { self.answer(step)? };
         if matches!(answer, Answer::Closed | Answer::Nothing) {
-            self.client = open(self.address)?;
+            self.client = open(self.address, self.privileged.is_some())?;
         }
         Ok(answer)
     }
 
     /// Asks and waits, outside of any sequence and in the broker's own ids.
     pub fn ask<R: RequestMessage>(&mut self, request: &R, version: i16) -> io::Result<R::Response> {
-        self.client.ask(request, version)
+        self.privileged.as_mut().unwrap_or(&mut self.client).ask(request, version)
     }
 
     fn answer(&mut self, step: &Step) -> io::Result<Answer> {
@@ -118,8 +127,8 @@ impl Side {
     }
 }
 
-fn open(address: SocketAddr) -> io::Result<Client> {
-    let client = Client::connect(address)?;
+fn open(address: SocketAddr, is_stranger: bool) -> io::Result<Client> {
+    let client = if is_stranger { Client::connect_from(STRANGER, address)? } else { Client::connect(address)? };
     client.stream().set_read_timeout(Some(PATIENCE))?;
     Ok(client)
 }

@@ -3,6 +3,7 @@
 use std::io;
 use std::time::{Duration, Instant, SystemTime};
 
+use highwater_wire::create_acls::AclCreation;
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use highwater_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use highwater_wire::incremental_alter_configs::{
@@ -25,7 +26,7 @@ use crate::ids::{Ids, Who};
 use crate::run::{Brokers, Outcome};
 use crate::side::{Answer, Side};
 use crate::step::Step;
-use crate::{cleaning, transactions};
+use crate::{cleaning, rules, transactions};
 
 /// A topic that only the settling uses; it outlives the sequences.
 pub const BARRIER: &str = "barrier";
@@ -39,6 +40,8 @@ pub struct World {
     ids: Ids,
     /// Whether the barrier's topic takes large batches now.
     barrier_is_high: bool,
+    /// What the steps of this sequence may do, where the brokers have an authorizer.
+    pub rules: Option<Vec<AclCreation>>,
 }
 
 /// How long a broker may take to settle.
@@ -53,7 +56,7 @@ const BARRIER_BYTES: [&str; 2] = ["70", "1000"];
 impl World {
     /// Takes two brokers that nobody else uses.
     pub fn open(kafka: Side, highwater: Side) -> io::Result<Self> {
-        let mut world = Self { kafka, highwater, ids: Ids::default(), barrier_is_high: false };
+        let mut world = Self { kafka, highwater, ids: Ids::default(), barrier_is_high: false, rules: None };
         for side in [&mut world.kafka, &mut world.highwater] {
             wait_for_producer_ids(side)?;
             cleaning::wait_for_coordinators(side)?;
@@ -66,6 +69,13 @@ impl World {
             side.own_words.push((cluster, "CLUSTER"));
         }
         Ok(world)
+    }
+
+    /// Lets rules say what steps may do from now on.
+    pub fn guard(&mut self) -> io::Result<()> {
+        [&mut self.kafka, &mut self.highwater]
+            .into_iter()
+            .try_for_each(|side| rules::take_over(side).and_then(|()| side.estrange()))
     }
 
     /// Adds a word that only one broker uses.
@@ -103,6 +113,7 @@ impl World {
 impl Brokers for World {
     fn reset(&mut self) -> io::Result<()> {
         for side in [&mut self.kafka, &mut self.highwater] {
+            self.rules.iter().try_for_each(|rules| rules::reset(side, rules))?;
             transactions::abort_all(side)?;
             cleaning::remove_groups(side)?;
             let clear = |name: &str| AlterConfigsResource {
@@ -192,6 +203,10 @@ fn changes_metadata(step: &Step) -> bool {
             | AnyRequest::CreatePartitions(_)
             | AnyRequest::AlterConfigs(_)
             | AnyRequest::IncrementalAlterConfigs(_)
+            | AnyRequest::CreateAcls(_)
+            | AnyRequest::DeleteAcls(_)
+            | AnyRequest::AlterUserScramCredentials(_)
+            | AnyRequest::AlterClientQuotas(_)
     )
 }
 

@@ -1,4 +1,4 @@
-//! Access control lists, which neither broker has. At a code that it does not know, Kafka closes the connection.
+//! Access control lists. At a code that it does not know, Kafka closes the connection.
 
 use highwater_wire::create_acls::{AclCreation, CreateAclsRequest};
 use highwater_wire::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};

@@ -8,6 +8,7 @@ mod offsets;
 mod reading;
 mod records;
 mod topics;
+mod users;
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -74,6 +75,18 @@ const WEIGHTS: &[(ApiKey, usize)] = &[
     (ApiKey::DescribeAcls, 1),
     (ApiKey::CreateAcls, 1),
     (ApiKey::DeleteAcls, 1),
+    (ApiKey::AlterUserScramCredentials, 2),
+    (ApiKey::DescribeUserScramCredentials, 2),
+    (ApiKey::AlterClientQuotas, 2),
+    (ApiKey::DescribeClientQuotas, 2),
+];
+
+/// What only a run with rules draws: no other clears users and quotas away between two sequences.
+pub const ONLY_WITH_RULES: [ApiKey; 4] = [
+    ApiKey::AlterUserScramCredentials,
+    ApiKey::DescribeUserScramCredentials,
+    ApiKey::AlterClientQuotas,
+    ApiKey::DescribeClientQuotas,
 ];
 
 /// What is served, by both brokers.
@@ -98,7 +111,7 @@ pub fn step(dice: &mut Dice, model: &Model, served: &Served, number: u32) -> Ste
     // A sequence begins with something to talk about.
     let api = if number < 2 { ApiKey::CreateTopics } else { weighted(dice, served) };
     let version = version(dice, &served[&api]);
-    let is_wild = number > 2 && dice.once_in(12);
+    let is_wild = number > 2 && dice.once_in(12) && !ONLY_WITH_RULES.contains(&api);
     let mut draw = Draw { dice, model, version };
     let request = if is_wild { draw.wild(api) } else { draw.request(api) };
     let damage = if dice.once_in(60) { Some(damage(dice, api, &served[&api])) } else { None };
@@ -176,12 +189,23 @@ impl Draw<'_> {
             ApiKey::DescribeAcls => self.describe_acls().into(),
             ApiKey::CreateAcls => self.create_acls().into(),
             ApiKey::DeleteAcls => self.delete_acls().into(),
+            ApiKey::AlterUserScramCredentials => self.alter_users().into(),
+            ApiKey::DescribeUserScramCredentials => self.describe_users().into(),
+            ApiKey::AlterClientQuotas => self.alter_quotas().into(),
+            ApiKey::DescribeClientQuotas => self.describe_quotas().into(),
             ApiKey::AlterPartition
             | ApiKey::Envelope
             | ApiKey::AllocateProducerIds
             | ApiKey::RaftMessages
             | ApiKey::JoinQuorum
             | ApiKey::DrainBroker
+            | ApiKey::ExplainAccess
+            | ApiKey::SaslHandshake
+            | ApiKey::SaslAuthenticate
+            | ApiKey::CreateDelegationToken
+            | ApiKey::RenewDelegationToken
+            | ApiKey::ExpireDelegationToken
+            | ApiKey::DescribeDelegationToken
             | ApiKey::BrokerRegistration
             | ApiKey::BrokerHeartbeat
             | ApiKey::AddPartitionsToTxn
