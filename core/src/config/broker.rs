@@ -11,7 +11,7 @@ use super::error::{ConfigError, ConfigErrors, Refusal, nearest};
 use super::group::check_group_defaults;
 use super::key::{Key, Value};
 use super::layers::{Layers, effective};
-use super::listener::{Listener, parse_listeners};
+use super::listener::{Listener, SecurityProtocol, parse_listeners};
 use super::listener_keys::{self, ListenerKey};
 use super::reader::{Reader, known};
 use super::topic::TopicDefaults;
@@ -68,6 +68,8 @@ pub struct BrokerConfig {
     pub controller_quorum_bootstrap_servers: Vec<Address>,
     /// The listener for the cluster's other nodes: `controller.listener.names`, or else `inter.broker.listener.name`.
     pub inter_broker_listener_name: String,
+    /// `unsafe.allow.unauthenticated.nodes`.
+    pub allows_unauthenticated_nodes: bool,
     /// `controller.quorum.voter.count`.
     pub controller_quorum_voter_count: usize,
     /// `controller.quorum.voter.silence.max.ms`.
@@ -239,6 +241,7 @@ impl BrokerConfig {
             listeners,
             controller_quorum_bootstrap_servers: bootstrap_servers,
             inter_broker_listener_name,
+            allows_unauthenticated_nodes: read.boolean("unsafe.allow.unauthenticated.nodes"),
             log_dir: read.list("log.dirs").concat(),
             log_format: if read.text("log.format") == "json" { LogFormat::Json } else { LogFormat::Text },
             log_level: log_level(&read.text("log.level")),
@@ -300,6 +303,12 @@ impl BrokerConfig {
         self.listeners.iter().find(|listener| listener.name.eq_ignore_ascii_case(&self.inter_broker_listener_name))
     }
 
+    /// Whether the cluster's nodes know each other by keys of their own: their listener speaks SSL, and has no keystore.
+    pub fn has_own_certificates(&self) -> bool {
+        let is_own = |it: &Listener| it.protocol == SecurityProtocol::Ssl && self.tls[&it.name].keystore.is_none();
+        self.internal_listener().is_some_and(is_own)
+    }
+
     /// Whether what comes in on a listener comes from a broker of the cluster.
     pub fn is_internal(&self, listener: usize) -> bool {
         self.listeners[listener].name.eq_ignore_ascii_case(&self.inter_broker_listener_name)
@@ -307,6 +316,7 @@ impl BrokerConfig {
 
     fn refuse_what_cannot_work(&self) -> Result<(), Refusal> {
         self.refuse_roles_that_cannot_work()?;
+        self.refuse_unmet_protocol()?;
         let defaults = self.topic_defaults();
         let topics = defaults.config();
         if topics.max_message_bytes > self.socket_request_max_bytes {
@@ -335,6 +345,20 @@ impl BrokerConfig {
 }
 
 impl BrokerConfig {
+    /// Kafka chooses the brokers' listener by `security.inter.broker.protocol`. Here only its name does, so the key must not deceive.
+    fn refuse_unmet_protocol(&self) -> Result<(), Refusal> {
+        const KEY: &str = "security.inter.broker.protocol";
+        let wished = self.settings.get(KEY).and_then(|name| SecurityProtocol::named(name.trim()));
+        match wished.filter(|wished| *wished != SecurityProtocol::Plaintext).zip(self.internal_listener()) {
+            Some((wished, listener)) if wished != listener.protocol => {
+                let reason =
+                    format!("nodes talk by the listener {}, which speaks {}", listener.name, listener.protocol.name());
+                Err(Refusal::contradiction(KEY, "listener.security.protocol.map", &reason))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn refuse_roles_that_cannot_work(&self) -> Result<(), Refusal> {
         let refuse = |key, reason| Err(Refusal::contradiction("process.roles", key, reason));
         if self.is_broker && self.is_controller {

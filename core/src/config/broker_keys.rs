@@ -3,6 +3,7 @@
 use super::access_keys::ACCESS_KEYS;
 use super::kept_keys::KEPT_KEYS;
 use super::key::{self, Check, Key, Kind};
+use super::listener::SecurityProtocol;
 use super::tls_keys::TLS_KEYS;
 
 const MAX_INT: &str = "2147483647";
@@ -737,8 +738,8 @@ pub const BROKER_KEYS: &[Key] = &[
         "security.inter.broker.protocol",
         Kind::String,
         Some("PLAINTEXT"),
-        Check::Only("PLAINTEXT"),
-        "What brokers speak among themselves.",
+        Check::OneOf(&SecurityProtocol::NAMES),
+        "What brokers speak among themselves. Their listener decides that; a stronger wish here that it does not meet is refused.",
     )
     .internal()
     .read_only(),
@@ -797,6 +798,16 @@ pub const BROKER_KEYS: &[Key] = &[
         Check::Any,
         "The default of the topics' unclean.leader.election.enable.",
     ),
+    Key::new(
+        "unsafe.allow.unauthenticated.nodes",
+        Kind::Boolean,
+        Some("false"),
+        Check::Any,
+        "Whether whoever reaches the listener between nodes may be taken for a node. Without it, a new cluster refuses such a \
+         listener beyond loopback. With it, an SSL listener between nodes also takes and makes connections without TLS, so that a \
+         cluster can move to TLS node by node. Highwater's own key.",
+    )
+    .read_only(),
 ];
 
 /// Other names, and the key that each stands for.

@@ -29,6 +29,8 @@ pub struct TlsConfig {
     pub cipher_suites: Vec<String>,
     /// `ssl.handshake.timeout.ms`.
     pub handshake_timeout: Duration,
+    /// `ssl.certificate.lifetime.ms`.
+    pub certificate_lifetime: Duration,
 }
 
 /// A private key with its certificates.
@@ -130,6 +132,7 @@ impl TlsConfig {
             versions: read.list("ssl.enabled.protocols"),
             cipher_suites: read.list("ssl.cipher.suites"),
             handshake_timeout: Duration::from_millis(read.integer("ssl.handshake.timeout.ms")),
+            certificate_lifetime: Duration::from_millis(read.integer("ssl.certificate.lifetime.ms")),
         })
     }
 }

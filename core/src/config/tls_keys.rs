@@ -15,6 +15,15 @@ const fn store_type(name: &'static str) -> Key {
 
 /// All of them, sorted by name.
 pub const TLS_KEYS: &[Key] = &[
+    Key::new(
+        "ssl.certificate.lifetime.ms",
+        Kind::Long,
+        Some("2592000000"),
+        Check::Between(3_000, 31_536_000_000),
+        "How long the certificate lasts that a listener without a keystore gets from the cluster's authority. It is renewed after a \
+         third of that. Highwater's own key.",
+    )
+    .read_only(),
     free(
         "ssl.cipher.suites",
         Kind::List,
@@ -25,7 +34,7 @@ pub const TLS_KEYS: &[Key] = &[
         Kind::String,
         Some("none"),
         Check::OneOf(&["required", "requested", "none"]),
-        "Whether clients must show a certificate, may, or are not asked. Other nodes always must.",
+        "Whether clients must show a certificate, may, or are not asked. Between nodes with SSL they always must.",
     )
     .read_only(),
     Key::new(
