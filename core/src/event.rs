@@ -2,6 +2,7 @@
 //! them on its timeline.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use highwater_security::Principal;
 use highwater_security::acl::{Operation, ResourceType};
@@ -14,6 +15,7 @@ use crate::gateway::LoginRefusal;
 use crate::group::GroupEvent;
 use crate::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionId, ProducerId};
 use crate::log::Compacted;
+use crate::metadata::Roster;
 use crate::outbox::CloseReason;
 
 /// Something worth knowing.
@@ -28,6 +30,8 @@ pub enum Event {
         /// The new cluster's id.
         cluster_id: String,
     },
+    /// The keys of the cluster's nodes are these now. The driver, which has the connections, lets in no others.
+    Roster(Arc<Roster>),
     /// A node has sent messages for another cluster, or for a node that this one is not. Nothing came of them.
     StrangerRefused {
         /// What it calls itself.

@@ -239,3 +239,12 @@ pub const LOGIN_REQUEST_BYTES_MAX: u32 = 64 * 1024;
 
 /// Refusals of one request that become events.
 pub const REPORTED_REFUSALS_MAX: usize = 10;
+
+/// Nodes that have a key of their cluster: the roster is one record.
+pub const ROSTER_NODES_MAX: usize = 1000;
+
+/// Invitations for new nodes that are open at once.
+pub const INVITATIONS_MAX: usize = 100;
+
+/// How long one of them may last, in milliseconds: a day.
+pub const INVITATION_MS_MAX: i32 = 24 * 3600 * 1000;

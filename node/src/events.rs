@@ -16,6 +16,10 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
         Event::Ready => debug!(log, "shard ready"),
         Event::Left => debug!(log, "other brokers have taken over"),
         Event::ClusterFounded { cluster_id } => info!(log, "founded a new cluster"; "cluster" => cluster_id),
+        Event::Roster(roster) => {
+            let nodes: Vec<i32> = roster.nodes.iter().map(|key| key.node_id).collect();
+            info!(log, "these nodes have keys of the cluster"; "nodes" => ?nodes);
+        }
         Event::StrangerRefused { node, cluster_id } => {
             warn!(log, "messages of a stranger refused"; "node" => node.0, "its_cluster" => cluster_id);
         }

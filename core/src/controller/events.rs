@@ -94,6 +94,7 @@ fn of_record(image: &Image, record: &Record) -> Option<ControllerEvent> {
         | Record::RemoveTopic(_)
         | Record::Config(_)
         | Record::ProducerIds(_)
+        | Record::Roster(_)
         | Record::Feature(_)
         | Record::Credential(_)
         | Record::Acl(_)

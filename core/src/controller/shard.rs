@@ -71,6 +71,8 @@ pub struct ControllerShard<D: Disk> {
     is_silent: bool,
     /// What opening found, to be reported with the first input.
     events: Vec<Event>,
+    /// The version of the roster that the driver has been told.
+    roster_told: i64,
     /// When the node founds its cluster, unless others that hold it call before.
     founding: Option<(Instant, Identity)>,
 }
@@ -194,6 +196,7 @@ impl<D: Disk> ControllerShard<D> {
             stopped: 0,
             is_silent: has_lost_log,
             events,
+            roster_told: 0,
             founding: None,
         };
         shard.found_or_check(now, found, &identity)?;
@@ -353,10 +356,14 @@ impl<D: Disk> ControllerShard<D> {
         &mut self,
         now: Now,
         origin: Origin,
-        request: ControllerRequest,
-        is_forwarded: bool,
+        mut request: ControllerRequest,
+        mut is_forwarded: bool,
         out: &mut Outbox,
     ) -> Result<(), Halt> {
+        // The driver asks this by the listener between nodes, and does not know who is active.
+        if let ControllerRequest::AdmitNode(admission) = &mut request {
+            is_forwarded = std::mem::replace(&mut admission.is_passed_on, true);
+        }
         let refusal = match self.stop {
             StopState::Serving if !is_forwarded || self.host.may_decide() => None,
             StopState::Serving => Some(Refusal::Deposed),
@@ -479,6 +486,11 @@ impl<D: Disk> ControllerShard<D> {
     fn deliver(&mut self, now: Now, out: &mut Outbox) {
         out.events.append(&mut self.events);
         out.events.append(&mut self.host.take_events());
+        // Also before this start is registered: the node may need a connection for that which only the newest roster allows.
+        let roster = self.host.view().roster();
+        if std::mem::replace(&mut self.roster_told, roster.version) != roster.version {
+            out.events.push(Event::Roster(Arc::clone(roster)));
+        }
         let newest = self.image().map(Arc::clone);
         if let Some(image) = newest.filter(|image| self.adoption.announce(image.offset())) {
             let images = self.adoption.shards().map(|shard| (shard, ShardMessage::Image(Arc::clone(&image))));

@@ -114,10 +114,12 @@ fn screen(context: &mut Context<'_>, request: &mut ControllerRequest) -> Result<
         | Asked::UnregisterBroker(_)
         | Asked::AddRaftVoter(_)
         | Asked::RemoveRaftVoter(_)
+        | Asked::InviteNode(_)
         | Asked::DrainBroker(_) => Operation::Alter,
         Asked::AlterPartition(_)
         | Asked::BrokerRegistration(_)
         | Asked::BrokerHeartbeat(_)
+        | Asked::AdmitNode(_)
         | Asked::AllocateProducerIds(_) => Operation::ClusterAction,
     };
     context.require(operation, Resource::CLUSTER)?;

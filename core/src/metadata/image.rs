@@ -19,11 +19,11 @@ use std::sync::Arc;
 use highwater_security::acl::Authorizer;
 use rpds::RedBlackTreeMapSync as Map;
 
-use super::is_internal;
 use super::record::{
     BrokerChangeRecord, BrokerRecord, ClusterRecord, ConfigOwner, ConfigRecord, FeatureRecord, PartitionRecord,
     ProducerIdsRecord, Record, RemoveTopicRecord, TopicRecord,
 };
+use super::{Roster, is_internal};
 use crate::config::{
     BrokerConfig, CleanerConfig, Configs, Layers, MemberTimes, TopicConfig, TopicDefaults, Value, resolve_group,
     topic_key,
@@ -49,6 +49,7 @@ pub struct Image {
     features: Map<Arc<str>, i32>,
     next_producer_id: i64,
     access: Arc<Access>,
+    roster: Arc<Roster>,
     broker: Arc<BrokerConfig>,
     topic_defaults: Arc<TopicDefaults>,
 }
@@ -91,6 +92,7 @@ impl Image {
             features: Map::new_sync(),
             next_producer_id: 0,
             access: Arc::default(),
+            roster: Arc::default(),
             broker,
             topic_defaults,
         }
@@ -109,6 +111,11 @@ impl Image {
     /// The member of the quorum that has founded the cluster, if that is known. It tells apart clusters that have one id.
     pub fn founder(&self) -> Option<RaftId> {
         self.founder
+    }
+
+    /// The keys of the nodes, and the open invitations.
+    pub fn roster(&self) -> &Arc<Roster> {
+        &self.roster
     }
 
     /// How this broker was started.
@@ -286,6 +293,9 @@ impl Image {
             records.extend(partitions.map(Record::Partition));
             records.extend(config_records(ConfigOwner::Topic(topic.id.into()), &topic.configs));
         }
+        if self.roster.version > 0 {
+            records.push(Record::Roster(self.roster.as_ref().clone()));
+        }
         if self.next_producer_id > 0 {
             let next_producer_id = self.next_producer_id;
             records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next_producer_id }));
@@ -331,6 +341,7 @@ impl Image {
             Record::Partition(record) => self.apply_partition(record),
             Record::RemoveTopic(record) => self.apply_remove_topic(record),
             Record::Config(record) => self.apply_config(record),
+            Record::Roster(roster) => self.roster = Arc::new(roster.clone()),
             Record::ProducerIds(record) => self.next_producer_id = record.next_producer_id,
             Record::Credential(record) => Arc::make_mut(&mut self.access).apply_credential(record),
             Record::Acl(record) => Arc::make_mut(&mut self.access).apply_acl(record),

@@ -8,12 +8,14 @@ pub mod features;
 mod image;
 pub mod quota;
 pub mod record;
+mod roster;
 
 use crate::ids::{PartitionId, PartitionIndex, TopicId};
 
 pub use coordinators::{coordinator_index, coordinator_partition, coordinator_topics};
 pub use image::{Access, Broker, Image, Partition, Topic};
 pub use record::Endpoint;
+pub use roster::{Invitation, NodeKey, Roster};
 
 /// The name by which tools ask for the metadata log.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";

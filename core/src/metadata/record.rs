@@ -10,6 +10,7 @@ use bytes::Bytes;
 use prost::Message;
 
 pub use self::access::{AclRecord, CredentialKeys, CredentialRecord, QuotaRecord, Token, TokenRecord};
+use super::Roster;
 use crate::client::Address;
 use crate::ids::{Incarnation, TopicId};
 use crate::replicated::{LogRecord, RecordError};
@@ -59,6 +60,9 @@ pub enum Record {
     /// A quota has a value, or none any more.
     #[prost(message, tag = "14")]
     Quota(QuotaRecord),
+    /// The keys of the nodes and the open invitations are these.
+    #[prost(message, tag = "20")]
+    Roster(Roster),
 }
 
 /// The founding of the cluster.
@@ -332,7 +336,7 @@ impl From<Id> for Incarnation {
 /// A record on its way to the log or back.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Envelope {
-    #[prost(oneof = "Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
+    #[prost(oneof = "Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 20")]
     record: Option<Record>,
 }
 

@@ -43,6 +43,7 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Told> {
         }
         CoreEvent::Left => note("others have taken over".to_owned(), None),
         CoreEvent::ClusterFounded { .. } => note("founds the cluster".to_owned(), None),
+        CoreEvent::Roster(roster) => note(format!("knows the keys of {} nodes", roster.nodes.len()), None),
         CoreEvent::StrangerRefused { node, .. } => note(format!("refuses node {node}, a stranger"), None),
         CoreEvent::DiskHangs { .. } => note("notices that its disk hangs".to_owned(), None),
         CoreEvent::DiskAnswers => note("notices that its disk answers again".to_owned(), None),

@@ -356,6 +356,7 @@ impl World {
             CoreEvent::ReplicaStartedOver { .. } => self.outcome.branch("replica started over"),
             CoreEvent::ReplicationFailed { .. } => self.outcome.branch("replication failed"),
             CoreEvent::IsrChanged { .. } => self.outcome.branch("ISR changed"),
+            CoreEvent::Roster(_) => self.outcome.branch("roster changed"),
             CoreEvent::StrangerRefused { .. } => self.outcome.branch("stranger refused"),
             CoreEvent::Left => {
                 self.judge_leaving(index);

@@ -200,6 +200,8 @@ impl Draw<'_> {
             | ApiKey::JoinQuorum
             | ApiKey::DrainBroker
             | ApiKey::ExplainAccess
+            | ApiKey::InviteNode
+            | ApiKey::AdmitNode
             | ApiKey::SaslHandshake
             | ApiKey::SaslAuthenticate
             | ApiKey::CreateDelegationToken

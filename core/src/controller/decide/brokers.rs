@@ -9,6 +9,7 @@ use highwater_wire::unregister_broker::{UnregisterBrokerRequest, UnregisterBroke
 use super::draft::Draft;
 use super::features;
 use super::liveness::{Liveness, Soft, deadline, doubtful_deadline};
+use super::roster;
 use super::transition::settle;
 use crate::controller::error::ApiError;
 use crate::ids::{BrokerId, Offset};
@@ -91,11 +92,19 @@ pub(super) fn apply_change(draft: &mut Draft, changed: BrokerChangeRecord) {
     settle(draft, |_, partition| partition.replicas.contains(&broker), |transition| transition);
 }
 
-/// Decides an UnregisterBroker request. What the broker has had of its partitions counts as lost.
-pub(super) fn decide_unregister(draft: &mut Draft, request: &UnregisterBrokerRequest) -> UnregisterBrokerResponse {
+/// Decides an UnregisterBroker request. What the broker has had of its partitions counts as lost, and its key is revoked.
+pub(super) fn decide_unregister(
+    draft: &mut Draft,
+    now_ms: i64,
+    request: &UnregisterBrokerRequest,
+) -> UnregisterBrokerResponse {
     let id = BrokerId(request.broker_id);
     if let Err(error) = check_unregister(draft.image(), id) {
         return refuse_unregister(&error);
+    }
+    roster::revoke(draft, now_ms, id);
+    if draft.image().broker(id).is_none() {
+        return UnregisterBrokerResponse::default();
     }
     if !planted::is(Bug::ForgottenBrokerEligible) {
         settle(draft, |_, partition| partition.replicas.contains(&id), |transition| transition.without(id));
@@ -107,6 +116,8 @@ pub(super) fn decide_unregister(draft: &mut Draft, request: &UnregisterBrokerReq
 /// Whether a broker can be forgotten.
 pub(in crate::controller) fn check_unregister(image: &Image, id: BrokerId) -> Result<(), ApiError> {
     match image.broker(id) {
+        // It is only a controller, or has never started.
+        None if roster::knows(image, id) => Ok(()),
         None => Err(ApiError::new(ErrorCode::BrokerIdNotRegistered, format!("no broker {id} is registered"))),
         Some(broker) if !broker.is_fenced => {
             Err(ApiError::new(ErrorCode::InvalidRequest, format!("broker {id} is running; stop it first")))

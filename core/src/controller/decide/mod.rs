@@ -15,6 +15,7 @@ mod placement;
 mod quotas;
 mod reassignment;
 mod registration;
+mod roster;
 mod tokens;
 mod topics;
 mod transition;
@@ -230,7 +231,11 @@ impl Controller {
             Asked::DescribeQuorum(_) | Asked::AddRaftVoter(_) | Asked::RemoveRaftVoter(_) => {
                 refuse_request(request, &ErrorCode::NotController.into())
             }
-            Asked::UnregisterBroker(request) => Answer::UnregisterBroker(brokers::decide_unregister(draft, request)),
+            Asked::UnregisterBroker(request) => {
+                Answer::UnregisterBroker(brokers::decide_unregister(draft, wall.0, request))
+            }
+            Asked::InviteNode(request) => Answer::InviteNode(roster::decide_invite(draft, wall.0, request)),
+            Asked::AdmitNode(request) => Answer::AdmitNode(roster::decide_admit(draft, wall.0, request)),
             Asked::UpdateFeatures(request) => Answer::UpdateFeatures(features::decide_update(draft, request)),
             Asked::DrainBroker(request) => Answer::DrainBroker(drain::decide_drain(draft, request)),
             Asked::CreateAcls(request) => Answer::CreateAcls(acls::decide_create(draft, request)),
@@ -289,6 +294,8 @@ pub(crate) fn refuse_request(request: &ControllerRequest, error: &ApiError) -> C
         }
         Asked::RenewDelegationToken(_) => Answer::RenewDelegationToken(tokens::refuse_renew(error.code)),
         Asked::ExpireDelegationToken(_) => Answer::ExpireDelegationToken(tokens::refuse_expire(error.code)),
+        Asked::InviteNode(_) => Answer::InviteNode(roster::refuse_invite(error)),
+        Asked::AdmitNode(_) => Answer::AdmitNode(roster::refuse_admit(error)),
     }
 }
 

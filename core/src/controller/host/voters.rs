@@ -108,14 +108,18 @@ impl QuorumHost {
         if is_refused || removed.is_empty() {
             return Ok(false);
         }
-        let error = match self.propose_members(disk, now, &removed)? {
-            Ok(()) => return Ok(false),
-            Err(MemberChangeError::LastVoter) => {
-                let message =
-                    format!("broker {broker} has the only vote of the cluster; give another one a vote first");
-                ApiError::new(ErrorCode::InvalidRequest, message)
+        // No fence tells whether a node runs that is no broker.
+        let is_heard = |member: &Member| self.hears_of(member.id(), now);
+        let runs =
+            self.machine.image().broker(broker).is_none() && self.quorum.members().of_broker(broker).any(is_heard);
+        let invalid = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
+        let error = match (!runs).then(|| self.propose_members(disk, now, &removed)).transpose()? {
+            None => invalid(format!("node {broker} is running; stop it first")),
+            Some(Ok(())) => return Ok(false),
+            Some(Err(MemberChangeError::LastVoter)) => {
+                invalid(format!("broker {broker} has the only vote of the cluster; give another one a vote first"))
             }
-            Err(error) => error.into(),
+            Some(Err(error)) => error.into(),
         };
         let response = ControllerResponse::UnregisterBroker(refuse_unregister(&error));
         self.released.push((origin, response));

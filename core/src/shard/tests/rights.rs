@@ -58,9 +58,9 @@ fn refusals(api: ApiKey, version: i16) -> &'static [ErrorCode] {
         DescribeUserScramCredentials | AlterUserScramCredentials | UpdateFeatures | UnregisterBroker | DrainBroker => {
             &[CLUSTER]
         }
-        DescribeQuorum | AddRaftVoter | RemoveRaftVoter => &[CLUSTER],
+        DescribeQuorum | AddRaftVoter | RemoveRaftVoter | InviteNode => &[CLUSTER],
         AlterPartition | Envelope | BrokerRegistration | BrokerHeartbeat | AllocateProducerIds | RaftMessages
-        | JoinQuorum => {
+        | JoinQuorum | AdmitNode => {
             unreachable!("only nodes are served {api}")
         }
     }
