@@ -27,7 +27,8 @@ def ip(*words, check=True):
 class Network:
     """Bridges, links and namespaces, named after this process."""
 
-    def __init__(self):
+    def __init__(self, nodes=NODES):
+        self.nodes = nodes
         self.name = f"hw{os.getpid() % 100000}"
         third = os.getpid() % 120
         self.subnet = {"i": f"10.213.{third}", "o": f"10.213.{third + 120}"}
@@ -43,7 +44,7 @@ class Network:
             ip("link", "add", f"{self.name}{side}", "type", "bridge")
             ip("link", "set", f"{self.name}{side}", "up")
         ip("address", "add", f"{self.subnet['o']}.254/24", "dev", f"{self.name}o")
-        for node in NODES:
+        for node in self.nodes:
             ip("netns", "add", self.namespace(node))
             self.inside(node, "link", "set", "lo", "up")
             for side in "io":
@@ -54,10 +55,10 @@ class Network:
                 self.inside(node, "link", "set", f"eth{side}", "up")
 
     def down(self):
-        for node in NODES:
+        for node in self.nodes:
             ip("netns", "delete", self.namespace(node), check=False)
         for side in "io":
-            for node in NODES:
+            for node in self.nodes:
                 ip("link", "delete", f"{self.name}{side}{node}", check=False)
             ip("link", "delete", f"{self.name}{side}", check=False)
 
@@ -113,7 +114,8 @@ class NetCluster:
         joins = [f'controller.quorum.bootstrap.servers = "{self.net.address("i", 1)}:9093"'] if node > 1 else []
         lines = [f"node.id = {node}", f'cluster.id = "{CLUSTER_ID}"', f'log.dirs = "{self.dir}/{node}"',
                  f'listeners = "PLAINTEXT://0.0.0.0:9092,INTERNAL://{self.net.address("i", node)}:9093"',
-                 f'advertised.listeners = "PLAINTEXT://{self.net.address("o", node)}:9092"', *joins]
+                 f'advertised.listeners = "PLAINTEXT://{self.net.address("o", node)}:9092"', *joins,
+                 "unsafe.allow.unauthenticated.nodes = true"]
         with open(f"{self.dir}/{node}.toml", "w") as file:
             file.write("\n".join(lines) + "\n")
 

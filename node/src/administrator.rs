@@ -24,15 +24,18 @@ pub const FILE: &str = "admin.properties";
 const USER: &str = "admin";
 
 /// Gives the configuration of a node that may found a cluster its administrator, and writes the file if the directory is new.
+/// `authority` is the certificate of the cluster's own authority, as PEM.
 ///
 /// # Errors
 /// The file cannot be written.
-pub fn prepare(config: &mut BrokerConfig, directory: &Path, log: &Logger) -> io::Result<()> {
+pub fn prepare(config: &mut BrokerConfig, directory: &Path, authority: Option<&str>, log: &Logger) -> io::Result<()> {
     let is_founder = config.controller_quorum_bootstrap_servers.is_empty();
     let Some((listener, mechanism)) = entrance(config).filter(|_| is_founder) else { return Ok(()) };
     let (path, mut nonces) = (directory.join(FILE), Nonces::new(&entropy::seed::<32>()?));
     if !path.exists() && !directory.join(META_FILE).exists() {
-        write(directory, &text(listener, mechanism, &nonces.draw().into()))?;
+        let has_no_keystore = config.tls.get(&listener.name).is_some_and(|tls| tls.keystore.is_none());
+        let trust = authority.filter(|_| has_no_keystore).map(trust).unwrap_or_default();
+        write(directory, &(text(listener, mechanism, &nonces.draw().into()) + &trust))?;
         info!(log, "the first administrator of a new cluster logs in with --config {}", path.display());
     }
     // Once the cluster is founded, its operator may change the file or take it away.
@@ -65,6 +68,12 @@ fn text(listener: &Listener, mechanism: Mechanism, password: &Secret) -> String 
         listener.protocol.name(),
         password.expose(),
     )
+}
+
+/// The certificate stands in the file itself, so that a copy of the file works on any machine.
+fn trust(authority: &str) -> String {
+    let continued = authority.lines().collect::<Vec<_>>().join("\\n\\\n  ");
+    format!("ssl.truststore.type=PEM\nssl.truststore.certificates={continued}\n")
 }
 
 /// Writes all of the file or nothing, for its owner alone. The same goes for the directory, whose metadata will hold credentials.

@@ -4,11 +4,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use highwater_security::Secret;
 
 use crate::cli;
 use crate::exit;
 use crate::serve;
 use crate::status::{self, StatusArgs};
+use crate::tls::cluster::{MalformedToken, Token};
 
 /// A message broker that speaks Kafka's protocol.
 #[derive(Debug, Parser)]
@@ -49,6 +51,26 @@ pub struct ServeArgs {
     /// A configuration key, stronger than the environment and the file; may be given several times.
     #[arg(long, value_name = "KEY=VALUE")]
     pub set: Vec<String>,
+    /// Encrypt and authenticate everything: SASL_SSL with ACLs for clients, on port 9092 of every address unless --listen says
+    /// otherwise, and SSL between nodes on the next port.
+    #[arg(long, help_heading = "Security")]
+    pub secure: bool,
+    /// Encrypt and authenticate what nodes say to each other, and leave clients as they are.
+    #[arg(long, conflicts_with = "secure", help_heading = "Security")]
+    pub secure_nodes: bool,
+    /// Be a node of the cluster whose `highwater cluster invite` has printed this token. Keep the flag for later starts.
+    #[arg(long, value_name = "TOKEN", env = "HIGHWATER_JOIN", hide_env_values = true, help_heading = "Security")]
+    pub join: Option<Secret>,
+}
+
+impl ServeArgs {
+    /// What `--join` says. The parser of flags would quote a token that it refuses.
+    ///
+    /// # Errors
+    /// It is no token.
+    pub fn token(&self) -> Result<Option<Token>, MalformedToken> {
+        self.join.as_ref().map(Token::parse).transpose()
+    }
 }
 
 /// Runs the process from its command line to its exit code.

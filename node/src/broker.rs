@@ -173,6 +173,9 @@ impl Broker {
         self.reach(|progress| progress.opened == 1 + shards).await?;
         let config = Arc::clone(&setup.config);
         self.accept(setup, |bound| config.is_internal(bound.listener)).map_err(Failure::Io)?;
+        if let Some(desk) = setup.tls.desk() {
+            tokio::task::spawn_local(Arc::clone(desk).admit_first(setup.log.clone()));
+        }
         self.reach(|progress| progress.ready == shards).await
     }
 

@@ -7,6 +7,9 @@ use std::io::{self, Read as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
+use highwater_core::controller::META_FILE;
+use highwater_core::ids::BrokerId;
+
 use crate::disk::SCRATCH_DIRECTORY;
 
 const LOCK_FILE: &str = ".lock";
@@ -61,6 +64,13 @@ impl DataDir {
     /// The directory's absolute path.
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// The cluster and the node that have used it; none if it is new. The core checks that file when it opens.
+    pub fn owner(&self) -> Option<(String, BrokerId)> {
+        let text = fs::read_to_string(self.path.join(META_FILE)).ok()?;
+        let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key));
+        Some((value("cluster.id=")?.to_owned(), BrokerId(value("node.id=")?.parse().ok()?)))
     }
 }
 

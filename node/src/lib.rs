@@ -26,6 +26,7 @@ pub mod disk_watch;
 pub mod entropy;
 pub mod events;
 pub mod exit;
+pub mod exposure;
 pub mod host;
 #[cfg(not(madsim))]
 pub mod http;

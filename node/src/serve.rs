@@ -21,10 +21,12 @@ use crate::data_dir::DataDir;
 use crate::disk::DataDirectory;
 use crate::entropy;
 use crate::exit::Exit;
+use crate::exposure;
 use crate::host;
 use crate::listeners;
 use crate::logging;
 use crate::tls::Tls;
+use crate::tls::cluster::{self, Files, Token};
 use highwater_client::Clock;
 
 /// Runs a broker until it is asked to stop or must.
@@ -41,7 +43,7 @@ pub fn run(args: &ServeArgs) -> Exit {
     if !without_effect.is_empty() {
         info!(log, "these configuration keys are Kafka's and have no effect here: {}", without_effect.join(", "));
     }
-    match prepare(config, &log) {
+    match prepare(config, args, &log) {
         Ok((setup, _locked)) => start(setup),
         Err(reason) => {
             slog::crit!(log, "cannot start: {}", reason);
@@ -50,13 +52,19 @@ pub fn run(args: &ServeArgs) -> Exit {
     }
 }
 
-/// Takes what a broker needs from the machine: its directory, its addresses, enough descriptors.
-fn prepare(mut config: BrokerConfig, log: &Logger) -> Result<(Setup, DataDir), Box<dyn std::error::Error>> {
+/// Takes what a broker needs from the machine: its directory, its addresses, its certificates, enough descriptors.
+fn prepare(
+    mut config: BrokerConfig,
+    args: &ServeArgs,
+    log: &Logger,
+) -> Result<(Setup, DataDir), Box<dyn std::error::Error>> {
     let directory = DataDir::open(Path::new(&config.log_dir))?;
+    exposure::narrow(&mut config, log);
     let bound = listeners::bind(&mut config.listeners)?;
-    let (tls, watch) = Tls::load(&config, log)?;
-    watch.start()?;
-    administrator::prepare(&mut config, directory.path(), log)
+    exposure::check(&config, &directory, &bound, log)?;
+    let tls = open_tls(&config, &directory, args.token()?, log)?;
+    let authority = Files::of(directory.path()).authority_certificate()?;
+    administrator::prepare(&mut config, directory.path(), authority.as_deref(), log)
         .map_err(|error| format!("cannot write {} into the data directory: {error}", administrator::FILE))?;
     raise_descriptor_limit(log);
     warn_of_unreachable(config.listeners.clone(), log.clone());
@@ -74,6 +82,23 @@ fn prepare(mut config: BrokerConfig, log: &Logger) -> Result<(Setup, DataDir), B
         log: log.clone(),
     };
     Ok((setup, directory))
+}
+
+/// Comes after all else that may refuse the start: it uses the token up.
+fn open_tls(
+    config: &BrokerConfig,
+    directory: &DataDir,
+    token: Option<Token>,
+    log: &Logger,
+) -> Result<Tls, Box<dyn std::error::Error>> {
+    let files = Files::of(directory.path());
+    exposure::check_token(config, directory, token.as_ref())?;
+    if let Some((token, internal)) = token.zip(config.internal_listener()) {
+        host::block_on(cluster::join(&token, &files, &config.tls[&internal.name], log))??;
+    }
+    let (tls, watch) = Tls::load(config, &files, log)?;
+    watch.start()?;
+    Ok(tls)
 }
 
 fn start(setup: Setup) -> Exit {

@@ -89,6 +89,7 @@ impl Cluster {
         format!(
             "node.id = {}\ncluster.id = \"{CLUSTER_ID}\"\nlog.dirs = {data:?}\n\
              listeners = \"PLAINTEXT://{outside},INTERNAL://{inside}\"\n{joins}\
+             unsafe.allow.unauthenticated.nodes = true\n\
              log.format = \"json\"\nlog.level = \"debug\"\n",
             broker + 1
         )

@@ -65,7 +65,7 @@ pub enum Command {
     /// Limit how much of each broker a user, a client id or an address may use.
     #[command(subcommand)]
     Quota(quota::Command),
-    /// Look at the brokers, or run a whole cluster on this machine.
+    /// Look at the brokers, invite one, or run a whole cluster on this machine.
     #[command(subcommand)]
     Cluster(cluster::Command),
     /// Empty brokers and forget them.

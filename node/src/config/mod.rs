@@ -6,19 +6,22 @@
 
 mod file;
 pub(crate) mod properties;
+mod secure;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
 
 use highwater_core::config::{BrokerConfig, ConfigErrors};
 
+use self::secure::Securing;
 use crate::args::ServeArgs;
 use crate::text::TextError;
+use crate::tls::cluster::MalformedToken;
 
 /// What a broker's environment variables begin with.
 const PREFIX: &str = "HIGHWATER_";
 /// Variables with the prefix that are not configuration of a broker.
-const FOREIGN: &[&str] = &["HIGHWATER_BOOTSTRAP", "HIGHWATER_CLIENT_CONFIG"];
+const FOREIGN: &[&str] = &["HIGHWATER_BOOTSTRAP", "HIGHWATER_CLIENT_CONFIG", "HIGHWATER_JOIN"];
 
 /// Why there is no configuration to start with.
 #[derive(Debug, thiserror::Error)]
@@ -55,6 +58,12 @@ pub enum LoadError {
     /// A path or value that is not text.
     #[error("{0} is not valid UTF-8")]
     NotText(String),
+    /// `--join` has no token.
+    #[error(transparent)]
+    Token(#[from] MalformedToken),
+    /// A key takes back what `--secure` promises.
+    #[error("--secure is given, but {0}; --secure-nodes secures only what nodes say to each other")]
+    NotSecure(String),
     /// Keys or values are refused.
     #[error(transparent)]
     Refused(#[from] ConfigErrors),
@@ -81,9 +90,18 @@ pub fn load(
         None => Vec::new(),
     };
     pairs.extend(environment_pairs(environment)?);
-    pairs.extend(flag_pairs(args)?);
+    let securing = Securing::of(args)?;
+    let has_logins = securing.as_ref().is_some_and(|securing| securing.has_logins);
+    pairs.extend(flag_pairs(args, if has_logins { "SASL_SSL" } else { "PLAINTEXT" })?);
+    if let Some(securing) = securing {
+        pairs = securing.surround(pairs);
+    }
     let pairs = pairs.iter().map(|pair| (pair.key.as_str(), unquoted(&pair.value), pair.source.as_str()));
-    Ok(BrokerConfig::from_pairs(pairs)?)
+    let config = BrokerConfig::from_pairs(pairs)?;
+    if args.secure {
+        secure::check_promise(&config)?;
+    }
+    Ok(config)
 }
 
 /// A value without the quotes that stay around it where a format knows none: in Kafka's files, in `--env-file` of containers.
@@ -91,7 +109,7 @@ fn unquoted(value: &str) -> &str {
     value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value)
 }
 
-fn flag_pairs(args: &ServeArgs) -> Result<Vec<Pair>, LoadError> {
+fn flag_pairs(args: &ServeArgs, protocol: &str) -> Result<Vec<Pair>, LoadError> {
     let mut pairs = Vec::new();
     for set in &args.set {
         let (key, value) = set.split_once('=').ok_or_else(|| LoadError::NotAPair(set.clone()))?;
@@ -102,15 +120,15 @@ fn flag_pairs(args: &ServeArgs) -> Result<Vec<Pair>, LoadError> {
         pairs.push(Pair { key: "log.dirs".to_owned(), value: value.to_owned(), source: "--data".to_owned() });
     }
     if !args.listen.is_empty() {
-        let value = args.listen.iter().map(|address| listener(address)).collect::<Vec<_>>().join(",");
+        let value = args.listen.iter().map(|address| listener(address, protocol)).collect::<Vec<_>>().join(",");
         pairs.push(Pair { key: "listeners".to_owned(), value, source: "--listen".to_owned() });
     }
     Ok(pairs)
 }
 
 /// `HOST:PORT`, or a whole `NAME://HOST:PORT`.
-fn listener(address: &str) -> String {
-    if address.contains("://") { address.to_owned() } else { format!("PLAINTEXT://{address}") }
+fn listener(address: &str, protocol: &str) -> String {
+    if address.contains("://") { address.to_owned() } else { format!("{protocol}://{address}") }
 }
 
 fn environment_pairs(variables: impl Iterator<Item = (OsString, OsString)>) -> Result<Vec<Pair>, LoadError> {

@@ -7,6 +7,7 @@ use highwater_core::outbox::{CloseReason, Flow, Reply};
 use tokio::time::Instant;
 
 use super::writer::Writer;
+use crate::tls::cluster::Pass;
 
 /// One connection, as its shard's loop sees it.
 #[derive(Debug)]
@@ -21,6 +22,8 @@ pub struct Link {
     /// Since when a large frame in progress has had room reserved.
     pub(super) large_frame_since: Cell<Option<Instant>>,
     task: RefCell<Option<Waker>>,
+    /// What a node with a key of the cluster has come in by.
+    pass: Option<Pass>,
 }
 
 /// Why a connection ends although its client did not end it.
@@ -35,11 +38,14 @@ pub enum Closing {
     /// Others wait for the room that its unfinished request holds.
     #[error("a large request arrives too slowly while others wait for its memory")]
     Slow,
+    /// It is that of a node whose key has left the roster.
+    #[error("the node was forgotten")]
+    Revoked,
 }
 
 impl Link {
     /// A connection on which nothing has happened yet.
-    pub fn new(is_in: bool) -> Self {
+    pub fn new(is_in: bool, pass: Option<Pass>) -> Self {
         Self {
             writer: RefCell::default(),
             paused: Cell::new(false),
@@ -48,6 +54,7 @@ impl Link {
             active_at: Cell::new(Instant::now()),
             large_frame_since: Cell::new(None),
             task: RefCell::new(None),
+            pass,
         }
     }
 
@@ -81,6 +88,13 @@ impl Link {
     pub fn close_if_slow_since(&self, limit: Instant) {
         if self.large_frame_since.get().is_some_and(|since| since < limit) {
             self.close_now(Closing::Slow);
+        }
+    }
+
+    /// Closes the connection if it is that of a node which is none any more.
+    pub fn close_if_revoked(&self) {
+        if self.pass.as_ref().is_some_and(|pass| !pass.is_valid()) {
+            self.close_now(Closing::Revoked);
         }
     }
 

@@ -21,6 +21,7 @@ use std::io;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
+use bytes::BytesMut;
 use highwater_core::gateway::{FrameError, FrameReader};
 use highwater_core::ids::ConnectionId;
 use highwater_core::outbox::ConnectionInput;
@@ -28,7 +29,7 @@ use tokio::time::Instant;
 
 pub use self::budget::FrameBudget;
 use self::budget::{Reservation, SMALL_FRAME_BYTES};
-pub use self::handshake::{Greeted, HandshakeError, shake_hands};
+pub use self::handshake::{Greeted, HandshakeError, Shaken, shake_hands};
 pub use self::link::{Closing, Link};
 pub use self::stream::Stream;
 use crate::host::SendError;
@@ -96,9 +97,14 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Serves the connection until it ends, and says how.
-    pub async fn run(mut self) -> Ended {
-        let ended = poll_fn(|cx| self.poll(cx)).await;
+    /// Serves the connection, of which `first` was read already, until it ends, and says how.
+    pub async fn run(mut self, first: BytesMut) -> Ended {
+        let taken = self.take(&first);
+        drop(first);
+        let ended = match taken {
+            Ok(()) => poll_fn(|cx| self.poll(cx)).await,
+            Err(error) => error.into(),
+        };
         self.frames.push(self.id, ConnectionInput::Closed);
         ended
     }
@@ -181,12 +187,17 @@ impl Connection {
             }
             return Poll::Ready(if read == 0 { Err(Ended::ByClient) } else { Ok(read) });
         }
-        let mut scratch = self.scratch.borrow_mut();
+        let scratch = Rc::clone(&self.scratch);
+        let mut scratch = scratch.borrow_mut();
         let read = ready!(self.stream.poll_read(cx, &mut scratch))?;
-        let mut rest = &scratch[..read];
-        while let Some(frame) = self.reader.next(&mut rest)? {
+        self.take(&scratch[..read])?;
+        Poll::Ready(if read == 0 { Err(Ended::ByClient) } else { Ok(read) })
+    }
+
+    fn take(&mut self, mut bytes: &[u8]) -> Result<(), FrameError> {
+        while let Some(frame) = self.reader.next(&mut bytes)? {
             self.frames.push(self.id, ConnectionInput::Frame(frame));
         }
-        Poll::Ready(if read == 0 { Err(Ended::ByClient) } else { Ok(read) })
+        Ok(())
     }
 }

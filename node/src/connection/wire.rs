@@ -29,6 +29,11 @@ impl Wire {
         Self { socket, ahead: BytesMut::new(), has_more: false }
     }
 
+    /// The socket, and what was read ahead of it.
+    pub fn into_parts(self) -> (Socket, BytesMut) {
+        (self.socket, self.ahead)
+    }
+
     /// The bytes that come next, without taking them; none at the end of the stream.
     pub fn poll_ahead(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<&[u8]>> {
         if self.ahead.is_empty() {

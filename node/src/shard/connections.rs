@@ -2,11 +2,13 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
+use std::fmt::Display;
 use std::io;
 use std::net::IpAddr;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use bytes::BytesMut;
 use highwater_core::gateway::{FrameError, FrameReader};
 use highwater_core::ids::ConnectionId;
 use highwater_core::outbox::{ConnectionInput, Flow, Halt, Reply};
@@ -16,11 +18,13 @@ use tokio::time::Instant;
 
 use super::frames::FrameQueue;
 use super::inbox::Accepted;
-use crate::connection::{self, Connection, Ended, FrameBudget, Greeted, HandshakeError, Link, Scratch};
+use crate::connection::{
+    self, Closing, Connection, Ended, FrameBudget, Greeted, HandshakeError, Link, Scratch, Shaken,
+};
 use crate::host::{SendError, Socket};
 use crate::limits::ConnectionPermit;
 use crate::repeats::Repeats;
-use crate::tls::Tls;
+use crate::tls::{ListenerTls, Tls};
 
 /// How connections are served.
 #[derive(Clone, Debug)]
@@ -96,21 +100,15 @@ impl Connections {
             Err(error) => return debug!(log, "connection lost before it was served"; "reason" => %error),
         };
         let arrival = Arrival { id, listener, peer, permit, log };
-        let Some(tls) = self.config.tls.listener(listener).cloned() else {
-            return self.serve(arrival, Greeted::plain(socket));
-        };
-        let connections = self.clone();
-        tokio::task::spawn_local(async move {
-            match connection::shake_hands(socket, &tls).await {
-                Ok(greeted) => connections.serve(arrival, greeted),
-                Err(error) => connections.report(&arrival, &error),
-            }
-        });
+        match self.config.tls.listener(listener) {
+            Some(tls) => drop(tokio::task::spawn_local(self.clone().greet(arrival, socket, tls.clone()))),
+            None => self.serve(arrival, Greeted::plain(socket, BytesMut::new())),
+        }
     }
 
-    fn serve(&self, arrival: Arrival, Greeted { stream, certificate }: Greeted) {
+    fn serve(&self, arrival: Arrival, Greeted { stream, first, certificate, pass }: Greeted) {
         let Arrival { id, listener, peer, permit, log } = arrival;
-        let link = Rc::new(Link::new(!self.config.has_sasl[listener]));
+        let link = Rc::new(Link::new(!self.config.has_sasl[listener], pass));
         self.open.links.borrow_mut().insert(id, Rc::clone(&link));
         self.frames.push(id, ConnectionInput::Opened { listener, peer, certificate });
         let connection = Connection {
@@ -126,11 +124,12 @@ impl Connections {
         };
         let table = Rc::clone(&self.open);
         tokio::task::spawn_local(async move {
-            let ended = connection.run().await;
+            let ended = connection.run(first).await;
             table.links.borrow_mut().remove(&id);
             table.closed.notify_one();
             match ended {
                 Ended::BadFrame(error) => info!(log, "connection closed"; "reason" => explain(error)),
+                Ended::Here(Closing::Revoked) => info!(log, "connection closed"; "reason" => %ended),
                 Ended::Send(SendError::File(error)) => drop(table.failure.borrow_mut().get_or_insert(error)),
                 Ended::ByClient | Ended::Here(_) | Ended::Io(_) | Ended::Send(SendError::Socket(_)) => {
                     debug!(log, "connection ended"; "reason" => %ended);
@@ -139,12 +138,22 @@ impl Connections {
         });
     }
 
-    fn report(&self, Arrival { peer, log, .. }: &Arrival, error: &HandshakeError) {
-        if matches!(error, HandshakeError::Silent) {
-            return debug!(log, "connection ended"; "reason" => %error);
+    async fn greet(self, arrival: Arrival, socket: Socket, tls: ListenerTls) {
+        let failed = if tls.desk.is_some() { "machine refused by the nodes" } else { "TLS handshake failed" };
+        match connection::shake_hands(socket, &tls).await {
+            Ok(Shaken::Served(greeted)) => self.serve(arrival, greeted),
+            Ok(Shaken::Applicant { stream, public_key, desk }) => match desk.hear(stream, &public_key).await {
+                Ok(node) => info!(arrival.log, "machine let in by its token"; "node" => node.0),
+                Err(error) => self.report(&arrival, failed, &error),
+            },
+            Err(error @ HandshakeError::Silent) => debug!(arrival.log, "connection ended"; "reason" => %error),
+            Err(error) => self.report(&arrival, failed, &error),
         }
-        if let Some(left_out) = self.open.refusals.count(Instant::now(), format!("{peer} {error}")) {
-            warn!(log, "TLS handshake failed"; "reason" => %error, "left_out" => left_out);
+    }
+
+    fn report(&self, Arrival { peer, log, .. }: &Arrival, what: &str, reason: &dyn Display) {
+        if let Some(left_out) = self.open.refusals.count(Instant::now(), format!("{peer} {reason}")) {
+            warn!(log, "{}", what; "reason" => %reason, "left_out" => left_out);
         }
     }
 
@@ -194,13 +203,14 @@ fn explain(error: FrameError) -> String {
     }
 }
 
-/// Closes connections that hold what others need, for as long as there is a table of them.
+/// Closes connections that hold what others need or have lost their right, for as long as there is a table of them.
 async fn sweep(table: Weak<Table>, budget: Rc<FrameBudget>, idle_max: Option<Duration>) {
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
         let Some(table) = table.upgrade() else { return };
         let now = Instant::now();
         let links = table.links.borrow();
+        links.values().for_each(|link| link.close_if_revoked());
         if let Some(limit) = idle_max.and_then(|idle_max| now.checked_sub(idle_max)) {
             links.values().for_each(|link| link.close_if_idle_since(limit));
         }

@@ -243,6 +243,7 @@ impl<M: Machine> Shard<M> {
         let report = match event {
             Event::Ready => Report::Ready(self.context.id),
             Event::Left => Report::Left,
+            Event::Roster(roster) => return self.context.connections.tls.follow(roster),
             _ => return,
         };
         let _ = self.context.reports.send(report);

@@ -3,20 +3,25 @@
 //! Invariants:
 //! * A connection keeps the certificates that it was opened with. New ones count for new connections.
 //! * A listener never loses working certificates for ones that do not load.
-//! * On the listener between nodes, both ends show a certificate.
+//! * On an `SSL` listener between nodes, both ends show a certificate.
 
+pub mod cluster;
 mod source;
 mod watch;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client::Connector;
 use highwater_client::tls::{Current, TlsError};
-use highwater_core::config::BrokerConfig;
+use highwater_core::client::Address;
+use highwater_core::config::{BrokerConfig, Listener};
+use highwater_core::metadata::Roster;
 use rustls::ServerConfig;
 use slog::Logger;
 
+use self::cluster::{Authority, Desk, Door, Files, OwnError};
 use self::source::Source;
 pub use self::watch::Watch;
 
@@ -35,17 +40,24 @@ pub struct ListenerTls {
     pub config: Current<ServerConfig>,
     /// How long its handshake may take.
     pub handshake_timeout: Duration,
+    /// Whether a connection without TLS is served too, while a cluster moves to TLS.
+    pub takes_plaintext: bool,
+    /// Where machines are let in, if this is the listener of nodes that have keys of their own.
+    pub desk: Option<Arc<Desk>>,
 }
 
 /// Why a listener has no TLS.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// It has nothing to show.
-    #[error("it has no certificate: set ssl.keystore.location")]
+    #[error("it has no certificate: set ssl.keystore.location, or give the cluster its own by --secure-nodes")]
     NoKeystore,
     /// Its keys or files are of no use.
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// The cluster's own are of no use.
+    #[error(transparent)]
+    Own(#[from] OwnError),
 }
 
 /// The same, with the listener's name.
@@ -57,20 +69,18 @@ pub struct ListenerError {
 }
 
 impl Tls {
-    /// Reads the certificates of all listeners. The watch keeps them new, once it is started.
+    /// Reads or makes the certificates of all listeners. The watch keeps them new, once it is started.
     ///
     /// # Errors
     /// Those of a listener are of no use.
-    pub fn load(config: &BrokerConfig, log: &Logger) -> Result<(Self, Watch), ListenerError> {
-        let mut sources = Vec::new();
+    pub fn load(config: &BrokerConfig, files: &Files, log: &Logger) -> Result<(Self, Watch), ListenerError> {
+        let (mut tls, mut watch, mut named) = (Self::default(), Watch::new(log.clone()), BTreeMap::new());
         for name in config.tls.keys() {
-            let source = Source::open(config, name, log);
-            sources.push(source.map_err(|error| ListenerError { listener: name.clone(), error })?);
+            let listener = tls.open(config, name, files, &mut watch);
+            named.insert(name, listener.map_err(|error| ListenerError { listener: name.clone(), error })?);
         }
-        let named = |name: &str| sources.iter().find(|source| source.name() == name);
-        let listeners = config.listeners.iter().map(|listener| named(&listener.name).map(Source::listener)).collect();
-        let connector = sources.iter().find_map(Source::connector).unwrap_or_default();
-        Ok((Self { listeners, connector }, Watch::new(sources)))
+        tls.listeners = config.listeners.iter().map(|listener| named.get(&listener.name).cloned()).collect();
+        Ok((tls, watch))
     }
 
     /// The TLS of a listener, if it has any.
@@ -82,4 +92,59 @@ impl Tls {
     pub fn connector(&self) -> &Connector {
         &self.connector
     }
+
+    /// Where machines are let in, if the nodes have keys of their own.
+    pub fn desk(&self) -> Option<&Arc<Desk>> {
+        self.listeners.iter().flatten().find_map(|listener| listener.desk.as_ref())
+    }
+
+    /// Takes over whose keys the metadata name.
+    pub fn follow(&self, roster: &Roster) {
+        if let Some(desk) = self.desk() {
+            desk.door.follow(roster);
+        }
+    }
+
+    /// The TLS of the listeners of one name. That between nodes brings the connector with it.
+    fn open(
+        &mut self,
+        broker: &BrokerConfig,
+        name: &str,
+        files: &Files,
+        watch: &mut Watch,
+    ) -> Result<ListenerTls, LoadError> {
+        let internal = broker.internal_listener().filter(|listener| listener.name == name);
+        let (config, client, desk) = match internal.filter(|_| broker.has_own_certificates()) {
+            Some(listener) => {
+                Authority::maybe_make(files)?;
+                let door = Door::open(files, broker.node_id)?;
+                let server = Current::new(door.server_config(&broker.tls[name])?);
+                let client = Connector::with(Current::new(door.client_config(&broker.tls[name])?));
+                watch.keep_roster(Arc::clone(&door), files.clone());
+                let desk = Desk::new(door, broker.node_id, files.clone(), from_here(listener), client.clone());
+                (server, Some(client), Some(Arc::new(desk)))
+            }
+            None => {
+                let source = Source::open(broker, name, files, watch.log())?;
+                let opened = (source.server(), source.connector(), None);
+                watch.keep(source);
+                opened
+            }
+        };
+        let takes_plaintext = internal.is_some() && broker.allows_unauthenticated_nodes;
+        if let Some(client) = client {
+            self.connector = if takes_plaintext { client.or_unencrypted() } else { client };
+        }
+        Ok(ListenerTls { config, handshake_timeout: broker.tls[name].handshake_timeout, takes_plaintext, desk })
+    }
+}
+
+/// Where this machine reaches its own listener. What others are told may lead through a router.
+fn from_here(listener: &Listener) -> Address {
+    let host = match listener.host.as_str() {
+        "" | "0.0.0.0" => "127.0.0.1",
+        "::" => "::1",
+        host => host,
+    };
+    Address { host: host.to_owned(), port: listener.port }
 }

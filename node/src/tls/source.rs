@@ -1,26 +1,30 @@
 //! Where the certificates of one listener come from, and when they are read again.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use highwater_client::Connector;
 use highwater_client::tls::{self, Current, Summary};
-use highwater_core::config::{BrokerConfig, ClientAuth, TlsConfig};
-use rustls::pki_types::UnixTime;
+use highwater_core::config::{BrokerConfig, ClientAuth, Keystore, TlsConfig};
+use rustls::pki_types::{ServerName, UnixTime};
 use rustls::{ClientConfig, ServerConfig};
 use slog::{Logger, error, info, warn};
 
-use super::{ListenerTls, LoadError};
+use super::LoadError;
+use super::cluster::{Authority, Files};
 
 /// The log warns of a certificate in the last tenth of its time, but no sooner than this many seconds before its end.
 const WARNING_SECONDS_MAX: i64 = 14 * 24 * 3600;
 /// How often it does.
 const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
+/// How soon a renewal that has failed is tried again.
+const RENEWAL_RETRY: Duration = Duration::from_secs(60);
 
 /// The certificates of all listeners of one name.
 #[derive(Debug)]
 pub(super) struct Source {
-    name: String,
     recipe: Recipe,
     server: Current<ServerConfig>,
     client: Option<Current<ClientConfig>>,
@@ -30,6 +34,8 @@ pub(super) struct Source {
     /// The files as they were at the last look.
     seen: Vec<Option<Stamp>>,
     warned_at: Option<Instant>,
+    /// When a renewal has failed last.
+    failed_at: Option<Instant>,
     log: Logger,
 }
 
@@ -37,7 +43,15 @@ pub(super) struct Source {
 #[derive(Debug)]
 struct Recipe {
     config: TlsConfig,
+    origin: Origin,
     is_internal: bool,
+}
+
+/// Where the certificate comes from that a listener shows.
+#[derive(Debug)]
+enum Origin {
+    Keystore(Keystore),
+    Authority { files: Files, subject: String, hosts: Vec<String> },
 }
 
 struct Loaded {
@@ -50,17 +64,11 @@ struct Loaded {
 type Stamp = (u64, u64, i64, i64);
 
 impl Source {
-    pub fn open(broker: &BrokerConfig, name: &str, log: &Logger) -> Result<Self, LoadError> {
-        let is_internal = broker.internal_listener().is_some_and(|listener| listener.name == name);
-        let mut config = broker.tls[name].clone();
-        if is_internal {
-            config.client_auth = ClientAuth::Required;
-        }
-        let recipe = Recipe { config, is_internal };
+    pub fn open(broker: &BrokerConfig, name: &str, files: &Files, log: &Logger) -> Result<Self, LoadError> {
+        let recipe = Recipe::new(broker, name, files)?;
         let read = recipe.stamps();
         let Loaded { server, client, shown } = recipe.load()?;
         Ok(Self {
-            name: name.to_owned(),
             recipe,
             server: Current::new(server),
             client: client.map(Current::new),
@@ -68,16 +76,14 @@ impl Source {
             seen: read.clone(),
             read,
             warned_at: None,
+            failed_at: None,
             log: log.new(slog::o!("listener" => name.to_owned())),
         })
     }
 
-    pub fn name(&self) -> &str {
-        &self.name
-    }
-
-    pub fn listener(&self) -> ListenerTls {
-        ListenerTls { config: self.server.clone(), handshake_timeout: self.recipe.config.handshake_timeout }
+    /// What the listener accepts with.
+    pub fn server(&self) -> Current<ServerConfig> {
+        self.server.clone()
     }
 
     /// What connects to other nodes, if this is their listener.
@@ -94,7 +100,20 @@ impl Source {
             self.reload();
         }
         self.seen = stamps;
-        self.maybe_warn();
+        match self.recipe.origin {
+            Origin::Keystore(_) => self.maybe_warn(),
+            Origin::Authority { .. } => self.maybe_renew(),
+        }
+    }
+
+    /// Goes by the wall clock, as clients do: it may have been set, or the machine may have slept.
+    fn maybe_renew(&mut self) {
+        let lifetime = i64::try_from(self.recipe.config.certificate_lifetime.as_secs()).unwrap_or(i64::MAX);
+        let is_due = |shown: &Summary| !(lifetime / 3 * 2..=lifetime).contains(&(shown.not_after - now()));
+        if is_due(&self.shown) && self.failed_at.is_none_or(|at| at.elapsed() >= RENEWAL_RETRY) {
+            self.reload();
+            self.failed_at = is_due(&self.shown).then(Instant::now);
+        }
     }
 
     fn reload(&mut self) {
@@ -132,9 +151,34 @@ impl Source {
 }
 
 impl Recipe {
+    fn new(broker: &BrokerConfig, name: &str, files: &Files) -> Result<Self, LoadError> {
+        let internal = broker.internal_listener();
+        let is_internal = internal.is_some_and(|listener| listener.name == name);
+        let mut config = broker.tls[name].clone();
+        if is_internal && internal.is_some_and(|listener| !listener.protocol.has_sasl()) {
+            config.client_auth = ClientAuth::Required;
+        }
+        let origin = match config.keystore.clone() {
+            Some(keystore) => Origin::Keystore(keystore),
+            // Nodes that do not pass an authority on would each make their own.
+            None if internal.is_some() && !broker.has_own_certificates() => return Err(LoadError::NoKeystore),
+            None => {
+                Authority::maybe_make(files)?;
+                let subject = format!("broker {}", broker.node_id);
+                Origin::Authority { files: files.clone(), subject, hosts: hosts(broker, name) }
+            }
+        };
+        Ok(Self { config, origin, is_internal })
+    }
+
     fn load(&self) -> Result<Loaded, LoadError> {
         let config = &self.config;
-        let own = tls::certified_key(config.keystore.as_ref().ok_or(LoadError::NoKeystore)?)?;
+        let own = match &self.origin {
+            Origin::Keystore(keystore) => tls::certified_key(keystore)?,
+            Origin::Authority { files, subject, hosts } => {
+                Authority::read(files)?.issue(subject, hosts.clone(), config.certificate_lifetime)?
+            }
+        };
         let shown = Summary::of(&own.cert[0]).expect("a key's certificate was found by its summary");
         let server = tls::server_config(config, own.clone(), tls::client_verifier(config)?)?;
         let client = || tls::client_config_with(config, Some(own), tls::server_verifier(config)?);
@@ -142,9 +186,24 @@ impl Recipe {
     }
 
     fn stamps(&self) -> Vec<Option<Stamp>> {
+        let mut paths: Vec<PathBuf> = self.config.files().map(PathBuf::from).collect();
+        match &self.origin {
+            Origin::Keystore(_) => {}
+            Origin::Authority { files, .. } => paths.extend(files.authority_paths()),
+        }
         let stamp = |path| std::fs::metadata(path).ok().map(|it| (it.ino(), it.len(), it.ctime(), it.ctime_nsec()));
-        self.config.files().map(stamp).collect()
+        paths.into_iter().map(stamp).collect()
     }
+}
+
+/// All names by which clients may come to the listeners of one name.
+fn hosts(broker: &BrokerConfig, name: &str) -> Vec<String> {
+    let listeners = broker.listeners.iter().filter(|listener| listener.name == name);
+    let named = listeners.flat_map(|listener| [listener.advertised_host.as_str(), listener.host.as_str()]);
+    let system = rustix::system::uname();
+    let machine = system.nodename().to_str().into_iter().chain(["localhost", "127.0.0.1", "::1"]);
+    let is_name = |host: &&str| !matches!(*host, "0.0.0.0" | "::") && ServerName::try_from(*host).is_ok();
+    named.chain(machine).filter(is_name).map(str::to_owned).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// Seconds since 1970.

@@ -1,37 +1,83 @@
-//! Keeps the certificates of all listeners new, on a thread of its own: their files may lie on a disk that takes its time.
+//! Keeps the certificates of all listeners new and the roster written down, on a thread of its own: their files may lie on a disk that
+//! takes its time.
 
+use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
 
+use slog::{Logger, error};
+
+use super::cluster::{Door, Files};
 use super::source::Source;
 
-/// How often files are looked at.
+/// How often it looks.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The watch over certificates, before it has started.
 #[derive(Debug)]
-pub struct Watch(Vec<Source>);
+pub struct Watch {
+    sources: Vec<Source>,
+    roster: Option<SavedRoster>,
+    log: Logger,
+}
+
+#[derive(Debug)]
+struct SavedRoster {
+    door: Arc<Door>,
+    files: Files,
+    /// The version that the file has at least.
+    saved: u64,
+    has_failed: bool,
+}
 
 impl Watch {
-    pub(super) fn new(sources: Vec<Source>) -> Self {
-        Self(sources)
+    pub(super) fn new(log: Logger) -> Self {
+        Self { sources: Vec::new(), roster: None, log }
+    }
+
+    pub(super) fn log(&self) -> &Logger {
+        &self.log
+    }
+
+    pub(super) fn keep(&mut self, source: Source) {
+        self.sources.push(source);
+    }
+
+    pub(super) fn keep_roster(&mut self, door: Arc<Door>, files: Files) {
+        self.roster = Some(SavedRoster { saved: door.version(), door, files, has_failed: false });
     }
 
     /// Watches for as long as the process lives.
     ///
     /// # Errors
     /// The operating system gives no thread.
-    pub fn start(self) -> io::Result<()> {
-        let Self(mut sources) = self;
-        if sources.is_empty() {
+    pub fn start(mut self) -> io::Result<()> {
+        if self.sources.is_empty() && self.roster.is_none() {
             return Ok(());
         }
         let watch = move || {
             loop {
-                sources.iter_mut().for_each(Source::look);
+                self.sources.iter_mut().for_each(Source::look);
+                self.roster.iter_mut().for_each(|roster| roster.maybe_save(&self.log));
                 thread::sleep(LOOK_INTERVAL);
             }
         };
         thread::Builder::new().name("certificates".to_owned()).spawn(watch).map(drop)
+    }
+}
+
+impl SavedRoster {
+    fn maybe_save(&mut self, log: &Logger) {
+        let version = self.door.version();
+        if version == self.saved {
+            return;
+        }
+        let written = self.door.save(&self.files);
+        match &written {
+            Ok(()) => self.saved = version,
+            Err(reason) if !self.has_failed => error!(log, "the roster is not written down yet"; "reason" => %reason),
+            Err(_) => {}
+        }
+        self.has_failed = written.is_err();
     }
 }

@@ -1,6 +1,7 @@
-//! `cluster describe`, and `cluster start|status|stop`: whole clusters on this machine, for development.
+//! `cluster describe|invite`, and `cluster start|status|stop`: whole clusters on this machine, for development.
 
 mod describe;
+mod invite;
 mod local;
 mod process;
 mod start;
@@ -14,7 +15,7 @@ use clap::Subcommand;
 use super::error::CliError;
 use super::options::ClientOptions;
 
-/// Look at the brokers, or run a whole cluster on this machine.
+/// Look at the brokers, invite one, or run a whole cluster on this machine.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Show the cluster's id, its controller and its brokers.
@@ -22,6 +23,8 @@ pub enum Command {
         #[command(flatten)]
         client: ClientOptions,
     },
+    /// Print a token with which one machine joins a secured cluster: `highwater serve --join TOKEN`.
+    Invite(invite::Args),
     /// Run a whole cluster on this machine, for development.
     ///
     /// Broker N listens on the N-th port from --port on and keeps all it has in DIR/N: its process id in `pid`, what it
@@ -57,6 +60,7 @@ pub struct Place {
 pub async fn run(command: Command) -> Result<(), CliError> {
     match command {
         Command::Describe { client } => describe::run(&client).await,
+        Command::Invite(args) => invite::run(&args).await,
         Command::Start(args) => start::run(args).await,
         Command::Status { place, json } => status::run(&place, json).await,
         Command::Stop { place, only } => stop::run(&place, &only).await,

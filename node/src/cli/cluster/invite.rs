@@ -1,0 +1,68 @@
+//! `cluster invite`: a token with which one machine becomes a node.
+
+use std::time::Duration;
+
+use highwater_core::client::Target;
+use highwater_wire::{ErrorCode, InviteNodeRequest, InviteNodeResponse};
+use serde::Serialize;
+use tokio::time::{Instant, sleep};
+
+use crate::cli::error::{CliError, error_of};
+use crate::cli::json;
+use crate::cli::options::ClientOptions;
+use crate::cli::table::print_line;
+use crate::tls::cluster::{Token, TokenSecret};
+
+/// How soon the controller is asked again while no node can let anybody in, as in a cluster's first moment.
+const ASK_AGAIN: Duration = Duration::from_millis(100);
+
+/// The flags of `cluster invite`.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The machine's node.id: that of a node which has no key yet, has lost it, or is to get a new one [default: the next one].
+    #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
+    node: Option<i32>,
+    /// For how long the token is good.
+    #[arg(long, value_name = "MINUTES", default_value_t = 15, value_parser = clap::value_parser!(i32).range(1..=1440))]
+    minutes: i32,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+#[derive(Serialize)]
+struct TokenRow<'a> {
+    token: &'a str,
+    node_id: i32,
+    minutes: i32,
+}
+
+/// Prints the token alone on standard output, so that a script can take it.
+pub async fn run(args: &Args) -> Result<(), CliError> {
+    let secret = TokenSecret::draw().ok_or_else(|| CliError::Failed("this machine has no random bytes".to_owned()))?;
+    let (node_id, minutes) = (args.node.unwrap_or(-1), args.minutes);
+    let request = InviteNodeRequest { node_id, secret_hash: secret.hash(), valid_ms: minutes * 60_000 };
+    let token = Token::new(secret, ask(&args.client, &request).await?);
+    let token = token.ok_or_else(|| CliError::Failed("the broker's answer makes no token".to_owned()))?;
+    let (text, node_id) = (token.to_text(), token.node_id.0);
+    if args.client.json {
+        return Ok(json::print(&TokenRow { token: text.expose(), node_id, minutes })?);
+    }
+    eprintln!(
+        "Within {minutes} minutes, one machine becomes node {node_id} by `highwater serve --join` with this token:"
+    );
+    Ok(print_line(text.expose())?)
+}
+
+async fn ask(options: &ClientOptions, request: &InviteNodeRequest) -> Result<InviteNodeResponse, CliError> {
+    let (mut session, deadline) = (options.session(), Instant::now() + Duration::from_secs(options.timeout));
+    loop {
+        let answer = session.call(Target::Any, request.clone()).await?;
+        match error_of(answer.error_code) {
+            None => return Ok(answer),
+            Some(ErrorCode::LeaderNotAvailable | ErrorCode::NotController) if Instant::now() < deadline => {
+                sleep(ASK_AGAIN).await;
+            }
+            Some(code) => return Err(CliError::refused("invite a node", code, answer.error_message.as_deref())),
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! What a broker does about a listener between nodes that lets in whoever reaches it.
+//!
+//! * Beyond loopback, such a listener founds no new cluster, unless `unsafe.allow.unauthenticated.nodes` is set.
+//! * A node of a cluster that exists starts all the same, and warns: an upgrade must not stop it.
+//! * A node that has had a key of its cluster does not go back to such a listener by a forgotten flag.
+
+use std::net::IpAddr;
+
+use highwater_core::config::{BrokerConfig, SecurityProtocol};
+use slog::{Logger, info, warn};
+
+use crate::acceptor::Bound;
+use crate::data_dir::DataDir;
+use crate::tls::cluster::{Files, Token};
+
+/// The key that allows it.
+const KEY: &str = "unsafe.allow.unauthenticated.nodes";
+
+/// Why a broker does not start as it is told to.
+#[derive(Debug, thiserror::Error)]
+pub enum Unsafe {
+    /// It would found a cluster that is open to all.
+    #[error(
+        "whoever reaches {0} would be taken for a node of the new cluster. Start it with --secure, or with --secure-nodes to leave \
+         clients as they are; on a network that is trusted, set {KEY}=true"
+    )]
+    NewCluster(String),
+    /// It has lost its flags.
+    #[error(
+        "the data directory is that of a node with a key of its cluster, and would be served without it: start it with --secure, \
+         --secure-nodes or --join as before"
+    )]
+    KeyUnused,
+    /// It would make a key that nobody knows.
+    #[error(
+        "a new node needs a token to get into a cluster with certificates of its own: start it with --join and what `highwater \
+         cluster invite` prints"
+    )]
+    NoToken,
+    /// The token would replace the key of another node.
+    #[error(
+        "the token of --join is for node {0} of cluster {1}, and the configuration or the data directory is another's"
+    )]
+    OtherNode(i32, String),
+    /// The token has nothing to be used for.
+    #[error("--join is for nodes with the cluster's own certificates, and the listener between nodes has a keystore")]
+    TokenUnused,
+}
+
+/// Has a listener between nodes without TLS listen on loopback alone, if other nodes are told nothing else. Kafka's own
+/// `server.properties` has one.
+pub fn narrow(config: &mut BrokerConfig, log: &Logger) {
+    let is_open = config.internal_listener().is_some_and(|listener| listener.protocol == SecurityProtocol::Plaintext);
+    let at = (0..config.listeners.len()).find(|at| config.is_internal(*at));
+    let Some(at) = at.filter(|_| is_open && !config.allows_unauthenticated_nodes) else { return };
+    let listener = &mut config.listeners[at];
+    if is_loopback(&listener.advertised_host) && !is_loopback(&listener.host) {
+        listener.host.clone_from(&listener.advertised_host);
+        info!(
+            log,
+            "listener {} listens on {} only, as it is advertised: it asks nobody who they are",
+            listener.name,
+            listener.host
+        );
+    }
+}
+
+/// Refuses or warns, as the module's head says.
+///
+/// # Errors
+/// The broker must not start.
+pub fn check(config: &BrokerConfig, directory: &DataDir, bound: &[Bound], log: &Logger) -> Result<(), Unsafe> {
+    let is_allowed = config.allows_unauthenticated_nodes;
+    let protocol = config.internal_listener().map_or(SecurityProtocol::Plaintext, |listener| listener.protocol);
+    if !protocol.is_encrypted() && !is_allowed && Files::of(directory.path()).has_node() {
+        return Err(Unsafe::KeyUnused);
+    }
+    let is_exposed = |it: &&Bound| config.is_internal(it.listener) && !it.address.ip().to_canonical().is_loopback();
+    let Some(address) = bound.iter().find(is_exposed).map(|bound| bound.address) else { return Ok(()) };
+    let founds = directory.owner().is_none() && config.controller_quorum_bootstrap_servers.is_empty();
+    match (protocol, is_allowed) {
+        (SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl, _) | (SecurityProtocol::Ssl, false) => {}
+        (SecurityProtocol::Plaintext, false) if founds => return Err(Unsafe::NewCluster(address.to_string())),
+        (SecurityProtocol::Ssl, true) => warn!(
+            log,
+            "whoever reaches {} without TLS is still taken for a node. Once all nodes have TLS, restart each without {}",
+            address,
+            KEY
+        ),
+        (SecurityProtocol::Plaintext, _) => warn!(
+            log,
+            "whoever reaches {} is taken for a node of this cluster. To end that, restart one node after the other: the first with \
+             `--secure-nodes --set {KEY}=true`, each other with `--join TOKEN --set {KEY}=true` and a token of `highwater cluster \
+             invite --node ID`; then each once more without that key",
+            address
+        ),
+    }
+    Ok(())
+}
+
+/// Refuses a start that has a token where none is of use, or none where one is needed.
+///
+/// # Errors
+/// The broker must not start.
+pub fn check_token(config: &BrokerConfig, directory: &DataDir, token: Option<&Token>) -> Result<(), Unsafe> {
+    let owner = directory.owner();
+    let Some(token) = token else {
+        let is_new = owner.is_none() && !Files::of(directory.path()).has_node();
+        let joins = is_new && !config.controller_quorum_bootstrap_servers.is_empty();
+        return if joins && config.has_own_certificates() { Err(Unsafe::NoToken) } else { Ok(()) };
+    };
+    let invited = (token.cluster_id.clone(), token.node_id);
+    let configured = config.cluster_id.clone().map(|cluster| (cluster, config.node_id));
+    if owner.into_iter().chain(configured).any(|node| node != invited) {
+        return Err(Unsafe::OtherNode(token.node_id.0, token.cluster_id.clone()));
+    }
+    if config.has_own_certificates() { Ok(()) } else { Err(Unsafe::TokenUnused) }
+}
+
+fn is_loopback(host: &str) -> bool {
+    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+}

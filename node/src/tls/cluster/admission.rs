@@ -1,0 +1,164 @@
+//! A node lets a machine in that has come with a token, and the first node lets itself in.
+//!
+//! The controller decides. This node asks it as any other node would, by a connection to its own listener.
+//!
+//! After the handshake an applicant sends its `node.id` and the token's secret, 20 bytes in all. It gets an [`Answer`] as JSON behind its
+//! length, and the connection ends.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_client::{Connector, Session};
+use highwater_core::client::{Address, ClientConfig, Target};
+use highwater_core::ids::BrokerId;
+use highwater_wire::{AdmitNodeRequest, ErrorCode};
+use serde::{Deserialize, Serialize};
+use slog::{Logger, error, info, warn};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+
+use super::files::{AUTHORITY, AUTHORITY_KEY};
+use super::roster::Roster;
+use super::{Door, Files, OwnError, TokenSecret, hash};
+
+/// How long an applicant may take to ask, or to take its answer.
+const APPLICANT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the controller may take.
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(10);
+/// For how many applicants the controller is asked at once: anybody can be one.
+const APPLICANTS_MAX: usize = 4;
+/// How soon the first node asks again, and after how many times the log says that it does.
+const RETRY: Duration = Duration::from_millis(200);
+const QUIET_RETRIES: u32 = 50;
+
+/// Where machines are let in.
+#[derive(Debug)]
+pub struct Desk {
+    /// The node's key and roster.
+    pub door: Arc<Door>,
+    node: BrokerId,
+    files: Files,
+    /// This node's own listener, and what connects to it.
+    own: (Address, Connector),
+    turns: Semaphore,
+}
+
+/// What an applicant is told. It has no `Debug`: it may hold the authority's key.
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Answer {
+    /// It is a node, and these are its files.
+    Admitted { vouchers: String, roster: String, authority: String, authority_key: String },
+    /// Its token is of no use. Only the log says why.
+    Refused,
+    /// Nothing could be decided.
+    Later,
+}
+
+/// Why a machine is not let in. "It" is the machine.
+#[derive(Debug, thiserror::Error)]
+pub enum NotAdmitted {
+    /// The controller refuses.
+    #[error("{0}")]
+    Refused(String),
+    /// Nothing could be decided.
+    #[error("{0}; it may ask again")]
+    Undecided(String),
+    /// It has stopped halfway.
+    #[error("it has not shown a token in time")]
+    NoToken,
+}
+
+impl Desk {
+    /// The desk of a node that reaches its own listener at `address` by `connector`.
+    pub fn new(door: Arc<Door>, node: BrokerId, files: Files, address: Address, connector: Connector) -> Self {
+        Self { door, node, files, own: (address, connector), turns: Semaphore::new(APPLICANTS_MAX) }
+    }
+
+    /// Hears an applicant that has proved to have this public key, answers it, and returns the node that it has become.
+    ///
+    /// # Errors
+    /// It has not become one.
+    pub async fn hear(
+        &self,
+        mut stream: impl AsyncRead + AsyncWrite + Unpin,
+        public_key: &[u8],
+    ) -> Result<BrokerId, NotAdmitted> {
+        let mut secret = TokenSecret([0; 16]);
+        let asking = async {
+            let node = stream.read_i32().await?;
+            stream.read_exact(&mut secret.0).await.map(|_| BrokerId(node))
+        };
+        let Ok(Ok(node)) = timeout(APPLICANT_TIMEOUT, asking).await else { return Err(NotAdmitted::NoToken) };
+        let (answer, outcome) = match self.admit(node, public_key, &secret).await {
+            Ok(admitted) => (admitted, Ok(node)),
+            Err(error @ NotAdmitted::Refused(_)) => (Answer::Refused, Err(error)),
+            Err(error @ (NotAdmitted::Undecided(_) | NotAdmitted::NoToken)) => (Answer::Later, Err(error)),
+        };
+        let answer = serde_json::to_vec(&answer).expect("an answer is made of texts");
+        let answering = async {
+            stream.write_u32(u32::try_from(answer.len()).expect("an answer is short")).await?;
+            stream.write_all(&answer).await?;
+            stream.shutdown().await
+        };
+        // Who has missed the answer asks again, and gets the same.
+        let _ = timeout(APPLICANT_TIMEOUT, answering).await;
+        outcome
+    }
+
+    /// Puts this node's key on the roster, if nobody has let the node in and the key is not there yet.
+    pub async fn admit_first(self: Arc<Self>, log: Logger) {
+        if !self.door.identity.is_first() || self.door.is_listed() {
+            return;
+        }
+        for attempt in 1_u32.. {
+            match self.ask(self.node, &self.door.identity.key_hash(), Bytes::new()).await {
+                Ok(_) => {
+                    return info!(log, "this node is the first with a key; `highwater cluster invite` lets in others");
+                }
+                Err(NotAdmitted::Refused(reason)) => {
+                    let remedy =
+                        format!("start it with --join and a token of `highwater cluster invite --node {}`", self.node);
+                    return error!(log, "the cluster does not know this node's key: {}", remedy; "reason" => reason);
+                }
+                Err(reason) if attempt % QUIET_RETRIES == 0 => {
+                    warn!(log, "the cluster does not know this node's key yet"; "reason" => %reason);
+                }
+                Err(_) => {}
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    async fn admit(&self, node: BrokerId, public_key: &[u8], secret: &TokenSecret) -> Result<Answer, NotAdmitted> {
+        let undecided = |error: OwnError| NotAdmitted::Undecided(error.to_string());
+        let _turn = self.turns.try_acquire().map_err(|_| NotAdmitted::Undecided("too many ask at once".to_owned()))?;
+        let roster = self.ask(node, &hash(public_key), secret.hash()).await?;
+        let vouchers = self.door.identity.vouch(node, public_key, roster.version);
+        let files = self.files.clone();
+        let read = tokio::task::spawn_blocking(move || Ok((files.require(AUTHORITY)?, files.require(AUTHORITY_KEY)?)));
+        let (authority, authority_key) = read.await.expect("reading a file does not panic").map_err(undecided)?;
+        let vouchers = vouchers.map_err(|error| undecided(error.into()))?;
+        Ok(Answer::Admitted { vouchers, roster: roster.to_text(), authority, authority_key })
+    }
+
+    async fn ask(&self, node: BrokerId, key_hash: &[u8], secret_hash: Bytes) -> Result<Roster, NotAdmitted> {
+        let (address, connector) = self.own.clone();
+        let mut config = ClientConfig::new(vec![address]);
+        config.client_id = format!("broker-{}", self.node);
+        config.call_timeout = CONTROLLER_TIMEOUT;
+        let key_hash = Bytes::copy_from_slice(key_hash);
+        let request = AdmitNodeRequest { node_id: node.0, key_hash, secret_hash, is_passed_on: false };
+        let answer = Session::with_connector(&config, connector).call(Target::Any, request).await;
+        let answer =
+            answer.map_err(|error| NotAdmitted::Undecided(format!("the controller cannot be asked: {error}")))?;
+        let reason = answer.error_message.unwrap_or_default();
+        match ErrorCode::try_from(answer.error_code) {
+            Ok(ErrorCode::None) => Ok(Roster::new(answer.roster_version, &answer.key_hashes)),
+            Ok(ErrorCode::ClusterAuthorizationFailed) => Err(NotAdmitted::Refused(reason)),
+            _ => Err(NotAdmitted::Undecided(reason)),
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! What judges the other end of a connection between nodes.
+//!
+//! A handshake ends well for a node, and for a machine that says it is an applicant. [`Door::visitor`] tells the two apart, and an
+//! applicant never reaches the core.
+
+use std::sync::Arc;
+
+use highwater_client::tls::{self, Current, Summary, TlsError};
+use highwater_core::config::TlsConfig;
+use highwater_core::ids::BrokerId;
+use highwater_core::metadata;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, OtherError, PeerIncompatible,
+    ServerConfig, SignatureScheme,
+};
+
+use super::files::ROSTER;
+use super::identity::{APPLICANT, Identity};
+use super::roster::{Roster, Stranger};
+use super::{Files, Hash, OwnError, hash};
+
+/// A node's key, and whose keys it accepts.
+#[derive(Debug)]
+pub struct Door {
+    pub(super) identity: Identity,
+    roster: Current<Roster>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+/// Who has come through a handshake.
+#[derive(Debug)]
+pub enum Visitor {
+    /// A node of the cluster.
+    Node(Pass),
+    /// A machine that wants to become one, by the public key that it has proved to be its own.
+    Applicant(Vec<u8>),
+}
+
+/// What a node has come in by, so that it can be looked at again.
+#[derive(Debug)]
+pub struct Pass {
+    door: Arc<Door>,
+    chain: Vec<CertificateDer<'static>>,
+}
+
+impl Door {
+    /// Reads the node's key and roster. A node that has no key makes one, as the first of its cluster.
+    ///
+    /// # Errors
+    /// A file cannot be read or written, or is damaged.
+    pub fn open(files: &Files, node: BrokerId) -> Result<Arc<Self>, OwnError> {
+        if !files.has_node() {
+            files.write(ROSTER, &Roster::default().to_text())?;
+            Identity::first(node)?.write(files)?;
+        }
+        let roster = Roster::parse(&files.require(ROSTER)?).ok_or_else(|| OwnError::Lost(files.path(ROSTER)))?;
+        Ok(Self::new(Identity::read(files)?, roster))
+    }
+
+    pub(super) fn new(identity: Identity, roster: Roster) -> Arc<Self> {
+        let algorithms = tls::cryptography().signature_verification_algorithms;
+        Arc::new(Self { identity, roster: Current::new(roster), algorithms })
+    }
+
+    /// What the listener between nodes accepts with.
+    ///
+    /// # Errors
+    /// No cipher suite is left.
+    pub fn server_config(self: &Arc<Self>, config: &TlsConfig) -> Result<ServerConfig, TlsError> {
+        tls::server_config(&newest_only(config), self.identity.shown().clone(), Arc::clone(self) as _)
+    }
+
+    /// What other nodes are connected to with.
+    ///
+    /// # Errors
+    /// No cipher suite is left.
+    pub fn client_config(self: &Arc<Self>, config: &TlsConfig) -> Result<ClientConfig, TlsError> {
+        tls::client_config_with(&newest_only(config), Some(self.identity.shown().clone()), Arc::clone(self) as _)
+    }
+
+    /// Who has shown these certificates in a handshake; none if the roster has lost the key since.
+    pub fn visitor(self: &Arc<Self>, chain: &[CertificateDer<'static>]) -> Option<Visitor> {
+        if let Some(public_key) = applicant_key(chain.first()?) {
+            return Some(Visitor::Applicant(public_key));
+        }
+        let pass = Pass { door: Arc::clone(self), chain: chain.to_vec() };
+        pass.is_valid().then_some(Visitor::Node(pass))
+    }
+
+    /// Goes by the roster of the metadata from now on, unless that is older than the one which the node was admitted with.
+    pub fn follow(&self, roster: &metadata::Roster) {
+        let roster = Roster::new(roster.version, roster.nodes.iter().map(|node| &node.key_hash));
+        if roster.version > self.roster.read().version {
+            self.roster.replace(roster);
+        }
+    }
+
+    /// Whether the cluster has this node's key.
+    pub fn is_listed(&self) -> bool {
+        self.roster.read().keys.contains(&self.identity.key_hash())
+    }
+
+    /// The version of the roster that it goes by.
+    pub fn version(&self) -> u64 {
+        self.roster.read().version
+    }
+
+    /// Writes the roster down, so that a node that was forgotten is refused from the first moment of the next start.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn save(&self, files: &Files) -> Result<(), OwnError> {
+        files.write(ROSTER, &self.roster.read().to_text())
+    }
+
+    /// The first node must reach itself before any roster has its key.
+    fn check(&self, chain: &[CertificateDer<'_>]) -> Result<(), Stranger> {
+        let is_own = chain.first().and_then(|own| key_hash(own)) == Some(self.identity.key_hash());
+        if is_own { Ok(()) } else { self.roster.read().check(chain) }
+    }
+
+    fn verify(&self, own: &CertificateDer<'_>, issuers: &[CertificateDer<'_>]) -> Result<(), Error> {
+        let chain: Vec<_> = [own].into_iter().chain(issuers).map(|der| CertificateDer::from(der.as_ref())).collect();
+        self.check(&chain).map_err(|stranger| CertificateError::Other(OtherError(Arc::new(stranger))).into())
+    }
+}
+
+impl Pass {
+    /// Whether it is still that of a node.
+    pub fn is_valid(&self) -> bool {
+        self.door.check(&self.chain).is_ok()
+    }
+}
+
+impl ServerCertVerifier for Door {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        issuers: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _ocsp: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        self.verify(own, issuers).map(|()| ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Err(PeerIncompatible::Tls12NotOfferedOrEnabled.into())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+impl ClientCertVerifier for Door {
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        issuers: &[CertificateDer<'_>],
+        _: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        if applicant_key(own).is_none() {
+            self.verify(own, issuers)?;
+        }
+        Ok(ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Err(PeerIncompatible::Tls12NotOfferedOrEnabled.into())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+/// A node's key signs certificates too. In TLS 1.2 it would also sign bytes that begin as the other end has chosen.
+fn newest_only(config: &TlsConfig) -> TlsConfig {
+    TlsConfig { versions: vec!["TLSv1.3".to_owned()], cipher_suites: Vec::new(), ..config.clone() }
+}
+
+fn applicant_key(certificate: &CertificateDer<'_>) -> Option<Vec<u8>> {
+    let summary = Summary::of(certificate)?;
+    (summary.subject.strip_prefix("CN=") == Some(APPLICANT)).then_some(summary.public_key)
+}
+
+fn key_hash(certificate: &CertificateDer<'_>) -> Option<Hash> {
+    Summary::of(certificate).map(|summary| hash(&summary.public_key))
+}

@@ -1,0 +1,97 @@
+//! A node's key, and the certificates that say who has let it in.
+//!
+//! Only nodes read these certificates, by the rules of `roster`. Their names and dates decide nothing.
+
+use highwater_client::tls::{Contents, StoreError};
+use highwater_core::ids::BrokerId;
+use pem::Pem;
+use rcgen::{CertificateParams, DnType, Issuer, KeyPair, PublicKeyData as _, SubjectPublicKeyInfo};
+use rustls::pki_types::CertificateDer;
+use rustls::sign::CertifiedKey;
+
+use super::files::NODE;
+use super::{Files, Hash, OwnError, hash, new_key};
+
+/// The name in the certificate of a machine that asks to be let in.
+pub(super) const APPLICANT: &str = "applicant";
+
+/// The most certificates that a node shows. A node that was away while so many have joined, each let in by the one before, does not
+/// know the last of them.
+pub(super) const VOUCHERS_MAX: usize = 16;
+
+/// A key with its certificate, and behind it those of the node that has signed it, of the one that has signed that, and so on.
+#[derive(Debug)]
+pub(super) struct Identity {
+    key: KeyPair,
+    shown: CertifiedKey,
+}
+
+impl Identity {
+    /// A node that nobody has let in.
+    pub fn first(node: BrokerId) -> Result<Self, OwnError> {
+        Self::self_signed(&format!("node {node}"), new_key()?)
+    }
+
+    /// A machine that asks to be let in with this key.
+    pub fn applicant(key: KeyPair) -> Result<Self, OwnError> {
+        Self::self_signed(APPLICANT, key)
+    }
+
+    pub fn read(files: &Files) -> Result<Self, OwnError> {
+        let text = files.require(NODE)?;
+        Self::of_pem(&text).map_err(|error| OwnError::Damaged { path: files.path(NODE), error })
+    }
+
+    pub fn write(&self, files: &Files) -> Result<(), OwnError> {
+        files.write(NODE, &(self.key.serialize_pem() + &to_pem(&self.shown.cert)))
+    }
+
+    /// The same key with what [`vouch`](Self::vouch) has returned for it.
+    pub fn with_vouchers(&self, vouchers: &str) -> Result<Self, StoreError> {
+        Self::of_pem(&(self.key.serialize_pem() + vouchers))
+    }
+
+    /// What TLS shows.
+    pub fn shown(&self) -> &CertifiedKey {
+        &self.shown
+    }
+
+    pub fn key_hash(&self) -> Hash {
+        hash(&self.key.subject_public_key_info())
+    }
+
+    /// Whether nobody has let it in.
+    pub fn is_first(&self) -> bool {
+        self.shown.cert.len() == 1
+    }
+
+    /// The certificates, as PEM, of a node whose key is on the roster of this version.
+    pub fn vouch(&self, node: BrokerId, public_key: &[u8], version: u64) -> Result<String, rcgen::Error> {
+        let issuer = Issuer::from_ca_cert_der(&self.shown.cert[0], &self.key)?;
+        let mut params = params(&format!("node {node}"));
+        params.serial_number = Some(version.into());
+        let voucher = params.signed_by(&SubjectPublicKeyInfo::from_der(public_key)?, &issuer)?;
+        Ok(voucher.pem() + &to_pem(&self.shown.cert[..self.shown.cert.len().min(VOUCHERS_MAX - 1)]))
+    }
+
+    fn self_signed(name: &str, key: KeyPair) -> Result<Self, OwnError> {
+        let certificate = params(name).self_signed(&key)?.pem();
+        Ok(Self::of_pem(&(key.serialize_pem() + &certificate)).expect("the certificate was just made for the key"))
+    }
+
+    fn of_pem(text: &str) -> Result<Self, StoreError> {
+        let contents = Contents::of_pem(text.as_bytes())?;
+        let key = KeyPair::try_from(contents.keys.first().ok_or(StoreError::NoKey)?);
+        Ok(Self { key: key.map_err(|_| StoreError::UnusableKey)?, shown: contents.certified_key()? })
+    }
+}
+
+fn params(name: &str) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.distinguished_name.push(DnType::CommonName, name);
+    params
+}
+
+fn to_pem(certificates: &[CertificateDer<'_>]) -> String {
+    certificates.iter().map(|der| pem::encode(&Pem::new("CERTIFICATE", der.to_vec()))).collect()
+}

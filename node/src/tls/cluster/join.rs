@@ -1,0 +1,124 @@
+//! A machine with a token becomes a node, before its broker starts.
+//!
+//! Its key is durable before it asks, and the controller admits the same key as often as it asks. So a crash at any point loses
+//! neither the token nor the place in the cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use highwater_client::tls::Current;
+use highwater_client::{Connector, LinkError, Stream};
+use highwater_core::client::Address;
+use highwater_core::config::TlsConfig;
+use highwater_core::ids::BrokerId;
+use rcgen::KeyPair;
+use slog::{Logger, info};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::admission::Answer;
+use super::files::{APPLICANT_KEY, AUTHORITY, AUTHORITY_KEY, NODE, ROSTER, USED_TOKENS};
+use super::identity::Identity;
+use super::roster::Roster;
+use super::{Door, Files, OwnError, Token, new_key};
+
+/// For how long a machine tries, and how soon again.
+const PATIENCE: Duration = Duration::from_secs(60);
+const RETRY: Duration = Duration::from_millis(500);
+/// The largest answer.
+const ANSWER_BYTES_MAX: u32 = 1024 * 1024;
+
+/// Why a machine has not become a node.
+#[derive(Debug, thiserror::Error)]
+pub enum JoinError {
+    /// The cluster does not take the token.
+    #[error(
+        "the token of --join is used, expired or unknown; `highwater cluster invite` prints a new one, with --node {0} for a \
+         machine that was this node before"
+    )]
+    Refused(BrokerId),
+    /// Somebody else answers at the token's address.
+    #[error("what answers at {0} is not the node that the token names, and was not shown its secret: {1}")]
+    Stranger(Address, String),
+    /// Nothing was decided in time.
+    #[error("the node at {0} has not let this one in within {patience} s: {1}", patience = PATIENCE.as_secs())]
+    Undecided(Address, String),
+    /// Its own files fail.
+    #[error(transparent)]
+    Own(#[from] OwnError),
+}
+
+/// Becomes a node by `token`, with a new key. Does nothing if the token is one that this node has used, so it may stay on the command
+/// line.
+///
+/// # Errors
+/// The cluster refuses or cannot be reached, or a file cannot be written.
+pub async fn join(token: &Token, files: &Files, config: &TlsConfig, log: &Logger) -> Result<(), JoinError> {
+    let (used, mark) = (files.read(USED_TOKENS)?.unwrap_or_default(), STANDARD.encode(token.secret.hash()));
+    if files.has_node() && used.lines().any(|line| line == mark) {
+        return Ok(());
+    }
+    if token.is_secure {
+        // The metadata that it is about to copy hold the users' credentials.
+        files.close_data_directory()?;
+    }
+    info!(log, "asking the node at {} to let this one in", token.address; "node" => token.node_id.0);
+    // No certificate is newer than this roster: only the key itself is trusted.
+    let door = Door::new(applicant(files)?, Roster { version: u64::MAX, keys: [token.key_hash].into() });
+    let connector = Connector::with(Current::new(door.client_config(config).map_err(OwnError::from)?));
+    let begun = Instant::now();
+    let mut reason = "it does not answer".to_owned();
+    while let Ok(answer) = timeout(PATIENCE.saturating_sub(begun.elapsed()), ask(&connector, token)).await {
+        reason = match answer {
+            Ok(Answer::Admitted { vouchers, roster, authority, authority_key }) => {
+                settle(
+                    files,
+                    &door,
+                    &vouchers,
+                    [(AUTHORITY_KEY, authority_key), (AUTHORITY, authority), (ROSTER, roster)],
+                )?;
+                files.write(USED_TOKENS, &format!("{used}{mark}\n"))?;
+                return Ok(files.remove(APPLICANT_KEY)?);
+            }
+            Ok(Answer::Refused) => return Err(JoinError::Refused(token.node_id)),
+            Err(LinkError::Tls(reason)) => return Err(JoinError::Stranger(token.address.clone(), reason)),
+            Ok(Answer::Later) => "its log says why".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        if begun.elapsed() + RETRY >= PATIENCE {
+            break;
+        }
+        sleep(RETRY).await;
+    }
+    Err(JoinError::Undecided(token.address.clone(), reason))
+}
+
+/// The key of an attempt that has not ended, or else a new one.
+fn applicant(files: &Files) -> Result<Identity, OwnError> {
+    if let Some(key) = files.read(APPLICANT_KEY)? {
+        return Identity::applicant(KeyPair::from_pem(&key)?);
+    }
+    let key = new_key()?;
+    files.write(APPLICANT_KEY, &key.serialize_pem())?;
+    Identity::applicant(key)
+}
+
+async fn ask(connector: &Connector, token: &Token) -> Result<Answer, LinkError> {
+    let Stream::Tls(mut stream) = connector.connect(&token.address).await? else { return Err(LinkError::NoTls) };
+    stream.write_all(&[&token.node_id.0.to_be_bytes()[..], &token.secret.0].concat()).await?;
+    stream.flush().await?;
+    let len = stream.read_u32().await?;
+    let mut answer = Vec::new();
+    stream.take(len.min(ANSWER_BYTES_MAX).into()).read_to_end(&mut answer).await?;
+    // The parser's error would quote the answer.
+    Ok(serde_json::from_slice(&answer).map_err(|_| std::io::Error::other("its answer cannot be read"))?)
+}
+
+fn settle(files: &Files, door: &Arc<Door>, vouchers: &str, others: [(&str, String); 3]) -> Result<(), OwnError> {
+    let identity = door.identity.with_vouchers(vouchers);
+    let identity = identity.map_err(|error| OwnError::Damaged { path: files.path(NODE), error })?;
+    others.iter().try_for_each(|(name, text)| files.write(name, text))?;
+    identity.write(files)
+}

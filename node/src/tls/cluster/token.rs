@@ -1,0 +1,128 @@
+//! What `cluster invite` prints and `serve --join` takes: where to go, whom to trust there, and a secret to show.
+
+use std::fmt;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bytes::{Buf as _, BufMut as _, Bytes};
+use highwater_core::client::Address;
+use highwater_core::ids::BrokerId;
+use highwater_security::{HIDDEN, Secret};
+use highwater_wire::InviteNodeResponse;
+use ring::rand::{SystemRandom, generate};
+
+use super::{Hash, hash};
+
+/// Names the format, and lets a scanner for secrets find a token.
+const PREFIX: &str = "hwjoin1_";
+
+/// An invitation, as the machine that is invited has it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Token {
+    /// The cluster.
+    pub cluster_id: String,
+    /// The `node.id` that the machine is to have.
+    pub node_id: BrokerId,
+    /// The internal listener of the node that lets it in.
+    pub address: Address,
+    /// Whether the cluster has an authorizer, so that the machine begins with what `--secure` sets.
+    pub is_secure: bool,
+    /// The key of the node at `address`.
+    pub(super) key_hash: Hash,
+    pub(super) secret: TokenSecret,
+}
+
+/// The part of a token that lets a machine in.
+#[derive(Clone, PartialEq, Eq)]
+pub struct TokenSecret(pub(super) [u8; 16]);
+
+/// Text that is no token.
+#[derive(Debug, thiserror::Error)]
+#[error("--join is not a whole token as `highwater cluster invite` prints it")]
+pub struct MalformedToken;
+
+impl Token {
+    /// The token for what the controller has answered; none if that makes no sense.
+    pub fn new(secret: TokenSecret, answer: InviteNodeResponse) -> Option<Self> {
+        let fits = |text: &str| u8::try_from(text.len()).is_ok();
+        (fits(&answer.cluster_id) && fits(&answer.host)).then_some(Self {
+            cluster_id: answer.cluster_id,
+            node_id: BrokerId(answer.node_id),
+            address: Address { host: answer.host, port: answer.port.try_into().ok()? },
+            is_secure: answer.is_secure,
+            key_hash: answer.key_hash.as_ref().try_into().ok()?,
+            secret,
+        })
+    }
+
+    /// Reads what [`to_text`](Self::to_text) has written.
+    ///
+    /// # Errors
+    /// It is anything else.
+    pub fn parse(text: &Secret) -> Result<Self, MalformedToken> {
+        let encoded = text.expose().trim().strip_prefix(PREFIX).ok_or(MalformedToken)?;
+        Self::decode(&URL_SAFE_NO_PAD.decode(encoded).map_err(|_| MalformedToken)?).ok_or(MalformedToken)
+    }
+
+    /// One word that needs no quotes in a shell.
+    pub fn to_text(&self) -> Secret {
+        let mut bytes = vec![u8::from(self.is_secure)];
+        bytes.put_i32(self.node_id.0);
+        bytes.put_u16(self.address.port);
+        for text in [&self.address.host, &self.cluster_id] {
+            bytes.put_u8(u8::try_from(text.len()).expect("a token is made of short texts"));
+            bytes.put_slice(text.as_bytes());
+        }
+        bytes.put_slice(&self.key_hash);
+        bytes.put_slice(&self.secret.0);
+        format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(bytes)).into()
+    }
+
+    fn decode(mut bytes: &[u8]) -> Option<Self> {
+        let is_secure = bytes.try_get_u8().ok()? != 0;
+        let (node_id, port) = (BrokerId(bytes.try_get_i32().ok()?), bytes.try_get_u16().ok()?);
+        let mut text = || {
+            let len = usize::from(bytes.try_get_u8().ok()?);
+            String::from_utf8(bytes.split_off(..len)?.to_vec()).ok()
+        };
+        let (host, cluster_id) = (text()?, text()?);
+        let (key_hash, secret) = bytes.split_first_chunk()?;
+        let secret = TokenSecret(secret.try_into().ok()?);
+        Some(Self { cluster_id, node_id, address: Address { host, port }, is_secure, key_hash: *key_hash, secret })
+    }
+}
+
+impl TokenSecret {
+    /// A new one; none if the operating system has no random bytes.
+    pub fn draw() -> Option<Self> {
+        Some(Self(generate(&SystemRandom::new()).ok()?.expose()))
+    }
+
+    /// What the controller knows it by.
+    pub fn hash(&self) -> Bytes {
+        Bytes::copy_from_slice(&hash(&self.0))
+    }
+}
+
+impl fmt::Debug for TokenSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(HIDDEN)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_survives_its_text_and_no_part_of_the_text_is_one() {
+        let (host, key_hash) = ("broker1.example".to_owned(), vec![7; 32].into());
+        let answer = InviteNodeResponse { cluster_id: "c".into(), node_id: 2, host, key_hash, ..Default::default() };
+        let token = Token::new(TokenSecret::draw().unwrap(), answer).unwrap();
+        let text = token.to_text();
+        assert_eq!(Token::parse(&text).unwrap(), token);
+        for len in 0..text.expose().len() {
+            assert!(Token::parse(&text.expose()[..len].into()).is_err(), "{len}");
+        }
+    }
+}
