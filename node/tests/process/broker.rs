@@ -60,10 +60,15 @@ impl Broker {
         Self::start_as(limited)
     }
 
-    fn start_as(mut command: Command) -> Self {
+    /// Starts a broker without waiting until it serves. It has no address.
+    pub fn launch(mut command: Command) -> Self {
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
         let log = follow(child.stderr.take().unwrap());
-        let mut broker = Self { child, log, address: SocketAddr::from(([0, 0, 0, 0], 0)) };
+        Self { child, log, address: SocketAddr::from(([0, 0, 0, 0], 0)) }
+    }
+
+    fn start_as(command: Command) -> Self {
+        let mut broker = Self::launch(command);
         let serving = broker.wait_for_log("serving on");
         let listening = serving["listening"].as_str().unwrap();
         broker.address = listening.split(',').next().unwrap().parse().unwrap();

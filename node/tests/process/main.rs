@@ -10,6 +10,7 @@ mod cluster;
 mod crash;
 mod descriptors;
 mod formats;
+mod own_certificates;
 mod pki;
 mod serve;
 mod tls;

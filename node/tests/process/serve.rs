@@ -150,6 +150,8 @@ fn the_configuration_file_that_comes_with_kafka_starts_a_broker() {
     let file = root.path().join("server.properties");
     fs::write(&file, text.replace("{data}", root.path().join("data").to_str().unwrap())).unwrap();
     let broker = Broker::start_from(&["--set", "log.format=json", "--config", file.to_str().unwrap()]);
+    // The listener between nodes has been narrowed to 127.0.0.1 and ::1.
+    TcpListener::bind(format!("127.0.0.2:{controller}")).unwrap();
     assert_eq!(status(&format!("localhost:{clients}")).0, OK);
     assert_eq!(broker.terminate().code(), OK);
 }

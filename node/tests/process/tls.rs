@@ -266,6 +266,7 @@ fn nodes_show_each_other_certificates_whatever_is_asked_of_clients() {
             format!("listener.name.internal.ssl.truststore.location={}", pki.truststore()),
             "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,INTERNAL:SSL".to_owned(),
             "cluster.id=highwaterExample00000w".to_owned(),
+            "security.inter.broker.protocol=SSL".to_owned(),
             "controller.quorum.founding.delay.ms=0".to_owned(),
         ];
         let internal = format!("INTERNAL://127.0.0.1:{}", ports[node]);
@@ -273,6 +274,9 @@ fn nodes_show_each_other_certificates_whatever_is_asked_of_clients() {
         flags.extend(settings.iter().map(String::as_str).chain(more.iter().copied()).flat_map(|it| ["--set", it]));
         Broker::start_with(&pki.path(&node.to_string()), &flags)
     };
+    let unmet =
+        refused(&pki.path("0"), &["--listen", "INTERNAL://127.0.0.1:0", "--set", "security.inter.broker.protocol=SSL"]);
+    assert!(unmet.stderr.contains("nodes talk by the listener INTERNAL, which speaks PLAINTEXT"), "{unmet:?}");
     let broker = start(0, &[]);
     let _second = start(1, &[&format!("controller.quorum.bootstrap.servers=127.0.0.1:{}", ports[0])]);
     let world = World { pki, broker };
