@@ -91,7 +91,7 @@ impl MetadataCall {
         let mut response = describe::metadata(context, &self.request);
         for topic in &mut response.topics {
             let code = topic.name.as_ref().and_then(|name| self.refused.get(name));
-            if let Some(code) = code.filter(|_| topic.error_code == ErrorCode::UnknownTopicOrPartition.code()) {
+            if let Some(code) = code.filter(|_| topic.error_code != ErrorCode::None.code()) {
                 topic.error_code = code.code();
             }
         }
@@ -119,7 +119,9 @@ fn new_topic(context: &Context<'_>, name: String) -> CreatableTopic {
 }
 
 fn missing_topics(context: &Context<'_>, request: &MetadataRequest) -> Vec<String> {
-    let mut missing: Vec<String> = request.topics.iter().flatten().filter_map(|topic| topic.name.clone()).collect();
+    // A row with an id asks for that id, whatever name it has too.
+    let by_name = request.topics.iter().flatten().filter(|topic| topic.topic_id == Uuid::ZERO);
+    let mut missing: Vec<String> = by_name.filter_map(|topic| topic.name.clone()).collect();
     missing
         .retain(|name| context.image.topic(name).is_none() && context.may(Operation::Describe, Resource::topic(name)));
     missing.sort();

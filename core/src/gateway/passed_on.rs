@@ -199,6 +199,10 @@ fn screen_deletion(context: &mut Context<'_>, request: &mut DeleteTopicsRequest)
 }
 
 fn check_deletion(context: &mut Context<'_>, wanted: &DeleteTopicState) -> Result<(), ErrorCode> {
+    // The controller refuses a row with both a name and an id, or with neither, whoever asks.
+    if wanted.name.is_some() != (wanted.topic_id == Uuid::ZERO) {
+        return Ok(());
+    }
     let image = context.image;
     let topic = match &wanted.name {
         Some(name) => image.topic(name),
@@ -233,6 +237,7 @@ fn maybe_hide_configs(context: &Context<'_>, topic: &mut CreatableTopicResult) {
             name: std::mem::take(&mut topic.name),
             topic_id: topic.topic_id,
             topic_config_error_code: ErrorCode::TopicAuthorizationFailed.code(),
+            configs: Some(Vec::new()),
             ..Default::default()
         };
     }

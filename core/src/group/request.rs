@@ -187,6 +187,9 @@ impl GroupCall {
     pub fn error_response(&self, error: ErrorCode) -> GroupResponse {
         let error_code = error.code();
         match self {
+            Self::JoinGroup { .. } if error == ErrorCode::GroupAuthorizationFailed => {
+                GroupResponse::JoinGroup(join_error("", error))
+            }
             Self::JoinGroup { request, .. } => GroupResponse::JoinGroup(join_error(&request.member_id, error)),
             Self::SyncGroup(_) => GroupResponse::SyncGroup(sync_error(error)),
             Self::Heartbeat(_) => GroupResponse::Heartbeat(HeartbeatResponse { error_code, ..Default::default() }),
