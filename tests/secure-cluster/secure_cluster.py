@@ -95,9 +95,10 @@ def wait_for(what, is_there):
 
 
 def documented(page):
-    """The arguments of the page's first three commands."""
+    """The arguments of the page's three commands from `serve --secure` on."""
     with open(page) as text:
-        return [line.split("#")[0].split()[1:] for line in text if line.startswith("$highwater ")][:3]
+        commands = [line.split("#")[0].split()[1:] for line in text if line.startswith("$highwater ")]
+    return commands[commands.index(["serve", "--secure"]):][:3]
 
 
 def found_and_join(machines, found, invite, join):
