@@ -46,14 +46,17 @@ class Broker:
     def rss_mib(self):
         return int(re.search(r"VmHWM:\s+(\d+)", (self.process / "status").read_text())[1]) / 1024
 
+    def tool(self, name, *arguments):
+        reach = ["--bootstrap-server", self.address, "--command-config", os.environ["JAVA_CONFIG"]]
+        return java(f"org.apache.kafka.tools.{name}", *reach, *arguments)
+
     def topic(self, action, name, *more):
-        java("org.apache.kafka.tools.TopicCommand", "--bootstrap-server", self.address, action, "--topic", name, *more)
+        self.tool("TopicCommand", action, "--topic", name, *more)
 
     def produce(self, topic, count, *flags):
         before = self.cpu_s()
-        printed = java("org.apache.kafka.tools.ProducerPerformance", "--bootstrap-server", self.address, "--topic", topic,
-                       "--num-records", count, "--record-size", RECORD_BYTES, "--throughput", "-1", *flags,
-                       "--command-property", "acks=all", "batch.size=65536", "linger.ms=5")
+        printed = self.tool("ProducerPerformance", "--topic", topic, "--num-records", count, "--record-size", RECORD_BYTES,
+                            "--throughput", "-1", *flags, "--command-property", "acks=all", "batch.size=65536", "linger.ms=5")
         last = printed.strip().splitlines()[-1]
         sent, rate, p99 = re.search(r"(\d+) records sent.*\((\S+) MB/sec\).* (\d+) ms 99th", last).groups()
         assert int(sent) == count, last
@@ -123,7 +126,9 @@ def main():
     parser.add_argument("--records", type=int, default=1_000_000)
     parser.add_argument("--json", type=Path)
     parser.add_argument("--check", action="store_true")
-    parser.add_argument("--transactions", dest="work", action="store_const", const=Broker.transact, default=Broker.write_and_read)
+    kinds = parser.add_mutually_exclusive_group()
+    kinds.add_argument("--tls", action="store_true", help="./run sets it up")
+    kinds.add_argument("--transactions", dest="work", action="store_const", const=Broker.transact, default=Broker.write_and_read)
     parser.add_argument("broker", nargs=2, type=Broker)
     options = parser.parse_args()
 
