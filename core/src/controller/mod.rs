@@ -29,7 +29,7 @@ mod tests;
 pub(crate) use api::any_controller_request;
 pub use api::{ControllerRequest, ControllerResponse};
 pub use decide::{Controller, METADATA_FEATURE, Registration, Request, Soft, check_topic_name};
-pub(crate) use decide::{acl_filter, refuse_request, token_owner};
+pub(crate) use decide::{acl_filter, check_security, refuse_request, token_owner};
 pub use error::ApiError;
 pub use events::ControllerEvent;
 pub use host::QuorumHost;

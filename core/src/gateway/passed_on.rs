@@ -11,7 +11,7 @@ use highwater_wire::{
 
 use super::access::{NO_AUTHORIZER, token_requester};
 use super::call::Context;
-use crate::controller::{ApiError, ControllerRequest, ControllerResponse, refuse_request, token_owner};
+use crate::controller::{ApiError, ControllerRequest, ControllerResponse, check_security, refuse_request, token_owner};
 use crate::ids::TopicId;
 use crate::limits::CREATED_PARTITIONS_MAX;
 use crate::metadata::Topic;
@@ -29,7 +29,8 @@ pub(super) struct ControllerCall {
 impl ControllerCall {
     /// Passes on what may be.
     pub(super) fn begin(context: &mut Context<'_>, mut request: ControllerRequest) -> Self {
-        match screen(context, &mut request) {
+        let screened = screen(context, &mut request);
+        match screened.and_then(|withheld| check_understood(context, &request).map(|()| withheld)) {
             Ok(withheld) => {
                 context.ask_controller(request);
                 Self { answer: None, withheld }
@@ -124,6 +125,22 @@ fn screen(context: &mut Context<'_>, request: &mut ControllerRequest) -> Result<
     };
     context.require(operation, Resource::CLUSTER)?;
     Ok(Vec::new())
+}
+
+/// A controller of an older version would hang up on an API that it does not know, and the client would never hear why.
+fn check_understood(context: &Context<'_>, request: &ControllerRequest) -> Result<(), ApiError> {
+    use ControllerRequest as Asked;
+    match request {
+        Asked::CreateAcls(_)
+        | Asked::DeleteAcls(_)
+        | Asked::AlterUserScramCredentials(_)
+        | Asked::AlterClientQuotas(_)
+        | Asked::CreateDelegationToken(_)
+        | Asked::RenewDelegationToken(_)
+        | Asked::ExpireDelegationToken(_)
+        | Asked::InviteNode(_) => check_security(context.image),
+        _ => Ok(()),
+    }
 }
 
 /// Takes the rows out that `check` refuses, and answers each as a request of its own.

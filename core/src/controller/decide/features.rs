@@ -70,7 +70,7 @@ pub(super) fn note_upgraded(draft: &mut Draft, id: BrokerId, knowledge: Knowledg
 }
 
 /// Refuses users, rules and quotas while a broker would stop at their records.
-pub(super) fn check_security(image: &Image) -> Result<(), ApiError> {
+pub(crate) fn check_security(image: &Image) -> Result<(), ApiError> {
     let message = "users, rules and quotas are served when every broker of the cluster is upgraded";
     has_security(image).then_some(()).ok_or_else(|| ApiError::new(ErrorCode::UnsupportedVersion, message))
 }

@@ -38,6 +38,7 @@ use crate::time::{Instant, Reason};
 
 pub(crate) use self::acls::acl_filter;
 pub(super) use self::brokers::{check_unregister, refuse_unregister};
+pub(crate) use self::features::check_security;
 pub use self::liveness::Soft;
 pub(super) use self::liveness::doubtful_deadline;
 pub use self::registration::{METADATA_FEATURE, Registration};
