@@ -7,7 +7,7 @@
 
 use regex_lite::{Captures, Regex};
 
-/// See the [module](self).
+/// What `ssl.principal.mapping.rules` says.
 #[derive(Clone, Debug)]
 pub struct MappingRules {
     text: String,

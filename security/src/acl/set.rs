@@ -9,7 +9,7 @@ use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 
 use super::{Acl, PatternType, Resource, ResourceType, WILDCARD};
 
-/// See the [module](self).
+/// All rules of a cluster.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AclSet {
     /// No set in here is empty.

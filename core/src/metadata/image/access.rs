@@ -11,7 +11,7 @@ use crate::metadata::record::{AclRecord, CredentialRecord, QuotaRecord, Record, 
 
 const KNOWN: &str = "decoding refuses what this version does not know";
 
-/// See the [module](self).
+/// Credentials, rules, delegation tokens and quotas.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Access {
     credentials: Map<(Arc<str>, Hash), Credential>,
