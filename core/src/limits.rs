@@ -248,3 +248,7 @@ pub const INVITATIONS_MAX: usize = 100;
 
 /// How long one of them may last, in milliseconds: a day.
 pub const INVITATION_MS_MAX: i32 = 24 * 3600 * 1000;
+
+/// For how long a gap in a producer's sequence is put down to a batch that could not be taken. Clients pause up to a second before
+/// they try again, each batch for itself.
+pub const SETBACK_MEMORY: Duration = Duration::from_secs(3);

@@ -24,6 +24,7 @@ use highwater_wire::records::Codecs;
 
 use super::produce::ProduceId;
 use super::replica::{Counting, PartitionState, Replica};
+use super::setback::Setback;
 use crate::disk::Disk;
 use crate::ids::{BrokerId, Offset, PartitionEpoch};
 use crate::limits::TOMBSTONE_PATIENCE;
@@ -42,6 +43,7 @@ use roll_call::RollCalls;
 pub(super) struct Leader {
     pub(super) replica: Replica,
     pub(super) roll_calls: RollCalls,
+    pub(super) setback: Setback,
     me: BrokerId,
     /// How long a member of the ISR may go without having caught up (`replica.lag.time.max.ms`).
     lag_max: Duration,
@@ -81,6 +83,7 @@ impl Leader {
             me,
             lag_max,
             roll_calls: RollCalls::default(),
+            setback: Setback::default(),
             followers: Followers::default(),
             pending: Pending::default(),
             waiting_for_watermark: BTreeMap::new(),

@@ -29,6 +29,7 @@ mod produce;
 mod replica;
 mod replica_fetcher;
 mod replicas;
+mod setback;
 mod sync;
 mod throttle;
 mod verification;

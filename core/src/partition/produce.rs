@@ -115,7 +115,13 @@ impl<D: Disk> Partitions<D> {
         }
         let codecs = &mut self.codecs;
         let accepted = self.replicas.disk.growing(|disk| leader.append(disk, codecs, batch, acks, waiter, now));
-        self.finish_append(now, id, batch.len(), accepted, out)
+        let mut outcome = self.finish_append(now, id, batch.len(), accepted, out);
+        if let Some(Err(refusal)) = &mut outcome
+            && let Some(leader) = self.replicas.leaders.get_mut(&id)
+        {
+            leader.setback.review(now.mono, refusal);
+        }
+        outcome
     }
 
     fn finish_append(

@@ -713,6 +713,28 @@ fn a_full_disk_refuses_produces_until_there_is_room() {
     assert!(world.halt.is_none());
 }
 
+/// librdkafka wrote records of other partitions twice after OUT_OF_ORDER_SEQUENCE_NUMBER.
+#[test]
+fn the_batch_behind_one_that_found_no_room_is_not_out_of_order() {
+    let send = |world: &mut World, sequence| {
+        let mut batch = BatchBuilder::new(Compression::None).producer(1, 0, sequence);
+        batch.push(&Record { offset: 0, timestamp: 1_000_000, key: None, value: None, headers: Vec::new() });
+        world.send(produce(-1, "t", 0, batch.build()), 9);
+        world.sync_all();
+        ErrorCode::try_from(world.produced()[0].responses[0].partition_responses[0].error_code).unwrap()
+    };
+    let mut world = World::new();
+    assert_eq!(send(&mut world, 0), ErrorCode::None);
+    let used = world.shard.partitions.disk().used();
+    world.shard.partitions.disk_mut().set_capacity(used + 10);
+    assert_eq!([1, 2].map(|sequence| send(&mut world, sequence)), [ErrorCode::KafkaStorageError; 2]);
+    world.shard.partitions.disk_mut().set_capacity(u64::MAX);
+    assert_eq!(send(&mut world, 2), ErrorCode::KafkaStorageError);
+    world.advance(crate::limits::SETBACK_MEMORY);
+    assert_eq!(send(&mut world, 2), ErrorCode::OutOfOrderSequenceNumber);
+    assert_eq!([1, 2].map(|sequence| send(&mut world, sequence)), [ErrorCode::None; 2]);
+}
+
 /// Followers of idle partitions gave their connections up all the time where `replica.fetch.wait.max.ms` was above ten seconds.
 #[test]
 fn a_follower_waits_longer_for_its_leader_than_it_lets_it_wait_for_bytes() {
