@@ -13,7 +13,9 @@ macro_rules! check {
             message.encode_body(&mut out, $version).expect("what was decoded in a version can be encoded in it");
             let again = out.finish().into_bytes();
             let twin = $message::decode($api, $version, Decoder::new(&again)).expect("what was encoded can be decoded");
-            assert_eq!(message, twin, "a message means something else once written again");
+            // A message with a NaN equals no other.
+            let is_same = message == twin || format!("{message:?}") == format!("{twin:?}");
+            assert!(is_same, "a message means something else once written again: {message:?}, {twin:?}");
         }
     };
 }

@@ -63,10 +63,11 @@ fn encoded<M: Message>(message: &M, version: i16) -> Bytes {
     out.finish().into_bytes()
 }
 
-/// Decodes; what is accepted must survive a round trip.
+/// Decodes; what is accepted must survive a round trip. A message with a NaN equals no other, so it is compared as text.
 fn check_decode<M: Message + PartialEq + Debug>(bytes: &Bytes, version: i16) {
     if let Ok(message) = M::decode_body(Decoder::new(bytes), version) {
-        assert_eq!(M::decode_body(Decoder::new(&encoded(&message, version)), version), Ok(message));
+        let again = M::decode_body(Decoder::new(&encoded(&message, version)), version).expect("it was a message");
+        assert!(again == message || format!("{again:?}") == format!("{message:?}"), "{again:?} was {message:?}");
     }
 }
 
