@@ -89,7 +89,7 @@ impl<D: Disk> Partitions<D> {
         request.broker_id = self.config.broker.0;
         request.broker_epoch = image.broker(self.config.broker).map_or(-1, |broker| broker.epoch);
         for id in std::mem::take(&mut self.alterations.due) {
-            let Some((data, sent)) = self.replicas.leaders.get(&id).and_then(|leader| proposal(id, leader)) else {
+            let Some((data, sent)) = self.replicas.leaders.get_mut(&id).and_then(|leader| attempt(id, leader)) else {
                 continue;
             };
             push(&mut request, id, data);
@@ -106,9 +106,9 @@ impl<D: Disk> Partitions<D> {
     }
 }
 
-/// A leader's proposal, if it still has one.
-fn proposal(id: PartitionId, leader: &Leader) -> Option<(PartitionData, Asked)> {
-    let proposal = leader.proposal()?;
+/// A leader's proposal, if it has one to send: a retry may be left over from an earlier one.
+fn attempt(id: PartitionId, leader: &mut Leader) -> Option<(PartitionData, Asked)> {
+    let proposal = leader.take_attempt()?;
     let (leader_epoch, partition_epoch) = (leader.state().leader_epoch, proposal.partition_epoch);
     let member = |(broker, epoch): (&BrokerId, &i64)| BrokerState { broker_id: broker.0, broker_epoch: *epoch };
     let data = PartitionData {

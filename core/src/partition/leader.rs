@@ -409,6 +409,11 @@ impl Leader {
         self.pending.proposal()
     }
 
+    /// The same, if it is to be sent now.
+    pub(super) fn take_attempt(&mut self) -> Option<Proposal> {
+        self.pending.take_attempt().cloned()
+    }
+
     fn proposed(&self) -> impl Iterator<Item = &BrokerId> {
         self.proposal().into_iter().flat_map(|proposal| proposal.isr.keys())
     }

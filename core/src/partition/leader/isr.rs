@@ -3,6 +3,8 @@
 //! One proposal at a time. From the moment it is made until the metadata shows what became of it, the ISR may be the old
 //! one or the new one, and the leader goes by both: the *maximal* ISR decides what readers may see.
 //!
+//! One attempt at a time, too: a refusal ends a proposal only if no other attempt of it can still be accepted.
+//!
 //! Source: KIP-497.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +30,8 @@ pub(in super::super) struct Proposal {
 #[derive(Debug, Default)]
 pub(super) struct Pending {
     proposal: Option<Proposal>,
+    /// Whether it waits for an attempt: its first, or one after an answer that says nothing.
+    is_due: bool,
     /// Whether an attempt to propose it may still reach the controller, whatever a later one is answered with; or whether an
     /// answer may still come that is about an earlier proposal.
     is_loose: bool,
@@ -61,7 +65,12 @@ impl Pending {
 
     pub(super) fn propose(&mut self, proposal: Proposal) {
         assert!(self.proposal.is_none(), "one proposal at a time");
-        self.proposal = Some(proposal);
+        (self.proposal, self.is_due) = (Some(proposal), true);
+    }
+
+    /// The proposal, if it is to be sent now.
+    pub(super) fn take_attempt(&mut self) -> Option<&Proposal> {
+        self.proposal.as_ref().filter(|_| std::mem::take(&mut self.is_due))
     }
 
     /// The metadata says in which epochs brokers run now. A proposal with a member that has started again since will never
@@ -112,7 +121,7 @@ impl Pending {
                 Verdict::Settled
             }
             _ => {
-                self.is_loose = true;
+                (self.is_loose, self.is_due) = (true, true);
                 Verdict::Unknown
             }
         }

@@ -852,3 +852,26 @@ fn a_leader_tells_when_all_have_synced_what_was_only_written() {
     assert!(!world.controller.is_cached());
     assert_eq!(world.controller.isr(), [1, 2]);
 }
+
+/// The time to repeat an earlier proposal came while a later one was on its way, which so went out twice. One attempt was refused, and
+/// the leader waited for the proposed member no more; the other one made it a member.
+#[test]
+fn a_proposal_is_not_sent_again_before_it_is_answered() {
+    let is_proposal = |message: &Message| matches!(message, Message::Alter { .. });
+    let mut world = World::new(3, 1);
+    world.holds_proposals = true;
+    world.kill(3, false);
+    world.fence(3);
+    world.start(3);
+    world.settle();
+    let Some(Message::Alter { from, start, ticket, .. }) = world.network.extract_if(.., |m| is_proposal(m)).next()
+    else {
+        panic!("broker 3 has caught up, and is proposed")
+    };
+    let response = AlterPartitionResponse { error_code: ErrorCode::RequestTimedOut.code(), ..Default::default() };
+    world.deliver(Message::Altered { to: from, start, ticket, response });
+    world.fence(2);
+    world.settle();
+    world.pass(2 * crate::limits::ALTER_PARTITION_RETRY);
+    assert_eq!(world.network.iter().filter(|message| is_proposal(message)).count(), 1);
+}
