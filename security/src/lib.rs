@@ -1,4 +1,4 @@
-//! Who somebody is, and what they may do: SASL exchanges, principals, access control lists.
+//! Who somebody is, and what they may do: SASL exchanges, principals, access control lists; and the keys that keep records secret.
 //!
 //! Nothing in here has a clock, a socket or entropy: time and random bytes are arguments. So the broker's core can use all of it, and a
 //! simulated login repeats bit for bit.
@@ -6,6 +6,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod acl;
+pub mod encryption;
 mod mapping;
 mod principal;
 pub mod sasl;
