@@ -15,6 +15,7 @@
 #[cfg(any(test, feature = "testing"))]
 pub mod memory;
 pub mod reserve;
+mod slice;
 
 use std::any::Any;
 use std::fmt;
@@ -22,6 +23,7 @@ use std::io;
 use std::sync::Arc;
 
 use crate::ids::FileId;
+pub use slice::{FileSlice, Sealed};
 
 /// How [`Disk::open`] treats a file that is or is not there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,17 +123,6 @@ pub trait FileBytes: Any + Send + Sync + fmt::Debug {
 
 /// A share in a file's bytes: keeps them readable after the file is removed or truncated.
 pub type Pin = Arc<dyn FileBytes>;
-
-/// A run of bytes in a file, to be sent without being read into the core.
-#[derive(Clone, Debug)]
-pub struct FileSlice {
-    /// The file.
-    pub bytes: Pin,
-    /// Where the run starts.
-    pub pos: u64,
-    /// How many bytes it has.
-    pub len: u64,
-}
 
 /// A file system, seen from below one data directory. See the module's contract.
 pub trait Disk {

@@ -32,6 +32,11 @@ pub enum Event {
     },
     /// The keys of the cluster's nodes are these now. The driver, which has the connections, lets in no others.
     Roster(Arc<Roster>),
+    /// No file of this node holds a wrapped key any more that the metadata have retired up to an offset. Said again at every start.
+    KeysErased {
+        /// In the metadata log.
+        offset: Offset,
+    },
     /// A node has sent messages for another cluster, or for a node that this one is not. Nothing came of them.
     StrangerRefused {
         /// What it calls itself.

@@ -28,6 +28,8 @@ ids! {
     LeaderEpoch(i32);
     /// The version of a partition's replica set and ISR in the controller.
     PartitionEpoch(i32);
+    /// Which of an encrypted topic's data keys: a higher one is newer.
+    KeyVersion(u32);
     /// A producer's id, unique in the cluster.
     ProducerId(i64);
     /// The generation of a producer id: a higher one fences the lower.

@@ -32,6 +32,7 @@ mod pattern;
 pub mod peer;
 pub mod planted;
 pub mod replicated;
+pub mod sealing;
 pub mod service;
 pub mod shard;
 pub mod time;

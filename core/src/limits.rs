@@ -167,6 +167,12 @@ pub const ALTER_PARTITION_RETRY: Duration = Duration::from_millis(200);
 /// Bytes of metadata entries between two snapshots, and of one segment of their log.
 pub const QUORUM_LOG_BYTES: u32 = 8 * 1024 * 1024;
 
+/// Data keys of all encrypted topics together: one decision wraps them all anew.
+pub const DATA_KEYS_MAX: usize = 100_000;
+
+/// Time between two steps of getting retired keys off the disk, of which there are about four. Topics deleted meanwhile share a snapshot.
+pub const ERASURE_INTERVAL: Duration = Duration::from_millis(250);
+
 /// Bytes of one snapshot of the metadata: it travels in one frame. Beyond, the log grows instead.
 pub const QUORUM_SNAPSHOT_BYTES_MAX: usize = 64 * 1024 * 1024;
 

@@ -285,6 +285,10 @@ bugs! {
     QuorumOffByOne = "quorum-off-by-one",
     /// Raft: a snapshot is installed that is older than the log.
     OldSnapshotInstalled = "old-snapshot-installed",
+    /// What compaction keeps of an encrypted topic is written as it was read.
+    CompactionUnsealed = "compaction-unsealed",
+    /// Retired keys count as erased when the snapshot has none, while the log's files still have them.
+    ErasedWithSnapshot = "erased-with-snapshot",
     /// Harness: the core iterates a `HashMap`.
     HashMapIterated = "hash-map-iterated",
     /// Harness: the core reads a real clock.

@@ -16,6 +16,7 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
         Event::Ready => debug!(log, "shard ready"),
         Event::Left => debug!(log, "other brokers have taken over"),
         Event::ClusterFounded { cluster_id } => info!(log, "founded a new cluster"; "cluster" => cluster_id),
+        Event::KeysErased { offset } => info!(log, "retired keys are erased on this node"; "offset" => offset.0),
         Event::Roster(roster) => {
             let nodes: Vec<i32> = roster.nodes.iter().map(|key| key.node_id).collect();
             info!(log, "these nodes have keys of the cluster"; "nodes" => ?nodes);
@@ -198,6 +199,15 @@ fn log_controller(log: &Logger, event: &ControllerEvent) {
         ControllerEvent::UncleanLeaderElected { partition, topic, leader, leader_epoch } => {
             warn!(log, "unclean election: acknowledged records may be lost"; "topic" => topic,
                 "partition" => partition.index.0, "leader" => leader.0, "leader_epoch" => leader_epoch.0);
+        }
+        ControllerEvent::DataKeyAdded { topic, version } => {
+            info!(log, "topic has a new data key"; "topic" => topic, "version" => version.0);
+        }
+        ControllerEvent::DataKeysRetired { topic, offset, .. } => {
+            info!(log, "keys of a deleted topic retired"; "topic" => topic, "offset" => offset.0);
+        }
+        ControllerEvent::MasterKeyChanged { master_key, offset } => {
+            info!(log, "data keys wrapped anew"; "master_key" => %master_key, "offset" => offset.0);
         }
         ControllerEvent::RegistrationRefused { broker, reason } => {
             warn!(log, "registration refused"; "broker" => broker.0, "reason" => reason.description());

@@ -34,6 +34,7 @@ pub mod limits;
 #[cfg(not(madsim))]
 pub mod listeners;
 pub mod logging;
+mod master_keys;
 pub mod planted;
 pub mod repeats;
 #[cfg(not(madsim))]

@@ -25,6 +25,7 @@ use crate::exposure;
 use crate::host;
 use crate::listeners;
 use crate::logging;
+use crate::master_keys;
 use crate::tls::Tls;
 use crate::tls::cluster::{self, Files, Token};
 use highwater_client::Clock;
@@ -58,6 +59,12 @@ fn prepare(
     args: &ServeArgs,
     log: &Logger,
 ) -> Result<(Setup, DataDir), Box<dyn std::error::Error>> {
+    if let Some(source) = &config.encryption.source {
+        config.encryption.master_keys = master_keys::load(source)?;
+    }
+    for key in config.encryption.master_keys.iter() {
+        info!(log, "master key loaded"; "master_key" => %key.id());
+    }
     let directory = DataDir::open(Path::new(&config.log_dir))?;
     exposure::narrow(&mut config, log);
     let bound = listeners::bind(&mut config.listeners)?;

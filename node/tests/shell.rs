@@ -43,7 +43,7 @@ impl Echo {
 
     fn reply(&self, frame: Bytes) -> Reply {
         let body = match &frame[..] {
-            b"file" => Part::File(FileSlice { bytes: Pin::clone(&self.file), pos: 0, len: FILE_BYTES as u64 }),
+            b"file" => Part::File(FileSlice::new(Pin::clone(&self.file), 0, FILE_BYTES as u64)),
             _ => Part::Bytes(frame),
         };
         let prefix = u32::try_from(body.len()).unwrap().to_be_bytes();

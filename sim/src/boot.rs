@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use highwater_core::config::BrokerConfig;
 use highwater_core::controller::ControllerShard;
 use highwater_core::controller::quorum::Quorum;
 use highwater_core::ids::ShardId;
@@ -9,10 +10,12 @@ use highwater_core::metadata::Image;
 use highwater_core::outbox::Halt;
 use highwater_core::partition::Partitions;
 use highwater_core::shard::Shard;
+use highwater_security::encryption::MasterKeys;
 
 use crate::broker::{Broker, BrokerMachine};
 use crate::clock::SimTime;
 use crate::disk::SimDisk;
+use crate::options::MASTER_KEYS_LATER;
 
 impl BrokerMachine for ControllerShard<SimDisk> {
     fn check(&self) {
@@ -56,7 +59,7 @@ impl BrokerMachine for Shard<SimDisk> {
 /// Why a shard does not start.
 pub fn boot(broker: &mut Broker, at: SimTime) -> Result<Vec<Box<dyn BrokerMachine>>, Halt> {
     let now = broker.now(at);
-    let (config, disk, shards) = (&broker.config, &broker.disk, broker.shards);
+    let (config, disk, shards) = (&config_of_life(broker), &broker.disk, broker.shards);
     let seed = broker.seeds.seed();
     let controller = ControllerShard::open(Arc::clone(config), disk.clone(), seed, Some(broker.boot), now, shards)?;
     let mut machines: Vec<Box<dyn BrokerMachine>> = vec![Box::new(controller)];
@@ -65,6 +68,16 @@ pub fn boot(broker: &mut Broker, at: SimTime) -> Result<Vec<Box<dyn BrokerMachin
         machines.push(Box::new(shard));
     }
     Ok(machines)
+}
+
+/// The configuration of this start.
+fn config_of_life(broker: &Broker) -> Arc<BrokerConfig> {
+    let mut config = Arc::clone(&broker.config);
+    if broker.has_new_master_key {
+        Arc::make_mut(&mut config).encryption.master_keys =
+            MasterKeys::parse(MASTER_KEYS_LATER).expect("they are keys");
+    }
+    config
 }
 
 /// What a data shard draws from, which is not what the controller or another shard draws from.

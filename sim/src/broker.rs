@@ -44,6 +44,8 @@ pub struct Broker {
     pub config_after_loss: Arc<BrokerConfig>,
     /// The same, where nobody has thought of that.
     pub config_forgotten: Arc<BrokerConfig>,
+    /// Whether an operator has put a new master key in front of its first one.
+    pub has_new_master_key: bool,
     /// How many shards own partitions.
     pub shards: u16,
     /// Its file system.
@@ -154,6 +156,7 @@ impl Broker {
             config: config(index, options, if founds { &nobody } else { others }),
             config_after_loss: config(index, options, others),
             config_forgotten: config(index, options, if founds { &[] } else { others }),
+            has_new_master_key: false,
             shards: options.shards,
             disk: SimDisk::new(Stream::new(seed, Concern::Disk, number)),
             disk_faults: DiskFaults::default(),

@@ -4,6 +4,7 @@ mod ageing;
 mod ambushed;
 mod cluster;
 mod damaged;
+mod encrypted;
 mod forgetting;
 mod groups;
 mod judge;
@@ -22,6 +23,7 @@ use std::time::Duration;
 
 use highwater_wire::records::Compression;
 
+pub use self::encrypted::MASTER_KEYS_LATER;
 use self::groups::GROUP_SESSION_MS_MIN;
 pub use self::groups::{GroupOptions, GroupProtocol, MemberOptions};
 pub use self::judge::Judge;
@@ -81,6 +83,8 @@ pub struct Options {
     pub heal_at: SimTime,
     /// Whether hours pass, or days.
     pub is_ageing: bool,
+    /// Whether every topic is encrypted on disk.
+    pub is_encrypted: bool,
     /// Whether tombstones go while the world lasts.
     pub forgets: bool,
     /// Whether nothing happens for minutes before the end, to see that what nobody needs goes.
@@ -232,7 +236,7 @@ impl Options {
         };
         options.faults.retain(|strike| variation.allows(strike.class()));
         options.judge = variation.judge;
-        options
+        options.with_encryption(seed, variation)
     }
 
     fn of_any(seed: u64, variation: &Variation) -> Self {
@@ -290,6 +294,7 @@ impl Options {
             faults: Vec::new(),
             heal_at,
             is_ageing: false,
+            is_encrypted: false,
             forgets: false,
             rests: false,
             has_witness: false,

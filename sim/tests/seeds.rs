@@ -23,7 +23,8 @@ fn seeds_that_once_failed_hold() {
     let lines = include_str!("../seeds.txt").lines().filter(|line| !line.starts_with('#'));
     let seeds: Vec<u64> = lines.filter_map(|line| line.split(' ').next()?.parse().ok()).collect();
     assert!(!seeds.is_empty(), "the corpus is read");
-    seeds.into_iter().for_each(|seed| run(seed).assert_holds(&Variation::default()));
+    let variation = Variation { encrypted: Some(false), ..Variation::default() };
+    seeds.into_iter().for_each(|seed| run_seed(seed, &variation, None).assert_holds(&variation));
 }
 
 /// What they found: a copy that began anew behind its leader's start; a term that nobody had heard of; a log of the quorum cut below
@@ -53,7 +54,7 @@ fn seeds_of_clusters_that_once_failed_hold() {
         (3, 1008190),
         (3, 2000303),
     ] {
-        let variation = Variation { brokers: Some(brokers), ..Variation::default() };
+        let variation = Variation { brokers: Some(brokers), encrypted: Some(false), ..Variation::default() };
         run_seed(seed, &variation, None).assert_holds(&variation);
     }
 }

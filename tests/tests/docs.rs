@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use highwater_core::config::{
-    ACCESS_KEYS, BROKER_KEYS, Check, GROUP_KEYS, KEPT_KEYS, Key, TLS_KEYS, TOPIC_KEYS, Update,
+    ACCESS_KEYS, BROKER_KEYS, Check, ENCRYPTION_KEYS, GROUP_KEYS, KEPT_KEYS, Key, TLS_KEYS, TOPIC_KEYS, Update,
 };
 use highwater_core::gateway::served;
 use highwater_wire::ApiKey;
@@ -29,6 +29,7 @@ fn the_tables_of_keys_are_what_can_be_configured() {
         ("Brokers", BROKER_KEYS),
         ("TLS", TLS_KEYS),
         ("Logins and rights", ACCESS_KEYS),
+        ("Encryption on disk", ENCRYPTION_KEYS),
         ("Kept without effect", KEPT_KEYS),
         ("Topics", TOPIC_KEYS),
         ("Groups", GROUP_KEYS),

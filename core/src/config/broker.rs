@@ -7,6 +7,7 @@ use std::time::Duration;
 use highwater_security::HIDDEN;
 
 use super::broker_keys::{ALIASES, RACK_AWARE_SELECTOR, acted_on, broker_key};
+use super::encryption::EncryptionConfig;
 use super::error::{ConfigError, ConfigErrors, Refusal, nearest};
 use super::group::check_group_defaults;
 use super::key::{Key, Value};
@@ -60,6 +61,8 @@ pub struct BrokerConfig {
     pub tls: BTreeMap<String, TlsConfig>,
     /// Who gets in, and what they may do.
     pub access: AccessConfig,
+    /// What encrypted topics need.
+    pub encryption: EncryptionConfig,
     /// Whether `process.roles` has `broker`: the node holds partitions and serves clients.
     pub is_broker: bool,
     /// Whether `process.roles` has `controller`: the node may vote.
@@ -233,6 +236,7 @@ impl BrokerConfig {
         let config = Self {
             tls,
             access: AccessConfig::read(&read, &settings, &listeners, &inter_broker_listener_name)?,
+            encryption: EncryptionConfig::read(&read)?,
             node_id: BrokerId(read.integer("node.id")),
             rack: read.maybe_text("broker.rack"),
             is_broker: read.list("process.roles").iter().any(|role| role == "broker"),

@@ -1,6 +1,7 @@
 //! The keys of a broker.
 
 use super::access_keys::ACCESS_KEYS;
+use super::encryption::ENCRYPTION_KEYS;
 use super::kept_keys::KEPT_KEYS;
 use super::key::{self, Check, Key, Kind};
 use super::listener::SecurityProtocol;
@@ -815,12 +816,12 @@ pub(super) const ALIASES: &[(&str, &str)] = &[("broker.id", "node.id"), ("log.di
 
 /// The key with this name.
 pub fn broker_key(name: &str) -> Option<&'static Key> {
-    [BROKER_KEYS, TLS_KEYS, ACCESS_KEYS, KEPT_KEYS].into_iter().find_map(|keys| key::find(keys, name))
+    [BROKER_KEYS, TLS_KEYS, ACCESS_KEYS, ENCRYPTION_KEYS, KEPT_KEYS].into_iter().find_map(|keys| key::find(keys, name))
 }
 
 /// The keys that Highwater acts on, table by table.
 pub(super) fn acted_on() -> impl Iterator<Item = &'static Key> {
-    BROKER_KEYS.iter().chain(TLS_KEYS).chain(ACCESS_KEYS)
+    BROKER_KEYS.iter().chain(TLS_KEYS).chain(ACCESS_KEYS).chain(ENCRYPTION_KEYS)
 }
 
 fn positive(text: &str) -> Result<(), String> {
@@ -854,7 +855,7 @@ mod tests {
 
     #[test]
     fn names_are_sorted_and_defaults_are_valid() {
-        for keys in [BROKER_KEYS, TLS_KEYS, ACCESS_KEYS] {
+        for keys in [BROKER_KEYS, TLS_KEYS, ACCESS_KEYS, ENCRYPTION_KEYS] {
             assert!(keys.is_sorted_by(|left, right| left.name < right.name));
         }
         for key in acted_on() {

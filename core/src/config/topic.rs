@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Configs;
+use super::encryption::{ENCRYPTION, KEY_VERSION};
 use super::error::Refusal;
 use super::key::{Key, Value, parse_in};
 use super::layers::{Layers, effective};
 use super::reader::{Reader, known};
 use super::topic_keys::{TOPIC_KEYS, topic_key};
-use crate::ids::{BrokerId, PartitionIndex};
+use crate::ids::{BrokerId, KeyVersion, PartitionIndex};
 use crate::log::{CompressionPolicy, LogConfig};
 use highwater_wire::records::{Compression, TimestampType};
 
@@ -96,6 +97,8 @@ pub struct TopicConfig {
     pub compression_zstd_level: i32,
     /// `delete.retention.ms`.
     pub delete_retention_ms: u64,
+    /// `encryption.key.version`, if `encryption` is on.
+    pub key_version: Option<KeyVersion>,
     /// `flush`.
     pub flush: Flush,
     /// `follower.replication.throttled.replicas`.
@@ -178,6 +181,7 @@ impl TopicConfig {
             compression_type: compression_type(&read.text("compression.type")),
             compression_zstd_level: read.integer("compression.zstd.level"),
             delete_retention_ms: read.integer("delete.retention.ms"),
+            key_version: (read.text(ENCRYPTION) == "on").then(|| KeyVersion(read.integer(KEY_VERSION))),
             flush: if read.text("flush") == "sync" { Flush::Sync } else { Flush::PageCache },
             follower_replication_throttled_replicas: ThrottledReplicas::read(
                 &read.list("follower.replication.throttled.replicas"),
@@ -263,6 +267,9 @@ pub fn check_topic_configs(topic: &Configs, defaults: &TopicDefaults) -> Result<
             "max.compaction.lag.ms",
             "the minimum must not be larger than the maximum",
         ));
+    }
+    if resolved.key_version.is_none() && topic.get(KEY_VERSION).is_some_and(|version| version.trim() != "1") {
+        return Err(Refusal::contradiction(KEY_VERSION, ENCRYPTION, "only an encrypted topic has keys"));
     }
     Ok(())
 }

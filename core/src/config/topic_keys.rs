@@ -1,5 +1,6 @@
 //! The keys of a topic.
 
+use super::encryption::{ENCRYPTION, KEY_VERSION};
 use super::key::{self, Check, Key, Kind, Synonym};
 
 const MAX_LONG: &str = "9223372036854775807";
@@ -58,6 +59,20 @@ pub const TOPIC_KEYS: &[Key] = &[
         "How long a compacted topic keeps the marks of deleted keys, counted from the compaction that meets them first.",
     )
     .from(&[Synonym::same("log.cleaner.delete.retention.ms")]),
+    Key::new(
+        ENCRYPTION,
+        Kind::String,
+        Some("off"),
+        Check::OneOf(&["off", "on"]),
+        "Highwater's own: whether the topic's records are encrypted on disk. It is said when the topic is made, and stays.",
+    ),
+    Key::new(
+        KEY_VERSION,
+        Kind::Int,
+        Some("1"),
+        Check::Between(1, 10_000),
+        "Highwater's own: raising it gives an encrypted topic a new data key for what is written from then on.",
+    ),
     Key::new(
         "file.delete.delay.ms",
         Kind::Long,

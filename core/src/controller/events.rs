@@ -2,10 +2,11 @@
 
 use super::ControllerRequest;
 use super::ControllerResponse;
-use crate::ids::{BrokerId, LeaderEpoch, PartitionId, PartitionIndex};
-use crate::metadata::Image;
+use crate::ids::{BrokerId, KeyVersion, LeaderEpoch, Offset, PartitionId, PartitionIndex, TopicId};
 use crate::metadata::record::{PartitionRecord, Record};
+use crate::metadata::{DataKeyRecord, Image};
 use crate::replicated::Origin;
+use highwater_security::encryption::MasterKeyId;
 use highwater_wire::ErrorCode;
 
 /// Something that the active controller has decided, or refused.
@@ -44,6 +45,29 @@ pub enum ControllerEvent {
         /// In which epoch.
         leader_epoch: LeaderEpoch,
     },
+    /// What is written to a topic is encrypted with a new data key.
+    DataKeyAdded {
+        /// The topic's name.
+        topic: String,
+        /// The key's.
+        version: KeyVersion,
+    },
+    /// An encrypted topic is deleted, and its keys are to be erased.
+    DataKeysRetired {
+        /// Which.
+        topic_id: TopicId,
+        /// Its name.
+        topic: String,
+        /// Where in the metadata log.
+        offset: Offset,
+    },
+    /// Data keys are wrapped by another master key; as they were wrapped before, they are to be erased.
+    MasterKeyChanged {
+        /// By which.
+        master_key: MasterKeyId,
+        /// Where in the metadata log.
+        offset: Offset,
+    },
     /// A process may not be a broker of this cluster.
     RegistrationRefused {
         /// Which broker it says that it is.
@@ -69,7 +93,9 @@ pub enum ControllerEvent {
 
 /// What these records do to an image that people want to hear of, once they are committed.
 pub(super) fn of_records(image: &Image, records: &[Record]) -> Vec<ControllerEvent> {
-    records.iter().filter_map(|record| of_record(image, record)).collect()
+    let mut events: Vec<_> = records.iter().filter_map(|record| of_record(image, record)).collect();
+    events.dedup();
+    events
 }
 
 fn of_record(image: &Image, record: &Record) -> Option<ControllerEvent> {
@@ -89,9 +115,15 @@ fn of_record(image: &Image, record: &Record) -> Option<ControllerEvent> {
             Some(ControllerEvent::BrokerUnregistered { broker: BrokerId(record.broker_id) })
         }
         Record::Partition(record) => unclean(image, record),
+        Record::DataKey(record) => of_data_key(image, record),
+        Record::RemoveTopic(record) => {
+            let topic = image.topic_by_id(record.topic_id.into()).filter(|topic| topic.keys.is_some())?;
+            let offset = image.offset().advanced(1);
+            Some(ControllerEvent::DataKeysRetired { topic_id: topic.id, topic: topic.name.to_string(), offset })
+        }
         Record::Cluster(_)
         | Record::Topic(_)
-        | Record::RemoveTopic(_)
+        | Record::KeysRetired(_)
         | Record::Config(_)
         | Record::ProducerIds(_)
         | Record::Roster(_)
@@ -101,6 +133,16 @@ fn of_record(image: &Image, record: &Record) -> Option<ControllerEvent> {
         | Record::Token(_)
         | Record::Quota(_) => None,
     }
+}
+
+/// What becomes of the keys of a topic that is there.
+fn of_data_key(image: &Image, record: &DataKeyRecord) -> Option<ControllerEvent> {
+    let (topic, version) = (image.topic_by_id(record.topic_id.into())?, KeyVersion(record.version));
+    if version > topic.keys.as_ref()?.newest() {
+        return Some(ControllerEvent::DataKeyAdded { topic: topic.name.to_string(), version });
+    }
+    let master_key = MasterKeyId(record.master_key_id);
+    Some(ControllerEvent::MasterKeyChanged { master_key, offset: image.offset().advanced(1) })
 }
 
 /// Whether the partition gets a leader that nobody knew to have everything.

@@ -8,6 +8,7 @@
 //! * Whoever does not lead has nothing parked, and its machine has applied exactly what is committed.
 //! * An answer waits for the end of the log as it was when the controller decided, in the term in which it decided.
 
+mod erasure;
 mod voters;
 
 use std::collections::VecDeque;
@@ -18,6 +19,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message as _;
 
+pub use self::erasure::stored_data_keys;
 pub(super) use self::voters::{refuse_add, refuse_remove};
 
 use self::voters::VoterChange;
@@ -69,6 +71,10 @@ pub struct QuorumHost {
     /// The machine's time-outs are not looked at before: one was refused, which nobody else is told, or it has to listen first.
     time_out_from: Instant,
     wakefulness: Wakefulness,
+    /// Keys that were retired up to here are known to be off the disk.
+    erased: Option<Offset>,
+    /// When to go on with erasing others.
+    erase_at: Instant,
 }
 
 /// How long the machine's time-outs wait after one was refused.
@@ -123,6 +129,8 @@ impl QuorumHost {
             events: Vec::new(),
             time_out_from: Instant::default(),
             wakefulness: Wakefulness::default(),
+            erased: None,
+            erase_at: Instant::default(),
         };
         host.catch_up(disk, now)?;
         Ok((host, recovery))
@@ -303,7 +311,8 @@ impl QuorumHost {
 
     /// When [`Self::handle_timeout`] is due.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.quorum.poll_timeout().into_iter().chain(self.decision_due()).chain(self.voter_change_due()).min()
+        let all = [self.quorum.poll_timeout(), self.decision_due(), self.voter_change_due(), self.erasure_due()];
+        all.into_iter().flatten().min()
     }
 
     /// When time alone makes the controller decide something.
@@ -320,6 +329,7 @@ impl QuorumHost {
         let ticked = self.quorum.handle_timeout(disk, now);
         self.after(disk, now, ticked)?;
         self.tick_voter_change(disk, now)?;
+        self.maybe_erase(disk, now)?;
         if let Some(due) = self.decision_due().filter(|due| *due <= now.mono) {
             if self.wakefulness.must_listen(due, now.mono) {
                 self.time_out_from = doubtful_deadline(self.machine.image(), now.mono);

@@ -32,7 +32,7 @@ pub use decide::{Controller, METADATA_FEATURE, Registration, Request, Soft, chec
 pub(crate) use decide::{acl_filter, check_security, refuse_request, token_owner};
 pub use error::ApiError;
 pub use events::ControllerEvent;
-pub use host::QuorumHost;
+pub use host::{QuorumHost, stored_data_keys};
 pub use identity::META_FILE;
 pub use recovery::{RecoveredQuorum, forget_quorum, recover_quorum};
 pub use shard::{ControllerShard, LOG as METADATA_LOG};

@@ -12,6 +12,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_security::encryption::Seed;
 use highwater_wire::Uuid;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -60,6 +61,8 @@ pub struct ControllerShard<D: Disk> {
     adoption: Adoption,
     recovery_points: RecoveryPoints,
     random: ChaCha12Rng,
+    /// What data keys are made of.
+    secrets: ChaCha12Rng,
     /// Directories whose names are not yet durable, the log's own aside.
     directories: Vec<LogPath>,
     sync: SyncState,
@@ -115,6 +118,8 @@ impl<D: Disk> ControllerShard<D> {
         shards: u16,
     ) -> Result<Self, Halt> {
         let mut random = ChaCha12Rng::from_seed(seed);
+        let mut secrets = ChaCha12Rng::from_seed(seed);
+        secrets.set_stream(1);
         let found = Identity::read(&mut disk)?;
         if let Some(identity) = &found {
             identity.check(config.node_id, config.cluster_id.as_deref())?;
@@ -190,6 +195,7 @@ impl<D: Disk> ControllerShard<D> {
             adoption: Adoption::new(shards),
             recovery_points,
             random,
+            secrets,
             directories: vec![LogPath::root()],
             sync: SyncState { is_due: true, in_flight: None, next_token: SyncToken(0) },
             stop: StopState::Serving,
@@ -377,15 +383,15 @@ impl<D: Disk> ControllerShard<D> {
             Asker::Gateway(ticket) if is_forwarded && request.is_clients() => {
                 out.shards.push((origin.shard, ShardMessage::NotController { ticket }));
             }
-            _ => self.host.refuse(&Request::Ask { origin, entropy: 0, request }, refusal),
+            _ => self.host.refuse(&Request::Ask { origin, entropy: 0, seed: Seed::default(), request }, refusal),
         }
         Ok(())
     }
 
     /// What the node has to do with others, and the part of it that decides.
     fn split(&mut self) -> (&mut Cluster, Local<'_, D>) {
-        let local = Local { host: &mut self.host, disk: &mut self.disk, random: &mut self.random };
-        (&mut self.cluster, local)
+        let Self { cluster, host, disk, random, secrets, .. } = self;
+        (cluster, Local { host, disk, random, secrets })
     }
 
     fn handle_synced(&mut self, now: Now, token: SyncToken, result: io::Result<()>) -> Result<(), Halt> {

@@ -310,7 +310,7 @@ mod tests {
     fn with_records(high_watermark: i64) -> ReadOutcome {
         let mut disk = MemoryDisk::new();
         let file = disk.open(&LogPath::root().join("records"), OpenMode::New).unwrap();
-        ReadOutcome { records: vec![FileSlice { bytes: disk.pin(file), pos: 0, len: 1 }], ..outcome(high_watermark) }
+        ReadOutcome { records: vec![FileSlice::new(disk.pin(file), 0, 1)], ..outcome(high_watermark) }
     }
 
     fn request(id: i32, epoch: i32, wanted: Vec<(PartitionKey, Wanted)>) -> SessionRequest {

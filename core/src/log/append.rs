@@ -85,7 +85,7 @@ impl Log {
         }
         let rolled = self.maybe_roll(disk, &header).map_err(AppendError::of_disk)?;
         self.epochs.assign(epoch, self.end_offset());
-        self.write(disk, &header, &[&header.to_bytes(), &body]).map_err(AppendError::of_disk)?;
+        self.write(disk, &header, &body).map_err(AppendError::of_disk)?;
         self.ended.note(&mut self.producers, &header, records);
         Ok(Appended {
             base_offset: Offset(header.base_offset),
@@ -138,12 +138,12 @@ impl Log {
                 return Err(AppendError::CorruptMessage(message));
             }
             for first in self.emptied_before(&header, history) {
-                rolled = self.append_copy(disk, &first, &first.to_bytes())?.or(rolled);
+                rolled = self.append_copy(disk, &first, &[])?.or(rolled);
             }
             if history.ends_before(Offset(header.base_offset)) {
                 break;
             }
-            rolled = self.append_copy(disk, &header, &bytes)?.or(rolled);
+            rolled = self.append_copy(disk, &header, &bytes[BatchHeader::LEN..])?.or(rolled);
             if Offset(header.last_offset()) >= history.producers_from || header.is_transactional() {
                 self.ended.note(&mut self.producers, &header, &bytes);
             }
@@ -173,12 +173,12 @@ impl Log {
         &mut self,
         disk: &mut impl Disk,
         header: &BatchHeader,
-        bytes: &[u8],
+        records: &[u8],
     ) -> Result<Option<Offset>, AppendError> {
         let rolled = self.maybe_roll(disk, header).map_err(AppendError::of_disk)?;
         let epoch = LeaderEpoch(header.partition_leader_epoch);
         self.epochs.assign(epoch, Offset(header.base_offset));
-        if let Err(error) = self.write(disk, header, &[bytes]) {
+        if let Err(error) = self.write(disk, header, records) {
             // The epoch may begin behind a gap, where the log does not reach without the batch.
             self.end_epoch();
             return Err(AppendError::of_disk(error));
@@ -186,22 +186,22 @@ impl Log {
         Ok(rolled)
     }
 
-    fn write(&mut self, disk: &mut impl Disk, header: &BatchHeader, parts: &[&[u8]]) -> io::Result<()> {
+    fn write(&mut self, disk: &mut impl Disk, header: &BatchHeader, records: &[u8]) -> io::Result<()> {
         let interval = self.config.index_interval_bytes;
-        let segment = self.active_mut();
-        let (file, len) = (segment.file, segment.size + header.size_in_bytes() as u64);
-        let written = disk.append(file, parts)?;
-        assert_eq!(written, len, "the file holds the segment's batches and nothing else");
-        segment.note(header, interval);
+        let segment = self.segments.last_entry().expect("a log always has a segment").into_mut();
+        match &mut self.sealer {
+            None => segment.append(disk, &[&header.to_bytes(), records], &[*header], interval)?,
+            Some(sealer) => segment.append_sealed(disk, sealer, [(header, records)], interval)?,
+        }
         self.lowered = None;
-        self.durability.touch(file);
+        self.durability.touch(segment.file);
         Ok(())
     }
 
     /// Opens a new segment if the batch does not belong into the current one. Returns its base offset.
     fn maybe_roll(&mut self, disk: &mut impl Disk, header: &BatchHeader) -> io::Result<Option<Offset>> {
         let active = self.active();
-        let size = active.size + header.size_in_bytes() as u64;
+        let size = active.size + header.size_in_bytes() as u64 + self.overhead();
         let waited = active.first_timestamp.map_or(0, |first| header.max_timestamp.saturating_sub(first));
         let full = size > u64::from(self.config.segment_bytes)
             || waited > self.config.roll_ms()

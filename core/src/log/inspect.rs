@@ -4,6 +4,8 @@
 //! recovery: what is wrong below the offset up to which everything was synced is damage, what is wrong above it is the
 //! torn end of a crash, which the next start cuts off.
 //!
+//! Without its keys, only the checksums of an encrypted log are checked.
+//!
 //! Deliberately absent: indexes and producer snapshots. They can be made again from the batches, and recovery does so.
 
 use std::io;
@@ -16,8 +18,9 @@ use super::names::{self, Generation, Kind};
 use super::recovery::{OpenLogError, read_small};
 use super::scan::{Scanned, Scanner};
 use crate::disk::{Disk, LogPath, OpenMode};
-use crate::ids::{FileId, Offset};
+use crate::ids::{FileId, KeyVersion, Offset};
 use crate::limits::DECOMPRESSED_BATCH_BYTES_MAX;
+use crate::sealing::{self, PartitionKeys, Unsealer};
 
 /// Reads one segment file from its start.
 #[derive(Debug)]
@@ -26,6 +29,7 @@ pub struct SegmentReader {
     file: FileId,
     scanner: Scanner,
     codecs: Codecs,
+    unsealer: Option<Unsealer>,
     base: Offset,
     next: Offset,
 }
@@ -46,9 +50,13 @@ pub enum Found {
 pub struct FoundBatch {
     /// Where it begins in the file.
     pub position: u64,
+    /// How many bytes it has there.
+    pub stored_len: u64,
+    /// With which key it is encrypted there, if it is.
+    pub key_version: Option<KeyVersion>,
     /// Its header.
     pub header: BatchHeader,
-    /// All of it.
+    /// All of it; unsealed, if the reader has the keys.
     pub bytes: Bytes,
 }
 
@@ -78,7 +86,9 @@ pub struct Verified {
     pub batches: u64,
     /// Their records, as their headers count them.
     pub records: u64,
-    /// Their bytes.
+    /// How many of the batches are encrypted.
+    pub encrypted: u64,
+    /// The bytes of all.
     pub bytes: u64,
     /// The offset after the last one.
     pub end_offset: Offset,
@@ -87,18 +97,19 @@ pub struct Verified {
 }
 
 impl SegmentReader {
-    /// Opens a segment file, `N.log`.
+    /// Opens a segment file, `N.log`; with `keys`, one of an encrypted topic.
     ///
     /// # Errors
     /// The file is not called as segments are, or an I/O error.
-    pub fn open(disk: &mut impl Disk, path: &LogPath) -> io::Result<Self> {
+    pub fn open(disk: &mut impl Disk, path: &LogPath, keys: Option<PartitionKeys>) -> io::Result<Self> {
         let Kind::Log(base, _) = names::parse(path.name()) else {
             let reason = format!("{path} is not a segment: those are called by 20 digits and `.log`");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         };
         let file = disk.open(path, OpenMode::Existing)?;
         let scanner = Scanner::new(disk, file, 0)?;
-        Ok(Self { path: path.clone(), file, scanner, codecs: Codecs::default(), base, next: base })
+        let unsealer = keys.map(Unsealer::new);
+        Ok(Self { path: path.clone(), file, scanner, codecs: Codecs::default(), unsealer, base, next: base })
     }
 
     /// Takes the next batch.
@@ -121,12 +132,25 @@ impl SegmentReader {
             let reason = format!("a batch at offset {} is too far from its segment's start", header.base_offset);
             return Ok(Found::Bad(self.finding(position, reason)));
         }
-        let bytes = Bytes::copy_from_slice(self.scanner.batch(&header));
-        if let Err(error) = walk(&mut self.codecs, &bytes, DECOMPRESSED_BATCH_BYTES_MAX, |_| {}) {
-            return Ok(Found::Bad(self.finding(position, error.to_string())));
+        let batch = self.look_into(position, header);
+        if batch.is_ok() {
+            self.next = Offset(header.next_offset());
         }
-        self.next = Offset(header.next_offset());
-        Ok(Found::Batch(FoundBatch { position, header, bytes }))
+        Ok(batch.map_or_else(|reason| Found::Bad(self.finding(position, reason)), Found::Batch))
+    }
+
+    /// The batch that was scanned last, with its records checked if they can be read.
+    fn look_into(&mut self, position: u64, header: BatchHeader) -> Result<FoundBatch, String> {
+        let stored = self.scanner.batch(&header);
+        let (stored_len, key_version) = (stored.len() as u64, sealing::key_version(stored));
+        let (header, bytes) = match &mut self.unsealer {
+            Some(unsealer) => unsealer.unseal(stored).map_err(|error| error.to_string())?,
+            None => (header, Bytes::copy_from_slice(stored)),
+        };
+        if key_version.is_none() || self.unsealer.is_some() {
+            walk(&mut self.codecs, &bytes, DECOMPRESSED_BATCH_BYTES_MAX, |_| {}).map_err(|error| error.to_string())?;
+        }
+        Ok(FoundBatch { position, stored_len, key_version, header, bytes })
     }
 
     /// Closes the file.
@@ -173,6 +197,7 @@ pub fn verify(
     disk: &mut impl Disk,
     dir: &LogPath,
     recovery_point: Offset,
+    keys: Option<&PartitionKeys>,
     mut progress: impl FnMut(u64),
 ) -> Result<Verified, OpenLogError> {
     let checkpoint = read_small(disk, dir, names::CHECKPOINT, Checkpoint::from_bytes)?;
@@ -180,7 +205,7 @@ pub fn verify(
     let io = |error| OpenLogError::Io { dir: dir.clone(), error };
     let mut verified = Verified::default();
     for path in segment_files(disk, dir).map_err(io)? {
-        let mut segment = SegmentReader::open(disk, &path).map_err(io)?;
+        let mut segment = SegmentReader::open(disk, &path, keys.cloned()).map_err(io)?;
         verified.follow_on(&segment, synced);
         verified.read(disk, &mut segment, synced, &mut progress).map_err(io)?;
         segment.close(disk);
@@ -198,7 +223,8 @@ impl Verified {
     pub fn count(&mut self, batch: &FoundBatch) {
         self.batches += 1;
         self.records += u64::try_from(batch.header.record_count).unwrap_or(0);
-        self.bytes += batch.bytes.len() as u64;
+        self.encrypted += u64::from(batch.key_version.is_some());
+        self.bytes += batch.stored_len;
         self.end_offset = Offset(batch.header.next_offset());
     }
 
@@ -224,7 +250,7 @@ impl Verified {
             match segment.next(disk)? {
                 Found::Batch(batch) => {
                     self.count(&batch);
-                    progress(batch.bytes.len() as u64);
+                    progress(batch.stored_len);
                 }
                 Found::End => return Ok(()),
                 Found::Bad(finding) => {
@@ -267,7 +293,7 @@ mod tests {
     }
 
     fn verified(disk: &mut MemoryDisk, synced: i64) -> Verified {
-        verify(disk, &dir(), Offset(synced), |_| {}).unwrap()
+        verify(disk, &dir(), Offset(synced), None, |_| {}).unwrap()
     }
 
     fn last_segment(disk: &mut MemoryDisk) -> LogPath {
@@ -278,7 +304,7 @@ mod tests {
     fn a_whole_log_is_counted_and_nothing_is_found() {
         let mut disk = written(10);
         let mut seen = 0;
-        let verified = verify(&mut disk, &dir(), Offset(20), |bytes| seen += bytes).unwrap();
+        let verified = verify(&mut disk, &dir(), Offset(20), None, |bytes| seen += bytes).unwrap();
         assert!(verified.segments > 1);
         assert_eq!((verified.batches, verified.records, verified.end_offset), (10, 20, Offset(20)));
         assert_eq!(verified.findings, []);
@@ -335,7 +361,7 @@ mod tests {
     #[test]
     fn other_files_are_no_segments() {
         let mut disk = written(1);
-        let error = SegmentReader::open(&mut disk, &dir().join("checkpoint")).unwrap_err();
+        let error = SegmentReader::open(&mut disk, &dir().join("checkpoint"), None).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidInput);
     }
 }

@@ -5,7 +5,7 @@
 //! ([`Log::mark_synced`]).
 //!
 //! Files of a log's directory, `N` being an offset in 20 digits:
-//! * `N.log`: batches as they came, the first one at `N` or, after a gap, behind it.
+//! * `N.log`: batches as they came, or sealed (`encryption`), the first one at `N` or, after a gap, behind it.
 //! * `N.index`: where to find offsets and timestamps in it (`index`).
 //! * `N.G.log`, `N.G.index`: the same, rewritten by compaction for the `G`th time; the checkpoint says which counts.
 //! * `N.snapshot`: the producers' state before `N`.
@@ -23,6 +23,7 @@ mod checkpoint;
 mod compaction;
 mod config;
 mod durability;
+mod encryption;
 mod history;
 mod index;
 pub mod inspect;
@@ -48,6 +49,7 @@ use std::io;
 use crate::disk::{Disk, LogPath, is_refusal};
 use crate::ids::{LeaderEpoch, Offset};
 use crate::planted::{self, Bug};
+use crate::sealing::Sealer;
 use crate::time::{Instant, Now};
 
 pub use append::Appended;
@@ -77,6 +79,8 @@ use transactions::EndedTransactions;
 pub struct Log {
     dir: LogPath,
     config: LogConfig,
+    /// There if the topic is encrypted.
+    sealer: Option<Sealer>,
     /// By their base offsets. Never empty.
     segments: BTreeMap<Offset, Segment>,
     start: Offset,
@@ -160,6 +164,7 @@ impl Log {
         Ok(Self {
             dir,
             config,
+            sealer: None,
             segments: BTreeMap::from([(first.base, first)]),
             start,
             start_batch: start,

@@ -63,9 +63,9 @@ impl Log {
             let taken =
                 take_from(disk, segment, begin, limit, bytes_max - read.bytes, at_least_one && read.bytes == 0)?;
             if taken > begin {
-                let len = taken - begin;
-                read.slices.push(FileSlice { bytes: disk.pin(segment.file), pos: begin, len });
-                read.bytes = read.bytes.saturating_add(len);
+                let slice = self.slice(disk, segment, begin, taken)?;
+                read.bytes = read.bytes.saturating_add(slice.len);
+                read.slices.push(slice);
                 read.reached = (segment.base, taken);
             }
             if taken < limit || read.bytes >= bytes_max {

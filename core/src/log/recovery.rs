@@ -271,6 +271,7 @@ impl Opening {
         let log = Log {
             dir: self.dir,
             config: self.config,
+            sealer: None,
             segments: self.segments,
             start: self.start.unwrap_or(first).max(first),
             start_batch: first,
@@ -564,7 +565,8 @@ impl Opening {
 /// A segment as its checkpoint remembers it.
 fn marked_segment(mark: &SegmentMark, file: FileId, index: Index) -> Segment {
     let SegmentMark { base, generation, next, size, max_timestamp, first_timestamp, undated_since, .. } = *mark;
-    Segment { base, generation, next, file, size, max_timestamp, first_timestamp, undated_since, index }
+    let empty = Segment::empty(base, generation, file);
+    Segment { next, size, max_timestamp, first_timestamp, undated_since, index, ..empty }
 }
 
 /// The leader epochs in the file that they had before checkpoints held them; none if that is unusable.

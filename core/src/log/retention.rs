@@ -194,6 +194,23 @@ impl Log {
         Ok(())
     }
 
+    /// Sees to it that no record from now on shares a segment with those below `offset`. Returns where the last segment ends that
+    /// begins below.
+    ///
+    /// # Errors
+    /// The disk fails or is full.
+    pub fn close_segments_before(&mut self, disk: &mut impl Disk, offset: Offset) -> io::Result<Offset> {
+        if self.active().base < offset && !self.active().is_empty() {
+            self.roll(disk)?;
+        }
+        Ok(self.segments.range(..offset).next_back().map_or(Offset(0), |(_, segment)| segment.next))
+    }
+
+    /// Whether one of its files may hold records below `offset`, deleted or not.
+    pub fn has_files_before(&self, offset: Offset) -> bool {
+        self.segments.range(..offset).any(|(_, segment)| !segment.is_empty()) || !self.removing.is_empty()
+    }
+
     /// Removes the files of segments that have left the log for good.
     pub(super) fn purge(&mut self, disk: &mut impl Disk) -> io::Result<()> {
         let durability = &self.durability;

@@ -7,6 +7,7 @@ use highwater_wire::records::{BatchError, BatchHeader, Marker, crc32c};
 use crate::disk::Disk;
 use crate::ids::FileId;
 use crate::planted::{self, Bug};
+use crate::sealing::marker_of;
 
 /// Bytes that a walk over headers reads at once.
 const HEADERS_CHUNK_BYTES: usize = 4096;
@@ -54,7 +55,7 @@ impl<'a, D: Disk> Headers<'a, D> {
         }
         let mut batch = vec![0; header.size_in_bytes()];
         self.disk.read_at(self.file, position, &mut batch)?;
-        Ok(Marker::of(header, &batch))
+        Ok(marker_of(header, &batch))
     }
 
     fn bytes(&mut self, position: u64) -> io::Result<&[u8]> {

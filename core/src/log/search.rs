@@ -12,6 +12,7 @@ use super::Log;
 use crate::disk::{Disk, FileSlice};
 use crate::ids::{LeaderEpoch, Offset};
 use crate::limits::DECOMPRESSED_BATCH_BYTES_MAX;
+use crate::sealing::{PartitionKeys, Unsealer};
 
 /// A record's timestamp and offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +39,8 @@ pub enum TimestampAnswer {
 pub struct TimestampSearch {
     /// Where the record must be: in the first of these, unless it has been deleted there.
     slices: Vec<FileSlice>,
+    /// What unseals their batches, if the topic is encrypted.
+    keys: Option<PartitionKeys>,
     timestamp: i64,
     start: Offset,
 }
@@ -51,7 +54,7 @@ impl Log {
         let mut slices = Vec::new();
         for segment in self.segments.values().filter(|segment| segment.max_timestamp >= timestamp) {
             let pos = segment.locate_timestamp(disk, timestamp)?;
-            slices.push(FileSlice { bytes: disk.pin(segment.file), pos, len: segment.size - pos });
+            slices.push(FileSlice::new(disk.pin(segment.file), pos, segment.size - pos));
             if segment.base >= self.start {
                 break;
             }
@@ -59,7 +62,12 @@ impl Log {
         if slices.is_empty() {
             return Ok(TimestampAnswer::NotFound);
         }
-        Ok(TimestampAnswer::Search(TimestampSearch { slices, timestamp, start: self.start }))
+        Ok(TimestampAnswer::Search(TimestampSearch {
+            slices,
+            keys: self.keys().cloned(),
+            timestamp,
+            start: self.start,
+        }))
     }
 
     /// Looks for the first record that has the log's largest timestamp.
@@ -111,6 +119,10 @@ impl TimestampSearch {
 
     fn search_batch(&self, header: &BatchHeader, batch: Bytes) -> io::Result<Option<TimestampAndOffset>> {
         verify_crc(&batch).map_err(invalid)?;
+        let batch = match self.keys.clone() {
+            Some(keys) => Unsealer::new(keys).unseal(&batch)?.1,
+            None => batch,
+        };
         for record in records(&batch, DECOMPRESSED_BATCH_BYTES_MAX).map_err(invalid)? {
             let record = record.map_err(invalid)?;
             if record.timestamp >= self.timestamp && Offset(record.offset) >= self.start {

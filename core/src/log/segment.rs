@@ -29,6 +29,8 @@ pub(super) struct Segment {
     pub first_timestamp: Option<i64>,
     /// Where no record has a timestamp: since when it has been seen as it is.
     pub undated_since: Option<i64>,
+    /// How many sealed batches it has, once one was appended.
+    pub sealed_count: Option<u32>,
     /// The index.
     pub index: Index,
 }
@@ -54,7 +56,18 @@ impl Segment {
     pub fn empty(base: Offset, generation: Generation, file: FileId) -> Self {
         let index = Index::new(base);
         let (size, max_timestamp, first_timestamp, undated_since) = (0, -1, None, None);
-        Self { base, generation, next: base, file, size, max_timestamp, first_timestamp, undated_since, index }
+        Self {
+            base,
+            generation,
+            next: base,
+            file,
+            size,
+            max_timestamp,
+            first_timestamp,
+            undated_since,
+            sealed_count: None,
+            index,
+        }
     }
 
     /// The file of its batches.
@@ -86,6 +99,20 @@ impl Segment {
     /// The time by which its age is known, if it is.
     pub fn newest_time(&self) -> Option<i64> {
         Some(self.max_timestamp).filter(|newest| *newest >= 0).or(self.undated_since)
+    }
+
+    /// Appends the batches with these headers, whose bytes are `parts`. A full disk leaves the segment as it was.
+    pub fn append(
+        &mut self,
+        disk: &mut impl Disk,
+        parts: &[&[u8]],
+        headers: &[BatchHeader],
+        index_interval_bytes: u32,
+    ) -> io::Result<()> {
+        let written = disk.append(self.file, parts)?;
+        headers.iter().for_each(|header| self.note(header, index_interval_bytes));
+        assert_eq!(written, self.size, "the file holds the segment's batches and nothing else");
+        Ok(())
     }
 
     /// Takes note of a batch that was appended to the file.

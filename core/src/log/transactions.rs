@@ -27,6 +27,7 @@ use crate::disk::Disk;
 use crate::ids::{LeaderEpoch, Offset, Producer, ProducerId};
 use crate::limits::ABORTED_TRANSACTIONS_MAX;
 use crate::planted::{self, Bug};
+use crate::sealing::marker_of;
 use crate::time::Now;
 
 /// The end of a transaction, as a partition is told to write it.
@@ -141,7 +142,7 @@ impl Log {
 impl EndedTransactions {
     /// Takes note of a batch that is in the log, and has its producer do so.
     pub fn note(&mut self, producers: &mut Producers, header: &BatchHeader, batch: &[u8]) {
-        let (producer, marker) = (ProducerId(header.producer_id), Marker::of(header, batch));
+        let (producer, marker) = (ProducerId(header.producer_id), marker_of(header, batch));
         if let Some(Marker { control, .. }) = marker
             && let Some((first, oldest_open)) = producers.open_since(producer).zip(producers.oldest_open())
         {

@@ -6,6 +6,7 @@
 //!
 //! Invariants, asserted by [`Image::check`]:
 //! * A topic has a name, an id, and partitions numbered from 0 without a gap.
+//! * An encrypted topic has the data key that its configuration names, and no newer one.
 //! * No two topics have names that differ in `.` and `_` only.
 //! * What [`Partition`] says of each partition.
 //! * Every member of an ISR is registered and not fenced.
@@ -23,7 +24,7 @@ use super::record::{
     BrokerChangeRecord, BrokerRecord, ClusterRecord, ConfigOwner, ConfigRecord, FeatureRecord, PartitionRecord,
     ProducerIdsRecord, Record, RemoveTopicRecord, TopicRecord,
 };
-use super::{Roster, is_internal};
+use super::{DataKeyRecord, KeysRetiredRecord, Roster, TopicKeys, is_internal};
 use crate::config::{
     BrokerConfig, CleanerConfig, Configs, Layers, MemberTimes, TopicConfig, TopicDefaults, Value, resolve_group,
     topic_key,
@@ -50,6 +51,8 @@ pub struct Image {
     next_producer_id: i64,
     access: Arc<Access>,
     roster: Arc<Roster>,
+    data_key_count: usize,
+    keys_retired_at: Option<Offset>,
     broker: Arc<BrokerConfig>,
     topic_defaults: Arc<TopicDefaults>,
 }
@@ -65,6 +68,8 @@ pub struct Topic {
     pub configs: Arc<Configs>,
     /// What therefore counts for it on this broker.
     pub config: Arc<TopicConfig>,
+    /// Its data keys, if it is encrypted.
+    pub keys: Option<Arc<TopicKeys>>,
     partitions: Map<PartitionIndex, Arc<Partition>>,
 }
 
@@ -93,6 +98,8 @@ impl Image {
             next_producer_id: 0,
             access: Arc::default(),
             roster: Arc::default(),
+            data_key_count: 0,
+            keys_retired_at: None,
             broker,
             topic_defaults,
         }
@@ -116,6 +123,16 @@ impl Image {
     /// The keys of the nodes, and the open invitations.
     pub fn roster(&self) -> &Arc<Roster> {
         &self.roster
+    }
+
+    /// How many data keys all topics have together.
+    pub fn data_key_count(&self) -> usize {
+        self.data_key_count
+    }
+
+    /// Where wrapped keys last left the metadata, if any ever did.
+    pub fn keys_retired_at(&self) -> Option<Offset> {
+        self.keys_retired_at
     }
 
     /// How this broker was started.
@@ -289,10 +306,13 @@ impl Image {
         }
         for topic in self.topics() {
             records.push(Record::Topic(TopicRecord { topic_id: topic.id.into(), name: topic.name.to_string() }));
+            let keys = topic.keys.iter().flat_map(|keys| keys.iter());
+            records.extend(keys.map(|(record, _)| Record::DataKey(record.clone())));
             let partitions = topic.partitions().map(|(index, partition)| partition.to_record(topic.id, index));
             records.extend(partitions.map(Record::Partition));
             records.extend(config_records(ConfigOwner::Topic(topic.id.into()), &topic.configs));
         }
+        records.extend(self.keys_retired_at.map(|offset| Record::KeysRetired(KeysRetiredRecord { offset: offset.0 })));
         if self.roster.version > 0 {
             records.push(Record::Roster(self.roster.as_ref().clone()));
         }
@@ -341,6 +361,8 @@ impl Image {
             Record::Partition(record) => self.apply_partition(record),
             Record::RemoveTopic(record) => self.apply_remove_topic(record),
             Record::Config(record) => self.apply_config(record),
+            Record::DataKey(record) => self.apply_data_key(record),
+            Record::KeysRetired(record) => self.keys_retired_at = Some(Offset(record.offset)),
             Record::Roster(roster) => self.roster = Arc::new(roster.clone()),
             Record::ProducerIds(record) => self.next_producer_id = record.next_producer_id,
             Record::Credential(record) => Arc::make_mut(&mut self.access).apply_credential(record),
@@ -357,6 +379,8 @@ impl Image {
         for topic in self.topics() {
             assert_eq!(self.ids.get(&topic.name), Some(&topic.id), "a name leads to its topic");
             assert!(topic.partition_count() > 0, "topic {} has partitions", topic.name);
+            let newest = topic.keys.as_ref().map(|keys| keys.newest());
+            assert_eq!(newest, topic.config.key_version, "topic {} has the key that it is said to have", topic.name);
             for (expected, (index, partition)) in topic.partitions().enumerate() {
                 assert_eq!(usize::try_from(index.0), Ok(expected), "partitions of {} have no gap", topic.name);
                 partition.check();
@@ -386,7 +410,7 @@ impl Image {
         self.collision_keys.insert_mut(collision_key(&name).into(), id);
         self.ids.insert_mut(Arc::clone(&name), id);
         let config = Arc::clone(self.topic_defaults.config());
-        let topic = Topic { id, name, configs: Arc::default(), config, partitions: Map::new_sync() };
+        let topic = Topic { id, name, configs: Arc::default(), config, keys: None, partitions: Map::new_sync() };
         self.topics.insert_mut(id, Arc::new(topic));
     }
 
@@ -402,8 +426,16 @@ impl Image {
         self.topics.insert_mut(topic.id, Arc::new(topic));
     }
 
+    fn apply_data_key(&mut self, record: &DataKeyRecord) {
+        let mut topic = self.known_topic(record.topic_id.into()).clone();
+        let keys = Arc::make_mut(topic.keys.get_or_insert_default());
+        self.data_key_count += usize::from(keys.apply(record, &self.broker.encryption.master_keys));
+        self.topics.insert_mut(topic.id, Arc::new(topic));
+    }
+
     fn apply_remove_topic(&mut self, record: &RemoveTopicRecord) {
         let topic = self.known_topic(record.topic_id.into()).clone();
+        self.data_key_count -= topic.keys.as_ref().map_or(0, |keys| keys.iter().count());
         self.topics.remove_mut(&topic.id);
         self.ids.remove_mut(&topic.name);
         self.collision_keys.remove_mut(collision_key(&topic.name).as_str());

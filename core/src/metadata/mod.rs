@@ -6,6 +6,7 @@
 mod coordinators;
 pub mod features;
 mod image;
+mod keys;
 pub mod quota;
 pub mod record;
 mod roster;
@@ -14,6 +15,7 @@ use crate::ids::{PartitionId, PartitionIndex, TopicId};
 
 pub use coordinators::{coordinator_index, coordinator_partition, coordinator_topics};
 pub use image::{Access, Broker, Image, Partition, Topic};
+pub use keys::{DataKeyRecord, KeysRetiredRecord, TopicKeys};
 pub use record::Endpoint;
 pub use roster::{Invitation, NodeKey, Roster};
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use prost::Message;
 
 pub use self::access::{AclRecord, CredentialKeys, CredentialRecord, QuotaRecord, Token, TokenRecord};
-use super::Roster;
+use super::{DataKeyRecord, KeysRetiredRecord, Roster};
 use crate::client::Address;
 use crate::ids::{Incarnation, TopicId};
 use crate::replicated::{LogRecord, RecordError};
@@ -60,6 +60,12 @@ pub enum Record {
     /// A quota has a value, or none any more.
     #[prost(message, tag = "14")]
     Quota(QuotaRecord),
+    /// An encrypted topic has a data key, new or wrapped anew.
+    #[prost(message, tag = "15")]
+    DataKey(DataKeyRecord),
+    /// Wrapped keys are to be erased.
+    #[prost(message, tag = "16")]
+    KeysRetired(KeysRetiredRecord),
     /// The keys of the nodes and the open invitations are these.
     #[prost(message, tag = "20")]
     Roster(Roster),
@@ -113,6 +119,9 @@ pub struct BrokerRecord {
     /// What its version [knows](super::features::Knowledge).
     #[prost(int32, tag = "11")]
     pub knowledge: i32,
+    /// The ids of its master keys, the one that it prefers first.
+    #[prost(fixed64, repeated, tag = "12")]
+    pub master_keys: Vec<u64>,
 }
 
 /// What has changed about a broker; what is absent has not.
@@ -336,7 +345,7 @@ impl From<Id> for Incarnation {
 /// A record on its way to the log or back.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Envelope {
-    #[prost(oneof = "Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 20")]
+    #[prost(oneof = "Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20")]
     record: Option<Record>,
 }
 

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_wire::ErrorCode;
+use rand_chacha::ChaCha12Rng;
+use rand_chacha::rand_core::Rng as _;
 
 use super::follower::Follower;
 use super::leader::Leader;
@@ -16,11 +18,15 @@ use crate::log::{Log, LogConfig, OpenLogError, RecoveryPoints, RecoveryPointsErr
 use crate::metadata::{Image, METADATA_PARTITION};
 use crate::outbox::{Halt, Outbox};
 use crate::planted::{self, Bug};
+use crate::sealing::{PartitionKeys, Sealer};
 use crate::time::Now;
 
 impl<D: Disk> Partitions<D> {
     /// Follows the metadata. The first time, this recovers every log that the shard has on its disk.
     pub fn adopt(&mut self, now: Now, image: &Arc<Image>, out: &mut Outbox) {
+        if let Some(halt) = missing_master_key(image).filter(|_| self.config.is_broker) {
+            return out.halt(halt);
+        }
         self.coordinators.adopt(image);
         self.image = Some(Arc::clone(image));
         let assigned = Assignment::of(image, self.config.broker, self.config.shard, self.config.shards);
@@ -63,8 +69,8 @@ impl<D: Disk> Partitions<D> {
     }
 
     fn reassign(&mut self, now: Now, id: PartitionId, assignment: Assignment, out: &mut Outbox) {
-        let Assignment { state, log } = assignment;
-        self.reconfigure(id, log);
+        let Assignment { state, log, keys } = assignment;
+        self.reconfigure(id, log, keys);
         let is_led = self.replicas.leaders.contains_key(&id);
         let leads = state.leader == Some(self.config.broker);
         if *self.state_of(id) == state {
@@ -78,8 +84,9 @@ impl<D: Disk> Partitions<D> {
         }
     }
 
-    fn reconfigure(&mut self, id: PartitionId, config: LogConfig) {
+    fn reconfigure(&mut self, id: PartitionId, config: LogConfig, keys: Option<PartitionKeys>) {
         let replica = self.replicas.get_mut(id).expect("the caller looked");
+        give_keys(&mut replica.log, keys, &mut self.serials);
         if *replica.log.config() != config {
             replica.log.set_config(config);
             self.replicas.lane.mark_dirty(id);
@@ -196,7 +203,8 @@ impl<D: Disk> Partitions<D> {
         match self.open_log(now, id, &assignment, at, out) {
             // Its log was lost, or left this broker when nobody wrote that down.
             Ok(None) => self.clear(id, Some(assignment), Vec::new()),
-            Ok(Some(log)) => {
+            Ok(Some(mut log)) => {
+                give_keys(&mut log, assignment.keys, &mut self.serials);
                 // A later image may have opened what still waits to be tried again.
                 self.unopened.remove(&id);
                 self.replicas.lane.mark_directory(LogPath::root().join(directory::PARTITIONS));
@@ -406,4 +414,21 @@ impl<D: Disk> Partitions<D> {
         }
         Ok(())
     }
+}
+
+/// Has a log seal with its topic's keys, if it has any.
+fn give_keys(log: &mut Log, keys: Option<PartitionKeys>, serials: &mut ChaCha12Rng) {
+    if let Some(keys) = keys.filter(|keys| log.keys() != Some(keys)) {
+        log.seal_with(Sealer::new(keys, u128::from(serials.next_u64()) << 64 | u128::from(serials.next_u64())));
+    }
+}
+
+/// Why a broker cannot work by an image: it must be able to take a replica of any topic.
+fn missing_master_key(image: &Image) -> Option<Halt> {
+    let (topic, key) = image.topics().find_map(|topic| Some((topic, topic.keys.as_ref()?.missing_master_key()?)))?;
+    Some(Halt::Refused(format!(
+        "topic {} is encrypted under the master key {key}, which this node does not have; give it the keys that the cluster's \
+         nodes were last started with, by encryption.master.keys, its .file or its .command",
+        topic.name
+    )))
 }

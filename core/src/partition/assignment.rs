@@ -9,6 +9,7 @@ use crate::config::Flush;
 use crate::ids::{BrokerId, PartitionId, PartitionIndex, ShardId};
 use crate::log::LogConfig;
 use crate::metadata::{Image, Partition, Topic};
+use crate::sealing::PartitionKeys;
 
 /// A partition that the metadata gives to this shard, led or followed.
 #[derive(Clone, Debug)]
@@ -17,6 +18,8 @@ pub struct Assignment {
     pub state: PartitionState,
     /// How its log is kept.
     pub log: LogConfig,
+    /// What its log is encrypted with, if it is.
+    pub keys: Option<PartitionKeys>,
 }
 
 impl Assignment {
@@ -29,7 +32,8 @@ impl Assignment {
                 let id = PartitionId { topic: topic.id, index };
                 if partition.replicas.contains(&broker) && ShardId::owner_of(id, shards) == shard {
                     let log = topic.config.log(producer_id_expiration_ms);
-                    assignments.insert(id, Self { state: state(broker, topic, index, partition), log });
+                    let keys = topic.keys.as_ref().map(|keys| keys.of_partition(index));
+                    assignments.insert(id, Self { state: state(broker, topic, index, partition), log, keys });
                 }
             }
         }

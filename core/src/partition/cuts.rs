@@ -179,7 +179,7 @@ impl<D: Disk> Partitions<D> {
         let follower = self.replicas.followers.remove(&id).expect("only followers start over");
         self.watches.mark_changed(&follower.replica.watchers);
         let Replica { log, state, .. } = follower.into_replica();
-        let assignment = Assignment { log: log.config().clone(), state };
+        let assignment = Assignment { log: log.config().clone(), keys: log.keys().cloned(), state };
         self.put_aside(id, log, out);
         let clearing = self.cuts.clearings.get_mut(&id).expect("it was put aside");
         (clearing.assignment, clearing.at) = (Some(assignment), Some(at));

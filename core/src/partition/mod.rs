@@ -41,6 +41,8 @@ use std::time::Duration;
 
 use highwater_wire::ErrorCode;
 use highwater_wire::records::Codecs;
+use rand_chacha::ChaCha12Rng;
+use rand_chacha::rand_core::SeedableRng as _;
 
 pub use assignment::Assignment;
 pub use errands::{Errand, Purpose};
@@ -120,6 +122,8 @@ pub struct Partitions<D: Disk> {
     searches: Searches,
     deletions: Deletions,
     coordinators: AllCoordinators,
+    /// Where sealers of encrypted logs begin to count.
+    serials: ChaCha12Rng,
     jobs: JobIds,
     cleaner: Cleaner,
     clocks: Clocks,
@@ -171,6 +175,8 @@ impl<D: Disk> Partitions<D> {
             .map_err(|error| halt_of("cannot create", directory::PARTITIONS, error))?;
         let recovery_points =
             RecoveryPoints::open(&mut disk, config.shard).map_err(|error| Halt::Damaged(error.to_string()))?;
+        let mut serials = ChaCha12Rng::from_seed(seed);
+        serials.set_stream(1);
         let mut replicas = Replicas::new(disk);
         replicas.lane.mark_directory(LogPath::root());
         Ok(Self {
@@ -187,6 +193,7 @@ impl<D: Disk> Partitions<D> {
             searches: Searches::default(),
             deletions: Deletions::default(),
             coordinators: AllCoordinators::new(Arc::clone(&config.groups), config.transactions, seed),
+            serials,
             jobs: JobIds::default(),
             throttles: Throttles::default(),
             codecs: Codecs::default(),

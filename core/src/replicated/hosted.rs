@@ -287,7 +287,7 @@ impl<R: LogRecord> Replay<R> {
     pub fn read(slices: &[FileSlice]) -> Result<Self, ReplayError> {
         let mut replay = Self { records: Vec::new(), skipped: 0, end: Offset(0) };
         for slice in slices {
-            replay.add(read_slice(slice)?)?;
+            replay.add(slice.read()?)?;
         }
         Ok(replay)
     }
@@ -328,11 +328,4 @@ impl From<AppendError> for Unwritten {
             error => panic!("a machine's batch is valid: {error}"),
         }
     }
-}
-
-fn read_slice(slice: &FileSlice) -> io::Result<Bytes> {
-    let len = usize::try_from(slice.len).map_err(|_| io::ErrorKind::FileTooLarge)?;
-    let mut bytes = vec![0; len];
-    slice.bytes.read_exact_at(slice.pos, &mut bytes)?;
-    Ok(bytes.into())
 }

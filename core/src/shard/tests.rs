@@ -189,7 +189,7 @@ impl World {
         let (Asker::Gateway(ticket) | Asker::Partitions(ticket)) = asker else { panic!("this is a data shard") };
         let origin = Origin { shard: SHARD, asker };
         let entropy = u128::from(ticket.0) + 0x7777;
-        let replies = self.controller_decides(Request::Ask { origin, entropy, request });
+        let replies = self.controller_decides(Request::Ask { origin, entropy, seed: Default::default(), request });
         self.publish();
         for (_, response) in replies {
             let response = Box::new(response);

@@ -14,9 +14,11 @@ use highwater_core::log::inspect::{self, Finding, Found, FoundBatch, SegmentRead
 use highwater_core::log::{OpenLogError, RecoveryPoints};
 use highwater_core::metadata::METADATA_PARTITION;
 use highwater_core::partition::directory;
+use highwater_core::sealing::{PartitionKeys, is_sealed, marker_of};
 use highwater_wire::records::{ControlType, Marker, TimestampType, records};
 use serde::Serialize;
 
+use super::data_keys::{DataKeys, KeyArgs};
 use super::error::CliError;
 use super::json::{self, RecordRow};
 use super::progress::Progress;
@@ -42,32 +44,39 @@ pub enum Command {
         /// Print one JSON object a line.
         #[arg(long)]
         json: bool,
+        #[command(flatten)]
+        keys: KeyArgs,
     },
     /// Read every batch and check it; exits 3 if something that was durable is damaged.
     ///
     /// What a crash has torn off the end of a log is reported but is no damage: the next start cuts it off, and nothing
-    /// in it was acknowledged. Best used while no broker writes to the directory.
+    /// in it was acknowledged. Best used while no broker writes to the directory. Of an encrypted topic only
+    /// checksums are checked, unless its master key is given.
     Verify {
         /// A data directory, the directory of one partition, or a segment file.
         path: PathBuf,
         /// Print one JSON object a line.
         #[arg(long)]
         json: bool,
+        #[command(flatten)]
+        keys: KeyArgs,
     },
 }
 
 /// Runs a subcommand.
 pub fn run(command: &Command) -> Result<(), CliError> {
     match command {
-        Command::Dump { path, records, from, json } => {
-            let mut found = Source::find(path)?;
+        Command::Dump { path, records, from, json, keys } => {
+            let mut found = Source::find(path, keys)?;
             let mut dump = Dump { out: BufWriter::new(io::stdout()), records: *records, from: *from, json: *json };
-            let segments = found.segments()?;
-            segments.iter().try_for_each(|segment| dump.segment(&mut found.disk, segment))?;
+            for segment in found.segments()? {
+                let keys = found.keys.of_log(&segment.parent().expect("a file has a directory"))?;
+                dump.segment(&mut found.disk, &segment, keys)?;
+            }
             dump.out.flush()?;
             Ok(())
         }
-        Command::Verify { path, json } => verify(&mut Source::find(path)?, *json),
+        Command::Verify { path, json, keys } => verify(&mut Source::find(path, keys)?, *json),
     }
 }
 
@@ -80,10 +89,11 @@ struct Source {
     segment: Option<LogPath>,
     /// Up to where logs were synced.
     recovery_points: BTreeMap<PartitionId, Offset>,
+    keys: DataKeys,
 }
 
 impl Source {
-    fn find(path: &Path) -> Result<Self, CliError> {
+    fn find(path: &Path, keys: &KeyArgs) -> Result<Self, CliError> {
         let failed = |error: io::Error| {
             let text = format!("cannot read {}: {error}", path.display());
             if error.kind() == io::ErrorKind::NotFound { CliError::NotFound(text) } else { CliError::Failed(text) }
@@ -105,7 +115,8 @@ impl Source {
         } else {
             BTreeMap::new()
         };
-        Ok(Self { disk, logs, segment, recovery_points })
+        let keys = keys.load()?.map(|masters| DataKeys::read(&mut disk, &masters)).transpose()?.unwrap_or_default();
+        Ok(Self { disk, logs, segment, recovery_points, keys })
     }
 
     fn segments(&mut self) -> Result<Vec<LogPath>, CliError> {
@@ -174,7 +185,7 @@ struct BatchRow<'a> {
     position: u64,
     base_offset: i64,
     last_offset: i64,
-    bytes: usize,
+    bytes: u64,
     records: i32,
     compression: &'static str,
     timestamp_type: &'static str,
@@ -186,6 +197,8 @@ struct BatchRow<'a> {
     base_sequence: i32,
     transactional: bool,
     control: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_version: Option<u32>,
     #[serde(flatten)]
     marker: Option<MarkerRow>,
 }
@@ -204,7 +217,7 @@ impl<'a> BatchRow<'a> {
             position: batch.position,
             base_offset: header.base_offset,
             last_offset: header.last_offset(),
-            bytes: batch.bytes.len(),
+            bytes: batch.stored_len,
             records: header.record_count,
             compression: header.compression().map_or("unknown", |codec| codec.name()),
             timestamp_type: match header.timestamp_type() {
@@ -219,7 +232,8 @@ impl<'a> BatchRow<'a> {
             base_sequence: header.base_sequence,
             transactional: header.is_transactional(),
             control: header.is_control(),
-            marker: Marker::of(header, &batch.bytes).map(|Marker { control, coordinator_epoch }| MarkerRow {
+            key_version: batch.key_version.map(|version| version.0),
+            marker: marker_of(header, &batch.bytes).map(|Marker { control, coordinator_epoch }| MarkerRow {
                 marker: if control == ControlType::Commit { "commit" } else { "abort" },
                 coordinator_epoch,
             }),
@@ -228,9 +242,14 @@ impl<'a> BatchRow<'a> {
 }
 
 impl<W: Write> Dump<W> {
-    fn segment(&mut self, disk: &mut DirectoryDisk, path: &LogPath) -> Result<(), CliError> {
+    fn segment(
+        &mut self,
+        disk: &mut DirectoryDisk,
+        path: &LogPath,
+        keys: Option<PartitionKeys>,
+    ) -> Result<(), CliError> {
         let failed = |error| CliError::Failed(format!("cannot read {path}: {error}"));
-        let mut segment = SegmentReader::open(disk, path).map_err(failed)?;
+        let mut segment = SegmentReader::open(disk, path, keys).map_err(failed)?;
         if !self.json {
             writeln!(self.out, "{path}")?;
         }
@@ -258,6 +277,10 @@ impl<W: Write> Dump<W> {
         }
         if !self.records {
             return Ok(());
+        }
+        if is_sealed(&batch.header) {
+            let reason = "its records take the master key (--keys-file), and metadata that still have its topic";
+            return Err(CliError::Usage(format!("{path} is encrypted: {reason}")));
         }
         let damaged = |error| CliError::Damaged(format!("{path} at byte {}: {error}", batch.position));
         for record in records(&batch.bytes, DECOMPRESSED_BATCH_BYTES_MAX).map_err(damaged)? {
@@ -290,6 +313,9 @@ fn write_batch(out: &mut impl Write, row: &BatchRow<'_>) -> io::Result<()> {
     if let Some(MarkerRow { marker, coordinator_epoch }) = row.marker {
         write!(out, " marker={marker} coordinator_epoch={coordinator_epoch}")?;
     }
+    if let Some(version) = row.key_version {
+        write!(out, " encrypted key_version={version}")?;
+    }
     let flag = |set: bool, name| if set { name } else { "" };
     writeln!(out, "{}{}", flag(row.transactional, " transactional"), flag(row.control, " control"))
 }
@@ -302,6 +328,8 @@ struct VerifiedRow<'a> {
     records: u64,
     bytes: u64,
     end_offset: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    encryption: Option<&'static str>,
     findings: Vec<FindingRow<'a>>,
 }
 
@@ -322,9 +350,10 @@ fn verify(source: &mut Source, json: bool) -> Result<(), CliError> {
     let logs = source.logs.clone();
     for log in &logs {
         let recovery_point = source.recovery_point(log);
+        let keys = source.keys.of_log(log)?;
         let result = match &source.segment {
-            Some(segment) => verify_segment(&mut source.disk, segment),
-            None => inspect::verify(&mut source.disk, log, recovery_point, |bytes| {
+            Some(segment) => verify_segment(&mut source.disk, segment, keys.clone()),
+            None => inspect::verify(&mut source.disk, log, recovery_point, keys.as_ref(), |bytes| {
                 bytes_read += bytes;
                 progress.show(|_| format!("{} MB read, now in {log}", bytes_read / 1_000_000));
             }),
@@ -333,7 +362,9 @@ fn verify(source: &mut Source, json: bool) -> Result<(), CliError> {
         match result {
             Ok(verified) => {
                 damaged += usize::from(verified.findings.iter().any(|finding| !finding.torn));
-                if json { print_json(log, &verified)? } else { print_text(log, &verified)? }
+                let checked = if keys.is_some() { "authenticated" } else { "checksums only" };
+                let encryption = (verified.encrypted > 0).then_some(checked);
+                if json { print_json(log, &verified, encryption)? } else { print_text(log, &verified, encryption)? }
             }
             Err(error @ OpenLogError::Damaged { .. }) => {
                 damaged += 1;
@@ -352,9 +383,13 @@ fn verify(source: &mut Source, json: bool) -> Result<(), CliError> {
 }
 
 /// One file tells nothing of how far it was synced, so whatever is wrong in it counts as damage.
-fn verify_segment(disk: &mut DirectoryDisk, path: &LogPath) -> Result<Verified, OpenLogError> {
+fn verify_segment(
+    disk: &mut DirectoryDisk,
+    path: &LogPath,
+    keys: Option<PartitionKeys>,
+) -> Result<Verified, OpenLogError> {
     let io = |error| OpenLogError::Io { dir: path.clone(), error };
-    let mut segment = SegmentReader::open(disk, path).map_err(io)?;
+    let mut segment = SegmentReader::open(disk, path, keys).map_err(io)?;
     let mut verified = Verified { segments: 1, ..Verified::default() };
     loop {
         match segment.next(disk).map_err(io)? {
@@ -368,7 +403,7 @@ fn verify_segment(disk: &mut DirectoryDisk, path: &LogPath) -> Result<Verified, 
     }
 }
 
-fn print_json(log: &LogPath, verified: &Verified) -> io::Result<()> {
+fn print_json(log: &LogPath, verified: &Verified, encryption: Option<&'static str>) -> io::Result<()> {
     json::print(&VerifiedRow {
         log: log.as_str(),
         segments: verified.segments,
@@ -376,19 +411,21 @@ fn print_json(log: &LogPath, verified: &Verified) -> io::Result<()> {
         records: verified.records,
         bytes: verified.bytes,
         end_offset: verified.end_offset.0,
+        encryption,
         findings: verified.findings.iter().map(FindingRow::of).collect(),
     })
 }
 
-fn print_text(log: &LogPath, verified: &Verified) -> io::Result<()> {
-    let Verified { segments, batches, records, bytes, end_offset, findings } = verified;
+fn print_text(log: &LogPath, verified: &Verified, encryption: Option<&'static str>) -> io::Result<()> {
+    let Verified { segments, batches, records, bytes, end_offset, findings, .. } = verified;
     let verdict = match findings.iter().find(|finding| !finding.torn) {
         Some(_) => "damaged",
         None if findings.is_empty() => "ok",
         None => "torn end",
     };
     let counts = format!("{records} records in {batches} batches, {segments} segments, {bytes} bytes");
-    print_line(&format!("{log}: {verdict}, {counts}, ends at offset {end_offset}"))?;
+    let encryption = encryption.map(|checked| format!(", encrypted ({checked})")).unwrap_or_default();
+    print_line(&format!("{log}: {verdict}, {counts}, ends at offset {end_offset}{encryption}"))?;
     findings.iter().try_for_each(|finding| print_line(&format!("  {}", describe(finding))))
 }
 

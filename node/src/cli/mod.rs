@@ -9,6 +9,7 @@ mod cluster;
 mod configs;
 mod consume;
 mod coordinator;
+mod data_keys;
 mod error;
 mod format;
 mod group;

@@ -33,8 +33,11 @@ pub struct Writer {
     /// The sum of the parts' lengths.
     queued: u64,
     /// The first part's next bytes, on their way from the disk.
-    reading: Option<JoinHandle<io::Result<Bytes>>>,
+    reading: Option<JoinHandle<io::Result<Front>>>,
 }
+
+/// The first bytes of a file part, and what is left of it.
+type Front = (Bytes, FileSlice);
 
 impl Writer {
     /// Queues a whole answer.
@@ -78,16 +81,18 @@ impl Writer {
                 None => return Poll::Ready(Ok(())),
                 Some(Part::Bytes(_)) => ready!(self.poll_send_bytes(cx, stream)).map_err(SendError::Socket)?,
                 Some(Part::File(slice)) => {
-                    let slice = FileSlice { len: slice.len.min(FILE_BYTES_PER_CALL), ..slice.clone() };
-                    if !is_cached(&slice).map_err(SendError::File)? {
-                        self.reading = Some(tokio::task::spawn_blocking(move || read(&slice)));
+                    let front = slice.stored(FILE_BYTES_PER_CALL);
+                    if !is_cached(&front).map_err(SendError::File)? {
+                        let slice = slice.clone();
+                        self.reading = Some(tokio::task::spawn_blocking(move || read_front(slice)));
                         continue;
                     }
-                    let Some(socket) = stream.socket_for_files().filter(|_| slice.len > COPIED_BYTES_MAX) else {
-                        self.replace_front_of_file(read(&slice).map_err(SendError::File)?);
+                    let is_copied = front.len <= COPIED_BYTES_MAX || slice.sealed.is_some();
+                    let Some(socket) = stream.socket_for_files().filter(|_| !is_copied) else {
+                        self.replace_file(read_front(slice.clone()).map_err(SendError::File)?);
                         continue;
                     };
-                    ready!(socket.poll_send_file(cx, &slice))? as u64
+                    ready!(socket.poll_send_file(cx, &front))? as u64
                 }
             };
             *sent = true;
@@ -100,17 +105,15 @@ impl Writer {
         let Some(reading) = &mut self.reading else { return Poll::Ready(Ok(())) };
         let outcome = ready!(Pin::new(reading).poll(cx));
         self.reading = None;
-        let bytes = outcome.expect("reading a file does not panic, and the runtime outlives its connections")?;
-        self.replace_front_of_file(bytes);
+        let front = outcome.expect("reading a file does not panic, and the runtime outlives its connections")?;
+        self.replace_file(front);
         Poll::Ready(Ok(()))
     }
 
-    fn replace_front_of_file(&mut self, bytes: Bytes) {
-        let Some(Part::File(slice)) = self.parts.front_mut() else { panic!("only a file part is read") };
-        slice.pos += bytes.len() as u64;
-        slice.len -= bytes.len() as u64;
-        if slice.len == 0 {
-            self.parts.pop_front();
+    fn replace_file(&mut self, (bytes, rest): Front) {
+        assert!(matches!(self.parts.pop_front(), Some(Part::File(_))), "only a file part is read");
+        if rest.len > 0 {
+            self.parts.push_front(Part::File(rest));
         }
         self.parts.push_front(Part::Bytes(bytes));
     }
@@ -148,8 +151,6 @@ impl Writer {
     }
 }
 
-fn read(slice: &FileSlice) -> io::Result<Bytes> {
-    let mut bytes = vec![0; usize::try_from(slice.len).expect("one call's bytes fit")];
-    slice.bytes.read_exact_at(slice.pos, &mut bytes)?;
-    Ok(bytes.into())
+fn read_front(mut slice: FileSlice) -> io::Result<Front> {
+    Ok((slice.take_front(FILE_BYTES_PER_CALL)?, slice))
 }

@@ -11,13 +11,13 @@ use serde_json::{Value, json};
 
 const OK: i32 = 0;
 const FAILED: i32 = 1;
-const USAGE: i32 = 2;
-const DAMAGED: i32 = 3;
+pub const USAGE: i32 = 2;
+pub const DAMAGED: i32 = 3;
 const NOT_FOUND: i32 = 4;
 
 /// A broker with a data directory of its own.
 pub struct World {
-    broker: Broker,
+    pub broker: Broker,
     data: tempfile::TempDir,
 }
 
@@ -72,6 +72,12 @@ impl World {
         assert!(self.broker.terminate().success());
         self.data
     }
+
+    /// The same by `kill -9`.
+    pub fn kill(self) -> tempfile::TempDir {
+        self.broker.kill();
+        self.data
+    }
 }
 
 pub fn finish(mut command: Command, input: &str) -> Done {
@@ -86,13 +92,13 @@ pub fn finish(mut command: Command, input: &str) -> Done {
     }
 }
 
-fn log_command(subcommand: &str, path: &Path, flags: &[&str]) -> Done {
+pub fn log_command(subcommand: &str, path: &Path, flags: &[&str]) -> Done {
     let mut command = highwater();
     command.args(["log", subcommand]).arg(path).args(flags);
     finish(command, "")
 }
 
-fn assert_fails(done: &Done, code: i32, expected: &str) {
+pub fn assert_fails(done: &Done, code: i32, expected: &str) {
     assert_eq!(done.code, code, "{done:?}");
     assert!(done.stderr.contains(expected), "{done:?} does not say {expected:?}");
 }

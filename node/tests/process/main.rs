@@ -9,6 +9,7 @@ mod cli;
 mod cluster;
 mod crash;
 mod descriptors;
+mod encryption;
 mod formats;
 mod own_certificates;
 mod pki;

@@ -86,6 +86,9 @@ pub fn worlds_of(bug: Bug) -> Variation {
         | Bug::UnstableOffsetsTold
         | Bug::AbortsForgotten
         | Bug::AbortedRecordsCompacted => return with_transactions(1, Kind::Plain),
+        Bug::CompactionUnsealed | Bug::ErasedWithSnapshot => {
+            return Variation { encrypted: Some(true), ..of_three() };
+        }
         Bug::CompletedTwice => {
             return Variation { with: vec![FaultClass::Repeat], ..with_transactions(3, Kind::Plain) };
         }

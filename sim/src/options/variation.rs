@@ -29,6 +29,9 @@ pub struct Variation {
     /// Clients write in transactions, in every world without damage. With `--kind` they do so only if this says it.
     #[arg(long, conflicts_with_all = ["story", "steady", "ageing"])]
     pub transactions: bool,
+    /// Every world has its topics encrypted on disk, or none has.
+    #[arg(long)]
+    pub encrypted: Option<bool>,
     /// Nothing breaks before the end.
     #[arg(long)]
     pub calm: bool,
@@ -99,6 +102,9 @@ impl fmt::Display for Variation {
         }
         if self.transactions {
             f.write_str(" --transactions")?;
+        }
+        if let Some(encrypted) = self.encrypted {
+            write!(f, " --encrypted {encrypted}")?;
         }
         if self.calm {
             f.write_str(" --calm")?;

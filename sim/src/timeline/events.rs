@@ -44,6 +44,7 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Told> {
         CoreEvent::Left => note("others have taken over".to_owned(), None),
         CoreEvent::ClusterFounded { .. } => note("founds the cluster".to_owned(), None),
         CoreEvent::Roster(roster) => note(format!("knows the keys of {} nodes", roster.nodes.len()), None),
+        CoreEvent::KeysErased { offset } => note(format!("has erased the keys that were retired up to {offset}"), None),
         CoreEvent::StrangerRefused { node, .. } => note(format!("refuses node {node}, a stranger"), None),
         CoreEvent::DiskHangs { .. } => note("notices that its disk hangs".to_owned(), None),
         CoreEvent::DiskAnswers => note("notices that its disk answers again".to_owned(), None),
@@ -115,6 +116,9 @@ fn of_controller(event: &ControllerEvent) -> String {
         ControllerEvent::UncleanLeaderElected { topic, partition: id, leader, .. } => {
             format!("lets broker {leader} lead {}, which may lack records", partition(topic, id.index.0))
         }
+        ControllerEvent::DataKeyAdded { topic, version } => format!("gives {topic} the data key {version}"),
+        ControllerEvent::DataKeysRetired { topic, .. } => format!("retires the keys of {topic}"),
+        ControllerEvent::MasterKeyChanged { .. } => "wraps all data keys by a new master key".to_owned(),
         ControllerEvent::RegistrationRefused { broker, reason } => format!("refuses broker {broker}: {reason}"),
         ControllerEvent::StaleBrokerRefused { broker, .. } => format!("refuses an earlier start of broker {broker}"),
         ControllerEvent::JoinRefused { node, reason } => format!("refuses node {node}: {reason}"),

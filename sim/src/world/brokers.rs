@@ -43,6 +43,7 @@ impl World {
         if self.brokers[index].process.is_some() || self.phase == Phase::Stopping {
             return;
         }
+        self.maybe_give_new_master_key(index);
         let broker = &mut self.brokers[index];
         if let Some(until) = broker.pace.hangs_until(now) {
             return self.queue.schedule(until, Event::Start { broker: index });
@@ -348,6 +349,14 @@ impl World {
             CoreEvent::Controller(ControllerEvent::BrokerFenced { broker }) => {
                 self.brokers[broker.0 as usize - 1].fenced_at = self.queue.now();
             }
+            CoreEvent::Controller(ControllerEvent::DataKeysRetired { topic_id, offset, .. }) => {
+                self.retired_keys.insert(*topic_id, *offset);
+            }
+            CoreEvent::Controller(ControllerEvent::DataKeyAdded { .. }) => self.outcome.branch("data key added"),
+            CoreEvent::Controller(ControllerEvent::MasterKeyChanged { .. }) => {
+                self.outcome.branch("master key changed")
+            }
+            CoreEvent::KeysErased { offset } => self.judge_erasure(index, *offset),
             CoreEvent::Controller(_) | CoreEvent::Access(_) => {}
             CoreEvent::DiskHangs { .. } => self.outcome.branch("disk found hanging"),
             CoreEvent::DiskAnswers => self.outcome.branch("disk answers again"),
@@ -432,7 +441,7 @@ impl World {
         let excused = match halt {
             Halt::Stopped => true,
             Halt::Damaged(reason) => self.heed(index, reason),
-            Halt::Refused(_) => false,
+            Halt::Refused(reason) => reason.contains("master key") && self.may_lack_master_key(index),
             Halt::Io { .. } => broker.disk.faults_fired() != process.faults_at_start && is_of_the_disk(halt),
         };
         self.oracle.require(excused, "NoHalt", || format!("shard {shard} of a broker on a sound disk halts: {halt}"));

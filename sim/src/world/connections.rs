@@ -11,6 +11,7 @@ use highwater_core::outbox::{ConnectionInput, Flow, Part, Reply};
 use super::{Event, OnConnection, World};
 use crate::client::ClientEvent;
 use crate::disk::is_flipped;
+use crate::faults::Death;
 use crate::network::Dialler;
 use crate::noise::{damage_answer, damage_request};
 use crate::rng::Stream;
@@ -132,6 +133,7 @@ impl World {
     fn reply_arrives(&mut self, id: ConnectionId, reply: &Reply) {
         let bytes = match resolve(reply) {
             Ok(bytes) => bytes,
+            Err(_) if is_rotten(reply) => return self.meet_sealed_damage(id),
             Err(error) => {
                 return self.oracle.require(false, "PinnedBytes", || format!("an answer's bytes are gone: {error}"));
             }
@@ -152,7 +154,7 @@ impl World {
         let framed = usize::try_from(prefix).is_ok_and(|len| len + 4 == bytes.len());
         self.oracle.require(framed, "Framing", || format!("a frame of {} bytes says {prefix}", bytes.len()));
         if framed {
-            let is_rotten = reply.parts.iter().any(|part| matches!(part, Part::File(slice) if is_flipped(slice)));
+            let is_rotten = is_rotten(reply);
             if is_rotten {
                 self.complain(broker);
             }
@@ -160,6 +162,18 @@ impl World {
             self.oracle.set_answer_damaged(is_rotten || heard != bytes);
             self.tell(dialler, ClientEvent::Frame(id, heard.slice(4..)));
             self.oracle.set_answer_damaged(false);
+        }
+    }
+
+    /// Damaged batches of an encrypted topic do not leave: the driver fails to unseal them, which ends their connection and the process.
+    fn meet_sealed_damage(&mut self, id: ConnectionId) {
+        let Some((broker, accepted)) = self.network.find(id).map(|found| (found.broker, found.accepted)) else {
+            return;
+        };
+        self.complain(broker);
+        self.reset(id);
+        if accepted.is_some_and(|(life, _)| self.lives(broker, life)) {
+            self.end_process(broker, Death::Kill);
         }
     }
 
@@ -241,6 +255,11 @@ impl World {
     }
 }
 
+/// Whether an answer has bytes of a file that are not what was written.
+fn is_rotten(reply: &Reply) -> bool {
+    reply.parts.iter().any(|part| matches!(part, Part::File(slice) if is_flipped(slice)))
+}
+
 /// The bytes of an answer, those that lie in files too.
 fn resolve(reply: &Reply) -> std::io::Result<Bytes> {
     if let [Part::Bytes(bytes)] = &reply.parts[..] {
@@ -250,11 +269,7 @@ fn resolve(reply: &Reply) -> std::io::Result<Bytes> {
     for part in &reply.parts {
         match part {
             Part::Bytes(bytes) => whole.extend_from_slice(bytes),
-            Part::File(slice) => {
-                let start = whole.len();
-                whole.resize(start + slice.len as usize, 0);
-                slice.bytes.read_exact_at(slice.pos, &mut whole[start..])?;
-            }
+            Part::File(slice) => whole.extend_from_slice(&slice.read()?),
         }
     }
     Ok(whole.into())

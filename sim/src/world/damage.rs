@@ -127,7 +127,7 @@ pub(super) fn logs(disk: &SimDisk) -> Vec<(PartitionId, LogPath)> {
 
 /// The bytes of a file that somebody would miss: of a segment, those of batches below the recovery point.
 fn durable_bytes(disk: &mut SimDisk, path: &LogPath, point: Offset) -> Vec<u64> {
-    let Ok(mut segment) = SegmentReader::open(disk, path) else {
+    let Ok(mut segment) = SegmentReader::open(disk, path, None) else {
         let file = highwater_core::disk::read_file(disk, path, u64::MAX).ok().flatten();
         return (0..file.map_or(0, |bytes| bytes.len() as u64)).collect();
     };
@@ -148,7 +148,7 @@ fn verify(disk: &mut SimDisk) -> Result<Vec<LogPath>, RecoveryPointsError> {
     logs.retain(|(partition, dir)| {
         let point = points.get(partition).copied().unwrap_or_default();
         let is_damaged = |found: inspect::Verified| found.findings.iter().any(|finding| !finding.torn);
-        inspect::verify(disk, dir, point, |_| {}).map_or(true, is_damaged)
+        inspect::verify(disk, dir, point, None, |_| {}).map_or(true, is_damaged)
     });
     Ok(logs.into_iter().map(|(_, dir)| dir).collect())
 }

@@ -127,7 +127,7 @@ impl World {
     /// Whether a copy ends before the recovery point. One that only lacks what was synced last is like a torn one.
     fn lacks_what_was_durable(&self, index: usize, partition: PartitionId, (copy, dir): (&SimDisk, &LogPath)) -> bool {
         let point = self.durable_point(index, partition);
-        let copied = inspect::verify(&mut copy.clone(), dir, Offset(0), |_| {});
+        let copied = inspect::verify(&mut copy.clone(), dir, Offset(0), None, |_| {});
         copied.is_ok_and(|copied| point.is_some_and(|point| copied.end_offset < point))
     }
 

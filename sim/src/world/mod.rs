@@ -23,12 +23,13 @@ mod narrow_links;
 mod peers;
 mod phases;
 mod remains;
+mod secrets;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_core::ids::{ConnectionId, JobId, ShardId};
+use highwater_core::ids::{ConnectionId, JobId, Offset, ShardId, TopicId};
 use highwater_core::message::ShardMessage;
 use highwater_core::outbox::{Job, Reply};
 use highwater_core::planted::{self, Bug};
@@ -74,6 +75,8 @@ pub struct World {
     damage_rng: Stream,
     /// Brokers that have lost something, and have not everything again.
     bereft: BTreeMap<usize, Loss>,
+    /// Where in the metadata log encrypted topics were deleted.
+    retired_keys: BTreeMap<TopicId, Offset>,
     /// What each broker has asked a controller last, by API and life.
     last_words: BTreeMap<(usize, ApiKey, u64), Bytes>,
     /// How many of a thousand requests among brokers arrive once more.
@@ -187,6 +190,7 @@ impl World {
             // The first streams are those of the schedule.
             damage_rng: Stream::new(seed, Concern::Damage, DAMAGE_STREAM),
             bereft: BTreeMap::new(),
+            retired_keys: BTreeMap::new(),
             last_words: BTreeMap::new(),
             repeats_per_mille: 0,
             ambushes: ambushes::Ambushes::default(),

@@ -155,6 +155,7 @@ impl World {
         if self.phase == Phase::Stopping && self.brokers.iter().all(|broker| broker.process.is_none()) {
             self.phase = Phase::Over;
             self.judge_remains();
+            self.judge_sealing();
         }
     }
 

@@ -16,6 +16,7 @@ mod raft_lane;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use highwater_security::encryption::Seed;
 use highwater_wire::{
     ErrorCode, JoinQuorumRequest, JoinQuorumResponse, RaftMessagesRequest, RaftMessagesResponse, Uuid,
 };
@@ -72,6 +73,8 @@ pub struct Local<'a, D> {
     pub disk: &'a mut DiskWithReserve<D>,
     /// Chance.
     pub random: &'a mut ChaCha12Rng,
+    /// Chance of which nothing is ever shown.
+    pub secrets: &'a mut ChaCha12Rng,
 }
 
 /// This node among the others. See the module's head.
@@ -529,8 +532,8 @@ impl Cluster {
                 }
                 ForwardEvent::Unanswered { origin: OWN, .. } => self.lifecycle.handle_lost(),
                 ForwardEvent::Unanswered { origin, request } => {
-                    let entropy = 0;
-                    local.host.refuse(&Request::Ask { origin, entropy, request }, Refusal::Deposed);
+                    let (entropy, seed) = Default::default();
+                    local.host.refuse(&Request::Ask { origin, entropy, seed, request }, Refusal::Deposed);
                 }
                 ForwardEvent::Joined(response) => self.handle_joined(now, local.host, response.as_ref())?,
             }
@@ -572,7 +575,9 @@ impl Cluster {
 
 fn decide<D: Disk>(now: Now, local: &mut Local<'_, D>, origin: Origin, request: ControllerRequest) -> Result<(), Halt> {
     let entropy = u128::from(local.random.next_u64()) << 64 | u128::from(local.random.next_u64());
-    let (makes_more, request) = (request.makes_more(), Request::Ask { origin, entropy, request });
+    let mut seed = Seed::default();
+    local.secrets.fill_bytes(&mut seed.0);
+    let (makes_more, request) = (request.makes_more(), Request::Ask { origin, entropy, seed, request });
     if makes_more {
         let Local { host, disk, .. } = local;
         return disk.growing(|disk| host.handle(disk, now, request));

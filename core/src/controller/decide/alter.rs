@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use highwater_security::encryption::Seed;
 use highwater_wire::ErrorCode;
 use highwater_wire::alter_configs::{
     AlterConfigsRequest, AlterConfigsResource, AlterConfigsResourceResponse, AlterConfigsResponse,
@@ -11,11 +12,12 @@ use highwater_wire::incremental_alter_configs::{
 };
 
 use super::draft::Draft;
+use super::keys;
 use super::topics::{check_topic_name, named_twice};
 use super::transition::settle;
 use crate::config::{
-    Configs, Flush, Key, Kind, Refusal, Update, check_broker_value, check_group_configs, check_group_value,
-    check_topic_configs, check_topic_value, describe, group_key, key_of, topic_key,
+    Configs, ENCRYPTION, Flush, KEY_VERSION, Key, Kind, Refusal, Update, check_broker_value, check_group_configs,
+    check_group_value, check_topic_configs, check_topic_value, describe, group_key, key_of, topic_key,
 };
 use crate::controller::error::ApiError;
 use crate::ids::{BrokerId, TopicId};
@@ -51,15 +53,15 @@ enum Owner<'a> {
     Group(&'a str),
 }
 
-/// Decides an AlterConfigs request: what a resource does not name loses its value. Every resource succeeds or fails by
-/// itself.
-pub(super) fn decide_replace(draft: &mut Draft, request: &AlterConfigsRequest) -> AlterConfigsResponse {
+/// Decides an AlterConfigs request: what a resource does not name loses its value, but for a topic's encryption. Every resource
+/// succeeds or fails by itself.
+pub(super) fn decide_replace(draft: &mut Draft, request: &AlterConfigsRequest, seed: &Seed) -> AlterConfigsResponse {
     let twice = named_twice(request.resources.iter().map(|one| (one.resource_type, one.resource_name.as_str())));
     let mut responses = Vec::new();
     for resource in &request.resources {
         let result = match twice.contains(&(resource.resource_type, resource.resource_name.as_str())) {
             true => Err(resource_twice()),
-            false => replace(draft, resource),
+            false => replace(draft, resource, seed),
         };
         responses.push(replace_outcome(resource, result.as_ref().err()));
     }
@@ -79,13 +81,14 @@ pub(super) fn refuse_replace(request: &AlterConfigsRequest, error: &ApiError) ->
 pub(super) fn decide_incremental(
     draft: &mut Draft,
     request: &IncrementalAlterConfigsRequest,
+    seed: &Seed,
 ) -> IncrementalAlterConfigsResponse {
     let twice = named_twice(request.resources.iter().map(|one| (one.resource_type, one.resource_name.as_str())));
     let mut responses = Vec::new();
     for resource in &request.resources {
         let result = match twice.contains(&(resource.resource_type, resource.resource_name.as_str())) {
             true => Err(resource_twice()),
-            false => change(draft, resource),
+            false => change(draft, resource, seed),
         };
         responses.push(incremental_outcome(resource, result.as_ref().err()));
     }
@@ -104,24 +107,25 @@ pub(super) fn refuse_incremental(
     IncrementalAlterConfigsResponse { responses, ..IncrementalAlterConfigsResponse::default() }
 }
 
-fn replace(draft: &mut Draft, resource: &AlterConfigsResource) -> Result<(), ApiError> {
+fn replace(draft: &mut Draft, resource: &AlterConfigsResource, seed: &Seed) -> Result<(), ApiError> {
     refuse_repeated_keys(resource.configs.iter().map(|config| config.name.as_str()))?;
     let owner = find_owner(draft.image(), resource.resource_type, &resource.resource_name)?;
-    let mut after = Configs::new();
+    let mut after = owner.current(draft.image());
+    after.retain(|key, _| [ENCRYPTION, KEY_VERSION].contains(&key.as_str()));
     for config in &resource.configs {
         after.insert(config.name.clone(), required(&config.name, config.value.as_ref())?.to_owned());
     }
-    commit(draft, owner, &resource.resource_name, after)
+    commit(draft, owner, &resource.resource_name, after, seed)
 }
 
-fn change(draft: &mut Draft, resource: &incremental::AlterConfigsResource) -> Result<(), ApiError> {
+fn change(draft: &mut Draft, resource: &incremental::AlterConfigsResource, seed: &Seed) -> Result<(), ApiError> {
     refuse_repeated_keys(resource.configs.iter().map(|config| config.name.as_str()))?;
     let owner = find_owner(draft.image(), resource.resource_type, &resource.resource_name)?;
     let mut after = owner.current(draft.image());
     for config in &resource.configs {
         change_key(draft.image(), owner, &mut after, config)?;
     }
-    commit(draft, owner, &resource.resource_name, after)
+    commit(draft, owner, &resource.resource_name, after, seed)
 }
 
 fn change_key(
@@ -157,7 +161,7 @@ fn change_key(
 }
 
 /// Checks what has changed and adds its records.
-fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs) -> Result<(), ApiError> {
+fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs, seed: &Seed) -> Result<(), ApiError> {
     if let Owner::MissingTopic = owner {
         check_topic_name(name)?;
     }
@@ -168,6 +172,10 @@ fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs) -> Re
         .map(|(k, v)| (k.clone(), v.clone()))
         .collect();
     owner.check(draft.image(), &changed, &after)?;
+    if let Owner::Topic(id) = owner {
+        let topic = draft.image().topic_by_id(id).expect("it was found by its name");
+        keys::next_key(draft.image(), topic, &after, seed)?.into_iter().for_each(|key| draft.push(key));
+    }
     let missing = || ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("there is no topic {name}"));
     let owner = owner.in_record().ok_or_else(missing)?;
     let removed = before.keys().filter(|key| !after.contains_key(*key)).map(|key| (key.clone(), None));

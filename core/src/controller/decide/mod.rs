@@ -9,6 +9,7 @@ mod election;
 mod features;
 mod growth;
 mod isr;
+mod keys;
 mod liveness;
 mod partitions;
 mod placement;
@@ -23,6 +24,7 @@ mod users;
 
 use std::sync::Arc;
 
+use highwater_security::encryption::Seed;
 use highwater_wire::ErrorCode;
 
 use self::draft::Draft;
@@ -85,6 +87,8 @@ pub enum Request {
         origin: Origin,
         /// Random bits for what the decision must draw: deciding has none of its own.
         entropy: u128,
+        /// The same for keys: ids are made of `entropy`, and give it away.
+        seed: Seed,
         /// What.
         request: ControllerRequest,
     },
@@ -140,14 +144,16 @@ impl StateMachine for Controller {
                 soft.push(Soft::Doubted { broker: *broker, deadline: now });
             }
             Request::Timeout => soft.extend(self.decide_timeout(&mut draft, now)),
-            Request::Ask { origin, entropy, request } => {
-                let (response, heard) = self.decide_request(&mut draft, Now { mono: now, wall }, request, *entropy);
+            Request::Ask { origin, entropy, seed, request } => {
+                let (response, heard) =
+                    self.decide_request(&mut draft, Now { mono: now, wall }, request, *entropy, seed);
                 replies.push((*origin, response));
                 soft.extend(heard);
             }
         }
         drain::advance(&mut draft);
         growth::advance(&mut draft);
+        keys::advance(&mut draft);
         Decision { records: draft.into_records(), replies, soft }
     }
 
@@ -195,18 +201,19 @@ impl Controller {
         Now { mono: now, wall }: Now,
         request: &ControllerRequest,
         entropy: u128,
+        seed: &Seed,
     ) -> (ControllerResponse, Option<Soft>) {
         use ControllerRequest as Asked;
         use ControllerResponse as Answer;
         let response = match request {
-            Asked::CreateTopics(request) => Answer::CreateTopics(topics::decide_create(draft, request, entropy)),
+            Asked::CreateTopics(request) => Answer::CreateTopics(topics::decide_create(draft, request, entropy, seed)),
             Asked::DeleteTopics(request) => Answer::DeleteTopics(topics::decide_delete(draft, request)),
             Asked::CreatePartitions(request) => {
                 Answer::CreatePartitions(partitions::decide_create(draft, request, entropy))
             }
-            Asked::AlterConfigs(request) => Answer::AlterConfigs(alter::decide_replace(draft, request)),
+            Asked::AlterConfigs(request) => Answer::AlterConfigs(alter::decide_replace(draft, request, seed)),
             Asked::IncrementalAlterConfigs(request) => {
-                Answer::IncrementalAlterConfigs(alter::decide_incremental(draft, request))
+                Answer::IncrementalAlterConfigs(alter::decide_incremental(draft, request, seed))
             }
             Asked::AllocateProducerIds(request) => {
                 Answer::AllocateProducerIds(registration::decide_producer_ids(draft, request))

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_security::encryption::{MasterKey, MasterKeyId};
 use highwater_wire::broker_registration::{
     BrokerRegistrationRequest, BrokerRegistrationResponse, Feature, Listener, Replicas,
 };
@@ -48,6 +49,8 @@ pub struct Registration {
     pub page_cache_id: Option<u128>,
     /// What its version knows.
     pub knowledge: Knowledge,
+    /// Its master keys, the one that it prefers first.
+    pub master_keys: Vec<MasterKeyId>,
 }
 
 impl Registration {
@@ -75,6 +78,7 @@ impl Registration {
             sole: BTreeSet::new(),
             page_cache_id: None,
             knowledge: Knowledge::OWN,
+            master_keys: config.encryption.master_keys.iter().map(MasterKey::id).collect(),
         }
     }
 
@@ -104,6 +108,7 @@ impl Registration {
             sole: from_wire(&request.sole_replicas),
             page_cache_id: Some(request.page_cache_id.0).filter(|id| *id != 0),
             knowledge: Knowledge::from_code(i32::from(request.knowledge).max(has_transactions.into())),
+            master_keys: request.master_keys.iter().map(|id| MasterKeyId(id.cast_unsigned())).collect(),
         })
     }
 
@@ -138,6 +143,7 @@ impl Registration {
             sole_replicas: to_wire(&self.sole),
             page_cache_id: Uuid(self.page_cache_id.unwrap_or(0)),
             knowledge: self.knowledge.code(),
+            master_keys: self.master_keys.iter().map(|id| id.0.cast_signed()).collect(),
             ..Default::default()
         }
     }
@@ -255,6 +261,7 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
         is_drained: before.as_ref().is_some_and(|before| before.is_drained),
         page_cache_id: registration.page_cache_id.map(Id::new),
         knowledge: registration.knowledge.code().into(),
+        master_keys: registration.master_keys.iter().map(|id| id.0).collect(),
     }));
     let loss = Loss::of(registration, before.as_ref());
     settle_each(

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use highwater_security::encryption::Seed;
 use highwater_wire::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
 };
@@ -11,9 +12,10 @@ use highwater_wire::delete_topics::{
 use highwater_wire::{ErrorCode, Uuid};
 
 use super::draft::Draft;
+use super::keys;
 use super::placement::{check_new_assignment, default_replication_factor, place};
 use super::transition::first_state;
-use crate::config::{Configs, check_topic_configs, check_topic_value, describe};
+use crate::config::{Configs, ENCRYPTION, check_topic_configs, check_topic_value, describe};
 use crate::controller::error::ApiError;
 use crate::ids::{BrokerId, PartitionIndex, TopicId};
 use crate::limits::{CREATED_PARTITIONS_MAX, TOPIC_NAME_BYTES_MAX};
@@ -42,7 +44,12 @@ pub fn check_topic_name(name: &str) -> Result<(), ApiError> {
 }
 
 /// Decides a CreateTopics request. Every topic succeeds or fails by itself.
-pub(super) fn decide_create(draft: &mut Draft, request: &CreateTopicsRequest, entropy: u128) -> CreateTopicsResponse {
+pub(super) fn decide_create(
+    draft: &mut Draft,
+    request: &CreateTopicsRequest,
+    entropy: u128,
+    seed: &Seed,
+) -> CreateTopicsResponse {
     let is_too_much = created_partitions(draft.image(), request) > CREATED_PARTITIONS_MAX as i64;
     let decided = decide_each(
         &request.topics,
@@ -50,7 +57,7 @@ pub(super) fn decide_create(draft: &mut Draft, request: &CreateTopicsRequest, en
         entropy,
         |topic, entropy| match is_too_much {
             true => Err(ApiError::new(ErrorCode::PolicyViolation, "the request creates too many partitions at once")),
-            false => create_topic(draft, topic, entropy),
+            false => create_topic(draft, topic, entropy, seed),
         },
     );
     let one = |(topic, result): (&CreatableTopic, Result<_, _>)| {
@@ -89,6 +96,9 @@ pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteTopicsRequest) ->
         };
         let response = match found {
             Ok((id, name)) => {
+                if draft.image().topic_by_id(id).is_some_and(|topic| topic.keys.is_some()) {
+                    keys::retire(draft);
+                }
                 draft.push(Record::RemoveTopic(RemoveTopicRecord { topic_id: id.into() }));
                 DeletableTopicResult { name: Some(name), topic_id: Uuid(id.0), ..DeletableTopicResult::default() }
             }
@@ -169,13 +179,20 @@ fn created_partitions(image: &Image, request: &CreateTopicsRequest) -> i64 {
     request.topics.iter().map(count).fold(0, i64::saturating_add)
 }
 
-fn create_topic(draft: &mut Draft, topic: &CreatableTopic, entropy: u128) -> Result<CreatableTopicResult, ApiError> {
+fn create_topic(
+    draft: &mut Draft,
+    topic: &CreatableTopic,
+    entropy: u128,
+    seed: &Seed,
+) -> Result<CreatableTopicResult, ApiError> {
     check_new_name(draft.image(), &topic.name)?;
     let configs = checked_configs(draft.image(), topic)?;
     let assignments = assign(draft.image(), topic, entropy)?;
 
     let id = new_topic_id(draft.image(), entropy);
+    let key = keys::first_key(draft.image(), id, &configs, seed)?;
     draft.push(Record::Topic(TopicRecord { topic_id: id.into(), name: topic.name.clone() }));
+    key.into_iter().for_each(|key| draft.push(key));
     for (key, value) in configs {
         let owner = Some(ConfigOwner::Topic(id.into()));
         draft.push(Record::Config(ConfigRecord { owner, key, value: Some(value) }));
@@ -283,6 +300,10 @@ fn checked_configs(image: &Image, topic: &CreatableTopic) -> Result<Configs, Api
             return Err(ApiError::new(ErrorCode::InvalidConfig, message));
         };
         configs.insert(config.name.clone(), value.clone());
+    }
+    if image.broker_config().encryption.is_default {
+        // Written into the topic, which stays what it is when the broker's key changes.
+        configs.entry(ENCRYPTION.to_owned()).or_insert_with(|| "on".to_owned());
     }
     configs.iter().try_for_each(|(name, value)| check_topic_value(name, value))?;
     check_topic_configs(&configs, image.topic_defaults())?;

@@ -10,7 +10,7 @@ use highwater_wire::records::{BatchBuilder, BatchError, Compression, Record, Sou
 use prost::Message as _;
 use raft::eraftpb::{Entry, EntryType};
 
-use crate::disk::{Disk, FileSlice};
+use crate::disk::Disk;
 use crate::ids::Offset;
 use crate::limits::METADATA_BATCH_BYTES_MAX;
 use crate::log::{Log, ReadError};
@@ -77,7 +77,7 @@ pub(super) fn read_all(log: &Log, disk: &impl Disk) -> Result<Vec<Entry>, EntryE
     while from < end {
         let read = log.read(disk, from, end, READ_BYTES, true)?;
         for slice in &read.slices {
-            for batch in SoundBatches(read_slice(slice)?) {
+            for batch in SoundBatches(slice.read()?) {
                 let (header, bytes) = batch?;
                 entries.push(from_batch(&bytes, header.base_offset, header.partition_leader_epoch)?);
                 from = Offset(header.next_offset());
@@ -88,7 +88,8 @@ pub(super) fn read_all(log: &Log, disk: &impl Disk) -> Result<Vec<Entry>, EntryE
     Ok(entries)
 }
 
-fn from_batch(batch: &Bytes, index: i64, term: i32) -> Result<Entry, EntryError> {
+/// The entry that a batch holds.
+pub(super) fn from_batch(batch: &Bytes, index: i64, term: i32) -> Result<Entry, EntryError> {
     let mut records = records(batch, METADATA_BATCH_BYTES_MAX.into())?;
     let record = records.next().ok_or(EntryError::Foreign(index))??;
     let value = record.value.ok_or(EntryError::Foreign(index))?;
@@ -108,11 +109,4 @@ fn from_batch(batch: &Bytes, index: i64, term: i32) -> Result<Entry, EntryError>
         }
     }
     Ok(entry)
-}
-
-fn read_slice(slice: &FileSlice) -> io::Result<Bytes> {
-    let len = usize::try_from(slice.len).map_err(|_| io::ErrorKind::FileTooLarge)?;
-    let mut bytes = vec![0; len];
-    slice.bytes.read_exact_at(slice.pos, &mut bytes)?;
-    Ok(bytes.into())
 }

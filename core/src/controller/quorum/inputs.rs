@@ -174,12 +174,12 @@ impl Quorum {
         self.maybe_trim(disk, now)
     }
 
-    /// Whether [`Self::save_snapshot`] is asked for: the log has grown, or somebody needs one.
+    /// Whether [`Self::save_snapshot`] is asked for: the log has grown, somebody needs one, or entries are to be erased.
     pub fn wants_snapshot(&self) -> bool {
         let store = self.node.store();
         let newest = store.snapshot().map_or(0, |snapshot| snapshot.position.index);
         let is_wanted = store.is_snapshot_wanted() || self.log_bytes > u64::from(QUORUM_LOG_BYTES);
-        is_wanted && self.applied > newest
+        is_wanted && self.applied > newest || (newest + 1..=self.applied).contains(&self.erasure.snapshot_due)
     }
 
     /// Takes the owner's state after the last entry that was handed out. A state that is too large is not taken: the log
@@ -188,7 +188,7 @@ impl Quorum {
     /// # Errors
     /// An I/O error.
     pub fn save_snapshot(&mut self, disk: &mut impl Disk, now: Now, payload: Bytes) -> io::Result<()> {
-        self.log_bytes = 0;
+        (self.log_bytes, self.erasure.snapshot_due) = (0, 0);
         if payload.len() > QUORUM_SNAPSHOT_BYTES_MAX {
             return Ok(());
         }

@@ -250,6 +250,43 @@ impl Journal {
         Ok(())
     }
 
+    /// Closes the segments that hold entries before `index`, if no write waits that might cut them. Returns the index of the last entry
+    /// in them.
+    ///
+    /// # Errors
+    /// The disk fails or is full.
+    pub fn close_segments_before(&mut self, disk: &mut impl Disk, index: u64) -> io::Result<u64> {
+        if !self.writes.is_empty() {
+            return Ok(0);
+        }
+        self.changes += 1;
+        let end = self.log.close_segments_before(disk, Self::offset_of(index))?;
+        Ok(end.0.unsigned_abs().saturating_sub(1))
+    }
+
+    /// Whether a file of the log may hold entries before `index`.
+    pub fn has_files_before(&self, index: u64) -> bool {
+        self.log.has_files_before(Self::offset_of(index))
+    }
+
+    /// Has the next sync cover the names in the directory. Returns the change that it then covers.
+    pub fn touch_directory(&mut self) -> u64 {
+        self.is_directory_dirty = true;
+        self.changes += 1;
+        self.changes
+    }
+
+    /// Whether a sync has covered what was read back. A process that was killed may have left its snapshot in the page cache, and
+    /// no entry may go for that one.
+    pub fn has_synced(&self) -> bool {
+        self.synced_changes > 0
+    }
+
+    /// Whether a change is durable.
+    pub fn is_change_synced(&self, change: u64) -> bool {
+        change <= self.synced_changes
+    }
+
     /// Saves what recovery would otherwise have to read again, if all of the log is committed.
     ///
     /// # Errors
@@ -264,7 +301,11 @@ impl Journal {
 
     /// The offset of the entry behind this one.
     pub fn offset_after(index: u64) -> Offset {
-        Offset(i64::try_from(index).expect("indexes are offsets").saturating_add(1))
+        Offset(Self::offset_of(index).0.saturating_add(1))
+    }
+
+    fn offset_of(index: u64) -> Offset {
+        Offset(i64::try_from(index).expect("indexes are offsets"))
     }
 
     /// Does one write; false if it has to wait.
@@ -277,11 +318,10 @@ impl Journal {
                 if planted::is(Bug::SnapshotCountsUnsynced) {
                     self.durable_snapshot = self.written_snapshot;
                 }
-                self.is_directory_dirty = true;
-                self.changes += 1;
+                self.touch_directory();
             }
             Write::Cut(index) => {
-                let end = Offset(i64::try_from(*index).expect("indexes are offsets"));
+                let end = Self::offset_of(*index);
                 self.changes += u64::from(end < self.log.end_offset());
                 self.log.truncate_to(disk, end)?;
             }
@@ -311,13 +351,12 @@ impl Journal {
         let commit = state.commit.min(synced).max(self.written_commit);
         HardState { commit, ..state }.write(disk, self.log.dir())?;
         self.written_commit = commit;
-        self.is_directory_dirty = true;
-        self.changes += 1;
+        self.touch_directory();
         Ok(())
     }
 
     fn append(&mut self, disk: &mut impl Disk, now: Now, entry: &Entry) -> Result<(), AppendError> {
-        let offset = Offset(i64::try_from(entry.index).expect("indexes are offsets"));
+        let offset = Self::offset_of(entry.index);
         if offset < self.log.end_offset() {
             let epoch = self.log.epoch_at(offset).map(|epoch| i64::from(epoch.0));
             assert_eq!(epoch, i64::try_from(entry.term).ok(), "what was written ahead is what raft has appended");

@@ -23,6 +23,7 @@
 
 mod check;
 mod entry;
+mod erasure;
 mod files;
 mod inputs;
 mod journal;
@@ -46,10 +47,12 @@ use raft::eraftpb::{self, Entry, EntryType};
 use raft::{RawNode, StateRole};
 
 pub use check::MessageError;
+pub use erasure::stored_payloads;
 pub use look::{EntryView, QuorumView};
 pub use members::{Member, MemberChange, MemberChangeError, Members};
 pub use open::OpenQuorumError;
 
+use erasure::Erasure;
 use files::SavedSnapshot;
 use journal::{Journal, Write};
 use store::Store;
@@ -96,6 +99,7 @@ pub struct Quorum {
     log_bytes: u64,
     /// The newest commit index for which the hard state was written.
     commit_asked: u64,
+    erasure: Erasure,
     messages: Vec<(RaftId, Bytes)>,
     committed: Vec<Committed>,
     events: Vec<QuorumEvent>,
@@ -245,6 +249,7 @@ impl Quorum {
             held: VecDeque::new(),
             applied: snapshot.as_ref().map_or(0, |snapshot| snapshot.position.index),
             commit_asked: 0,
+            erasure: Erasure::default(),
             messages: Vec::new(),
             committed: Vec::new(),
             events: Vec::new(),

@@ -92,7 +92,7 @@ impl Cluster {
 
     fn ask(&mut self, request: ControllerRequest) -> ControllerResponse {
         let origin = Origin::client(ShardId(1), Ticket(1));
-        let mut replies = self.decide(&Request::Ask { origin, entropy: 0, request });
+        let mut replies = self.decide(&Request::Ask { origin, entropy: 0, seed: Default::default(), request });
         replies.pop().unwrap().1
     }
 
@@ -489,6 +489,7 @@ fn without(cluster: &mut Cluster, broker: i32, lost: &[&str]) -> Registration {
         sole: BTreeSet::new(),
         page_cache_id: None,
         knowledge: Knowledge::OWN,
+        master_keys: Vec::new(),
     }
 }
 

@@ -110,7 +110,15 @@ impl Hosts {
         let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
         let origin = Origin::client(ShardId(1), Ticket(self.tickets));
         let entropy = self.tickets.into();
-        self.ask(node, Request::Ask { origin, entropy, request: ControllerRequest::CreateTopics(request) });
+        self.ask(
+            node,
+            Request::Ask {
+                origin,
+                entropy,
+                seed: Default::default(),
+                request: ControllerRequest::CreateTopics(request),
+            },
+        );
     }
 
     /// A second broker registers; returns its epoch.
@@ -130,7 +138,15 @@ impl Hosts {
             ..Default::default()
         };
         let origin = Origin::client(ShardId(1), Ticket(1));
-        self.ask(0, Request::Ask { origin, entropy: 0, request: ControllerRequest::BrokerHeartbeat(heartbeat) });
+        self.ask(
+            0,
+            Request::Ask {
+                origin,
+                entropy: 0,
+                seed: Default::default(),
+                request: ControllerRequest::BrokerHeartbeat(heartbeat),
+            },
+        );
     }
 
     fn answers(&mut self, node: usize) -> Vec<ErrorCode> {
@@ -255,7 +271,7 @@ fn a_new_controller_decides_on_all_that_its_log_holds() {
             CreatableTopic { name: name.into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
         let request =
             ControllerRequest::CreateTopics(CreateTopicsRequest { topics: vec![topic], ..Default::default() });
-        Request::Ask { origin: Origin::client(ShardId(1), Ticket(1)), entropy: 1, request }
+        Request::Ask { origin: Origin::client(ShardId(1), Ticket(1)), entropy: 1, seed: Default::default(), request }
     };
     let (disk, host) = &mut hosts.hosts[0];
     host.handle(disk, now, ask("t")).unwrap();

@@ -195,7 +195,7 @@ impl World {
 
     fn ask(&mut self, request: ControllerRequest) -> ControllerResponse {
         let origin = Origin::client(ShardId(1), Ticket(1));
-        self.decide(&Request::Ask { origin, entropy: self.offset as u128, request }).unwrap()
+        self.decide(&Request::Ask { origin, entropy: self.offset as u128, seed: Default::default(), request }).unwrap()
     }
 
     fn look(&mut self, before: &Image) {
@@ -252,6 +252,7 @@ impl World {
             sole,
             page_cache_id: None,
             knowledge: Knowledge::OWN,
+            master_keys: Vec::new(),
         };
         if broker == OWN {
             self.decide(&Request::Register(registration));
@@ -404,6 +405,7 @@ impl World {
             sole: BTreeSet::new(),
             page_cache_id: None,
             knowledge: Knowledge::OWN,
+            master_keys: Vec::new(),
         };
         assert_ne!(self.register(&registration), 0, "a living broker has no rival");
     }

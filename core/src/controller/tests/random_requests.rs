@@ -106,7 +106,7 @@ fn request(step: &Step, number: u64, image: &Image) -> Request {
         Step::Register { broker } => return register(broker.into(), number.into()),
     };
     let origin = Origin::client(ShardId(1), Ticket(number));
-    Request::Ask { origin, entropy: number.into(), request }
+    Request::Ask { origin, entropy: number.into(), seed: Default::default(), request }
 }
 
 fn register(broker: i32, incarnation: u128) -> Request {

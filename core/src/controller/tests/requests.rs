@@ -1,5 +1,7 @@
 //! What the controller decides, as tables of requests and outcomes.
 
+mod keys;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -64,7 +66,8 @@ impl Harness {
     fn ask(&mut self, request: ControllerRequest) -> ControllerResponse {
         self.asked += 1;
         let origin = Origin::client(ShardId(1), Ticket(self.asked));
-        let replies = self.decide(&Request::Ask { origin, entropy: u128::from(self.asked), request });
+        let replies =
+            self.decide(&Request::Ask { origin, entropy: u128::from(self.asked), seed: Default::default(), request });
         let [(to, response)] = <[_; 1]>::try_from(replies).unwrap();
         assert_eq!(to, origin);
         response
@@ -601,7 +604,12 @@ fn every_request_can_be_refused_as_a_whole() {
     let harness = Harness::new(&[]);
     let origin = Origin::client(ShardId(1), Ticket(1));
     let request = CreateTopicsRequest { topics: vec![topic("t", 1, 1)], ..CreateTopicsRequest::default() };
-    let ask = Request::Ask { origin, entropy: 0, request: ControllerRequest::CreateTopics(request) };
+    let ask = Request::Ask {
+        origin,
+        entropy: 0,
+        seed: Default::default(),
+        request: ControllerRequest::CreateTopics(request),
+    };
     let refused = harness.controller.refuse(&ask, Refusal::DiskFull);
     let [(_, ControllerResponse::CreateTopics(response))] = refused.as_slice() else { panic!("{refused:?}") };
     assert_eq!(response.topics[0].error_code, ErrorCode::KafkaStorageError.code());

@@ -31,7 +31,7 @@ fn remove(node: i32) -> RemoveRaftVoterRequest {
 }
 
 fn asked(request: ControllerRequest) -> Request {
-    Request::Ask { origin: Origin::client(ShardId(1), Ticket(1)), entropy: 0, request }
+    Request::Ask { origin: Origin::client(ShardId(1), Ticket(1)), entropy: 0, seed: Default::default(), request }
 }
 
 impl Hosts {

@@ -21,12 +21,15 @@ use crate::ids::{Offset, ProducerEpoch, ProducerId};
 use crate::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use crate::log::transactions::AbortedBatches;
 use crate::planted::{self, Bug};
+use crate::sealing::{PartitionKeys, Unsealer};
 
 /// A step to be run.
 #[derive(Debug)]
 pub struct CompactionStep {
     /// From the first batch that was not looked at to the end of its segment.
     pub(super) slice: FileSlice,
+    /// What unseals its batches, if the topic is encrypted.
+    pub(super) keys: Option<PartitionKeys>,
     /// About how many bytes to read; one batch may be larger.
     pub(super) budget: u64,
     pub(super) aborted: Arc<AbortedBatches>,
@@ -104,7 +107,8 @@ impl CompactionStepDone {
 impl CompactionStep {
     /// Does the work.
     pub fn run(self) -> CompactionStepDone {
-        let mut source = Source { slice: self.slice, budget: self.budget, read: 0 };
+        let mut source =
+            Source { slice: self.slice, unsealer: self.keys.map(Unsealer::new), budget: self.budget, read: 0 };
         let result = match self.task {
             Task::Index(map) => index(&mut source, &self.aborted, map),
             Task::Rewrite(map, rules) => rewrite(&mut source, &self.aborted, map, rules),
@@ -288,6 +292,7 @@ impl Rules {
 /// The batches of one step.
 struct Source {
     slice: FileSlice,
+    unsealer: Option<Unsealer>,
     budget: u64,
     read: u64,
 }
@@ -295,24 +300,21 @@ struct Source {
 impl Source {
     /// Reads whole batches, at least one, and checks them.
     fn batches(&mut self) -> io::Result<Vec<(BatchHeader, Bytes)>> {
-        let mut chunk = self.fetch(self.budget.min(self.slice.len))?;
+        let mut chunk = self.slice.stored(self.budget).read()?;
         if let Some(need) = whole_len(&chunk).map_err(invalid)?.filter(|need| *need > chunk.len()) {
-            chunk = self.fetch((need as u64).min(self.slice.len))?;
+            chunk = self.slice.stored(need as u64).read()?;
         }
         let mut batches = Vec::new();
         while let Some(need) = whole_len(&chunk).map_err(invalid)?.filter(|need| *need <= chunk.len()) {
             let batch = chunk.split_to(need);
             verify_crc(&batch).map_err(invalid)?;
-            batches.push((BatchHeader::parse(&batch).map_err(invalid)?, batch));
+            batches.push(match &mut self.unsealer {
+                Some(unsealer) => unsealer.unseal(&batch)?,
+                None => (BatchHeader::parse(&batch).map_err(invalid)?, batch),
+            });
             self.read += need as u64;
         }
         if batches.is_empty() { Err(io::ErrorKind::InvalidData.into()) } else { Ok(batches) }
-    }
-
-    fn fetch(&self, len: u64) -> io::Result<Bytes> {
-        let mut bytes = vec![0; usize::try_from(len).map_err(|_| io::ErrorKind::InvalidData)?];
-        self.slice.bytes.read_exact_at(self.slice.pos, &mut bytes)?;
-        Ok(bytes.into())
     }
 }
 

@@ -27,6 +27,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
 
+use highwater_wire::records::BatchHeader;
+
 pub use job::{CompactionStep, CompactionStepDone};
 pub use plan::Cleanable;
 
@@ -39,6 +41,8 @@ use super::transactions::AbortedBatches;
 use super::{Log, Segment};
 use crate::disk::{Disk, FileSlice, is_refusal};
 use crate::ids::Offset;
+use crate::planted::{self, Bug};
+use crate::sealing::Sealer;
 use crate::time::Now;
 
 /// Bytes that a step reads at least, whatever the configuration says.
@@ -213,6 +217,7 @@ impl Log {
     }
 
     fn take_step(&mut self, disk: &mut impl Disk, done: CompactionStepDone) -> io::Result<()> {
+        let (overhead, interval) = (self.overhead(), self.config.index_interval_bytes);
         let compaction = self.compaction.as_mut().expect("the caller looked");
         let result = done.result?;
         if let Some((_, position)) = &mut compaction.cursor {
@@ -229,12 +234,14 @@ impl Log {
             (Done::Rewritten { map, rules, bytes, headers }, Phase::Rewriting(rewriting)) => {
                 rewriting.tools = Some((map, rules));
                 let output = rewriting.output.as_mut().expect("a group is rewritten into a segment");
-                if u32::try_from(output.size + bytes.len() as u64).is_err() {
+                if u32::try_from(output.size + bytes.len() as u64 + headers.len() as u64 * overhead).is_err() {
                     let message = "a rewritten segment would be larger than its index can say";
                     return Err(io::Error::new(io::ErrorKind::InvalidData, message));
                 }
-                disk.append(output.file, &[&bytes])?;
-                headers.iter().for_each(|header| output.note(header, self.config.index_interval_bytes));
+                match self.sealer.as_mut().filter(|_| !planted::is(Bug::CompactionUnsealed)) {
+                    None => output.append(disk, &[&bytes], &headers, interval)?,
+                    Some(sealer) => output.append_sealed(disk, sealer, with_records(&headers, &bytes), interval)?,
+                }
                 self.durability.touch(output.file);
                 Ok(())
             }
@@ -248,7 +255,7 @@ impl Log {
             if let Phase::Indexing(map) = &mut compaction.phase {
                 if let Some(slice) = unread(disk, &self.segments, compaction.cursor) {
                     let task = Task::Index(map.take().expect("one step at a time"));
-                    return Ok(CompactionProgress::Step(compaction.step(slice, task)));
+                    return Ok(CompactionProgress::Step(compaction.step(slice, self.sealer.as_ref(), task)));
                 }
                 self.index_next_segment();
                 continue;
@@ -329,7 +336,8 @@ impl Log {
             let (map, mut rules) = rewriting.tools.take().expect("one step at a time");
             let last = group.last().expect("a group is not empty");
             rules.last_offset = Offset(self.segments[last].next.0 - 1);
-            return Ok(Some(CompactionProgress::Step(compaction.step(slice, Task::Rewrite(map, rules)))));
+            let step = compaction.step(slice, self.sealer.as_ref(), Task::Rewrite(map, rules));
+            return Ok(Some(CompactionProgress::Step(step)));
         }
         match rewriting.sources.pop_front() {
             Some(base) => compaction.cursor = Some((base, 0)),
@@ -392,9 +400,10 @@ impl Log {
 }
 
 impl Compaction {
-    fn step(&self, slice: FileSlice, task: Task) -> CompactionStep {
+    fn step(&self, slice: FileSlice, sealer: Option<&Sealer>, task: Task) -> CompactionStep {
         CompactionStep {
             slice,
+            keys: sealer.map(Sealer::keys).cloned(),
             budget: self.limits.step_bytes.max(STEP_BYTES_MIN),
             aborted: Arc::clone(&self.aborted),
             task,
@@ -410,5 +419,16 @@ fn unread(
 ) -> Option<FileSlice> {
     let (base, pos) = cursor?;
     let segment = &segments[&base];
-    (pos < segment.size).then(|| FileSlice { bytes: disk.pin(segment.file), pos, len: segment.size - pos })
+    (pos < segment.size).then(|| FileSlice::new(disk.pin(segment.file), pos, segment.size - pos))
+}
+
+/// The header and the records of each batch in `bytes`.
+fn with_records<'a>(
+    headers: &'a [BatchHeader],
+    mut bytes: &'a [u8],
+) -> impl Iterator<Item = (&'a BatchHeader, &'a [u8])> {
+    headers.iter().map(move |header| {
+        let batch = bytes.split_off(..header.size_in_bytes()).expect("each header has its batch");
+        (header, &batch[BatchHeader::LEN..])
+    })
 }

@@ -13,7 +13,7 @@ const KEYS: i64 = 12;
 const LIMITS: CompactionLimits =
     CompactionLimits { map_bytes_max: 1 << 20, step_bytes: 0, seed: 7, tombstones_until: Offset(i64::MAX) };
 
-fn compacted() -> LogConfig {
+pub(super) fn compacted() -> LogConfig {
     LogConfig { compact: true, delete: false, delete_retention_ms: 1000, ..small() }
 }
 
@@ -22,14 +22,14 @@ fn keyed(timestamp: i64, key: &str, value: Option<&str>) -> Record {
     Record { timestamp, key: Some(key.to_owned().into()), value, ..Record::default() }
 }
 
-fn put(log: &mut Log, disk: &mut MemoryDisk, records: &[(&str, Option<&str>)]) {
+pub(super) fn put(log: &mut Log, disk: &mut MemoryDisk, records: &[(&str, Option<&str>)]) {
     let mut builder = BatchBuilder::new(Compression::None);
     records.iter().for_each(|(key, value)| builder.push(&keyed(1000, key, *value)));
     append(log, disk, &builder.build());
 }
 
 /// Makes everything durable and lets the checkpoint name it.
-fn settle(log: &mut Log, disk: &mut MemoryDisk) {
+pub(super) fn settle(log: &mut Log, disk: &mut MemoryDisk) {
     for _ in 0..3 {
         sync(log, disk);
         log.checkpoint(disk, now(2000)).unwrap();

@@ -1,5 +1,7 @@
 //! A broker as the controller knows it.
 
+use highwater_security::encryption::MasterKeyId;
+
 use crate::ids::{BrokerId, Incarnation, Offset};
 use crate::metadata::features::Knowledge;
 use crate::metadata::record::{BrokerChangeRecord, BrokerRecord, Endpoint, Id, Record};
@@ -29,6 +31,8 @@ pub struct Broker {
     pub page_cache_id: Option<u128>,
     /// What its version knows.
     pub knowledge: Knowledge,
+    /// Its master keys, the one that it prefers first.
+    pub master_keys: Vec<MasterKeyId>,
 }
 
 impl Broker {
@@ -46,6 +50,7 @@ impl Broker {
             is_drained: record.is_drained,
             page_cache_id: record.page_cache_id.map(Id::bits),
             knowledge: Knowledge::from_code(record.knowledge),
+            master_keys: record.master_keys.iter().copied().map(MasterKeyId).collect(),
         }
     }
 
@@ -81,6 +86,7 @@ impl Broker {
             is_drained: self.is_drained,
             page_cache_id: self.page_cache_id.map(Id::new),
             knowledge: self.knowledge.code().into(),
+            master_keys: self.master_keys.iter().map(|key| key.0).collect(),
         })
     }
 }

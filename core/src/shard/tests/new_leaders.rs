@@ -22,7 +22,7 @@ fn world() -> World {
     };
     let origin = Origin::client(SHARD, Ticket(0));
     let request = ControllerRequest::BrokerHeartbeat(heartbeat);
-    world.controller_decides(Request::Ask { origin, entropy: 0, request });
+    world.controller_decides(Request::Ask { origin, entropy: 0, seed: Default::default(), request });
     let assignments = vec![CreatableReplicaAssignment { partition_index: 0, broker_ids: vec![2] }];
     let topic = CreatableTopic {
         name: "far".to_owned(),

@@ -147,7 +147,7 @@ fn a_controller_that_may_be_of_an_older_version_is_not_asked() {
         ..Default::default()
     };
     let (origin, request) = (Origin::client(SHARD, Ticket(0)), ControllerRequest::BrokerRegistration(older));
-    world.controller_decides(Request::Ask { origin, entropy: 0, request });
+    world.controller_decides(Request::Ask { origin, entropy: 0, seed: Default::default(), request });
     world.publish();
     world.lacks_controller = true;
     assert_eq!(set(&mut world, &[("user", None)], "producer_byte_rate", 1.0), ErrorCode::UnsupportedVersion.code());

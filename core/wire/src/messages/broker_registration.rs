@@ -46,6 +46,9 @@ pub struct BrokerRegistrationRequest {
     /// What the broker's version knows.
     #[field(tag = 10_004, ignorable, own)]
     pub knowledge: i8,
+    /// The ids of the broker's master keys, the one that it prefers first.
+    #[field(tag = 10_005, ignorable, own)]
+    pub master_keys: Vec<i64>,
 }
 
 /// Replicas of one topic's partitions.

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use highwater_core::disk::FileBytes;
+use highwater_core::disk::{FileBytes, Pin};
 
 use super::InodeId;
 use crate::rng::Stream;
@@ -52,12 +52,6 @@ impl Content {
         Arc::new(Self { inode, state: Mutex::new(State { bytes, flipped, retired_by: None }) })
     }
 
-    /// What was written there, whatever has become of it.
-    pub fn written(&self, pos: u64, len: u64) -> Vec<u8> {
-        let (start, state) = (pos as usize, self.lock());
-        state.bytes[start..start + len as usize].to_vec()
-    }
-
     /// Whether a reader of these bytes gets others than were written.
     pub fn is_flipped_within(&self, pos: u64, len: u64) -> bool {
         let start = pos as usize;
@@ -71,6 +65,22 @@ impl Content {
     /// The last operation that a sync through this pin can cover, if the file went on without it.
     pub(super) fn retired_by(&self) -> Option<u64> {
         self.lock().retired_by
+    }
+}
+
+/// What was written to a file, whatever has become of it.
+#[derive(Debug)]
+pub(super) struct AsWritten(pub Pin);
+
+impl FileBytes for AsWritten {
+    fn read_exact_at(&self, pos: u64, out: &mut [u8]) -> io::Result<()> {
+        let content = self.0.as_any().downcast_ref::<Content>().expect("every slice is of a simulated file");
+        out.copy_from_slice(&content.lock().bytes[pos as usize..][..out.len()]);
+        Ok(())
+    }
+
+    fn as_any(&self) -> &dyn Any {
+        self
     }
 }
 

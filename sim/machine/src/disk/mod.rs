@@ -28,7 +28,7 @@ use highwater_core::ids::FileId;
 use highwater_core::planted::{self, Bug};
 
 pub use differential::differential;
-use file::Content;
+use file::{AsWritten, Content};
 use filesystem::FileSystem;
 pub use filesystem::{DiskFaults, INJECTED, SyncScope};
 pub use pace::{Calls, Hang, Pace};
@@ -38,13 +38,12 @@ use crate::rng::Stream;
 /// Whether somebody who reads this gets other bytes than were written.
 pub fn is_flipped(slice: &FileSlice) -> bool {
     let content = slice.bytes.as_any().downcast_ref::<Content>();
-    content.is_some_and(|content| content.is_flipped_within(slice.pos, slice.len))
+    content.is_some_and(|content| content.is_flipped_within(slice.pos, slice.stored(u64::MAX).len))
 }
 
-/// The bytes that were written there.
-pub fn written(slice: &FileSlice) -> Vec<u8> {
-    let content = slice.bytes.as_any().downcast_ref::<Content>().expect("every slice is of a simulated file");
-    content.written(slice.pos, slice.len)
+/// The same slice, as it reads where nothing has happened to what was written.
+pub fn as_written(slice: &FileSlice) -> FileSlice {
+    FileSlice { bytes: Arc::new(AsWritten(Pin::clone(&slice.bytes))), ..slice.clone() }
 }
 
 /// Names a file or directory, whatever its names are.

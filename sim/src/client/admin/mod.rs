@@ -7,6 +7,7 @@ mod operators;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use highwater_core::config::KEY_VERSION;
 use highwater_core::ids::TopicId;
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig};
 use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -33,6 +34,8 @@ use crate::rng::{Concern, Stream};
 pub struct Admin {
     topics: Vec<TopicOptions>,
     segment_bytes_min: u64,
+    /// The version of data keys that it has asked for last, where topics are encrypted.
+    key_version: Option<u32>,
     busy: bool,
     rng: Stream,
     links: Links<About>,
@@ -78,6 +81,7 @@ impl Admin {
         Self {
             topics: options.topics.clone(),
             segment_bytes_min: options.segment_bytes_min,
+            key_version: options.is_encrypted.then_some(1),
             busy: options.admin,
             rng: Stream::new(seed, Concern::Client, number as u64),
             links: Links::new(name),
@@ -195,10 +199,11 @@ impl Admin {
     /// Changes something about a topic that its readers and writers must not notice.
     fn alter(&mut self, context: &mut Context<'_>) {
         let topic = self.rng.index(self.topics.len());
-        let (key, value) = match self.rng.below(3) {
+        let (key, value) = match self.rng.below(if self.key_version.is_some() { 6 } else { 3 }) {
             0 => ("internal.segment.bytes", segment_bytes(self.segment_bytes_min, &mut self.rng)),
             1 => ("segment.ms", self.rng.skewed(100, 5000).to_string()),
-            _ => ("index.interval.bytes", self.rng.skewed(64, 4096).to_string()),
+            2 => ("index.interval.bytes", self.rng.skewed(64, 4096).to_string()),
+            _ => (KEY_VERSION, self.key_version.insert(self.key_version.unwrap_or_default() + 1).to_string()),
         };
         let name = context.oracle.topics()[topic].name.clone();
         let version = self.rng.between(0, 1) as i16;

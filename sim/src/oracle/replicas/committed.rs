@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::compacted::Compacted;
 use super::{Brokers, Failure, Retention, Seen};
-use crate::disk::{SimDisk, written};
+use crate::disk::{SimDisk, as_written};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -143,7 +143,7 @@ impl Committed {
                 let what = format!("the batch at {base} is gone from {from}..{to}, with {kept} bytes behind it");
                 return Err(("RetentionAsSet", format!("{what}, at {latest_ms}: {batch:?}, {:?}", seen.retention)));
             }
-            kept += batch.bytes;
+            kept += batch.bytes + view.log.overhead();
         }
         Ok(())
     }
@@ -245,6 +245,6 @@ impl Batch {
 fn read(view: &ReplicaView<'_>, from: Offset, upto: Offset, disk: &SimDisk) -> Result<Bytes, String> {
     let read = disk.undisturbed(|disk| view.log.read(disk, from, upto, u64::MAX, true));
     let slices = read.map_err(|error| error.to_string())?.slices;
-    // Byte by byte, this took one twentieth of a world's time.
-    Ok(slices.iter().map(written).collect::<Vec<_>>().concat().into())
+    let parts: Result<Vec<_>, _> = slices.iter().map(|slice| as_written(slice).read()).collect();
+    Ok(parts.map_err(|error| error.to_string())?.concat().into())
 }

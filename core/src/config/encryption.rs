@@ -1,0 +1,80 @@
+//! The keys of encryption on disk.
+
+use highwater_security::Secret;
+use highwater_security::encryption::MasterKeys;
+
+use super::error::Refusal;
+use super::key::{Check, Key, Kind, Value};
+use super::reader::Reader;
+
+/// The topic's key that says whether it is encrypted.
+pub const ENCRYPTION: &str = "encryption";
+
+/// The topic's key that says which data key encrypts what is written.
+pub const KEY_VERSION: &str = "encryption.key.version";
+
+const KEYS: &str = "encryption.master.keys";
+const COMMAND: &str = "encryption.master.keys.command";
+const FILE: &str = "encryption.master.keys.file";
+const DEFAULT: &str = "encryption.new.topics";
+
+/// A broker's, sorted by name.
+pub const ENCRYPTION_KEYS: &[Key] = &[
+    Key::new(
+        KEYS,
+        Kind::Password,
+        None,
+        Check::With(|text| MasterKeys::parse(text).map(drop)),
+        "Highwater's own: the keys that wrap the keys of encrypted topics, the same on every node: 32 bytes each, in base64 or \
+         hexadecimal, with commas between them, the newest first.",
+    )
+    .read_only(),
+    Key::new(COMMAND, Kind::Password, None, Check::Any, "Highwater's own: a command of the shell that prints them.")
+        .read_only(),
+    Key::new(FILE, Kind::String, None, Check::Any, "Highwater's own: a file that holds them.").read_only(),
+    Key::new(
+        DEFAULT,
+        Kind::Boolean,
+        Some("false"),
+        Check::Any,
+        "Highwater's own: whether a topic whose creator does not say is made with encryption=on, the brokers' own topics too.",
+    )
+    .read_only(),
+];
+
+/// The keys that begin with `encryption.`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct EncryptionConfig {
+    /// The master keys. Where there is a `source`, the driver fills them in.
+    pub master_keys: MasterKeys,
+    /// Where the driver gets them.
+    pub source: Option<KeySource>,
+    /// `encryption.new.topics`.
+    pub is_default: bool,
+}
+
+/// Where master keys are kept.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KeySource {
+    /// In this file.
+    File(String),
+    /// Wherever this command gets them from.
+    Command(Secret),
+}
+
+impl EncryptionConfig {
+    pub(super) fn read<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> Result<Self, Refusal> {
+        let given: Vec<_> =
+            [KEYS, COMMAND, FILE].into_iter().filter_map(|key| Some((key, read.maybe_text(key)?))).collect();
+        let is_default = read.boolean(DEFAULT);
+        let (master_keys, source) = match &given[..] {
+            [] if is_default => return Err(Refusal::contradiction(DEFAULT, KEYS, "encryption needs a master key")),
+            [] => (MasterKeys::default(), None),
+            [(KEYS, text)] => (MasterKeys::parse(text).expect("they passed their check"), None),
+            [(COMMAND, command)] => (MasterKeys::default(), Some(KeySource::Command(command.into()))),
+            [(_, path)] => (MasterKeys::default(), Some(KeySource::File(path.clone()))),
+            [(one, _), (other, _), ..] => return Err(Refusal::contradiction(one, other, "set only one of them")),
+        };
+        Ok(Self { master_keys, source, is_default })
+    }
+}
