@@ -128,6 +128,7 @@ def main():
     parser.add_argument("--check", action="store_true")
     kinds = parser.add_mutually_exclusive_group()
     kinds.add_argument("--tls", action="store_true", help="./run sets it up")
+    kinds.add_argument("--encrypted", action="store_true", help="./run sets it up")
     kinds.add_argument("--transactions", dest="work", action="store_const", const=Broker.transact, default=Broker.write_and_read)
     parser.add_argument("broker", nargs=2, type=Broker)
     options = parser.parse_args()
