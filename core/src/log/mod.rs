@@ -228,6 +228,11 @@ impl Log {
         self.durability.synced()
     }
 
+    /// Up to where its checkpoint reaches.
+    pub fn checkpointed(&self) -> Offset {
+        self.checkpointed
+    }
+
     /// Bytes of all batches.
     pub fn size_bytes(&self) -> u64 {
         self.segments.values().map(|segment| segment.size).sum()

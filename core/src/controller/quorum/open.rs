@@ -171,7 +171,8 @@ fn resume(
     let last = entries.back().map_or(position, |entry| Position { index: entry.index, term: entry.term });
     let remembered = state.commit.max(position.index);
     // What was committed may be forgotten as such; but nobody may come to cut what recovery counts on.
-    let commit = remembered.max(u64::try_from(recovery_point.0).unwrap_or(0).saturating_sub(1));
+    let counted_on = recovery_point.max(log.checkpointed());
+    let commit = remembered.max(u64::try_from(counted_on.0).unwrap_or(0).saturating_sub(1));
     if commit > last.index {
         return Err(damaged(format!("it ends at index {}, but was committed up to {commit}", last.index)));
     }
