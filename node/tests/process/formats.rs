@@ -15,17 +15,28 @@ fn read(world: &World, topic: &str, format: &str) -> Vec<String> {
 /// Written by f4ed7a7, which was stopped once and killed once.
 #[test]
 fn a_data_directory_of_format_1_opens_whole_and_goes_on() {
+    opens_whole_and_goes_on("1", KEEP_OFFSETS);
+}
+
+/// Written in the same way with `encryption.new.topics=true`, by the first version that had that.
+#[test]
+fn one_of_encrypted_topics_does_too() {
+    let key = "encryption.master.keys=AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
+    opens_whole_and_goes_on("1-encrypted", &[KEEP_OFFSETS, &["--set", key]].concat());
+}
+
+fn opens_whole_and_goes_on(name: &str, flags: &[&str]) {
     let data = tempfile::tempdir().unwrap();
-    let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/1/.");
+    let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/formats/{name}/."));
     assert!(Command::new("cp").arg("-R").arg(kept).arg(data.path()).status().unwrap().success());
-    let world = World::over(data, KEEP_OFFSETS);
+    let world = World::over(data, flags);
     let topics: Vec<_> = world.json(&["topic", "list"]).iter().map(|row| row["topic"].clone()).collect();
     assert_eq!(topics, ["orders", "prices"]);
     assert_eq!(world.json(&["topic", "describe", "prices"])[0]["config"]["cleanup.policy"], "compact");
     world.produce("new:order\n", &["orders", "-K", ":", "-H", "source=test"]);
 
     // The second start reads what this version has made of the files.
-    let world = World::over(world.stop(), KEEP_OFFSETS);
+    let world = World::over(world.stop(), flags);
     let keys = ["none", "gzip", "snappy", "lz4", "zstd", "last", "new"].iter().enumerate();
     let orders: Vec<_> = keys.map(|(offset, key)| format!("{offset} {key} order source=test")).collect();
     assert_eq!(read(&world, "orders", "%o %k %v %h"), orders);
