@@ -52,6 +52,16 @@ broker_start() {
   return 1
 }
 
+# admin_login DIR: prints the path of the first administrator's login, once it is there. A broker listens before it has written that.
+admin_login() {
+  local _
+  for _ in $(seq 300); do
+    [ ! -e "$1/data/admin.properties" ] || break
+    sleep 0.1
+  done
+  echo "$1/data/admin.properties"
+}
+
 broker_stop() {
   local pid=${BROKER_PID:-}
   [ -n "$pid" ] || return 0

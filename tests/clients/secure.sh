@@ -36,7 +36,7 @@ as_root() { "$HIGHWATER" "${@:2}" --bootstrap "$BOOTSTRAP" --config "$1/root.pro
 secure_scram() {
   local dir=$1; shift
   LISTENER=SASL_SSL broker_start "$dir" "$@"
-  grep -E '^(security|sasl)' "$dir/data/admin.properties" >> "$dir/root.properties"
+  grep -E '^(security|sasl)' "$(admin_login "$dir")" >> "$dir/root.properties"
   CLIENT_PASSWORD=$(as_root "$dir" user create alice)
   export CLIENT_USER=alice CLIENT_PASSWORD
   printf '%s\n' security.protocol=SASL_SSL sasl.mechanism=SCRAM-SHA-512 | tee -a "$JAVA_CONFIG" >> "$KCAT_CONFIG"
