@@ -55,6 +55,12 @@ impl LogPath {
         if self.0.is_empty() { Self(name.to_owned()) } else { Self(format!("{}/{name}", self.0)) }
     }
 
+    /// The path that [`Self::as_str`] shows like this; none if the text is no path of an entry.
+    pub fn parse(text: &str) -> Option<Self> {
+        let is_name = |name: &str| !matches!(name, "" | "." | "..") && !name.contains('\0');
+        text.split('/').all(is_name).then(|| Self(text.to_owned()))
+    }
+
     /// The directory that holds this entry, or `None` for the root.
     pub fn parent(&self) -> Option<Self> {
         if self.0.is_empty() {
@@ -146,6 +152,12 @@ pub trait Disk {
     /// # Errors
     /// `StorageFull` leaves the file as it was; after any other error its tail is unknown.
     fn append(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64>;
+
+    /// Writes over bytes that the file has, from `pos` on. Nobody may hold a pin of the file.
+    ///
+    /// # Errors
+    /// An I/O error.
+    fn overwrite(&mut self, file: FileId, pos: u64, bytes: &[u8]) -> io::Result<()>;
 
     /// Reads from `pos` into `out` until it is full or the file ends; returns how much was read.
     ///

@@ -214,6 +214,13 @@ pub enum Event {
     },
     /// There is room again.
     DiskHasRoom,
+    /// A shard's ring is filled: from now on one write makes small appends to all of its logs durable.
+    WritesAhead,
+    /// Segments had lost records with the page cache, and have got them back from what was written ahead.
+    Restored {
+        /// How much that was.
+        bytes: u64,
+    },
     /// A directory's partition has left this broker while that was down, or its topic was deleted: it is removed.
     OldDirectoryRemoved {
         /// Its path in the data directory.

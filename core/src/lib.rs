@@ -37,6 +37,7 @@ pub mod service;
 pub mod shard;
 pub mod time;
 pub mod txn;
+pub mod write_ahead;
 
 pub use disk::Disk;
 pub use outbox::{Input, Outbox};

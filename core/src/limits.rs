@@ -97,6 +97,30 @@ pub const SYNC_INTERVAL_UNDER_BULK: Duration = Duration::from_millis(4);
 /// Bytes that are synced at once, however long ago the last sync was.
 pub const SYNC_GATHERED_BYTES_MAX: u64 = 1024 * 1024;
 
+/// Bytes of one log that wait to be durable, above which a sync of its own file is cheaper than to write them ahead too.
+pub const WRITE_AHEAD_TAIL_BYTES_MAX: u64 = 64 * 1024;
+
+/// Bytes of one round that is written ahead.
+pub const WRITE_AHEAD_ROUND_BYTES_MAX: u64 = 4 * 1024 * 1024;
+
+/// Bytes of a shard's ring: a start reads it into memory.
+pub const WRITE_AHEAD_BYTES_MAX: u64 = 1024 * 1024 * 1024;
+
+/// Bytes by which a sync fills the file of a ring, for each file that it covers besides: such a sync takes longer anyway.
+pub const WRITE_AHEAD_FILL_BYTES: u64 = 128 * 1024;
+
+/// Bytes that one log has written ahead, from which on its own file is synced too.
+pub const SETTLED_LOG_BYTES: u64 = 256 * 1024;
+
+/// Bytes of the logs that one sync settles: a round may have to wait until the medium has written them.
+pub const SETTLED_PORTION_BYTES: u64 = 512 * 1024;
+
+/// What a file counts for in such a portion, besides its bytes.
+pub const SETTLED_FILE_BYTES: u64 = 8 * 1024;
+
+/// A ring is made only while the disk has room for so many of them.
+pub const WRITE_AHEAD_ROOM_FACTOR: u64 = 8;
+
 /// How often every log writes a checkpoint, so that recovery has little to read.
 pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 

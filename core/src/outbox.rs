@@ -50,6 +50,8 @@ pub enum Input {
         /// An error means that the page cache is unknown: the broker halts.
         result: io::Result<()>,
     },
+    /// The [`Overwrite`] that this shard asked for is durable. After an error the broker halts.
+    Overwritten(io::Result<()>),
     /// A job that this shard asked for has ended.
     JobDone {
         /// The job's id.
@@ -118,6 +120,8 @@ pub struct Outbox {
     pub replies: Vec<(ConnectionId, Reply)>,
     /// Syncs to carry out, in order, off the shard's thread.
     pub syncs: Vec<SyncRequest>,
+    /// Writes to carry out off the shard's thread, without waiting for its syncs. At most one is under way.
+    pub overwrites: Vec<Overwrite>,
     /// Work that may read much or cold, to carry out off the shard's thread.
     pub jobs: Vec<(JobId, Job)>,
     /// Messages to other shards of this broker; the order between two shards is kept.
@@ -144,6 +148,7 @@ impl Outbox {
     pub fn is_empty(&self) -> bool {
         self.replies.is_empty()
             && self.syncs.is_empty()
+            && self.overwrites.is_empty()
             && self.jobs.is_empty()
             && self.shards.is_empty()
             && self.peers.is_empty()
@@ -194,6 +199,17 @@ pub struct SyncRequest {
     pub files: Vec<Pin>,
     /// Directories whose entries must be durable. One that is gone by the time of the sync is passed over.
     pub directories: Vec<LogPath>,
+}
+
+/// Asks that bytes of a file are written over, and made durable. The file's name, its length and what it has there are durable already.
+#[derive(Debug)]
+pub struct Overwrite {
+    /// The file.
+    pub path: LogPath,
+    /// Where to begin: a multiple of [`BLOCK_BYTES`](crate::write_ahead::BLOCK_BYTES).
+    pub position: u64,
+    /// What to write. Anything may follow it up to the end of its last block.
+    pub bytes: Vec<u8>,
 }
 
 /// How a connection is read from now on.

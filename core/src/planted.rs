@@ -37,6 +37,16 @@ macro_rules! bugs {
 bugs! {
     /// Batches count when they are written: the sync before the answer is skipped.
     AckBeforeSync = "ack-before-sync",
+    /// Records are written ahead although the name of their segment is not durable.
+    AheadOfItsSegment = "ahead-of-its-segment",
+    /// Rounds are overwritten although the segments that they speak for were not synced.
+    RingFreedBeforeSync = "ring-freed-before-sync",
+    /// A log is cut, or gives its place to another one, while the ring still holds it.
+    CutWhileHeld = "cut-while-held",
+    /// A start removes the rings without syncing the segments that they speak for.
+    RingRemovedBeforeSync = "ring-removed-before-sync",
+    /// A start puts back the end of a segment, but not what is torn before that.
+    TornSegmentNotRestored = "torn-segment-not-restored",
     /// Recovery takes batches whose checksum is wrong.
     RecoveryWithoutChecksum = "recovery-without-checksum",
     /// Recovery leaves a torn tail in the file.

@@ -65,6 +65,7 @@ impl<D: Disk> Shard<D> {
             cleaner: config.cleaner(shards),
             fetcher: config.fetcher(),
             replica_lag_max: config.replica_lag_time_max,
+            write_ahead_bytes: config.log_write_ahead_bytes,
         };
         let peers = PeersConfig {
             client_id: format!("broker-{}", config.node_id),
@@ -225,6 +226,7 @@ impl<D: Disk> Machine for Shard<D> {
             }
             Input::Shard(from, message) => self.handle_message(now, from, message, out),
             Input::Synced { token, result } => self.partitions.handle_synced(now, token, result, out),
+            Input::Overwritten(result) => self.partitions.handle_overwritten(now, result, out),
             Input::JobDone { job, output } => match *output {
                 JobOutput::LoginChecked(step) => self.gateway.handle_login_checked(now, job, step, out),
                 output => self.partitions.handle_job(now, job, output, out),

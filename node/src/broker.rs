@@ -21,7 +21,7 @@ use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::task::AbortHandle;
 
 use crate::acceptor::{Acceptor, Bound};
-use crate::disk::{DiskWaits, Storage, Thread};
+use crate::disk::{DiskWaits, Storage};
 use crate::disk_watch::DiskWatch;
 use crate::exit::Exit;
 use crate::host::{self, OpenSockets, Signals};
@@ -200,8 +200,8 @@ impl Broker {
             },
             log: setup.log.new(slog::o!("shard" => id.0)),
         };
-        let disk = storage.disk(self.disk_waits.waiter(Thread::Shard), self.disk_waits.waiter(Thread::Sync));
-        host::start_thread(&format!("shard-{id}"), move || shard::run(open, disk, context)).map_err(Failure::Io)
+        let storage = storage.of_shard(&self.disk_waits);
+        host::start_thread(&format!("shard-{id}"), move || shard::run(open, storage, context)).map_err(Failure::Io)
     }
 
     /// Waits until the shards have reported so much, or one of them has halted.

@@ -8,10 +8,11 @@
 //! * The bytes that a shared [`OpenFile`] shows never change: appends go behind them, and
 //!   [`Disk::truncate`] keeps what it cuts off for the shares that exist.
 //! * Names that begin with a dot at the root belong to this module and to [`crate::data_dir`]; core never sees them.
-//! * Only a [`Syncer`] waits for the medium, on a thread of its own (`shard::sync_lane`). The one exception is a cut of more than
+//! * Only a [`Syncer`] and an [`Overwriter`] wait for the medium, each on a thread of its own. The one exception is a cut of more than
 //!   `CUT_KEPT_BYTES_MAX` off a file that is being read, which goes on as a copy.
 
 mod open_file;
+mod overwriter;
 mod replacements;
 mod storage;
 mod syncer;
@@ -32,8 +33,9 @@ use highwater_core::disk::{DirEntry, LogPath, OpenMode, Pin, Space};
 use highwater_core::ids::FileId;
 
 pub use self::open_file::{Descriptors, OpenFile, Source, is_cached};
+pub use self::overwriter::Overwriter;
 use self::replacements::Replacements;
-pub use self::storage::{DataDirectory, MakeDurable, Storage};
+pub use self::storage::{DataDirectory, MakeDurable, OverwriteDurably, ShardStorage, Storage};
 pub use self::syncer::Syncer;
 pub use self::waits::{DiskWaits, Thread, Waited, Waiter};
 
@@ -119,14 +121,19 @@ impl Node {
         self.reserved = self.len;
         Ok(())
     }
+
+    /// Nothing more will be appended. What is not given back now is given back with the file.
+    fn stop_growing(&mut self) {
+        if self.reserved > self.len {
+            let _ = self.release_reserve();
+            self.reserved = self.len;
+        }
+    }
 }
 
 impl Drop for Node {
     fn drop(&mut self) {
-        if self.reserved > self.len {
-            // What is not given back is given back with the file.
-            let _ = self.release_reserve();
-        }
+        self.stop_growing();
     }
 }
 
@@ -363,6 +370,8 @@ impl Disk for DirectoryDisk {
         let node = self.node_of(inode);
         node.handles -= 1;
         if node.handles == 0 {
+            // Not when the last pin goes: another shard may have appended by then.
+            node.stop_growing();
             self.lingering.insert(inode);
             self.forget_unpinned();
         }
@@ -389,6 +398,14 @@ impl Disk for DirectoryDisk {
             }
         }
         Ok(node.len)
+    }
+
+    fn overwrite(&mut self, file: FileId, pos: u64, bytes: &[u8]) -> io::Result<()> {
+        let _waits = self.waiter.wait();
+        let node = self.node(file);
+        assert!(pos + bytes.len() as u64 <= node.len, "only bytes that are there are written over");
+        self.file_of(node)?;
+        node.bytes.file_to_write()?.write_all_at(bytes, pos)
     }
 
     fn read_at(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
@@ -642,6 +659,22 @@ mod tests {
         assert!(written().blocks() * 512 < len + (1 << 16), "the file keeps no room that it does not use");
         let bytes = fs::read(root.path().join("grows")).unwrap();
         assert!(bytes.chunks(chunk.len() + 1).all(|part| part[..chunk.len()] == chunk && part[chunk.len()] == b'!'));
+    }
+
+    /// A start restores segments on one shard's disk, and another shard's goes on with them.
+    #[test]
+    fn a_file_that_was_closed_is_not_cut_when_its_last_pin_goes() {
+        let root = tempfile::tempdir().unwrap();
+        let [mut first, mut second] = [(); 2].map(|()| DirectoryDisk::new(root.path().to_owned(), FileIds::default()));
+        let path = LogPath::root().join("segment");
+        let file = first.open(&path, OpenMode::New).unwrap();
+        first.append(file, &[&vec![7; RESERVE_FROM_BYTES as usize]]).unwrap();
+        let pin = first.pin(file);
+        first.close(file);
+        let file = second.open(&path, OpenMode::Existing).unwrap();
+        let len = second.append(file, &[b"acknowledged"]).unwrap();
+        drop((pin, first));
+        assert_eq!(fs::metadata(root.path().join("segment")).unwrap().len(), len);
     }
 
     fn read_pinned(pin: &Pin, pos: u64, len: usize) -> io::Result<String> {

@@ -119,6 +119,8 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
             error!(log, "produces are refused until there is room: {}", reason; "partition" => %partition);
         }
         Event::DiskHasRoom => info!(log, "disk has room again"),
+        Event::WritesAhead => debug!(log, "small batches are written ahead from now on"),
+        Event::Restored { bytes } => info!(log, "records restored from what was written ahead"; "bytes" => *bytes),
         Event::OldDirectoryRemoved { path } => {
             info!(log, "directory removed: its partition has left this broker, or was deleted"; "path" => path);
         }

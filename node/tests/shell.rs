@@ -80,6 +80,7 @@ impl Machine for Echo {
             | Input::Peer(..)
             | Input::SigningKeys { .. }
             | Input::Shard(..)
+            | Input::Overwritten(_)
             | Input::JobDone { .. }
             | Input::DiskWait(_)
             | Input::Measure => {}

@@ -140,6 +140,8 @@ pub struct Hosted {
     pub image_seen: Option<Offset>,
     /// Syncs in progress, in order; the first is being carried out.
     pub lane: VecDeque<(SyncToken, SyncScope)>,
+    /// What it is writing ahead, beside those.
+    pub round: Option<SyncScope>,
     /// What it wants as soon as its calls to the disk return, and when that is: it stands still until then.
     pub held: Option<(SimTime, Outbox)>,
 }
@@ -256,7 +258,7 @@ impl Process {
     /// For how long somebody has waited for the disk, and for how long a shard has, as far as was looked.
     pub fn disk_wait(&mut self, now: SimTime) -> (Duration, Duration) {
         let is_held = self.hosted.iter().any(|shard| shard.held.is_some());
-        let is_syncing = self.hosted.iter().any(|shard| !shard.lane.is_empty());
+        let is_syncing = self.hosted.iter().any(|shard| !shard.lane.is_empty() || shard.round.is_some());
         let (any, held) = self.disk_waits;
         let since = |is_waiting: bool, since: Option<SimTime>| is_waiting.then(|| since.unwrap_or(now));
         self.disk_waits = (since(is_held || is_syncing, any), since(is_held, held));
@@ -309,6 +311,7 @@ impl Hosted {
             runs_unchecked: 0,
             image_seen: None,
             lane: VecDeque::new(),
+            round: None,
             held: None,
         }
     }

@@ -17,6 +17,7 @@ mod steady;
 mod told;
 mod transactions;
 mod variation;
+mod write_ahead;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -236,7 +237,7 @@ impl Options {
         };
         options.faults.retain(|strike| variation.allows(strike.class()));
         options.judge = variation.judge;
-        options.with_encryption(seed, variation)
+        options.with_encryption(seed, variation).with_write_ahead(seed, variation)
     }
 
     fn of_any(seed: u64, variation: &Variation) -> Self {

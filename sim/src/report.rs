@@ -176,6 +176,7 @@ const EXPECTED: &[&str] = &[
     "partition moved",
     "partition without a leader",
     "partitions added to a topic in use",
+    "records restored from a ring",
     "regular expression subscribed",
     "replica started over",
     "replica truncated",

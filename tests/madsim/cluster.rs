@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use highwater::acceptor::Bound;
 use highwater::broker::{self, Setup};
-use highwater::disk::{MakeDurable, Storage, Waiter};
+use highwater::disk::{DiskWaits, MakeDurable, OverwriteDurably, ShardStorage, Storage};
 use highwater::exit::Exit;
 use highwater::tls::Tls;
 use highwater_client::Clock;
@@ -18,6 +18,7 @@ use highwater_core::config::BrokerConfig;
 use highwater_core::controller::ControllerShard;
 use highwater_core::disk::{LogPath, Pin};
 use highwater_core::ids::BootId;
+use highwater_core::outbox::Overwrite;
 use highwater_core::shard::Shard;
 use highwater_machine::disk::SimDisk;
 use highwater_machine::rng::{Concern, Stream};
@@ -193,6 +194,7 @@ fn config(broker: usize) -> BrokerConfig {
         ("broker.session.timeout.ms", "1500"),
         ("broker.heartbeat.interval.ms", "300"),
         ("replica.lag.time.max.ms", "2000"),
+        ("log.write.ahead.bytes", "65536"),
     ];
     // The first one founds the cluster.
     pairs.push(match broker {
@@ -211,9 +213,18 @@ struct Lane(SimDisk);
 impl Storage for Below {
     type Disk = SimDisk;
     type Syncer = Lane;
+    type Overwriter = Lane;
 
-    fn disk(&self, _: Waiter, _: Waiter) -> (SimDisk, Lane) {
-        (self.0.clone(), Lane(self.0.clone()))
+    fn of_shard(&self, _: &DiskWaits) -> ShardStorage<SimDisk, Lane, Lane> {
+        ShardStorage { disk: self.0.clone(), syncer: Lane(self.0.clone()), overwriter: Lane(self.0.clone()) }
+    }
+}
+
+impl OverwriteDurably for Lane {
+    async fn overwrite(&mut self, write: &Overwrite) -> io::Result<()> {
+        let scope = self.0.begin_overwrite(write);
+        sleep(SYNC_MAX.mul_f64(random())).await;
+        self.0.complete(&scope)
     }
 }
 

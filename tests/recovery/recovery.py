@@ -119,7 +119,7 @@ def outdated(operator, broker):
     operator.cluster.kill(broker)
     shutil.rmtree(directory)
     shutil.move(copy, directory)
-    assert operator.types(broker, "mv", "recovery-points") == (0, "")
+    assert operator.types(broker, "mv", "cluster-metadata", "recovery-points") == (0, "")
 
 
 def main(binary, manual):

@@ -121,6 +121,8 @@ pub struct BrokerConfig {
     pub queued_max_unsynced_bytes: u64,
     /// `log.retention.check.interval.ms`.
     pub log_retention_check_interval: Duration,
+    /// `log.write.ahead.bytes`.
+    pub log_write_ahead_bytes: u64,
     /// The keys that begin with `offsets.topic`.
     pub offsets_topic: CoordinatorTopicConfig,
     /// Those that begin with `transaction.state.log`.
@@ -278,6 +280,7 @@ impl BrokerConfig {
             max_incremental_fetch_session_cache_slots: read.integer("max.incremental.fetch.session.cache.slots"),
             queued_max_unsynced_bytes: read.integer("queued.max.unsynced.bytes"),
             log_retention_check_interval: Duration::from_millis(read.integer("log.retention.check.interval.ms")),
+            log_write_ahead_bytes: read.integer("log.write.ahead.bytes"),
             offsets_topic: coordinator_topic(&read, "offsets.topic"),
             transactions_topic: coordinator_topic(&read, "transaction.state.log"),
             transactions: TransactionConfig {

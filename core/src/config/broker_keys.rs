@@ -6,6 +6,7 @@ use super::kept_keys::KEPT_KEYS;
 use super::key::{self, Check, Key, Kind};
 use super::listener::SecurityProtocol;
 use super::tls_keys::TLS_KEYS;
+use crate::limits;
 
 const MAX_INT: &str = "2147483647";
 const MAX_LONG: &str = "9223372036854775807";
@@ -537,6 +538,15 @@ pub const BROKER_KEYS: &[Key] = &[
         "The default of the topics' file.delete.delay.ms.",
     )
     .only_kept(),
+    Key::new(
+        "log.write.ahead.bytes",
+        Kind::Long,
+        Some("33554432"),
+        Check::BetweenOr(16 * 1024, limits::WRITE_AHEAD_BYTES_MAX.cast_signed(), 0),
+        "Highwater's own: the size of the file, one for each core, in which one write makes small batches of any number of \
+         partitions durable. With 0 every partition's own file is synced.",
+    )
+    .read_only(),
     Key::new(
         "max.connections",
         Kind::Int,

@@ -1,7 +1,7 @@
 //! Whose data directory this is.
 //!
 //! The file `highwater.meta` in the data directory's root says which format the directory has, which cluster and node it
-//! belongs to, and the random id by which the directory itself is known. It is written once, when the directory is first
+//! belongs to, and the random id by which the directory itself is known. It is written when the directory is first
 //! used, and made durable by the same sync as the first records of the metadata log: if power is lost before that,
 //! either may be missing, and is made again from the other.
 
@@ -13,11 +13,11 @@ use highwater_wire::Uuid;
 use crate::disk::{Disk, LogPath, OpenMode, read_file};
 use crate::ids::BrokerId;
 
-/// The format of the data directory that this version reads and writes.
-const FORMAT: u32 = 1;
+/// The format of the data directory that this version writes. Format 2 is format 1 with `write-ahead/`, so a directory goes over by its
+/// number alone. The number keeps versions out that would open logs without what was written ahead.
+pub(super) const FORMAT: u32 = 2;
 
-/// The file's name.
-/// Its name. A directory without it is new.
+/// The file's name. A directory without it is new.
 pub const META_FILE: &str = "highwater.meta";
 
 /// The file that says why the directory cannot be used any more.
@@ -32,6 +32,7 @@ const BYTES_MAX: u64 = 4096;
 /// What the file says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Identity {
+    pub format: u32,
     pub cluster_id: String,
     pub node_id: BrokerId,
     pub directory_id: u128,
@@ -73,10 +74,10 @@ impl Identity {
 
     /// Writes the file. Durable after the next sync of the root.
     pub fn write(&self, disk: &mut impl Disk) -> io::Result<()> {
-        let Self { cluster_id, node_id, directory_id } = self;
+        let Self { format, cluster_id, node_id, directory_id } = self;
         let directory_id = Uuid(*directory_id);
         let text =
-            format!("format={FORMAT}\ncluster.id={cluster_id}\nnode.id={node_id}\ndirectory.id={directory_id}\n");
+            format!("format={format}\ncluster.id={cluster_id}\nnode.id={node_id}\ndirectory.id={directory_id}\n");
         disk.replace(&path(), text.as_bytes())
     }
 
@@ -106,6 +107,7 @@ impl Identity {
         let node_id = value("node.id", "it names no node.id")?.parse();
         let directory_id = value("directory.id", "it names no directory.id")?.parse::<Uuid>();
         Ok(Self {
+            format,
             cluster_id,
             node_id: BrokerId(node_id.map_err(|_| IdentityError::Damaged("its node.id is no number"))?),
             directory_id: directory_id.map_err(|_| IdentityError::Damaged("its directory.id is no id"))?.0,
@@ -131,7 +133,7 @@ mod tests {
     use crate::disk::memory::MemoryDisk;
 
     fn identity() -> Identity {
-        Identity { cluster_id: "c".into(), node_id: BrokerId(3), directory_id: 77 }
+        Identity { format: FORMAT, cluster_id: "c".into(), node_id: BrokerId(3), directory_id: 77 }
     }
 
     #[test]
@@ -164,8 +166,8 @@ mod tests {
             "the data directory belongs to cluster c, not d; use its cluster.id or another directory",
         );
         check(
-            Identity::parse(b"format=2\n").map(drop),
-            "the data directory has format 2, which is newer than this version of Highwater; use a newer one",
+            Identity::parse(b"format=3\n").map(drop),
+            "the data directory has format 3, which is newer than this version of Highwater; use a newer one",
         );
         check(
             Identity::parse(b"format=1\ncluster.id=c\nnode.id=x\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ\n").map(drop),

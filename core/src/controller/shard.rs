@@ -6,6 +6,7 @@
 //! Invariants:
 //! * No image leaves that does not hold this start's registration: an older one would have the shards resume epochs in
 //!   which the broker may have promised what it has lost.
+//! * No image leaves before the last start's rings are gone (`write_ahead`): the shards open their logs with the first one.
 //! * At most one sync is under way; what is appended meanwhile shares the next.
 
 use std::io;
@@ -21,7 +22,7 @@ use super::adoption::Adoption;
 use super::cluster::{Answered, Cluster, Local};
 use super::decide::{METADATA_FEATURE, Registration, Request};
 use super::host::QuorumHost;
-use super::identity::{Identity, IdentityError};
+use super::identity::{FORMAT, Identity, IdentityError};
 use super::inventory::Inventory;
 use super::quorum::{Member, Quorum, QuorumConfig};
 use super::{ControllerRequest, ControllerResponse, clean_stop, page_cache};
@@ -40,6 +41,7 @@ use crate::outbox::{Halt, Input, Machine, Outbox, SyncRequest};
 use crate::planted::{self, Bug};
 use crate::replicated::{Asker, Origin, Refusal};
 use crate::time::{Instant, Now, Reason};
+use crate::write_ahead::Replayed;
 
 /// The metadata log's directory and topic.
 pub const LOG: &str = "cluster-metadata";
@@ -60,6 +62,7 @@ pub struct ControllerShard<D: Disk> {
     cluster: Cluster,
     adoption: Adoption,
     recovery_points: RecoveryPoints,
+    replayed: Replayed,
     random: ChaCha12Rng,
     /// What data keys are made of.
     secrets: ChaCha12Rng,
@@ -126,6 +129,7 @@ impl<D: Disk> ControllerShard<D> {
         }
         let mut disk = DiskWithReserve::open(disk, ShardId::CONTROLLER).map_err(cannot_reserve)?;
         disk.remove_beyond(shards).map_err(cannot_reserve)?;
+        let replayed = Replayed::run(&mut disk)?;
         let mut recovery_points = RecoveryPoints::open(&mut disk, ShardId::CONTROLLER)?;
         let inventory = Inventory::take(&disk, &recovery_points).map_err(|error| Halt::Io {
             action: "cannot list",
@@ -157,6 +161,8 @@ impl<D: Disk> ControllerShard<D> {
             bytes_truncated: recovery.bytes_truncated,
             log_end_offset: host.quorum().end_offset(),
         }];
+        events
+            .extend(Some(replayed.restored_bytes()).filter(|bytes| *bytes > 0).map(|bytes| Event::Restored { bytes }));
         let incarnation = Incarnation(draw(&mut random));
         let mut identity = make_or_check(&config, &host, &mut random, found.clone())?;
         let image = Arc::clone(host.machine().image());
@@ -194,6 +200,7 @@ impl<D: Disk> ControllerShard<D> {
             cluster,
             adoption: Adoption::new(shards),
             recovery_points,
+            replayed,
             random,
             secrets,
             directories: vec![LogPath::root()],
@@ -404,6 +411,8 @@ impl<D: Disk> ControllerShard<D> {
             result.map_err(|error| Halt::Io { action: "cannot sync", path: LOG.into(), error })?;
         }
         self.is_silent = false;
+        self.replayed.handle_synced(&mut self.disk)?;
+        self.sync.is_due |= self.replayed.is_pending();
         if !has_quorum {
             return Ok(());
         }
@@ -432,6 +441,7 @@ impl<D: Disk> ControllerShard<D> {
             directories.extend(dirty.directories);
         }
         self.recovery_points.add_dirty(&self.disk, &mut files, &mut directories);
+        self.replayed.add_dirty(&self.disk, &mut files, &mut directories);
         directories.sort();
         directories.dedup();
         let token = self.sync.next_token;
@@ -497,7 +507,7 @@ impl<D: Disk> ControllerShard<D> {
         if std::mem::replace(&mut self.roster_told, roster.version) != roster.version {
             out.events.push(Event::Roster(Arc::clone(roster)));
         }
-        let newest = self.image().map(Arc::clone);
+        let newest = self.image().filter(|_| !self.replayed.is_pending()).map(Arc::clone);
         if let Some(image) = newest.filter(|image| self.adoption.announce(image.offset())) {
             let images = self.adoption.shards().map(|shard| (shard, ShardMessage::Image(Arc::clone(&image))));
             out.shards.extend(images);
@@ -560,8 +570,8 @@ impl<D: Disk> Machine for ControllerShard<D> {
                 }
                 Ok(())
             }
-            Input::Connection(..) | Input::SigningKeys { .. } | Input::JobDone { .. } => {
-                unreachable!("the controller has no connections and no jobs")
+            Input::Connection(..) | Input::SigningKeys { .. } | Input::JobDone { .. } | Input::Overwritten(_) => {
+                unreachable!("the controller has no connections, no jobs and no ring")
             }
         };
         let driven = result.and_then(|()| {
@@ -634,7 +644,7 @@ fn make_or_check(
         return Err(Halt::Damaged(format!("{LOG} was written by a newer version of Highwater; use that one")));
     }
     if let Some(identity) = found {
-        return Ok(identity);
+        return Ok(Identity { format: FORMAT, ..identity });
     }
     if config.cluster_id.is_none() && !config.controller_quorum_bootstrap_servers.is_empty() {
         let reason = "set cluster.id to the id of the cluster that it is to join";
@@ -644,8 +654,8 @@ fn make_or_check(
     let configured = config.cluster_id.clone().unwrap_or_else(|| Uuid(drawn).to_string());
     let cluster_id = Some(image.cluster_id()).filter(|id| !id.is_empty()).map_or(configured, str::to_owned);
     let identity = match image.broker(config.node_id).or_else(|| image.brokers().next()) {
-        Some(broker) => Identity { cluster_id, node_id: broker.id, directory_id: broker.directory_id },
-        None => Identity { cluster_id, node_id: config.node_id, directory_id: draw_id(random) },
+        Some(broker) => Identity { format: FORMAT, cluster_id, node_id: broker.id, directory_id: broker.directory_id },
+        None => Identity { format: FORMAT, cluster_id, node_id: config.node_id, directory_id: draw_id(random) },
     };
     identity.check(config.node_id, config.cluster_id.as_deref())?;
     Ok(identity)

@@ -255,6 +255,12 @@ impl Disk for MemoryDisk {
         Ok(bytes.len() as u64)
     }
 
+    fn overwrite(&mut self, file: FileId, pos: u64, bytes: &[u8]) -> io::Result<()> {
+        let pos = usize::try_from(pos).map_err(|_| io::ErrorKind::InvalidInput)?;
+        self.file_mut(file)[pos..][..bytes.len()].copy_from_slice(bytes);
+        Ok(())
+    }
+
     fn read_at(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
         Ok(read(self.file(file), pos, out))
     }

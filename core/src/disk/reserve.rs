@@ -169,6 +169,10 @@ impl<D: Disk> Disk for DiskWithReserve<D> {
         self.with_room(|disk| disk.append(file, parts))
     }
 
+    fn overwrite(&mut self, file: FileId, pos: u64, bytes: &[u8]) -> io::Result<()> {
+        self.disk.overwrite(file, pos, bytes)
+    }
+
     fn read_at(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
         self.disk.read_at(file, pos, out)
     }

@@ -219,8 +219,7 @@ impl Log {
         self.durability.touch_directory();
         self.flush_active_index(disk)?;
         let next = Segment::create(disk, &self.dir, base)?;
-        self.durability.touch(next.file);
-        self.rolled_at = self.durability.touch_directory();
+        self.rolled_at = self.durability.touch_new_segment(next.file);
         let dir = self.dir.clone();
         let nothing_left = !self.active_mut().seal_index(disk, &dir)?;
         assert!(nothing_left, "the index was flushed before");
@@ -232,7 +231,7 @@ impl Log {
         let dir = self.dir.clone();
         if let Some(file) = self.active_mut().flush_index(disk, &dir)? {
             self.durability.touch(file);
-            self.durability.touch_directory();
+            self.durability.touch_derived();
         }
         Ok(())
     }

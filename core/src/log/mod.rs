@@ -2,7 +2,7 @@
 //!
 //! A log knows nothing of replication: its end is what was written, [`Log::synced_offset`] what is durable; what readers
 //! may see is its owner's affair. It tells what a sync must cover ([`Log::dirty`]) and hears when that has happened
-//! ([`Log::mark_synced`]).
+//! ([`Log::mark_synced`]). Its owner may instead make a copy of its [`Log::tail`] durable.
 //!
 //! Files of a log's directory, `N` being an offset in 20 digits:
 //! * `N.log`: batches as they came, or sealed (`encryption`), the first one at `N` or, after a gap, behind it.
@@ -55,7 +55,7 @@ use crate::time::{Instant, Now};
 pub use append::Appended;
 pub use compaction::{Cleanable, Compacted, CompactionLimits, CompactionProgress, CompactionStep, CompactionStepDone};
 pub use config::{CompressionPolicy, LogConfig};
-pub use durability::Dirty;
+pub use durability::{Dirty, Tail};
 pub use history::History;
 pub use read::{LogRead, ReadError};
 pub use recovery::{OpenLogError, Recovery, remedy};
@@ -228,6 +228,11 @@ impl Log {
         self.durability.synced()
     }
 
+    /// Everything below this is durable in the log's own files. What was only written ahead is not.
+    pub fn settled_offset(&self) -> Offset {
+        self.durability.settled()
+    }
+
     /// Up to where its checkpoint reaches.
     pub fn checkpointed(&self) -> Offset {
         self.checkpointed
@@ -281,8 +286,31 @@ impl Log {
     ///
     /// Each answer must come back through [`Self::mark_synced`], in order.
     pub fn dirty(&mut self, disk: &impl Disk) -> Option<Dirty> {
-        let end = self.end_offset();
-        self.durability.submit(disk, &self.dir, end)
+        let (end, len) = (self.end_offset(), self.active().size);
+        self.durability.submit(disk, &self.dir, end, len)
+    }
+
+    /// What the log lacks to be durable, if that is only bytes of its last segment. It must not be cut before the answer has come back
+    /// through [`Self::mark_written_ahead`].
+    pub fn tail(&self) -> Option<Tail> {
+        let ((position, change), last) = (self.durability.tail_start()?, self.active());
+        let len = u32::try_from(last.size - position).ok()?;
+        Some(Tail { segment: last.path(&self.dir), file: last.file, position, len, upto: last.next, change })
+    }
+
+    /// The length of [`Self::tail`].
+    pub fn tail_len(&self) -> Option<u64> {
+        self.durability.tail_start().map(|(position, _)| self.active().size - position)
+    }
+
+    /// A copy of what [`Self::tail`] has named is durable, and will be put back before the log is opened again.
+    pub fn mark_written_ahead(&mut self, tail: &Tail) {
+        self.durability.mark_written_ahead(tail);
+    }
+
+    /// Whether a checkpoint waits for records that are durable, but not in the log's own files.
+    pub fn awaits_settling(&self) -> bool {
+        self.prepared.is_some() && self.settled_offset() < self.synced_offset()
     }
 
     /// The sync for the oldest [`Dirty`] that is under way has ended; `upto` is what that said.
@@ -336,7 +364,7 @@ impl Log {
 
     fn publish_prepared(&mut self, disk: &mut impl Disk) -> io::Result<()> {
         // A segment may be empty, and not durable, although all records are.
-        let synced = Some(self.synced_offset()).filter(|_| self.durability.is_change_synced(self.rolled_at));
+        let synced = Some(self.settled_offset()).filter(|_| self.durability.is_change_synced(self.rolled_at));
         let is_covered = |prepared: &mut Checkpoint| {
             synced.is_some_and(|synced| prepared.offset <= synced) || planted::is(Bug::CheckpointAheadOfSync)
         };
@@ -347,7 +375,7 @@ impl Log {
     /// Writes a checkpoint. Returns the change that must be durable before anything may rely on it.
     fn publish(&mut self, disk: &mut impl Disk, checkpoint: &Checkpoint) -> io::Result<u64> {
         disk.replace(&self.dir.join(names::CHECKPOINT), &checkpoint.to_bytes())?;
-        let change = self.durability.touch_directory();
+        let change = self.durability.touch_derived();
         self.checkpointed = checkpoint.offset;
         self.checkpoint_change = change;
         self.is_checkpoint_outdated = false;

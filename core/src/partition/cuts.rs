@@ -12,6 +12,7 @@
 //! Invariants:
 //! * Nothing is fetched for a partition whose log waits for its cut.
 //! * A log is cut only after a sync that was asked for when its cut was prepared, and a follower's grows only after another one.
+//! * A log that was written ahead waits for one round more, which releases it (`ahead`).
 //! * A directory that was put aside is whole until a sync has covered its new name and what is claimed of it.
 
 use std::collections::BTreeMap;
@@ -52,8 +53,16 @@ struct Truncation {
     offset: Offset,
     /// Where the log will end.
     end: Offset,
-    /// Whether the sync that covers the preparation was asked for.
-    is_submitted: bool,
+    preparation: Preparation,
+}
+
+/// How far the sync is that makes it durable that less is claimed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Preparation {
+    #[default]
+    Written,
+    Submitted,
+    Synced,
 }
 
 /// A place where no log is, or may be, until a sync has ended.
@@ -65,7 +74,7 @@ struct Clearing {
     at: Option<Offset>,
     /// What was put aside, and is still to be removed.
     remains: Vec<LogPath>,
-    is_submitted: bool,
+    preparation: Preparation,
 }
 
 impl Cuts {
@@ -138,16 +147,19 @@ impl Cuts {
 
     /// A sync is asked for that makes these claims durable.
     pub(super) fn mark_submitted(&mut self) {
-        self.truncations.values_mut().for_each(|truncation| truncation.is_submitted = true);
-        self.clearings.values_mut().for_each(|clearing| clearing.is_submitted = true);
+        self.advance(Preparation::Written, Preparation::Submitted);
     }
 
-    fn take_truncations(&mut self) -> Vec<(PartitionId, Truncation)> {
-        self.truncations.extract_if(.., |_, truncation| truncation.is_submitted).collect()
-    }
-
-    fn take_clearings(&mut self) -> Vec<(PartitionId, Clearing)> {
-        self.clearings.extract_if(.., |_, clearing| clearing.is_submitted).collect()
+    /// Returns the logs that were at `from`.
+    fn advance(&mut self, from: Preparation, to: Preparation) -> Vec<PartitionId> {
+        let cut = self.truncations.iter_mut().map(|(id, truncation)| (*id, &mut truncation.preparation));
+        let cleared = self.clearings.iter_mut().map(|(id, clearing)| (*id, &mut clearing.preparation));
+        let mut advanced = Vec::new();
+        for (id, preparation) in cut.chain(cleared).filter(|(_, preparation)| **preparation == from) {
+            *preparation = to;
+            advanced.push(id);
+        }
+        advanced
     }
 }
 
@@ -165,7 +177,7 @@ impl<D: Disk> Partitions<D> {
         let follower = self.replicas.followers.get_mut(&id).expect("only followers are cut");
         match follower.replica.log.prepare_truncation(&mut self.replicas.disk, offset) {
             Ok(end) => {
-                self.cuts.truncations.insert(id, Truncation { offset, end, is_submitted: false });
+                self.cuts.truncations.insert(id, Truncation { offset, end, preparation: Preparation::Written });
                 self.replicas.lane.mark_awaited(id);
             }
             Err(error) => {
@@ -215,10 +227,25 @@ impl<D: Disk> Partitions<D> {
 
     /// Does what a sync that has ended was waited for.
     pub(super) fn cut_after_sync(&mut self, now: Now, out: &mut Outbox) {
-        for (id, truncation) in self.cuts.take_truncations() {
+        for id in self.cuts.advance(Preparation::Submitted, Preparation::Synced) {
+            if self.ahead.holds(id) && !planted::is(Bug::CutWhileHeld) {
+                self.ahead.release(id);
+            }
+        }
+        self.make_cuts(now, out);
+    }
+
+    /// Makes the cuts, and clears the places, that wait for nothing more.
+    pub(super) fn make_cuts(&mut self, now: Now, out: &mut Outbox) {
+        let is_free =
+            |id: &PartitionId, preparation| preparation == Preparation::Synced && !self.ahead.awaits_release(*id);
+        let truncations: Vec<_> =
+            self.cuts.truncations.extract_if(.., |id, cut| is_free(id, cut.preparation)).collect();
+        let clearings: Vec<_> = self.cuts.clearings.extract_if(.., |id, cut| is_free(id, cut.preparation)).collect();
+        for (id, truncation) in truncations {
             self.truncate(id, truncation.offset, out);
         }
-        for (id, clearing) in self.cuts.take_clearings() {
+        for (id, clearing) in clearings {
             self.finish_clearing(now, id, clearing, out);
         }
     }

@@ -191,7 +191,7 @@ impl<D: Disk> Partitions<D> {
         let follower = self.replicas.followers.get_mut(&id).expect("it was looked at");
         let before = follower.replica.log.end_offset();
         let appended = self.replicas.disk.growing(|disk| follower.append(disk, records, history));
-        if follower.replica.log.end_offset() > before {
+        if follower.replica.log.end_offset() > before && !self.maybe_write_ahead(id) {
             self.replicas.lane.mark_awaited(id);
         }
         match appended {
@@ -200,12 +200,12 @@ impl<D: Disk> Partitions<D> {
                 true
             }
             Err(AppendError::Full(error)) => {
-                self.replicas.note_failure(id, "cannot append to", error, out);
+                self.note_failed_append(id, error, out);
                 self.fetchers.back_off(now.mono, id);
                 false
             }
             Err(AppendError::Io(error)) => {
-                self.replicas.note_failure(id, "cannot append to", error, out);
+                self.note_failed_append(id, error, out);
                 false
             }
             Err(refused) => {

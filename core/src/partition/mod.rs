@@ -5,9 +5,10 @@
 //!
 //! Invariants, asserted by [`Partitions::check`]:
 //! * A partition is led, or followed, or its place is being cleared, or it is known to have failed to open for want of space.
-//! * A log that was appended to is in the sync lane until a sync has covered that.
+//! * A log that was appended to waits for a round or a sync until that is durable.
 
 mod adopt;
+mod ahead;
 mod alterations;
 mod assignment;
 mod cleaner;
@@ -42,7 +43,7 @@ use std::time::Duration;
 use highwater_wire::ErrorCode;
 use highwater_wire::records::Codecs;
 use rand_chacha::ChaCha12Rng;
-use rand_chacha::rand_core::SeedableRng as _;
+use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
 pub use assignment::Assignment;
 pub use errands::{Errand, Purpose};
@@ -65,6 +66,8 @@ use crate::metadata::Image;
 use crate::outbox::{Halt, JobOutput, Outbox};
 use crate::time::{Instant, Now, Reason};
 use crate::txn::TxnCoordinator;
+use crate::write_ahead::Unfilled;
+use ahead::Ahead;
 use alterations::Alterations;
 use cleaner::{Bench, Cleaner};
 use clocks::Clocks;
@@ -102,6 +105,8 @@ pub struct PartitionsConfig {
     pub fetcher: FetcherConfig,
     /// How long a member of an ISR may go without having caught up (`replica.lag.time.max.ms`).
     pub replica_lag_max: Duration,
+    /// How large the shard's ring is; 0 if nothing is written ahead (`log.write.ahead.bytes`).
+    pub write_ahead_bytes: u64,
 }
 
 /// All partitions that a shard has copies of, on its disk.
@@ -111,6 +116,7 @@ pub struct Partitions<D: Disk> {
     codecs: Codecs,
     /// What they follow.
     image: Option<Arc<Image>>,
+    ahead: Ahead,
     cuts: Cuts,
     unopened: BTreeMap<PartitionId, Assignment>,
     fetchers: ReplicaFetchers,
@@ -149,6 +155,21 @@ impl JobIds {
     }
 }
 
+/// What a shard draws that no client may guess, each from a stream of its own.
+#[derive(Clone, Copy)]
+enum Secret {
+    Serials = 1,
+    Salt = 2,
+}
+
+impl Secret {
+    fn stream(self, seed: [u8; 32]) -> ChaCha12Rng {
+        let mut stream = ChaCha12Rng::from_seed(seed);
+        stream.set_stream(self as u64);
+        stream
+    }
+}
+
 /// How far the shard is with starting or stopping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Readiness {
@@ -175,13 +196,14 @@ impl<D: Disk> Partitions<D> {
             .map_err(|error| halt_of("cannot create", directory::PARTITIONS, error))?;
         let recovery_points =
             RecoveryPoints::open(&mut disk, config.shard).map_err(|error| Halt::Damaged(error.to_string()))?;
-        let mut serials = ChaCha12Rng::from_seed(seed);
-        serials.set_stream(1);
+        let salt = Secret::Salt.stream(seed).next_u64();
+        let ring = (config.write_ahead_bytes > 0).then(|| Unfilled::new(config.shard, salt, config.write_ahead_bytes));
         let mut replicas = Replicas::new(disk);
         replicas.lane.mark_directory(LogPath::root());
         Ok(Self {
             replicas,
             image: None,
+            ahead: Ahead::new(ring),
             cuts: Cuts::default(),
             unopened: BTreeMap::new(),
             fetchers: ReplicaFetchers::new(config.fetcher),
@@ -193,7 +215,7 @@ impl<D: Disk> Partitions<D> {
             searches: Searches::default(),
             deletions: Deletions::default(),
             coordinators: AllCoordinators::new(Arc::clone(&config.groups), config.transactions, seed),
-            serials,
+            serials: Secret::Serials.stream(seed),
             jobs: JobIds::default(),
             throttles: Throttles::default(),
             codecs: Codecs::default(),
@@ -256,13 +278,12 @@ impl<D: Disk> Partitions<D> {
     /// Takes the end of a sync.
     pub fn handle_synced(&mut self, now: Now, token: SyncToken, result: io::Result<()>, out: &mut Outbox) {
         if let Err(error) = result {
-            page_cache::distrust(&mut self.replicas.disk);
-            return out.halt(halt_of("cannot sync", "the data directory", error));
+            return self.halt_unsure("cannot sync", "the data directory", error, out);
         }
         let done = self.replicas.lane.complete(token);
         for (id, offset) in done.reached {
             let Some(replica) = self.replicas.get_mut(id) else { continue };
-            let before = replica.log.synced_offset();
+            let before = replica.log.settled_offset();
             replica.log.mark_synced(offset);
             if before == Offset(0) && offset > before && !self.cuts.contains(id) {
                 // From now on it must be known that there is something to lose.
@@ -272,6 +293,7 @@ impl<D: Disk> Partitions<D> {
                 self.note_progress(now, id, out);
             }
         }
+        self.advance_ring(token, out);
         self.cut_after_sync(now, out);
         done.told.into_iter().for_each(|caller| self.deletions.mark_synced(caller));
         self.answer_deletions(now, out);
@@ -281,6 +303,12 @@ impl<D: Disk> Partitions<D> {
         self.maybe_become_ready(out);
         self.maybe_finish_stop(now, out);
         self.answer_changed_watches(now, out);
+    }
+
+    /// The medium has failed, and nobody knows what is left of the page cache.
+    fn halt_unsure(&mut self, action: &'static str, path: &str, error: io::Error, out: &mut Outbox) {
+        page_cache::distrust(&mut self.replicas.disk);
+        out.halt(halt_of(action, path, error));
     }
 
     /// Takes what a job has found.
@@ -328,6 +356,7 @@ impl<D: Disk> Partitions<D> {
         let deletion = self.deletions.poll_timeout();
         let throttle = self.throttles.poll_timeout().map(|due| (due, "replication throttle"));
         [
+            self.ahead.poll_timeout(),
             self.cuts.poll_timeout(),
             throttle,
             deletion,
@@ -378,6 +407,7 @@ impl<D: Disk> Partitions<D> {
         if let Some(reserve) = self.replicas.disk.take_dirty() {
             self.replicas.lane.mark_directory(reserve);
         }
+        self.maybe_submit_round(out);
         if self.replicas.lane.due().is_some_and(|due| due <= now.mono) {
             self.submit_sync(now, out);
         }
@@ -396,6 +426,7 @@ impl<D: Disk> Partitions<D> {
     /// Asserts the invariants of everything in here.
     pub fn check(&self) {
         self.produces.check();
+        self.ahead.check();
         self.coordinators.check(|id| self.replicas.leaders.contains_key(&id));
         self.fetchers.check();
         self.replicas.leaders.values().for_each(Leader::check);
@@ -460,6 +491,9 @@ impl<D: Disk> Partitions<D> {
             replica.log.note_time(now);
         }
         let removed = if decides { replica.apply_retention(disk, now) } else { replica.remove_deleted(disk) };
+        if replica.log.awaits_settling() {
+            self.replicas.lane.mark_dirty(id);
+        }
         match removed {
             Ok(removed) if removed.is_empty() => {}
             Ok(removed) => self.note_removed(id, removed, out),
@@ -513,11 +547,11 @@ impl<D: Disk> Partitions<D> {
         let mut directories = Vec::new();
         let mut reached = Vec::new();
         let mut points = Vec::new();
-        let Self { replicas, cuts, recovery_points, .. } = self;
+        let Self { replicas, cuts, .. } = self;
         for id in replicas.lane.take_dirty() {
             let Some((replica, disk)) = replicas.on_disk(id) else { continue };
             if !cuts.contains(id) {
-                points.push((id, replica.log.synced_offset()));
+                points.push((id, replica.log.settled_offset()));
             }
             let Some(mut dirty) = replica.log.dirty(disk) else { continue };
             files.append(&mut dirty.files);
@@ -526,17 +560,27 @@ impl<D: Disk> Partitions<D> {
         }
         // A log that is about to be cut claims less than it has.
         for (id, claim) in cuts.claims() {
-            let synced = replicas.get_mut(id).map_or(claim, |replica| replica.log.synced_offset());
-            points.push((id, claim.min(synced)));
+            let settled = replicas.get_mut(id).map_or(claim, |replica| replica.log.settled_offset());
+            points.push((id, claim.min(settled)));
         }
-        match recovery_points.record(&mut replicas.disk, &points) {
-            Ok(()) => cuts.mark_submitted(),
-            // On a full disk the marks stay where they were: recovery trusts a little less, cuts wait, nothing is lost.
-            Err(error) if is_refusal(&error) => cuts.put_off(now.mono),
-            Err(error) => return out.halt(halt_of("cannot write", "the recovery points", error)),
+        match self.record_points(&points, out) {
+            true => self.cuts.mark_submitted(),
+            false if out.halt.is_some() => return,
+            false => self.cuts.put_off(now.mono),
         }
-        recovery_points.add_dirty(&replicas.disk, &mut files, &mut directories);
-        out.syncs.push(replicas.lane.submit(now.mono, files, directories, reached));
+        self.recovery_points.add_dirty(&self.replicas.disk, &mut files, &mut directories);
+        let mut sync = self.replicas.lane.submit(now.mono, files, directories, reached);
+        self.maybe_fill_ring(&mut sync, out);
+        out.syncs.push(sync);
+    }
+
+    /// False if the points stay where they were, as on a full disk: recovery trusts a little less, and nothing is lost.
+    fn record_points(&mut self, points: &[(PartitionId, Offset)], out: &mut Outbox) -> bool {
+        let Err(error) = self.recovery_points.record(&mut self.replicas.disk, points) else { return true };
+        if !is_refusal(&error) {
+            out.halt(halt_of("cannot write", "the recovery points", error));
+        }
+        false
     }
 
     fn maybe_become_ready(&mut self, out: &mut Outbox) {
@@ -548,10 +592,11 @@ impl<D: Disk> Partitions<D> {
 
     fn maybe_finish_stop(&mut self, now: Now, out: &mut Outbox) {
         let Readiness::Stopping { syncs_left } = self.readiness else { return };
-        if !self.replicas.lane.is_idle() {
+        if !self.replicas.lane.is_idle() || !self.ahead.is_idle() {
             return;
         }
         if syncs_left == 0 {
+            self.remove_ring(out);
             self.readiness = Readiness::Stopped;
             out.shards.push((ShardId::CONTROLLER, ShardMessage::Stopped));
             return out.halt(Halt::Stopped);

@@ -143,12 +143,20 @@ impl<D: Disk> Partitions<D> {
             Err(refused) => {
                 let log_start = self.replicas.leaders[&id].replica.log.start_offset();
                 Some(Err(refusal(refused, log_start).unwrap_or_else(|error| {
-                    self.replicas.note_failure(id, "cannot append to", error, out);
+                    self.note_failed_append(id, error, out);
                     out.halt.take_if(|_| planted::is(Bug::AppendAfterFailedAppend));
                     ErrorCode::KafkaStorageError.into()
                 })))
             }
         }
+    }
+
+    /// A file stays open until it is synced, so where descriptors run out, the logs that are held give theirs back.
+    pub(super) fn note_failed_append(&mut self, id: PartitionId, error: io::Error, out: &mut Outbox) {
+        if error.kind() == io::ErrorKind::QuotaExceeded {
+            self.maybe_settle();
+        }
+        self.replicas.note_failure(id, "cannot append to", error, out);
     }
 
     /// What follows from an append: the bytes need a sync, and where written bytes count, readers may see them.
@@ -159,7 +167,9 @@ impl<D: Disk> Partitions<D> {
         if leader.replica.bytes_since_checkpoint >= limits::CHECKPOINT_BYTES {
             self.replicas.checkpoint(now, id, out);
         }
-        match self.replicas.leaders[&id].state().counting {
+        let counting = self.replicas.leaders[&id].state().counting;
+        match counting {
+            Counting::Synced if self.maybe_write_ahead(id) => {}
             Counting::Synced => self.replicas.lane.mark_appended(id, bytes),
             Counting::Written => self.note_progress(now, id, out),
         }

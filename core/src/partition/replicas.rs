@@ -61,12 +61,13 @@ impl<D: Disk> Replicas<D> {
         Some((replica, &mut self.disk))
     }
 
-    /// Saves what recovery would otherwise have to read again of a log that is open.
+    /// Saves what recovery would otherwise have to read again of a log that is open. The next sync covers the log even where that is
+    /// refused: a stop relies on it, and removes the ring.
     pub(super) fn checkpoint(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
+        self.lane.mark_dirty(id);
         let (replica, disk) = self.on_disk(id).expect("only open logs are checkpointed");
-        match replica.checkpoint(disk, now) {
-            Ok(()) => self.lane.mark_dirty(id),
-            Err(error) => self.note_failure(id, "cannot write the checkpoint of", error, out),
+        if let Err(error) = replica.checkpoint(disk, now) {
+            self.note_failure(id, "cannot write the checkpoint of", error, out);
         }
     }
 

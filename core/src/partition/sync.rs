@@ -1,4 +1,4 @@
-//! Group commit: one sync covers every batch that the shard accepted since the previous one.
+//! Group commit: one sync covers every batch that the shard accepted since the previous one, and does not write `ahead`.
 //!
 //! There is at most one sync in flight; whatever is accepted meanwhile shares the next. Each sync also writes down how
 //! far the previous one reached (the recovery point), so that damage below that mark is never taken for a torn tail.
@@ -68,6 +68,12 @@ impl SyncLane {
         self.is_awaited = true;
     }
 
+    /// Sees to it that there is another sync, at once. Returns its token.
+    pub(super) fn await_next(&mut self) -> SyncToken {
+        self.is_awaited = true;
+        self.next_token
+    }
+
     /// Takes note that a directory's entries have changed.
     pub(super) fn mark_directory(&mut self, directory: LogPath) {
         self.directories.insert(directory);
@@ -98,7 +104,7 @@ impl SyncLane {
     }
 
     fn is_clean(&self) -> bool {
-        self.dirty.is_empty() && self.directories.is_empty() && self.told.is_empty()
+        self.dirty.is_empty() && self.directories.is_empty() && self.told.is_empty() && !self.is_awaited
     }
 
     /// The partitions that the next sync must cover.

@@ -83,7 +83,7 @@ impl World {
 
     /// A broker that was started with this configuration.
     fn with(disk: MemoryDisk, pairs: &[(&str, &str)]) -> Self {
-        let pairs = pairs.iter().map(|(key, value)| (*key, *value, "the test"));
+        let pairs = [("log.write.ahead.bytes", "0")].iter().chain(pairs).map(|(key, value)| (*key, *value, "the test"));
         let config = Arc::new(BrokerConfig::from_pairs(pairs).unwrap());
         let now = Now { mono: Instant(1), wall: WallMs(1_000_000) };
         Self {

@@ -10,6 +10,7 @@
 mod connections;
 mod frames;
 mod inbox;
+mod overwrite_lane;
 mod peers;
 mod sync_lane;
 
@@ -26,9 +27,10 @@ pub use self::connections::ConnectionConfig;
 use self::connections::Connections;
 pub use self::frames::FrameQueue;
 pub use self::inbox::{Accepted, Inbox, InboxSender, Message, inbox};
+use self::overwrite_lane::OverwriteLane;
 use self::peers::PeerConnections;
 use self::sync_lane::SyncLane;
-use crate::disk::MakeDurable;
+use crate::disk::{MakeDurable, OverwriteDurably, ShardStorage};
 use crate::repeats::Repeats;
 use crate::{events, planted};
 use highwater_client::Clock;
@@ -77,29 +79,37 @@ pub struct ShardContext {
 /// Opens a machine on this thread and runs it until it halts.
 pub async fn run<M: Machine, D>(
     open: impl FnOnce(D) -> Result<M, Halt>,
-    (disk, syncer): (D, impl MakeDurable + Send + 'static),
+    storage: ShardStorage<D, impl MakeDurable, impl OverwriteDurably>,
     context: ShardContext,
 ) {
     planted::plant();
     let (id, reports) = (context.id, context.reports.clone());
     // Whoever watches over the shards ends only with the process.
     let report = |report| drop(reports.send(report));
-    let machine = match open(disk) {
+    let machine = match open(storage.disk) {
         Ok(machine) => machine,
         Err(halt) => return report(Report::Halted(id, halt)),
     };
     report(Report::Opened(id));
-    report(Report::Halted(id, drive(machine, syncer, context).await));
+    report(Report::Halted(id, drive(machine, storage.syncer, storage.overwriter, context).await));
 }
 
-async fn drive<M: Machine>(machine: M, syncer: impl MakeDurable + Send + 'static, context: ShardContext) -> Halt {
-    let lane = match SyncLane::start(context.id, syncer, context.peers[usize::from(context.id.0)].clone()) {
-        Ok(lane) => lane,
+async fn drive<M: Machine>(
+    machine: M,
+    syncer: impl MakeDurable,
+    overwriter: impl OverwriteDurably,
+    context: ShardContext,
+) -> Halt {
+    let inbox = || context.peers[usize::from(context.id.0)].clone();
+    let lanes = SyncLane::start(context.id, syncer, inbox())
+        .and_then(|syncs| Ok((syncs, OverwriteLane::start(context.id, overwriter, inbox())?)));
+    let lanes = match lanes {
+        Ok(lanes) => lanes,
         Err(error) => {
             return Halt::Io { action: "cannot start the threads of", path: format!("shard {}", context.id), error };
         }
     };
-    let mut shard = Shard::new(machine, context, lane);
+    let mut shard = Shard::new(machine, context, lanes);
     let halt = shard.serve().await;
     if matches!(halt, Halt::Stopped) {
         shard.connections.flush(LINGER_MAX).await;
@@ -110,7 +120,8 @@ async fn drive<M: Machine>(machine: M, syncer: impl MakeDurable + Send + 'static
 struct Shard<M> {
     machine: M,
     context: ShardContext,
-    lane: SyncLane,
+    syncs: SyncLane,
+    overwrites: OverwriteLane,
     connections: Connections,
     peers: PeerConnections,
     messages: Vec<Message>,
@@ -120,13 +131,14 @@ struct Shard<M> {
 }
 
 impl<M: Machine> Shard<M> {
-    fn new(machine: M, context: ShardContext, lane: SyncLane) -> Self {
+    fn new(machine: M, context: ShardContext, (syncs, overwrites): (SyncLane, OverwriteLane)) -> Self {
         let connections = Connections::new(context.connections.clone(), context.log.clone());
         let peers = PeerConnections::new(context.connections.tls.connector().clone(), context.log.clone());
         Self {
             machine,
             context,
-            lane,
+            syncs,
+            overwrites,
             connections,
             peers,
             messages: Vec::new(),
@@ -205,8 +217,11 @@ impl<M: Machine> Shard<M> {
 
     /// Carries out what the machine has decided.
     fn deliver(&mut self) -> Option<Halt> {
+        for write in self.out.overwrites.drain(..) {
+            self.overwrites.request(write);
+        }
         for request in self.out.syncs.drain(..) {
-            self.lane.request(request);
+            self.syncs.request(request);
         }
         for (to, message) in self.out.shards.drain(..) {
             let peer = &self.context.peers[usize::from(to.0)];

@@ -34,7 +34,7 @@ impl SyncLane {
     ///
     /// # Errors
     /// The operating system gives no thread.
-    pub fn start(shard: ShardId, syncer: impl MakeDurable + Send + 'static, inbox: InboxSender) -> io::Result<Self> {
+    pub fn start(shard: ShardId, syncer: impl MakeDurable, inbox: InboxSender) -> io::Result<Self> {
         let (requests, received) = mpsc::unbounded_channel();
         host::start_lane(&format!("sync-{shard}"), move || run(syncer, received, inbox))?;
         Ok(Self { requests })

@@ -25,18 +25,33 @@ fn one_of_encrypted_topics_does_too() {
     opens_whole_and_goes_on("1-encrypted", &[KEEP_OFFSETS, &["--set", key]].concat());
 }
 
-fn opens_whole_and_goes_on(name: &str, flags: &[&str]) {
+/// Written by `make-written-ahead`: as after a loss of power, the segment has only the records that were synced in it.
+#[test]
+fn one_of_format_2_gets_its_last_records_back_from_its_ring() {
+    let world = World::over(copy_of("2-written-ahead"), &[]);
+    let orders: Vec<_> = (0..5).map(|offset| format!("{offset} order {offset}")).collect();
+    assert_eq!(read(&world, "orders", "%o %v"), orders);
+    assert_eq!(std::fs::read_dir(world.stop().path().join("write-ahead")).unwrap().count(), 0);
+}
+
+fn copy_of(name: &str) -> tempfile::TempDir {
     let data = tempfile::tempdir().unwrap();
     let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/formats/{name}/."));
     assert!(Command::new("cp").arg("-R").arg(kept).arg(data.path()).status().unwrap().success());
-    let world = World::over(data, flags);
+    data
+}
+
+fn opens_whole_and_goes_on(name: &str, flags: &[&str]) {
+    let world = World::over(copy_of(name), flags);
     let topics: Vec<_> = world.json(&["topic", "list"]).iter().map(|row| row["topic"].clone()).collect();
     assert_eq!(topics, ["orders", "prices"]);
     assert_eq!(world.json(&["topic", "describe", "prices"])[0]["config"]["cleanup.policy"], "compact");
     world.produce("new:order\n", &["orders", "-K", ":", "-H", "source=test"]);
 
     // The second start reads what this version has made of the files.
-    let world = World::over(world.stop(), flags);
+    let data = world.stop();
+    assert!(std::fs::read_to_string(data.path().join("highwater.meta")).unwrap().starts_with("format=2\n"));
+    let world = World::over(data, flags);
     let keys = ["none", "gzip", "snappy", "lz4", "zstd", "last", "new"].iter().enumerate();
     let orders: Vec<_> = keys.map(|(offset, key)| format!("{offset} {key} order source=test")).collect();
     assert_eq!(read(&world, "orders", "%o %k %v %h"), orders);

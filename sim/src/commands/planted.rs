@@ -89,6 +89,13 @@ pub fn worlds_of(bug: Bug) -> Variation {
         Bug::CompactionUnsealed | Bug::ErasedWithSnapshot => {
             return Variation { encrypted: Some(true), ..of_three() };
         }
+        Bug::AheadOfItsSegment
+        | Bug::RingFreedBeforeSync
+        | Bug::RingRemovedBeforeSync
+        | Bug::TornSegmentNotRestored => {
+            return Variation { brokers: Some(1), write_ahead: Some(true), ..Variation::default() };
+        }
+        Bug::CutWhileHeld => return Variation { kind: Some(Kind::Ambushed), write_ahead: Some(true), ..of_three() },
         Bug::CompletedTwice => {
             return Variation { with: vec![FaultClass::Repeat], ..with_transactions(3, Kind::Plain) };
         }

@@ -32,6 +32,9 @@ pub struct Variation {
     /// Every world has its topics encrypted on disk, or none has.
     #[arg(long)]
     pub encrypted: Option<bool>,
+    /// In every world brokers write small batches ahead, or in none.
+    #[arg(long)]
+    pub write_ahead: Option<bool>,
     /// Nothing breaks before the end.
     #[arg(long)]
     pub calm: bool,
@@ -105,6 +108,9 @@ impl fmt::Display for Variation {
         }
         if let Some(encrypted) = self.encrypted {
             write!(f, " --encrypted {encrypted}")?;
+        }
+        if let Some(write_ahead) = self.write_ahead {
+            write!(f, " --write-ahead {write_ahead}")?;
         }
         if self.calm {
             f.write_str(" --calm")?;

@@ -11,7 +11,7 @@ use highwater_core::event::Event as CoreEvent;
 use highwater_core::group::GroupEvent;
 use highwater_core::ids::{JobId, ShardId};
 use highwater_core::metadata::OFFSETS_TOPIC;
-use highwater_core::outbox::{Halt, Job, Outbox, SyncRequest};
+use highwater_core::outbox::{Halt, Job, Outbox};
 
 use super::budget::Loss;
 use super::{Event, Inside, Phase, World};
@@ -96,6 +96,7 @@ impl World {
             Inside::Message { from, message } => self.push_input(broker, shard, Input::Shard(from, message)),
             Inside::CallsReturn => self.calls_return(broker, shard),
             Inside::SyncEnds => self.sync_ends(broker, shard),
+            Inside::RoundEnds => self.round_ends(broker, shard),
             Inside::JobEnds { job, work } => self.job_ends(broker, shard, (job, work)),
         }
     }
@@ -237,6 +238,9 @@ impl World {
         for (connection, reply) in outbox.replies.drain(..) {
             self.reply(connection, reply);
         }
+        for write in outbox.overwrites.drain(..) {
+            self.begin_round(index, shard, &write);
+        }
         for request in outbox.syncs.drain(..) {
             self.submit_sync(index, shard, &request);
         }
@@ -263,23 +267,6 @@ impl World {
         }
     }
 
-    fn submit_sync(&mut self, index: usize, shard: ShardId, request: &SyncRequest) {
-        let broker = &mut self.brokers[index];
-        self.trace.event(self.queue.now(), "sync", request.token.0);
-        let Some(process) = &mut broker.process else { return };
-        self.trace.record(|recorder| recorder.sync_begins(self.queue.now(), index, (shard, request.token)));
-        if process.shard(shard).submit(&broker.disk, request) {
-            self.begin_sync(index, shard);
-        }
-    }
-
-    fn begin_sync(&mut self, index: usize, shard: ShardId) {
-        let broker = &self.brokers[index];
-        let at = self.queue.now() + self.options.sync.pick(&mut self.process_rng) * broker.sync_slowness;
-        let life = broker.life;
-        self.queue.schedule(at, Event::Inside { broker: index, life, shard, what: Inside::SyncEnds });
-    }
-
     fn job_ends(&mut self, index: usize, shard: ShardId, (job, work): (JobId, Box<Job>)) {
         let broker = &self.brokers[index];
         if let Some(until) = broker.pace.reads_hang_until(self.queue.now()) {
@@ -287,26 +274,6 @@ impl World {
             return self.queue.schedule(until, Event::Inside { broker: index, life: broker.life, shard, what });
         }
         self.push_input(index, shard, Input::JobDone { job, output: work.run().into() });
-    }
-
-    fn sync_ends(&mut self, index: usize, shard: ShardId) {
-        let broker = &mut self.brokers[index];
-        if let Some(until) = broker.pace.hangs_until(self.queue.now()) {
-            let what = Inside::SyncEnds;
-            return self.queue.schedule(until, Event::Inside { broker: index, life: broker.life, shard, what });
-        }
-        let Some(process) = &mut broker.process else { return };
-        let lane = &mut process.shard(shard).lane;
-        let (token, scope) = lane.pop_front().expect("a sync that ends has begun");
-        let next = !lane.is_empty();
-        let result = broker.disk.complete(&scope);
-        let is_ok = result.is_ok();
-        self.trace.event(self.queue.now(), if is_ok { "synced" } else { "sync failed" }, token.0);
-        self.trace.record(|recorder| recorder.sync_ends(self.queue.now(), index, (shard, token), is_ok));
-        self.push_input(index, shard, Input::Synced { token, result });
-        if next {
-            self.begin_sync(index, shard);
-        }
     }
 
     fn core_event(&mut self, index: usize, shard: ShardId, event: &CoreEvent) {
@@ -333,6 +300,8 @@ impl World {
             CoreEvent::DiskFull { .. } => self.outcome.branch("disk found full"),
             CoreEvent::TransactionTimedOut { .. } => self.outcome.branch("transaction timed out"),
             CoreEvent::DiskHasRoom => self.outcome.branch("disk has room again"),
+            CoreEvent::WritesAhead => self.outcome.branch("ring filled"),
+            CoreEvent::Restored { .. } => self.outcome.branch("records restored from a ring"),
             CoreEvent::ConnectionClosed { .. } => self.outcome.branch("connection closed by the broker"),
             CoreEvent::ReplicaLost { partition, .. } => self.judge_loss(index, *partition),
             CoreEvent::DirectoryDoubted => self.outcome.branch("data directory doubted"),

@@ -15,6 +15,7 @@ mod echoes;
 mod faults;
 mod growth;
 mod judgement;
+mod lanes;
 mod leaks;
 mod leaving;
 mod losses;
@@ -146,6 +147,8 @@ enum Inside {
     CallsReturn,
     /// The first sync of the lane ends.
     SyncEnds,
+    /// What is written ahead is durable.
+    RoundEnds,
     /// A job ends.
     JobEnds { job: JobId, work: Box<Job> },
 }

@@ -43,6 +43,10 @@ impl Disk for Nothing {
         Err(GONE.into())
     }
 
+    fn overwrite(&mut self, _: FileId, _: u64, _: &[u8]) -> io::Result<()> {
+        Err(GONE.into())
+    }
+
     fn read_at(&self, _: FileId, _: u64, _: &mut [u8]) -> io::Result<usize> {
         Err(GONE.into())
     }

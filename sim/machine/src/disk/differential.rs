@@ -54,7 +54,8 @@ impl<A: Disk, B: Disk> Differential<A, B> {
         match self.rng.below(24) {
             0..=2 => self.open(),
             3 => self.close(),
-            4..=11 => self.append(),
+            4..=10 => self.append(),
+            11 => self.overwrite(),
             12..=14 => self.read(),
             15..=16 => self.truncate(),
             17 => self.pin(),
@@ -94,6 +95,15 @@ impl<A: Disk, B: Disk> Differential<A, B> {
         let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
         let (a, b) = (self.a.append(self.open[at].a, &parts), self.b.append(self.open[at].b, &parts));
         self.same("append", a, b);
+    }
+
+    fn overwrite(&mut self) {
+        let Some(at) = self.any_open().filter(|_| self.pinned.is_empty()) else { return };
+        let (len, mut bytes) = (self.a.len(self.open[at].a).unwrap_or(0), self.bytes());
+        let pos = self.rng.between(0, len);
+        bytes.truncate((len - pos) as usize);
+        let (a, b) = (self.a.overwrite(self.open[at].a, pos, &bytes), self.b.overwrite(self.open[at].b, pos, &bytes));
+        self.same("overwrite", a, b);
     }
 
     fn read(&mut self) {

@@ -1,7 +1,7 @@
 //! One file: its bytes as the process sees them, and what of them would survive losing power.
 //!
 //! Only the live bytes are stored whole. What is not yet durable is a list of operations that can be undone: an append
-//! is a length, a truncation keeps the bytes that it cut. The durable image is made only when power is lost.
+//! is a length, a truncation or an overwrite keeps the bytes that it took. The durable image is made only when power is lost.
 //!
 //! Invariant: undoing every unsynced operation, newest first, gives the durable bytes.
 //!
@@ -106,6 +106,8 @@ enum FileOp {
     Append { len: usize },
     /// The file lost its tail.
     Truncate { cut: Vec<u8> },
+    /// Bytes from `at` on were others.
+    Overwrite { at: usize, old: Vec<u8> },
 }
 
 /// A file and its unsynced operations.
@@ -167,6 +169,17 @@ impl FileImage {
         len as u64
     }
 
+    /// Writes over bytes that are there, also over those that have flipped.
+    pub(super) fn overwrite(&mut self, seq: u64, pos: u64, bytes: &[u8]) {
+        let (at, mut state) = (pos as usize, self.content.lock());
+        let place = at..at + bytes.len();
+        let old = state.bytes[place.clone()].to_vec();
+        state.bytes[place.clone()].copy_from_slice(bytes);
+        state.flipped.retain(|at, _| !place.contains(at));
+        drop(state);
+        self.unsynced.push_back((seq, FileOp::Overwrite { at, old }));
+    }
+
     /// Reads as a process does, or what was written there.
     pub(super) fn read_at(&self, pos: u64, out: &mut [u8], as_written: bool) -> usize {
         let state = self.content.lock();
@@ -226,7 +239,7 @@ impl FileImage {
     /// Undoes the unsynced operations.
     fn past(&self, live: Vec<u8>) -> Past {
         let mut len = live.len();
-        let mut past = Past { layers: vec![live], states: vec![(0, len)] };
+        let mut past = Past { layers: vec![live], states: vec![(0, len)], overwritten_from: len };
         for (_, op) in self.unsynced.iter().rev() {
             match op {
                 FileOp::Append { len: added } => len -= added,
@@ -234,6 +247,12 @@ impl FileImage {
                     let layer = [&past.layers[past.layers.len() - 1][..len], cut].concat();
                     len = layer.len();
                     past.layers.push(layer);
+                }
+                FileOp::Overwrite { at, old } => {
+                    let mut layer = past.layers[past.layers.len() - 1][..len].to_vec();
+                    layer[*at..][..old.len()].copy_from_slice(old);
+                    past.layers.push(layer);
+                    past.overwritten_from = past.overwritten_from.min(*at);
                 }
             }
             past.states.push((past.layers.len() - 1, len));
@@ -244,10 +263,12 @@ impl FileImage {
 }
 
 /// The durable bytes, then the bytes after each unsynced operation. Each is the beginning of a layer, since only a
-/// truncation makes bytes differ.
+/// truncation or an overwrite makes bytes differ.
 struct Past {
     layers: Vec<Vec<u8>>,
     states: Vec<(usize, usize)>,
+    /// No byte before this was written over.
+    overwritten_from: usize,
 }
 
 impl Past {
@@ -280,8 +301,8 @@ impl Past {
             false => rng.between(shortest as u64, longest as u64) as usize,
         };
         let lost_per_mille = *rng.pick(&[50, 300, 700]);
-        // The shortest state is the beginning of all the others.
-        let mut image = self.state(0)[..len.min(shortest / SECTOR * SECTOR)].to_vec();
+        let common = shortest.min(self.overwritten_from);
+        let mut image = self.state(0)[..len.min(common / SECTOR * SECTOR)].to_vec();
         while image.len() < len {
             let sector = image.len()..len.min(image.len() + SECTOR);
             let new = if rng.chance(lost_per_mille) { self.any(rng) } else { self.state(self.states.len() - 1) };

@@ -208,6 +208,26 @@ impl FileSystem {
         len
     }
 
+    pub(super) fn overwrite(&mut self, file: FileId, pos: u64, bytes: &[u8]) -> io::Result<()> {
+        self.maybe_fail()?;
+        self.write_over(self.open[&file], pos, bytes);
+        Ok(())
+    }
+
+    /// Writes over bytes of a file that need not be open. Returns what makes that durable.
+    pub(super) fn begin_overwrite(&mut self, path: &LogPath, pos: u64, bytes: &[u8]) -> SyncScope {
+        let inode = self.find(path).expect("a file that is written over is there");
+        self.write_over(inode, pos, bytes);
+        SyncScope { inodes: vec![(inode, self.seq)] }
+    }
+
+    fn write_over(&mut self, inode: InodeId, pos: u64, bytes: &[u8]) {
+        self.note(b"overwrite", bytes);
+        self.seq += 1;
+        let Some(Inode::File(image)) = self.inodes.get_mut(&inode) else { panic!("only a file is written over") };
+        image.overwrite(self.seq, pos, bytes);
+    }
+
     pub(super) fn read_at(&mut self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
         self.maybe_fail()?;
         Ok(self.file(file).read_at(pos, out, self.is_undisturbed))

@@ -25,6 +25,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use highwater_core::Disk;
 use highwater_core::disk::{DirEntry, FileSlice, LogPath, OpenMode, Pin, Space};
 use highwater_core::ids::FileId;
+use highwater_core::outbox::Overwrite;
 use highwater_core::planted::{self, Bug};
 
 pub use differential::differential;
@@ -63,6 +64,11 @@ impl SimDisk {
     /// What a sync of these files and directories will make durable if it is submitted now.
     pub fn submit(&self, files: &[Pin], directories: &[LogPath]) -> SyncScope {
         self.lock().submit(files, directories)
+    }
+
+    /// Begins a write that is durable once it is [complete](Self::complete). Until then a loss of power may tear it.
+    pub fn begin_overwrite(&self, write: &Overwrite) -> SyncScope {
+        self.lock().begin_overwrite(&write.path, write.position, &write.bytes)
     }
 
     /// A submitted sync ends.
@@ -199,6 +205,10 @@ impl Disk for SimDisk {
         self.change().append(file, parts)
     }
 
+    fn overwrite(&mut self, file: FileId, pos: u64, bytes: &[u8]) -> io::Result<()> {
+        self.change().overwrite(file, pos, bytes)
+    }
+
     fn read_at(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
         self.read().read_at(file, pos, out)
     }
@@ -295,6 +305,25 @@ mod tests {
             lost += usize::from(bytes == b"before");
         }
         assert!(lost > 10, "what came after the submission was lost {lost} times of 100");
+    }
+
+    #[test]
+    fn an_overwrite_that_is_under_way_may_be_torn_but_harms_no_other_byte() {
+        let mut seen = std::collections::BTreeSet::new();
+        for seed in 0..100 {
+            let mut disk = disk(seed);
+            disk.replace(&path("f"), &[0; 4096]).unwrap();
+            sync(&disk, &[], &[LogPath::root()]);
+            let write = |position| Overwrite { path: path("f"), position, bytes: vec![1; 1024] };
+            disk.complete(&disk.begin_overwrite(&write(0))).unwrap();
+            disk.begin_overwrite(&write(2048));
+            disk.lose_power();
+            let bytes = highwater_core::disk::read_file(&mut disk, &path("f"), 4096).unwrap().unwrap();
+            let parts: Vec<_> = bytes.chunks(1024).map(|part| (part.contains(&0), part.contains(&1))).collect();
+            assert_eq!([parts[0], parts[1], parts[3]], [(false, true), (true, false), (true, false)], "seed {seed}");
+            seen.insert(parts[2]);
+        }
+        assert_eq!(seen.len(), 3, "it is lost, whole or torn");
     }
 
     #[test]

@@ -1,0 +1,141 @@
+//! The bytes of one round.
+//!
+//! ```text
+//! round   = salt u64, number u64, needed_from u64, body length u32, CRC-32 of the body, CRC-32 of the 32 bytes before, body
+//! body    = entry*
+//! entry   = 0, path                                        the log in this directory is released
+//!         | 1, path, position u64, length u32, bytes       this segment has these bytes there
+//! path    = length u16, UTF-8
+//! ```
+//!
+//! A start looks for rounds at every block, and most blocks begin with bytes that a client chose. The salt is random, stands in the
+//! file's name, and never leaves the machine, so no client can write a record that looks like a round.
+
+use bytes::{Buf, BufMut};
+
+use crate::disk::LogPath;
+
+/// Bytes of a header.
+pub(super) const HEADER_LEN: usize = 36;
+
+const RELEASE: u8 = 0;
+const BYTES: u8 = 1;
+
+/// What stands before a round's entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Header {
+    /// Rounds are counted from 0.
+    pub number: u64,
+    /// The logs' own files hold everything that the rounds before this number did.
+    pub needed_from: u64,
+    body_len: usize,
+    body_checksum: u32,
+}
+
+/// One thing that a round says.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Entry<'a> {
+    /// What earlier entries say of the files in this directory counts no more.
+    Release(LogPath),
+    /// A segment has these bytes.
+    Bytes { segment: LogPath, position: u64, bytes: &'a [u8] },
+}
+
+/// A round that is being put together.
+pub(super) struct Draft {
+    bytes: Vec<u8>,
+    len_max: usize,
+}
+
+impl Draft {
+    /// A round without entries, which will not grow beyond `len_max` bytes.
+    pub fn new(len_max: usize) -> Self {
+        Self { bytes: vec![0; HEADER_LEN], len_max }
+    }
+
+    /// Whether it has no entry.
+    pub fn is_empty(&self) -> bool {
+        self.bytes.len() == HEADER_LEN
+    }
+
+    /// Releases a log. False if there is no room for that.
+    pub fn release(&mut self, directory: &LogPath) -> bool {
+        self.begin_entry(RELEASE, directory, 0)
+    }
+
+    /// Makes room for bytes of a segment, which the caller fills in; none if they do not fit.
+    pub fn room_for(&mut self, segment: &LogPath, position: u64, len: u32) -> Option<&mut [u8]> {
+        if !self.begin_entry(BYTES, segment, size_of::<u64>() + size_of::<u32>() + len as usize) {
+            return None;
+        }
+        self.bytes.put_u64(position);
+        self.bytes.put_u32(len);
+        let from = self.bytes.len();
+        self.bytes.resize(from + len as usize, 0);
+        Some(&mut self.bytes[from..])
+    }
+
+    fn begin_entry(&mut self, kind: u8, path: &LogPath, rest_len: usize) -> bool {
+        let path = path.as_str().as_bytes();
+        let fits = self.bytes.len() + size_of::<u8>() + size_of::<u16>() + path.len() + rest_len <= self.len_max;
+        if fits {
+            self.bytes.put_u8(kind);
+            self.bytes.put_u16(u16::try_from(path.len()).expect("a log's path is three names"));
+            self.bytes.put_slice(path);
+        }
+        fits
+    }
+
+    /// The whole round.
+    pub fn finish(mut self, salt: u64, number: u64, needed_from: u64) -> Vec<u8> {
+        let (header, body) = self.bytes.split_at_mut(HEADER_LEN);
+        let (covered, mut checksum) = header.split_at_mut(HEADER_LEN - size_of::<u32>());
+        let mut fields = &mut *covered;
+        [salt, number, needed_from].into_iter().for_each(|field| fields.put_u64(field));
+        fields.put_u32(u32::try_from(body.len()).expect("a ring is smaller than 4 GiB"));
+        fields.put_u32(crc32fast::hash(body));
+        checksum.put_u32(crc32fast::hash(covered));
+        self.bytes
+    }
+}
+
+impl Header {
+    /// The header that `round` begins with, if it is one of the ring with this salt.
+    pub fn parse(salt: u64, round: &[u8]) -> Option<Self> {
+        let (mut fields, checksum) = round.get(..HEADER_LEN)?.split_last_chunk()?;
+        let is_whole = fields.starts_with(&salt.to_be_bytes()) && crc32fast::hash(fields).to_be_bytes() == *checksum;
+        fields.advance(size_of::<u64>());
+        is_whole.then(|| Self {
+            number: fields.get_u64(),
+            needed_from: fields.get_u64(),
+            body_len: fields.get_u32() as usize,
+            body_checksum: fields.get_u32(),
+        })
+    }
+
+    /// The entries of the round that begins with this header; none if it is not whole.
+    pub fn entries<'a>(&self, round: &'a [u8]) -> Option<Vec<Entry<'a>>> {
+        let body = round[HEADER_LEN..].get(..self.body_len);
+        let mut body = body.filter(|body| crc32fast::hash(body) == self.body_checksum)?;
+        let mut entries = Vec::new();
+        while !body.is_empty() {
+            entries.push(Entry::take(&mut body)?);
+        }
+        Some(entries)
+    }
+}
+
+impl<'a> Entry<'a> {
+    fn take(body: &mut &'a [u8]) -> Option<Self> {
+        let (kind, path_len) = (body.try_get_u8().ok()?, body.try_get_u16().ok()?);
+        let path = LogPath::parse(str::from_utf8(body.split_off(..usize::from(path_len))?).ok()?)?;
+        match kind {
+            RELEASE => Some(Self::Release(path)),
+            BYTES => {
+                let (position, len) = (body.try_get_u64().ok()?, body.try_get_u32().ok()?);
+                Some(Self::Bytes { segment: path, position, bytes: body.split_off(..len as usize)? })
+            }
+            _ => None,
+        }
+    }
+}

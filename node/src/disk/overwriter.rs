@@ -1,0 +1,87 @@
+//! Writes over a file's bytes past the page cache, and returns when they are on the medium.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+use highwater_core::disk::LogPath;
+use highwater_core::outbox::Overwrite;
+use highwater_core::write_ahead::BLOCK_BYTES;
+
+use super::absolute;
+use super::waits::Waiter;
+
+const BLOCK: usize = BLOCK_BYTES as usize;
+
+/// Carries out one shard's [`Overwrite`]s, on a thread of its own.
+#[derive(Debug)]
+pub struct Overwriter {
+    root: PathBuf,
+    /// The file that was written last.
+    open: Option<(LogPath, File)>,
+    /// `O_DIRECT` takes whole blocks, from an address that is a multiple of their size.
+    blocks: Vec<u8>,
+    waiter: Waiter,
+}
+
+impl Overwriter {
+    pub(super) fn new(root: PathBuf, waiter: Waiter) -> Self {
+        Self { root, open: None, blocks: Vec::new(), waiter }
+    }
+
+    /// What [`OverwriteDurably`](super::OverwriteDurably) promises.
+    ///
+    /// # Errors
+    /// An I/O error; the state on the medium is unknown then.
+    pub fn write(&mut self, write: &Overwrite) -> io::Result<()> {
+        let _waits = self.waiter.wait();
+        let (_, file) = match &mut self.open {
+            Some(open) if open.0 == write.path => open,
+            other => other.insert((write.path.clone(), open_direct(&absolute(&self.root, &write.path))?)),
+        };
+        file.write_all_at(aligned(&mut self.blocks, &write.bytes), write.position)
+    }
+}
+
+/// A copy of `bytes` in whole blocks, within `buffer`.
+fn aligned<'a>(buffer: &'a mut Vec<u8>, bytes: &[u8]) -> &'a [u8] {
+    let len = bytes.len().next_multiple_of(BLOCK);
+    buffer.resize(buffer.len().max(len + BLOCK), 0);
+    let start = buffer.as_ptr().addr().next_multiple_of(BLOCK) - buffer.as_ptr().addr();
+    let blocks = &mut buffer[start..start + len];
+    blocks[..bytes.len()].copy_from_slice(bytes);
+    blocks[bytes.len()..].fill(0);
+    blocks
+}
+
+/// Opens a file so that every write is durable when it returns; without the page cache, where the file system can do that.
+fn open_direct(path: &Path) -> io::Result<File> {
+    let open = |flags| File::options().write(true).custom_flags(libc::O_DSYNC | flags).open(path);
+    let file = match open(libc::O_DIRECT) {
+        Err(error) if error.kind() == io::ErrorKind::InvalidInput => open(0),
+        opened => opened,
+    }?;
+    // The zeros that it was filled with would take memory, and each write would have to drop some.
+    let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
+    Ok(file)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_changes_its_own_blocks_and_no_other() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::write(root.path().join("ring"), [7; 4 * BLOCK]).unwrap();
+        let mut overwriter = Overwriter::new(root.path().to_owned(), Waiter::default());
+        for (block, bytes) in [(1, vec![1; BLOCK + 1]), (0, vec![2; 3])] {
+            let path = LogPath::root().join("ring");
+            overwriter.write(&Overwrite { path, position: block * BLOCK_BYTES, bytes }).unwrap();
+        }
+        let runs = [(2, 3), (0, BLOCK - 3), (1, BLOCK + 1), (0, BLOCK - 1), (7, BLOCK)];
+        let expected: Vec<u8> = runs.into_iter().flat_map(|(byte, len)| vec![byte; len]).collect();
+        assert!(std::fs::read(root.path().join("ring")).unwrap() == expected);
+    }
+}

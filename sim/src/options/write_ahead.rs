@@ -1,0 +1,21 @@
+//! How large the rings are in which brokers write ahead. They are small, so that they go round many times in a world's few seconds.
+
+use super::{Options, Variation};
+use crate::rng::{Concern, Stream};
+
+/// Worlds in a thousand. In the others every append is synced in its own file, as a large one always is.
+const PER_MILLE: u32 = 700;
+
+impl Options {
+    /// Gives every broker's shards rings, or none.
+    pub(super) fn with_write_ahead(mut self, seed: u64, variation: &Variation) -> Self {
+        let rng = &mut Stream::new(seed, Concern::Options, 5);
+        let is_drawn = rng.chance(PER_MILLE);
+        let writes_ahead = variation.write_ahead.unwrap_or(is_drawn);
+        for broker in &mut self.brokers {
+            let kib = if writes_ahead { *rng.pick(&[16, 32, 64, 256]) } else { 0 };
+            broker.configs.push(("log.write.ahead.bytes", (kib * 1024).to_string()));
+        }
+        self
+    }
+}

@@ -1,0 +1,76 @@
+//! The threads that wait for the medium: each shard has one for its syncs, and one for the rounds that it writes ahead.
+
+use highwater_core::Input;
+use highwater_core::ids::{ShardId, SyncToken};
+use highwater_core::outbox::{Overwrite, SyncRequest};
+
+use super::{Event, Inside, World};
+
+/// What the timeline knows a round by: no sync has this token.
+const ROUND: SyncToken = SyncToken(u64::MAX);
+
+impl World {
+    /// Puts a sync at the end of its shard's lane.
+    pub(super) fn submit_sync(&mut self, index: usize, shard: ShardId, request: &SyncRequest) {
+        let broker = &mut self.brokers[index];
+        self.trace.event(self.queue.now(), "sync", request.token.0);
+        let Some(process) = &mut broker.process else { return };
+        self.trace.record(|recorder| recorder.sync_begins(self.queue.now(), index, (shard, request.token)));
+        if process.shard(shard).submit(&broker.disk, request) {
+            self.wait_for_medium(index, shard, Inside::SyncEnds);
+        }
+    }
+
+    /// The first sync of a lane ends, unless the disk hangs.
+    pub(super) fn sync_ends(&mut self, index: usize, shard: ShardId) {
+        let broker = &mut self.brokers[index];
+        if let Some(until) = broker.pace.hangs_until(self.queue.now()) {
+            let what = Inside::SyncEnds;
+            return self.queue.schedule(until, Event::Inside { broker: index, life: broker.life, shard, what });
+        }
+        let Some(process) = &mut broker.process else { return };
+        let lane = &mut process.shard(shard).lane;
+        let (token, scope) = lane.pop_front().expect("a sync that ends has begun");
+        let next = !lane.is_empty();
+        let result = broker.disk.complete(&scope);
+        let is_ok = result.is_ok();
+        self.trace.event(self.queue.now(), if is_ok { "synced" } else { "sync failed" }, token.0);
+        self.trace.record(|recorder| recorder.sync_ends(self.queue.now(), index, (shard, token), is_ok));
+        self.push_input(index, shard, Input::Synced { token, result });
+        if next {
+            self.wait_for_medium(index, shard, Inside::SyncEnds);
+        }
+    }
+
+    /// A shard writes ahead.
+    pub(super) fn begin_round(&mut self, index: usize, shard: ShardId, write: &Overwrite) {
+        let broker = &mut self.brokers[index];
+        self.trace.event(self.queue.now(), "round", write.position);
+        let Some(process) = &mut broker.process else { return };
+        self.trace.record(|recorder| recorder.sync_begins(self.queue.now(), index, (shard, ROUND)));
+        let before = process.shard(shard).round.replace(broker.disk.begin_overwrite(write));
+        assert!(before.is_none(), "a shard writes one round at a time");
+        self.wait_for_medium(index, shard, Inside::RoundEnds);
+    }
+
+    /// That ends, unless the disk hangs.
+    pub(super) fn round_ends(&mut self, index: usize, shard: ShardId) {
+        let broker = &mut self.brokers[index];
+        if let Some(until) = broker.pace.hangs_until(self.queue.now()) {
+            let what = Inside::RoundEnds;
+            return self.queue.schedule(until, Event::Inside { broker: index, life: broker.life, shard, what });
+        }
+        let Some(process) = &mut broker.process else { return };
+        let result = broker.disk.complete(&process.shard(shard).round.take().expect("a round that ends has begun"));
+        let is_ok = result.is_ok();
+        self.trace.event(self.queue.now(), if is_ok { "written ahead" } else { "round failed" }, shard.0.into());
+        self.trace.record(|recorder| recorder.sync_ends(self.queue.now(), index, (shard, ROUND), is_ok));
+        self.push_input(index, shard, Input::Overwritten(result));
+    }
+
+    fn wait_for_medium(&mut self, index: usize, shard: ShardId, what: Inside) {
+        let broker = &self.brokers[index];
+        let at = self.queue.now() + self.options.sync.pick(&mut self.process_rng) * broker.sync_slowness;
+        self.queue.schedule(at, Event::Inside { broker: index, life: broker.life, shard, what });
+    }
+}
