@@ -214,6 +214,17 @@ pub enum Event {
     },
     /// There is room again.
     DiskHasRoom,
+    /// A client's request took longer than `request.slow.ms`.
+    SlowRequest {
+        /// What it asked.
+        api: highwater_wire::ApiKey,
+        /// What the client calls itself.
+        client_id: String,
+        /// How long it took.
+        took: std::time::Duration,
+        /// Where the time went, if it wrote records.
+        parts: Option<crate::measure::Parts>,
+    },
     /// A shard's ring is filled: from now on one write makes small appends to all of its logs durable.
     WritesAhead,
     /// Segments had lost records with the page cache, and have got them back from what was written ahead.

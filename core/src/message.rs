@@ -241,6 +241,10 @@ pub struct Produced {
     pub log_append_time: Option<WallMs>,
     /// The first offset that can be read.
     pub log_start_offset: Offset,
+    /// When its partition's shard took it.
+    pub taken_at: Instant,
+    /// When the leader's own copy counted; when it was taken, if its answer did not wait for that.
+    pub counted_at: Instant,
 }
 
 /// A refused batch.

@@ -17,8 +17,8 @@ use crate::client::Effect;
 use crate::disk::{FileSlice, LogPath, Pin};
 use crate::event::Event;
 use crate::gateway::LoginRefusal;
-use crate::gauge::Gauge;
 use crate::ids::{ConnectionId, JobId, ShardId, SyncToken};
+use crate::measure::Measures;
 use crate::message::ShardMessage;
 use crate::replicated::{Replay, ReplayError};
 use crate::time::{Instant, Now, Reason};
@@ -68,7 +68,7 @@ pub enum Input {
     },
     /// The time of `poll_timeout` has come.
     Timeout,
-    /// The driver wants [`Outbox::gauges`]. Nothing else comes of it.
+    /// The driver wants [`Outbox::measures`]. Nothing else comes of it.
     Measure,
     /// For so long the disk has kept a thread of this process waiting, in one call; for no time, once it answers again. Only the
     /// controller's shard is told, several times in a session of a broker.
@@ -134,8 +134,8 @@ pub struct Outbox {
     pub halt: Option<Halt>,
     /// What people and metrics may want to know.
     pub events: Vec<Event>,
-    /// The answer to [`Input::Measure`].
-    pub gauges: Vec<(Gauge, usize)>,
+    /// One answer for each [`Input::Measure`].
+    pub measures: Vec<Measures>,
 }
 
 impl Outbox {
@@ -155,7 +155,7 @@ impl Outbox {
             && self.flow.is_empty()
             && self.halt.is_none()
             && self.events.is_empty()
-            && self.gauges.is_empty()
+            && self.measures.is_empty()
     }
 }
 

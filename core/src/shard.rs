@@ -240,7 +240,9 @@ impl<D: Disk> Machine for Shard<D> {
                 self.partitions.handle_timeout(now, out);
             }
             Input::Measure => {
-                return out.gauges.extend(self.gateway.gauges().into_iter().chain(self.partitions.gauges()));
+                let mut measures = self.partitions.measures();
+                self.gateway.measure(&mut measures);
+                return out.measures.push(measures);
             }
             Input::Stop => {
                 self.gateway.handle_stop(now, out);

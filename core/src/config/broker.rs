@@ -1,6 +1,7 @@
 //! A broker's own configuration, as it was started.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -123,6 +124,10 @@ pub struct BrokerConfig {
     pub log_retention_check_interval: Duration,
     /// `log.write.ahead.bytes`.
     pub log_write_ahead_bytes: u64,
+    /// `metrics.listener`; none if there is to be none.
+    pub metrics_listener: Option<SocketAddr>,
+    /// `request.slow.ms`.
+    pub request_slow: Duration,
     /// The keys that begin with `offsets.topic`.
     pub offsets_topic: CoordinatorTopicConfig,
     /// Those that begin with `transaction.state.log`.
@@ -281,6 +286,8 @@ impl BrokerConfig {
             queued_max_unsynced_bytes: read.integer("queued.max.unsynced.bytes"),
             log_retention_check_interval: Duration::from_millis(read.integer("log.retention.check.interval.ms")),
             log_write_ahead_bytes: read.integer("log.write.ahead.bytes"),
+            metrics_listener: read.text("metrics.listener").parse().ok(),
+            request_slow: Duration::from_millis(read.integer("request.slow.ms")),
             offsets_topic: coordinator_topic(&read, "offsets.topic"),
             transactions_topic: coordinator_topic(&read, "transaction.state.log"),
             transactions: TransactionConfig {

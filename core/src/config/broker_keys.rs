@@ -579,6 +579,15 @@ pub const BROKER_KEYS: &[Key] = &[
         "The default of the topics' max.message.bytes.",
     ),
     Key::new(
+        "metrics.listener",
+        Kind::String,
+        Some("127.0.0.1:9404"),
+        Check::With(metrics_listener),
+        "Highwater's own: the IP address and port at which /metrics, /ready and /health are served, to anybody who reaches it; \
+         empty for nowhere. If the default is taken, the broker runs without.",
+    )
+    .read_only(),
+    Key::new(
         "min.insync.replicas",
         Kind::Int,
         Some("1"),
@@ -746,6 +755,15 @@ pub const BROKER_KEYS: &[Key] = &[
     )
     .read_only(),
     Key::new(
+        "request.slow.ms",
+        Kind::Int,
+        Some("1000"),
+        Check::AtLeast(1),
+        "Highwater's own: a client's request that takes longer is logged, with where its time went. Fetches and rebalances, which \
+         wait on purpose, are not.",
+    )
+    .read_only(),
+    Key::new(
         "security.inter.broker.protocol",
         Kind::String,
         Some("PLAINTEXT"),
@@ -836,6 +854,15 @@ pub(super) fn acted_on() -> impl Iterator<Item = &'static Key> {
 
 fn positive(text: &str) -> Result<(), String> {
     if text.parse().is_ok_and(|number: f64| number > 0.0) { Ok(()) } else { Err("must be greater than 0".into()) }
+}
+
+fn metrics_listener(text: &str) -> Result<(), String> {
+    let is_valid = text.is_empty() || text.parse::<std::net::SocketAddr>().is_ok();
+    if is_valid {
+        Ok(())
+    } else {
+        Err("is not an IP address with a port, such as 127.0.0.1:9404 or [::]:9404".to_owned())
+    }
 }
 
 fn cluster_id(text: &str) -> Result<(), String> {

@@ -30,10 +30,10 @@ use crate::config::BrokerConfig;
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::{Disk, LogPath, Pin};
 use crate::event::Event;
-use crate::gauge::Gauge;
 use crate::ids::{BootId, Incarnation, Offset, RaftId, ShardId, SyncToken};
 use crate::limits::RESERVE_INTERVAL;
 use crate::log::{RecoveryPoints, RecoveryPointsError};
+use crate::measure::{Gauge, Measures};
 use crate::message::{QuorumRequest, ShardMessage};
 use crate::metadata::record::Id;
 use crate::metadata::{Image, METADATA_PARTITION, METADATA_TOPIC};
@@ -558,7 +558,8 @@ impl<D: Disk> Machine for ControllerShard<D> {
             }
             Input::Measure => {
                 let leads = self.host.quorum().leading_term().is_some();
-                return out.gauges.push((Gauge::ActiveController, leads.into()));
+                let gauges = [(Gauge::ActiveController, leads.into())].into();
+                return out.measures.push(Measures { gauges, image: self.image().cloned(), ..Measures::default() });
             }
             Input::Leave => {
                 self.cluster.leave(now, &self.host);

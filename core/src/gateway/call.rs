@@ -19,11 +19,12 @@ use crate::disk::FileSlice;
 use crate::event::AccessEvent;
 use crate::group::{Client, GroupAsk, GroupCall};
 use crate::ids::{ConnectionId, PartitionId, ShardId, Ticket};
+use crate::measure::Parts;
 use crate::message::{PartitionRequest, QuorumRequest, ShardMessage};
 use crate::metadata::Image;
 use crate::outbox::{CloseReason, Outbox, Part, Reply};
 use crate::replicated::Asker;
-use crate::time::Now;
+use crate::time::{Instant, Now};
 use crate::txn::TxnCall;
 
 /// Names a request in progress within its gateway.
@@ -54,11 +55,15 @@ pub(super) struct Caller {
     pub(super) refusals: RefCell<Vec<AccessEvent>>,
     /// How long it must pause for the partitions that it has made or deleted.
     pub(super) pause: Cell<Duration>,
+    /// When the gateway got its request.
+    pub(super) began: Instant,
+    /// Where the time went since, if the request wrote records.
+    pub(super) parts: Cell<Option<Parts>>,
 }
 
 impl Caller {
     /// The gateway's own shard, which asks in the newest version.
-    pub(super) fn own(api: ApiKey) -> Self {
+    pub(super) fn own(now: Instant, api: ApiKey) -> Self {
         Self {
             api,
             version: *api.versions().end(),
@@ -72,6 +77,8 @@ impl Caller {
             is_behind: false,
             refusals: RefCell::default(),
             pause: Cell::default(),
+            began: now,
+            parts: Cell::default(),
         }
     }
 

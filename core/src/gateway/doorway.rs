@@ -109,6 +109,8 @@ impl Gateway {
             is_behind: connection.is_waiting(),
             refusals: RefCell::default(),
             pause: Cell::default(),
+            began: now.mono,
+            parts: Cell::default(),
         };
         let sender = Sender::Connection(id, connection.begin(frame.len(), out));
         self.bytes_in_progress += frame.len();

@@ -33,6 +33,7 @@ mod producer_ids;
 mod repeated;
 mod rights;
 mod throttle;
+mod timing;
 mod topics;
 mod transactions;
 mod work;
@@ -50,9 +51,9 @@ pub use throttle::QuotaUse;
 use crate::config::BrokerConfig;
 use crate::controller::ControllerResponse;
 use crate::event::Event;
-use crate::gauge::Gauge;
 use crate::group::GroupResponse;
 use crate::ids::{ConnectionId, ShardId, Ticket};
+use crate::measure::{Gauge, RequestTimes};
 use crate::message::PartitionResponse;
 use crate::metadata::Image;
 use crate::outbox::{CloseReason, ConnectionInput, Outbox};
@@ -82,6 +83,7 @@ pub struct Gateway {
     producer_ids: ProducerIds,
     logins: Logins,
     throttle: Throttle,
+    requests: RequestTimes,
     /// Bytes of all unanswered requests.
     bytes_in_progress: usize,
     /// Connections that are not read until that is less.
@@ -125,6 +127,7 @@ impl Gateway {
             producer_ids: ProducerIds::default(),
             logins: Logins::new(seed),
             throttle: Throttle::new(shard, shards),
+            requests: RequestTimes::default(),
             bytes_in_progress: 0,
             held: BTreeSet::new(),
             own_answers: Vec::new(),
@@ -155,7 +158,7 @@ impl Gateway {
 
     /// Serves a request of the shard itself as it would another broker's. The answer comes out of [`Self::take_own_answer`].
     pub fn handle_own(&mut self, now: Now, ticket: Ticket, request: AnyRequest, out: &mut Outbox) {
-        self.begin(now, Sender::Shard(ticket), Caller::own(request.key()), request, out);
+        self.begin(now, Sender::Shard(ticket), Caller::own(now.mono, request.key()), request, out);
     }
 
     /// An answer to such a request.
@@ -239,7 +242,7 @@ impl Gateway {
     }
 
     /// Its state in numbers.
-    pub fn gauges(&self) -> [(Gauge, usize); 2] {
+    fn gauges(&self) -> [(Gauge, usize); 2] {
         [(Gauge::Connections, self.connections.len()), (Gauge::RequestBytesInProgress, self.bytes_in_progress)]
     }
 
@@ -326,6 +329,7 @@ impl Gateway {
             }
         };
         report_refusals(caller, out);
+        self.note_time(now.mono, caller, out);
         if self.image.access().has_quotas() {
             self.charge(now.mono, id, caller, &mut outcome, out);
         }

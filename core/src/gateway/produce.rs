@@ -20,6 +20,7 @@ use super::topics::TopicRef;
 use crate::ids::{PartitionId, Ticket};
 use crate::limits;
 use crate::log::RecordError;
+use crate::measure::Parts;
 use crate::message::{Acks, InTransaction, PartitionRequest, ProduceOutcome, ProduceRefusal};
 use crate::metadata::Topic;
 use crate::outbox::CloseReason;
@@ -102,6 +103,7 @@ impl ProduceCall {
     /// nothing else can tell the client.
     pub(super) fn end(self, context: &Context<'_>) -> Outcome {
         let mut outcomes = self.gather.finish().into_iter();
+        context.caller.parts.set(parts(context, outcomes.as_slice()));
         if self.acks == Acks::None {
             let refused = outcomes.find_map(Result::err);
             return refused.map_or(Outcome::Silent, |refusal| {
@@ -130,6 +132,14 @@ impl ProduceCall {
         let node_endpoints = endpoints.map(|(node_id, host, port, rack)| NodeEndpoint { node_id, host, port, rack });
         ProduceResponse { responses, node_endpoints: node_endpoints.collect(), ..Default::default() }.into()
     }
+}
+
+/// Where the time of a request went that ends now; none if it wrote nothing.
+fn parts(context: &Context<'_>, outcomes: &[ProduceOutcome]) -> Option<Parts> {
+    let taken_at = outcomes.iter().flatten().map(|produced| produced.taken_at).max()?;
+    let counted_at = outcomes.iter().flatten().map(|produced| produced.counted_at).max()?;
+    let (began, now) = (context.caller.began, context.now.mono);
+    Some(Parts { queue: taken_at - began, sync: counted_at - taken_at, replication: now - counted_at })
 }
 
 /// How long the client lets a request wait.

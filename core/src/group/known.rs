@@ -6,7 +6,8 @@ use std::sync::Arc;
 use rpds::RedBlackTreeMapSync as Map;
 
 use super::machine::Group;
-use super::{GroupCall, GroupId, GroupResponse, consumer, groups, offsets};
+use super::{GroupCall, GroupId, GroupResponse, Standing, consumer, groups, offsets};
+use crate::ids::{Offset, PartitionId};
 use crate::metadata::Image;
 
 /// The groups that a coordinator knows, by what is committed.
@@ -45,6 +46,18 @@ impl KnownGroups {
             | GroupCall::OffsetDelete(_)
             | GroupCall::DeleteGroups(_)
             | GroupCall::ConsumerGroupHeartbeat { .. } => return None,
+        })
+    }
+
+    /// How each group stands, where it has ever had members.
+    pub fn standings(&self) -> impl Iterator<Item = (&str, Standing)> {
+        self.groups.iter().filter_map(|(id, group)| Some((&**id, group.standing()?)))
+    }
+
+    /// The next offset that each group will read in each partition.
+    pub fn offsets(&self) -> impl Iterator<Item = (&str, PartitionId, Offset)> {
+        self.groups.iter().flat_map(|(id, group)| {
+            group.offsets.positions(&self.image).map(move |(partition, offset)| (&**id, partition, offset))
         })
     }
 

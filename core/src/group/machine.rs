@@ -95,7 +95,7 @@ impl Group {
     }
 
     /// Where it is; nowhere if it never had members.
-    fn standing(&self) -> Option<Standing> {
+    pub fn standing(&self) -> Option<Standing> {
         if let Some(consumer) = &self.consumer {
             let (state, members) = (consumer.state().name(), consumer.member_count());
             return Some(Standing { protocol: "consumer", state, generation: consumer.epoch, members });

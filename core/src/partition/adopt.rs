@@ -33,6 +33,7 @@ impl<D: Disk> Partitions<D> {
         let stays = |id: &PartitionId| image.partition(*id).is_some() && planted::is(Bug::MovedReplicaKept);
         let gone = self.hosted().into_iter().filter(|id| !assigned.contains_key(id) && !stays(id)).collect::<Vec<_>>();
         gone.into_iter().for_each(|id| self.remove(id, out));
+        self.traffic.retain(|topic, _| image.topic_by_id(*topic).is_some());
         self.unopened.retain(|id, _| assigned.contains_key(id));
         if self.readiness == Readiness::Waiting
             && let Err(halt) = self.tidy_directories(&assigned, out)

@@ -20,6 +20,7 @@ use crate::disk::{Disk, is_refusal};
 use crate::event::Event;
 use crate::ids::{PartitionId, SyncToken};
 use crate::limits::{SETTLED_FILE_BYTES, SETTLED_LOG_BYTES, SETTLED_PORTION_BYTES, WRITE_AHEAD_TAIL_BYTES_MAX};
+use crate::measure::Histogram;
 use crate::outbox::{Outbox, SyncRequest};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now, Reason};
@@ -38,6 +39,10 @@ pub(super) struct Ahead {
     /// How many bytes each log has written ahead since it was last given to a sync for that.
     gathered: BTreeMap<PartitionId, u64>,
     settling: Option<Settling>,
+    /// When the last round was asked for.
+    asked_at: Instant,
+    /// How long rounds have taken.
+    pub(super) times: Histogram,
 }
 
 struct Settling {
@@ -92,6 +97,7 @@ impl<D: Disk> Partitions<D> {
         if let Err(error) = result {
             return self.halt_unsure("cannot write to", DIRECTORY, error, out);
         }
+        self.ahead.times.note(now.mono - self.ahead.asked_at);
         let ring = self.ahead.ring.as_mut().expect("a round ends in its ring");
         for (id, tail) in ring.end_round() {
             let Some(replica) = self.replicas.get_mut(id) else { continue };
@@ -126,9 +132,10 @@ impl<D: Disk> Partitions<D> {
     }
 
     /// Asks for a round, if one is due, and leaves to the next sync what does not fit.
-    pub(super) fn maybe_submit_round(&mut self, out: &mut Outbox) {
+    pub(super) fn maybe_submit_round(&mut self, now: Instant, out: &mut Outbox) {
         let is_due = self.ahead.poll_timeout().is_some() && out.halt.is_none();
         let Some(ring) = self.ahead.ring.as_mut().filter(|_| is_due) else { return };
+        self.ahead.asked_at = now;
         let mut tails = Vec::new();
         for id in std::mem::take(&mut self.ahead.appended) {
             match self.replicas.get_mut(id).and_then(|replica| replica.log.tail()) {

@@ -194,6 +194,8 @@ impl<D: Disk> Partitions<D> {
                     if let Some(leader) = self.replicas.leaders.get_mut(&target.partition) {
                         leader.roll_calls.note_told(reader.broker);
                     }
+                } else if outcome.bytes() > 0 {
+                    self.traffic.entry(target.partition.topic).or_default().bytes_out += outcome.bytes();
                 }
                 outcome
             }

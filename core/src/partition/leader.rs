@@ -49,6 +49,8 @@ pub(super) struct Leader {
     lag_max: Duration,
     /// Where the log ended when this epoch began.
     epoch_start: Offset,
+    /// How far the own copy counted when progress was last noted.
+    counted_before: Offset,
     followers: Followers,
     pending: Pending,
     waiting_for_watermark: BTreeMap<Offset, Vec<Parked>>,
@@ -79,6 +81,7 @@ impl Leader {
     pub(super) fn new(replica: Replica, me: BrokerId, lag_max: Duration, now: Instant) -> Self {
         let mut leader = Self {
             epoch_start: replica.log.end_offset(),
+            counted_before: replica.counted(),
             replica,
             me,
             lag_max,
@@ -159,7 +162,7 @@ impl Leader {
         let epoch = self.state().leader_epoch;
         let appended = self.replica.log.append_as_leader(disk, codecs, epoch, batch, now)?;
         self.replica.bytes_since_checkpoint += batch.len() as u64;
-        Ok(self.accept(appended, acks, caller))
+        Ok(self.accept(now.mono, appended, acks, caller))
     }
 
     /// Appends the end of a transaction, and parks its answer until it is replicated.
@@ -174,11 +177,17 @@ impl Leader {
             return Err(AppendRefusal::NotEnoughReplicas);
         }
         let appended = self.replica.log.append_marker(disk, self.state().leader_epoch, end, now)?;
-        Ok(self.accept(appended, Acks::All, caller))
+        Ok(self.accept(now.mono, appended, Acks::All, caller))
     }
 
-    fn accept(&mut self, appended: Appended, acks: Acks, (produce, index): (ProduceId, usize)) -> Acceptance {
-        let parked = Parked { produce, index, produced: produced(&appended) };
+    fn accept(
+        &mut self,
+        now: Instant,
+        appended: Appended,
+        acks: Acks,
+        (produce, index): (ProduceId, usize),
+    ) -> Acceptance {
+        let parked = Parked { produce, index, produced: produced(now, &appended) };
         let is_parked = !(appended.duplicate && planted::is(Bug::DuplicateAnsweredAtOnce))
             && self.maybe_park(acks, appended.last_offset.advanced(1), parked);
         Acceptance { answer: (!is_parked).then_some(parked.produced), rolled: appended.rolled }
@@ -222,9 +231,22 @@ impl Leader {
     pub(super) fn handle_progress(&mut self, now: Instant) -> Vec<Parked> {
         self.advance_high_watermark(now);
         let counted = self.replica.counted();
+        self.note_counted(now, counted);
         let mut released = release(&mut self.waiting_for_own_copy, counted);
         released.append(&mut release(&mut self.waiting_for_watermark, self.replica.high_watermark));
         released
+    }
+
+    /// Tells the batches that wait when the own copy of them has come to count.
+    fn note_counted(&mut self, now: Instant, counted: Offset) {
+        let before = std::mem::replace(&mut self.counted_before, counted);
+        if before >= counted {
+            return;
+        }
+        for queue in [&mut self.waiting_for_own_copy, &mut self.waiting_for_watermark] {
+            let newly = queue.range_mut(before.advanced(1)..=counted).flat_map(|(_, parked)| parked);
+            newly.for_each(|parked| parked.produced.counted_at = now);
+        }
     }
 
     /// Moves the high watermark to the lowest position that every replica which counts has reached.
@@ -480,11 +502,13 @@ fn others(state: &PartitionState, me: BrokerId) -> impl Iterator<Item = (BrokerI
     others.into_iter()
 }
 
-fn produced(appended: &Appended) -> Produced {
+fn produced(now: Instant, appended: &Appended) -> Produced {
     Produced {
         base_offset: appended.base_offset,
         log_append_time: appended.log_append_time.map(WallMs),
         log_start_offset: appended.log_start_offset,
+        taken_at: now,
+        counted_at: now,
     }
 }
 

@@ -1,15 +1,15 @@
-//! What a driver may look at: simulators compare the copies of a partition across brokers.
+//! What a driver may look at: metrics, and the copies of a partition, which simulators compare across brokers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::Partitions;
 use super::leader::Leader;
-use super::replica::PartitionState;
+use super::replica::{PartitionState, Replica};
 use crate::disk::Disk;
-use crate::gauge::Gauge;
 use crate::ids::{BrokerId, Offset, PartitionId};
 use crate::log::Log;
+use crate::measure::{Gauge, LogMeasures, Measures};
 use crate::metadata::Image;
 
 /// One copy of a partition.
@@ -36,8 +36,32 @@ impl<D: Disk> Partitions<D> {
         self.image.as_ref()
     }
 
-    /// Their state in numbers.
-    pub fn gauges(&self) -> [(Gauge, usize); 4] {
+    /// Their part of what a shard tells of itself.
+    pub fn measures(&self) -> Measures {
+        let log = |(partition, replica): (PartitionId, &Replica)| LogMeasures {
+            partition,
+            start: replica.log.start_offset(),
+            end: replica.log.end_offset(),
+            high_watermark: self
+                .replicas
+                .leaders
+                .get(&partition)
+                .filter(|it| it.is_caught_up())
+                .map(Leader::high_watermark),
+            bytes: replica.log.size_bytes(),
+        };
+        Measures {
+            gauges: self.gauges().into(),
+            syncs: self.replicas.lane.times.clone(),
+            rounds: self.ahead.times.clone(),
+            traffic: self.traffic.clone(),
+            logs: self.replicas.iter().map(log).collect(),
+            groups: self.coordinators.known_groups(),
+            ..Measures::default()
+        }
+    }
+
+    pub(super) fn gauges(&self) -> [(Gauge, usize); 4] {
         let led = || self.replicas.leaders.values().map(Leader::state);
         [
             (Gauge::Replicas, led().len() + self.replicas.followers.len()),

@@ -58,9 +58,10 @@ use crate::disk::reserve::DiskWithReserve;
 use crate::disk::{Disk, LogPath, is_refusal};
 use crate::event::Event;
 use crate::group::GroupCoordinator;
-use crate::ids::{BrokerId, JobId, Offset, PartitionId, ShardId, SyncToken, Ticket};
+use crate::ids::{BrokerId, JobId, Offset, PartitionId, ShardId, SyncToken, Ticket, TopicId};
 use crate::limits;
 use crate::log::{RecoveryPoints, RemovedSegment, TimestampAndOffset};
+use crate::measure::Traffic;
 use crate::message::{ListOffsetsTarget, PartitionRequest, PartitionResponse, ShardMessage};
 use crate::metadata::Image;
 use crate::outbox::{Halt, JobOutput, Outbox};
@@ -134,6 +135,7 @@ pub struct Partitions<D: Disk> {
     cleaner: Cleaner,
     clocks: Clocks,
     throttles: Throttles,
+    traffic: BTreeMap<TopicId, Traffic>,
     readiness: Readiness,
     retention_due: Instant,
     checkpoint_due: Instant,
@@ -218,6 +220,7 @@ impl<D: Disk> Partitions<D> {
             serials: Secret::Serials.stream(seed),
             jobs: JobIds::default(),
             throttles: Throttles::default(),
+            traffic: BTreeMap::new(),
             codecs: Codecs::default(),
             cleaner: Cleaner::new(config.cleaner, now.mono),
             clocks: Clocks::new(now.mono),
@@ -280,7 +283,7 @@ impl<D: Disk> Partitions<D> {
         if let Err(error) = result {
             return self.halt_unsure("cannot sync", "the data directory", error, out);
         }
-        let done = self.replicas.lane.complete(token);
+        let done = self.replicas.lane.complete(now.mono, token);
         for (id, offset) in done.reached {
             let Some(replica) = self.replicas.get_mut(id) else { continue };
             let before = replica.log.settled_offset();
@@ -407,7 +410,7 @@ impl<D: Disk> Partitions<D> {
         if let Some(reserve) = self.replicas.disk.take_dirty() {
             self.replicas.lane.mark_directory(reserve);
         }
-        self.maybe_submit_round(out);
+        self.maybe_submit_round(now.mono, out);
         if self.replicas.lane.due().is_some_and(|due| due <= now.mono) {
             self.submit_sync(now, out);
         }

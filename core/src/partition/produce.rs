@@ -113,8 +113,16 @@ impl<D: Disk> Partitions<D> {
             // After a failed write the log's tail is unknown: nothing may follow it.
             return Some(Err(ErrorCode::KafkaStorageError.into()));
         }
-        let codecs = &mut self.codecs;
+        let (codecs, end) = (&mut self.codecs, leader.replica.log.end_offset());
         let accepted = self.replicas.disk.growing(|disk| leader.append(disk, codecs, batch, acks, waiter, now));
+        let traffic = self.traffic.entry(id.topic).or_default();
+        match leader.replica.log.end_offset().0 - end.0 {
+            0 => traffic.refused += u64::from(accepted.is_err()),
+            records => {
+                traffic.records_in += records.unsigned_abs();
+                traffic.bytes_in += batch.len() as u64;
+            }
+        }
         let mut outcome = self.finish_append(now, id, batch.len(), accepted, out);
         if let Some(Err(refusal)) = &mut outcome
             && let Some(leader) = self.replicas.leaders.get_mut(&id)

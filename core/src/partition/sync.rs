@@ -19,6 +19,7 @@ use crate::disk::LogPath;
 use crate::disk::Pin;
 use crate::ids::{Offset, PartitionId, SyncToken};
 use crate::limits::{SYNC_BULK_BYTES, SYNC_GATHERED_BYTES_MAX, SYNC_INTERVAL_UNDER_BULK};
+use crate::measure::Histogram;
 use crate::outbox::SyncRequest;
 use crate::time::Instant;
 
@@ -39,6 +40,8 @@ pub(super) struct SyncLane {
     /// Whether something waits for the next sync that bytes to come would not wait with: a follower fetches no more
     /// before its last bytes are durable.
     is_awaited: bool,
+    /// How long syncs have taken.
+    pub(super) times: Histogram,
 }
 
 /// A sync that was asked for.
@@ -130,9 +133,10 @@ impl SyncLane {
     }
 
     /// Takes the sync that has ended.
-    pub(super) fn complete(&mut self, token: SyncToken) -> InFlight {
+    pub(super) fn complete(&mut self, now: Instant, token: SyncToken) -> InFlight {
         let in_flight = self.in_flight.take().expect("a sync ends after it was asked for");
         assert_eq!(in_flight.token, token, "syncs end in order");
+        self.times.note(now - self.asked_at);
         self.is_bulk = self.bytes >= SYNC_BULK_BYTES;
         in_flight
     }
@@ -157,7 +161,7 @@ mod tests {
             lane.mark_appended(PARTITION, bytes);
         }
         assert_eq!(lane.due(), None, "one sync at a time");
-        lane.complete(SyncToken(0));
+        lane.complete(asked_at, SyncToken(0));
         lane
     }
 
@@ -180,7 +184,7 @@ mod tests {
     fn bulk_ends_with_a_sync_during_which_little_came() {
         let mut lane = lane(Instant(0), SYNC_BULK_BYTES);
         submit(&mut lane, Instant(SYNC_ENDS));
-        lane.complete(SyncToken(1));
+        lane.complete(Instant(SYNC_ENDS), SyncToken(1));
         lane.mark_appended(PARTITION, SYNC_BULK_BYTES);
         assert_eq!(lane.due(), Some(Instant(0)));
     }

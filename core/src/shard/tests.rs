@@ -45,6 +45,7 @@ mod rights;
 mod secured;
 mod tokens;
 mod transactions;
+mod write_ahead;
 
 const CLIENT: ConnectionId = ConnectionId(1);
 const SHARD: ShardId = ShardId(1);
@@ -83,7 +84,9 @@ impl World {
 
     /// A broker that was started with this configuration.
     fn with(disk: MemoryDisk, pairs: &[(&str, &str)]) -> Self {
-        let pairs = [("log.write.ahead.bytes", "0")].iter().chain(pairs).map(|(key, value)| (*key, *value, "the test"));
+        let no_ring =
+            [("log.write.ahead.bytes", "0")].into_iter().filter(|(key, _)| pairs.iter().all(|pair| pair.0 != *key));
+        let pairs = no_ring.chain(pairs.iter().copied()).map(|(key, value)| (key, value, "the test"));
         let config = Arc::new(BrokerConfig::from_pairs(pairs).unwrap());
         let now = Now { mono: Instant(1), wall: WallMs(1_000_000) };
         Self {

@@ -66,6 +66,7 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Told> {
         }
         CoreEvent::DiskFull { partition, .. } => note("notices that the disk is full".to_owned(), of(*partition)),
         CoreEvent::DiskHasRoom => note("notices that the disk has room again".to_owned(), None),
+        CoreEvent::SlowRequest { api, took, .. } => note(format!("answers a {} after {took:?}", api.name()), None),
         CoreEvent::WritesAhead => note("writes ahead from now on".to_owned(), None),
         CoreEvent::Restored { bytes } => note(format!("restores {bytes} bytes that it had written ahead"), None),
         CoreEvent::OldDirectoryRemoved { path } => note(format!("removes {path}, which has left it"), None),

@@ -326,7 +326,7 @@ impl World {
                 self.outcome.branch("master key changed")
             }
             CoreEvent::KeysErased { offset } => self.judge_erasure(index, *offset),
-            CoreEvent::Controller(_) | CoreEvent::Access(_) => {}
+            CoreEvent::Controller(_) | CoreEvent::Access(_) | CoreEvent::SlowRequest { .. } => {}
             CoreEvent::DiskHangs { .. } => self.outcome.branch("disk found hanging"),
             CoreEvent::DiskAnswers => self.outcome.branch("disk answers again"),
             CoreEvent::PeerUnreachable { .. } => self.outcome.branch("peer unreachable"),

@@ -3,7 +3,7 @@
 //! Property:
 //! * **NoConnectionLeaks**: a shard that has heard all news keeps no more connections than the network has to it.
 
-use highwater_core::gauge::Gauge;
+use highwater_core::measure::Gauge;
 use highwater_core::{Input, Outbox};
 
 use super::World;
@@ -19,9 +19,9 @@ impl World {
                 let (hosted, mut out) = (process.shard(shard), Outbox::default());
                 hosted.machine.handle(now, Input::Measure, &mut out);
                 let open = accepted.iter().filter(|by| **by == (broker.life, shard)).count();
-                let leaks = out.gauges.iter().any(|&(gauge, kept)| gauge == Gauge::Connections && kept > open);
-                self.oracle.require(!leaks || !hosted.inbox.is_empty(), "NoConnectionLeaks", || {
-                    format!("shard {shard} of broker {} has {open} connections: {:?}", index + 1, out.gauges)
+                let kept = out.measures[0].gauges.get(&Gauge::Connections).copied().unwrap_or(0);
+                self.oracle.require(kept <= open || !hosted.inbox.is_empty(), "NoConnectionLeaks", || {
+                    format!("shard {shard} of broker {} has {open} connections, and keeps {kept}", index + 1)
                 });
             }
         }

@@ -22,7 +22,7 @@ pub(super) use sweep::{adopt, decide_sweep};
 use super::draft::Draft;
 use super::machine::Group;
 use super::{GroupEvent, GroupId};
-use crate::ids::TopicId;
+use crate::ids::{Offset, PartitionId, TopicId};
 use crate::metadata::Image;
 use crate::planted::{self, Bug};
 use crate::time::WallMs;
@@ -89,6 +89,15 @@ impl Offsets {
         } else {
             self.0.insert_mut(topic.into(), partitions);
         }
+    }
+
+    /// The next offset to read, in each partition that there still is.
+    pub fn positions(&self, image: &Image) -> impl Iterator<Item = (PartitionId, Offset)> {
+        let current =
+            self.iter().filter(|(topic, _, committed)| committed.offset >= 0 && committed.is_current(topic, image));
+        current.filter_map(|(topic, index, committed)| {
+            Some((image.partition_named((topic, index))?.0, Offset(committed.offset)))
+        })
     }
 
     fn get(&self, topic: &str, partition: i32) -> Option<&Committed> {

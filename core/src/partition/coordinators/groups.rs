@@ -58,6 +58,12 @@ impl<D: Disk> Partitions<D> {
 }
 
 impl AllCoordinators {
+    /// The groups of every coordinator that has read its log.
+    pub(in crate::partition) fn known_groups(&self) -> Vec<KnownGroups> {
+        let live = self.groups.by_partition.values().filter(|hosting| hosting.is_live());
+        live.filter_map(|hosting| hosting.hosted.view().cloned()).collect()
+    }
+
     /// Whether a marker in this partition would pass its coordinator by.
     pub(in crate::partition) fn is_loading_groups(&self, id: PartitionId) -> bool {
         self.groups.by_partition.get(&id).is_some_and(|hosting| !hosting.is_live())

@@ -1,0 +1,182 @@
+//! What a shard can tell of its state and of its work, in numbers.
+//!
+//! A driver asks with [`Input::Measure`](crate::Input::Measure) and finds the answer in [`Outbox::measures`](crate::Outbox::measures).
+//! Asking changes nothing. What would take a shard long to walk through, the metadata and the groups, it hands over as a shared copy
+//! for another thread to count. A broker's measures are the [sum](Measures::add) of its shards'.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_wire::ApiKey;
+
+use crate::group::KnownGroups;
+use crate::ids::{Offset, PartitionId, TopicId};
+use crate::metadata::Image;
+
+/// Everything that is measured.
+#[derive(Debug, Default)]
+pub struct Measures {
+    /// What is counted when it is asked for.
+    pub gauges: BTreeMap<Gauge, usize>,
+    /// The requests that were answered.
+    pub requests: RequestTimes,
+    /// From asking for a sync until it has ended.
+    pub syncs: Histogram,
+    /// The same for the rounds that are written ahead.
+    pub rounds: Histogram,
+    /// What clients have written to the topics and read of them here.
+    pub traffic: BTreeMap<TopicId, Traffic>,
+    /// The copies of partitions.
+    pub logs: Vec<LogMeasures>,
+    /// The groups of each coordinator, as far as they are committed.
+    pub groups: Vec<KnownGroups>,
+    /// The newest metadata, once this start is registered in them.
+    pub image: Option<Arc<Image>>,
+}
+
+/// A number that says how things are now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Gauge {
+    /// Open connections of clients and of other brokers.
+    Connections,
+    /// Bytes of requests that are not answered yet.
+    RequestBytesInProgress,
+    /// Copies of partitions, led or followed.
+    Replicas,
+    /// Partitions that are led.
+    Leaders,
+    /// Those of them with a replica that is not in sync.
+    UnderReplicated,
+    /// Those of them with too few replicas in sync for `acks=all`.
+    UnderMinIsr,
+    /// 1 on the node that leads the metadata's quorum, else 0.
+    ActiveController,
+}
+
+/// How long requests have taken.
+#[derive(Clone, Debug, Default)]
+pub struct RequestTimes {
+    /// As a whole.
+    pub by_api: BTreeMap<ApiKey, Histogram>,
+    /// The parts of produce requests that wrote something, in the order of [`Parts::NAMES`].
+    pub produce_parts: [Histogram; 3],
+}
+
+/// Where the time of a produce request went. Of several batches the last one counts in each step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Parts {
+    /// Until the shard that owns the partition took the batch.
+    pub queue: Duration,
+    /// From then until the batch was checked, written, and durable on this broker.
+    pub sync: Duration,
+    /// From then until the followers had it too, and the answer was made.
+    pub replication: Duration,
+}
+
+/// What clients have done with one topic.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Traffic {
+    /// Records that were appended.
+    pub records_in: u64,
+    /// The bytes of their batches.
+    pub bytes_in: u64,
+    /// Batches that were refused.
+    pub refused: u64,
+    /// Bytes that consumers were given.
+    pub bytes_out: u64,
+}
+
+/// One copy of a partition.
+#[derive(Clone, Copy, Debug)]
+pub struct LogMeasures {
+    /// Of which partition.
+    pub partition: PartitionId,
+    /// The first offset that can be read.
+    pub start: Offset,
+    /// The offset of the next record.
+    pub end: Offset,
+    /// The end of what consumers may see, if this broker leads and knows that.
+    pub high_watermark: Option<Offset>,
+    /// Bytes of all batches.
+    pub bytes: u64,
+}
+
+/// How often something took how long.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Histogram {
+    /// How often it was within each of [`Self::BOUNDS_US`] and not within the one before; last, beyond all.
+    pub counts: [u64; Self::BOUNDS_US.len() + 1],
+    /// All of the times together.
+    pub sum: Duration,
+}
+
+impl Measures {
+    /// Adds another shard's.
+    pub fn add(&mut self, mut other: Self) {
+        other.gauges.into_iter().for_each(|(gauge, value)| *self.gauges.entry(gauge).or_default() += value);
+        other.requests.by_api.iter().for_each(|(api, times)| self.requests.by_api.entry(*api).or_default().add(times));
+        let parts = self.requests.produce_parts.iter_mut().zip(&other.requests.produce_parts);
+        parts.for_each(|(sum, times)| sum.add(times));
+        self.syncs.add(&other.syncs);
+        self.rounds.add(&other.rounds);
+        other.traffic.into_iter().for_each(|(topic, traffic)| self.traffic.entry(topic).or_default().add(traffic));
+        self.logs.append(&mut other.logs);
+        self.groups.append(&mut other.groups);
+        self.image = self.image.take().or(other.image);
+    }
+}
+
+impl RequestTimes {
+    pub(crate) fn note(&mut self, api: ApiKey, took: Duration, parts: Option<Parts>) {
+        self.by_api.entry(api).or_default().note(took);
+        if let Some(Parts { queue, sync, replication }) = parts {
+            self.produce_parts.iter_mut().zip([queue, sync, replication]).for_each(|(times, took)| times.note(took));
+        }
+    }
+}
+
+impl Parts {
+    /// What people know them by.
+    pub const NAMES: [&str; 3] = ["queue", "sync", "replication"];
+}
+
+impl Traffic {
+    fn add(&mut self, other: Self) {
+        self.records_in += other.records_in;
+        self.bytes_in += other.bytes_in;
+        self.refused += other.refused;
+        self.bytes_out += other.bytes_out;
+    }
+}
+
+impl Histogram {
+    /// The upper ends of the buckets, in microseconds.
+    pub const BOUNDS_US: [u32; 14] = [
+        100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 2_500_000, 10_000_000,
+    ];
+
+    pub(crate) fn note(&mut self, took: Duration) {
+        let bucket = Self::BOUNDS_US.partition_point(|bound| Duration::from_micros((*bound).into()) < took);
+        self.counts[bucket] += 1;
+        self.sum += took;
+    }
+
+    fn add(&mut self, other: &Self) {
+        self.counts.iter_mut().zip(other.counts).for_each(|(count, more)| *count += more);
+        self.sum += other.sum;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_counts_in_the_first_bucket_that_reaches_it() {
+        let mut times = Histogram::default();
+        [0, 100, 101, 10_000_001].into_iter().for_each(|micros| times.note(Duration::from_micros(micros)));
+        assert_eq!(times.counts, [2, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
+        assert_eq!(times.sum, Duration::from_micros(10_000_202));
+    }
+}

@@ -1,0 +1,83 @@
+//! What a producer notices of a shard that writes ahead.
+
+use super::*;
+
+/// A broker whose ring of eight blocks is filled, with two records in each partition of `t`.
+fn world() -> World {
+    let mut world = World::with(MemoryDisk::new(), &[("log.write.ahead.bytes", "32768")]);
+    world.controller_decides(Request::Found { cluster_id: "test".to_owned(), founder: None });
+    world.start();
+    world.create_topic("t", 2);
+    [0, 1, 0].into_iter().for_each(|partition| world.append(partition, &["first"]));
+    assert!(world.events.contains(&Event::WritesAhead));
+    world
+}
+
+fn end_round(world: &mut World) {
+    assert_eq!(std::mem::take(&mut world.out.overwrites).len(), 1);
+    world.handle(Input::Overwritten(Ok(())));
+}
+
+#[test]
+fn one_round_answers_for_all_partitions_and_no_file_is_synced() {
+    let mut world = world();
+    [0, 1, 0].into_iter().for_each(|partition| world.send(produce(-1, "t", partition, batch(&["a"])), 12));
+    assert!(world.answers.is_empty(), "nothing is acknowledged before it is durable");
+    end_round(&mut world);
+    assert_eq!(world.produced().len(), 1);
+    end_round(&mut world);
+    assert_eq!(world.produced().len(), 2, "what came during the first round shares the second");
+    assert!(world.out.syncs.is_empty() && world.out.overwrites.is_empty());
+}
+
+#[test]
+fn a_large_batch_is_synced_in_its_own_file_and_keeps_no_small_one_waiting() {
+    let mut world = world();
+    world.send(produce(-1, "t", 1, batch(&["small"])), 12);
+    world.send(produce(-1, "t", 0, batch(&[&"large".repeat(100_000)])), 12);
+    end_round(&mut world);
+    assert_eq!((world.produced().len(), world.out.overwrites.len()), (1, 0));
+    world.sync_all();
+    assert_eq!(world.produced().len(), 1);
+}
+
+#[test]
+fn a_ring_that_is_full_leaves_appends_to_the_syncs_until_it_is_free_again() {
+    let mut world = world();
+    let send = |world: &mut World| world.send(produce(-1, "t", 0, batch(&["a"])), 12);
+    for _ in 0..7 {
+        send(&mut world);
+        end_round(&mut world);
+    }
+    send(&mut world);
+    assert_eq!((world.produced().len(), world.out.overwrites.len()), (7, 0));
+    world.sync_all();
+    assert_eq!(world.produced().len(), 1);
+    while !world.out.overwrites.is_empty() {
+        end_round(&mut world);
+    }
+    send(&mut world);
+    end_round(&mut world);
+    assert_eq!(world.produced().len(), 1);
+}
+
+#[test]
+fn a_round_that_fails_halts_the_broker_and_acknowledges_nothing() {
+    let mut world = world();
+    world.send(produce(-1, "t", 0, batch(&["a"])), 12);
+    world.handle(Input::Overwritten(Err(std::io::ErrorKind::Other.into())));
+    assert_eq!(world.halt.map(|halt| halt.to_string()).as_deref(), Some("cannot write to write-ahead: other error"));
+    assert!(world.answers.is_empty());
+}
+
+#[test]
+fn a_slow_request_says_where_its_time_went() {
+    let mut world = world();
+    world.send(produce(1, "t", 0, batch(&["a"])), 12);
+    let sync = Duration::from_millis(1500);
+    world.advance(sync);
+    end_round(&mut world);
+    let parts = Some(crate::measure::Parts { queue: Duration::ZERO, sync, replication: Duration::ZERO });
+    let slow = Event::SlowRequest { api: ApiKey::Produce, client_id: "test".to_owned(), took: sync, parts };
+    assert_eq!(world.events.last(), Some(&slow));
+}
