@@ -121,6 +121,10 @@ pub const SETTLED_FILE_BYTES: u64 = 8 * 1024;
 /// A ring is made only while the disk has room for so many of them.
 pub const WRITE_AHEAD_ROOM_FACTOR: u64 = 8;
 
+/// How long metadata wait for the controller's word on a leader whose connection broke. That takes most when the leader was the
+/// controller too: an election, and a heartbeat and a half.
+pub const LEADER_DOUBT_MAX: Duration = Duration::from_secs(1);
+
 /// How often every log writes a checkpoint, so that recovery has little to read.
 pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 

@@ -34,6 +34,8 @@ pub enum ShardMessage {
     Stopped,
     /// The clients of the sender have used so much of their quotas since it last told.
     QuotaUsed(crate::gateway::QuotaUse),
+    /// The sender's connection to this broker, which leads something that the sender follows, broke.
+    Doubted(BrokerId),
     /// Asks the controller to decide something.
     ControllerRequest {
         /// Comes back with the answer.

@@ -28,6 +28,8 @@ use crate::time::{Instant, Now, Reason};
 /// One of a broker's data shards.
 pub struct Shard<D: Disk> {
     id: ShardId,
+    /// How many data shards there are.
+    shards: u16,
     config: Arc<BrokerConfig>,
     gateway: Gateway,
     partitions: Partitions<D>,
@@ -77,6 +79,7 @@ impl<D: Disk> Shard<D> {
         };
         Ok(Self {
             id,
+            shards,
             partitions: Partitions::open(partitions, disk, seed, now)?,
             couriers: Couriers::new(config.node_id, &peers),
             leaders: Peers::new(peers),
@@ -122,6 +125,7 @@ impl<D: Disk> Shard<D> {
                 Asker::Node => unreachable!("the node asks from the controller's shard"),
             },
             ShardMessage::QuotaUsed(used) => self.gateway.handle_quota_use(now, used),
+            ShardMessage::Doubted(broker) => self.gateway.handle_doubt(now, broker),
             ShardMessage::Image(image) => self.adopt(now, image, out),
             ShardMessage::NotController { ticket } => self.gateway.handle_not_controller(now, ticket, out),
             ShardMessage::QuorumResponse { ticket, response } => {
@@ -143,7 +147,7 @@ impl<D: Disk> Shard<D> {
         }
         self.partitions.adopt(now, &image, out);
         let offset = image.offset();
-        self.gateway.adopt(image, out);
+        self.gateway.adopt(now, image, out);
         out.shards.push((ShardId::CONTROLLER, ShardMessage::ImageAdopted { offset }));
     }
 
@@ -171,7 +175,9 @@ impl<D: Disk> Shard<D> {
                 PeerEvent::Lost { purpose: (leader, number), .. } => {
                     self.partitions.handle_fetch_failed(now, leader, number);
                 }
-                PeerEvent::Broken(_) => {}
+                PeerEvent::Broken(leader) => {
+                    out.shards.extend((1..=self.shards).map(|shard| (ShardId(shard), ShardMessage::Doubted(leader))));
+                }
             }
         }
     }

@@ -351,6 +351,7 @@ impl<D: Disk> ControllerShard<D> {
             }
             ShardMessage::Image(_)
             | ShardMessage::QuotaUsed(_)
+            | ShardMessage::Doubted(_)
             | ShardMessage::ControllerResponse { .. }
             | ShardMessage::NotController { .. }
             | ShardMessage::QuorumResponse { .. }

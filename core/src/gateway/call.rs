@@ -9,6 +9,7 @@ use highwater_security::Principal;
 use highwater_security::sasl::Identity;
 use highwater_wire::{AnyResponse, ApiKey, Piece};
 
+use super::doubts::Doubts;
 use super::fetch_session::FetchSessions;
 use super::login::Logins;
 use super::producer_ids::ProducerIds;
@@ -186,6 +187,7 @@ pub(super) struct Context<'a> {
     pub(super) producer_ids: &'a mut ProducerIds,
     pub(super) logins: &'a mut Logins,
     pub(super) throttle: &'a mut Throttle,
+    pub(super) doubts: &'a Doubts,
     pub(super) out: &'a mut Outbox,
 }
 

@@ -20,9 +20,16 @@ pub(super) struct MetadataCall {
     request: MetadataRequest,
     /// Why topics could not be created.
     refused: BTreeMap<String, ErrorCode>,
-    /// When it is answered without the topics that are to be created: others must not wait until there is a controller. None if
-    /// nothing is waited for.
-    deadline: Option<Instant>,
+    wait: Option<Wait>,
+}
+
+/// What an answer waits for, and until when.
+#[derive(Clone, Copy)]
+enum Wait {
+    /// For topics to be created. Other topics must not wait until there is a controller.
+    Creation(Instant),
+    /// For the controller's word on a leader (`doubts`).
+    Leader(Instant),
 }
 
 /// The first version whose response may leave out a topic's name. Requests have topic ids from version 10 on, but what
@@ -47,13 +54,14 @@ impl MetadataCall {
         let forbidden = missing.iter().filter_map(|name| Some((name.clone(), require_creation(context, name).err()?)));
         let refused: BTreeMap<_, _> = forbidden.collect();
         missing.retain(|name| !refused.contains_key(name));
-        let deadline = (!missing.is_empty()).then(|| context.now.mono + limits::TOPIC_CREATION_WAIT_MAX);
+        let mut wait = context.doubts.last(context.now.mono, context.image, &request).map(Wait::Leader);
         if !missing.is_empty() {
             let topics = missing.into_iter().map(|name| new_topic(context, name));
             let create = CreateTopicsRequest { topics: topics.collect(), ..Default::default() };
             context.ask_controller(ControllerRequest::CreateTopics(create));
+            wait = Some(Wait::Creation(context.now.mono + limits::TOPIC_CREATION_WAIT_MAX));
         }
-        Ok(Self { request, refused, deadline })
+        Ok(Self { request, refused, wait })
     }
 
     /// Takes the controller's word on the topics that were missing.
@@ -67,23 +75,29 @@ impl MetadataCall {
             (!matches!(code, ErrorCode::None | ErrorCode::TopicAlreadyExists)).then_some((topic.name, code))
         });
         self.refused.extend(refused);
-        self.deadline = None;
+        self.wait = None;
     }
 
-    /// Answers without the topics that have not been created: the client asks again.
+    /// Waits no longer for a leader that the new image has replaced.
+    pub(super) fn handle_image(&mut self, context: &Context<'_>) {
+        let is_settled = || context.doubts.last(context.now.mono, context.image, &self.request).is_none();
+        self.wait.take_if(|wait| matches!(wait, Wait::Leader(_)) && is_settled());
+    }
+
+    /// Answers with what is known: the client asks again.
     pub(super) fn handle_deadline(&mut self, context: &mut Context<'_>) {
         context.tickets.forget(context.call);
-        self.deadline = None;
+        self.wait = None;
     }
 
     /// When it is answered whatever the controller does; `None` if nothing is waited for.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.deadline
+        self.wait.map(|(Wait::Creation(until) | Wait::Leader(until))| until)
     }
 
     /// Whether nothing is waited for.
     pub(super) fn is_complete(&self) -> bool {
-        self.deadline.is_none()
+        self.wait.is_none()
     }
 
     /// The answer to a complete request.

@@ -15,6 +15,7 @@ mod configs;
 mod connection;
 mod describe;
 mod doorway;
+mod doubts;
 mod envelope;
 mod fetch;
 mod fetch_session;
@@ -52,7 +53,7 @@ use crate::config::BrokerConfig;
 use crate::controller::ControllerResponse;
 use crate::event::Event;
 use crate::group::GroupResponse;
-use crate::ids::{ConnectionId, ShardId, Ticket};
+use crate::ids::{BrokerId, ConnectionId, ShardId, Ticket};
 use crate::measure::{Gauge, RequestTimes};
 use crate::message::PartitionResponse;
 use crate::metadata::Image;
@@ -61,6 +62,7 @@ use crate::time::{Instant, Now, Reason};
 use crate::txn::TxnResponse;
 use call::{CallId, Caller, Context, Outcome, Tickets};
 use connection::{Connection, Slot};
+use doubts::Doubts;
 use fetch_session::FetchSessions;
 use login::Logins;
 use producer_ids::ProducerIds;
@@ -83,6 +85,7 @@ pub struct Gateway {
     producer_ids: ProducerIds,
     logins: Logins,
     throttle: Throttle,
+    doubts: Doubts,
     requests: RequestTimes,
     /// Bytes of all unanswered requests.
     bytes_in_progress: usize,
@@ -127,6 +130,7 @@ impl Gateway {
             producer_ids: ProducerIds::default(),
             logins: Logins::new(seed),
             throttle: Throttle::new(shard, shards),
+            doubts: Doubts::default(),
             requests: RequestTimes::default(),
             bytes_in_progress: 0,
             held: BTreeSet::new(),
@@ -136,13 +140,29 @@ impl Gateway {
     }
 
     /// Follows the metadata.
-    pub fn adopt(&mut self, image: Arc<Image>, out: &mut Outbox) {
+    pub fn adopt(&mut self, now: Now, image: Arc<Image>, out: &mut Outbox) {
         if !image.access().has_quotas_of(self.image.access()) {
             self.throttle.forgive();
             self.unmute(Instant(u64::MAX), out);
         }
         self.image = image;
         self.is_adopted = true;
+        if !self.doubts.settle(&self.image) {
+            return;
+        }
+        let waiting = self.calls.iter().filter(|(_, call)| matches!(call.work, Work::Metadata(_)));
+        for id in waiting.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.advance(now, id, out, |work, context| {
+                if let Work::Metadata(call) = work {
+                    call.handle_image(context);
+                }
+            });
+        }
+    }
+
+    /// Takes a sign that a broker has died.
+    pub fn handle_doubt(&mut self, now: Now, broker: BrokerId) {
+        self.doubts.raise(now.mono, broker);
     }
 
     /// Takes what happened on a connection.
@@ -370,6 +390,7 @@ impl Gateway {
             producer_ids: &mut self.producer_ids,
             logins: &mut self.logins,
             throttle: &mut self.throttle,
+            doubts: &self.doubts,
             out,
         }
     }

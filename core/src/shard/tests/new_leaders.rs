@@ -1,6 +1,7 @@
-//! A client that asks the wrong broker is told who leads, and where (KIP-951).
+//! A client that asks the wrong broker is told who leads, and where (KIP-951). Nobody is told of a leader that is in doubt.
 
 use highwater_wire::create_topics::CreatableReplicaAssignment;
+use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic};
 use highwater_wire::{BrokerHeartbeatRequest, Uuid};
 
 use super::*;
@@ -13,16 +14,7 @@ fn world() -> World {
     let mut other = Registration { broker: BrokerId(2), ..Registration::new(&config, Incarnation(2), 2) };
     other.endpoints[0].port = 9099;
     world.controller_decides(Request::Register(other));
-    let broker_epoch = world.controller.image().broker(BrokerId(2)).unwrap().epoch;
-    let heartbeat = BrokerHeartbeatRequest {
-        broker_id: 2,
-        broker_epoch,
-        current_metadata_offset: broker_epoch,
-        ..Default::default()
-    };
-    let origin = Origin::client(SHARD, Ticket(0));
-    let request = ControllerRequest::BrokerHeartbeat(heartbeat);
-    world.controller_decides(Request::Ask { origin, entropy: 0, seed: Default::default(), request });
+    heartbeat(&mut world, false);
     let assignments = vec![CreatableReplicaAssignment { partition_index: 0, broker_ids: vec![2] }];
     let topic = CreatableTopic {
         name: "far".to_owned(),
@@ -35,6 +27,21 @@ fn world() -> World {
     let Some(AnyResponse::CreateTopics(response)) = world.answers.pop() else { panic!("no answer") };
     assert_eq!(response.topics[0].error_code, 0, "{response:?}");
     world
+}
+
+/// The other broker says that it lives, or wants to be fenced.
+fn heartbeat(world: &mut World, want_fence: bool) {
+    let broker_epoch = world.controller.image().broker(BrokerId(2)).unwrap().epoch;
+    let heartbeat = BrokerHeartbeatRequest {
+        broker_id: 2,
+        broker_epoch,
+        current_metadata_offset: broker_epoch,
+        want_fence,
+        ..Default::default()
+    };
+    let origin = Origin::client(SHARD, Ticket(0));
+    let request = ControllerRequest::BrokerHeartbeat(heartbeat);
+    world.controller_decides(Request::Ask { origin, entropy: 0, seed: Default::default(), request });
 }
 
 #[test]
@@ -61,4 +68,40 @@ fn a_consumer_at_the_wrong_broker_is_told_who_leads() {
     let response = world.fetched();
     assert_eq!(response.responses[0].partitions[0].current_leader.leader_id, 2);
     assert_eq!((response.node_endpoints[0].node_id, response.node_endpoints[0].port), (2, 9099));
+}
+
+/// Asks who leads a topic's first partition, while broker 2 is in doubt.
+fn ask_in_doubt(world: &mut World, topic: &str) {
+    world.handle(Input::Shard(SHARD, ShardMessage::Doubted(BrokerId(2))));
+    let topics = Some(vec![MetadataRequestTopic { name: Some(topic.to_owned()), ..Default::default() }]);
+    world.send(MetadataRequest { topics, ..Default::default() }, 12);
+}
+
+fn told_leader(world: &mut World) -> Option<i32> {
+    let AnyResponse::Metadata(response) = world.answers.pop()? else { panic!("metadata were asked for") };
+    Some(response.topics[0].partitions[0].leader_id)
+}
+
+/// librdkafka asked at once, was told of the leader that had just been killed, and asked again only after two seconds.
+#[test]
+fn metadata_wait_for_the_word_on_a_leader_whose_connection_broke() {
+    let mut world = world();
+    ask_in_doubt(&mut world, "t");
+    assert_eq!(told_leader(&mut world), Some(1), "other leaders are told at once");
+    ask_in_doubt(&mut world, "far");
+    world.publish();
+    assert_eq!(told_leader(&mut world), None);
+    heartbeat(&mut world, true);
+    world.publish();
+    assert_eq!(told_leader(&mut world), Some(-1));
+}
+
+#[test]
+fn a_leader_that_lives_after_all_is_told_when_the_doubt_is_over() {
+    let mut world = world();
+    ask_in_doubt(&mut world, "far");
+    world.advance(crate::limits::LEADER_DOUBT_MAX / 2);
+    ask_in_doubt(&mut world, "far");
+    world.advance(crate::limits::LEADER_DOUBT_MAX / 2);
+    assert_eq!([told_leader(&mut world), told_leader(&mut world)], [Some(2); 2]);
 }

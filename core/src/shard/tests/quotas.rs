@@ -106,7 +106,7 @@ fn what_is_used_on_one_shard_counts_on_the_others() {
     set(&mut world, &[("user", None)], "producer_byte_rate", 1000.0);
     let (image, mut out) = (Arc::clone(world.controller.image()), Outbox::default());
     let mut other = Gateway::new(ShardId(2), 2, Arc::clone(image.broker_config()), &[]);
-    other.adopt(image, &mut out);
+    other.adopt(Now::default(), image, &mut out);
     let opened = ConnectionInput::Opened { listener: 0, peer: Ipv4Addr::LOCALHOST.into(), certificate: None };
     other.handle_connection(world.now, CLIENT, opened, &mut out);
     let request = AnyRequest::from(produce(-1, "gone", 0, batch(&[&"x".repeat(3000)])));
