@@ -120,6 +120,12 @@ impl Session {
         self.handle(Input::Command(command));
     }
 
+    /// Gives many commands, for less than each by itself would cost.
+    pub fn commands(&mut self, commands: impl IntoIterator<Item = Command>) {
+        self.client.handle_commands(self.clock.now(), commands, &mut self.out);
+        self.deliver();
+    }
+
     /// Bytes of records that are not acknowledged yet.
     pub fn buffered_bytes(&self) -> usize {
         self.client.buffered_bytes()
@@ -206,6 +212,10 @@ impl Session {
 
     fn handle(&mut self, input: Input) {
         self.client.handle(self.clock.now(), input, &mut self.out);
+        self.deliver();
+    }
+
+    fn deliver(&mut self) {
         self.completions.extend(self.out.completions.drain(..));
         let effects = std::mem::take(&mut self.out.effects);
         for effect in &effects {

@@ -117,6 +117,14 @@ impl Client {
         }
     }
 
+    /// Takes many commands, and looks only once for what can be sent.
+    pub fn handle_commands(&mut self, now: Now, commands: impl IntoIterator<Item = Command>, out: &mut Outbox) {
+        let told = out.completions.len();
+        commands.into_iter().for_each(|command| _ = self.on_command(now, command, out));
+        self.transactions.iter_mut().for_each(|transactions| transactions.note_records(&out.completions[told..]));
+        self.handle(now, Input::Timeout, out);
+    }
+
     /// Returns whether there may be something to send now.
     fn take(&mut self, now: Now, input: Input, out: &mut Outbox) -> bool {
         let arrival = match input {

@@ -4,6 +4,7 @@
 //! standard error. What a command has written when it fails is true.
 
 mod acl;
+mod bench;
 mod broker;
 mod cluster;
 mod configs;
@@ -78,6 +79,9 @@ pub enum Command {
     /// Look into a data directory or a segment file, without a broker.
     #[command(subcommand)]
     Log(log::Command),
+    /// Measure how fast a cluster takes records and gives them back, Highwater or any other that speaks Kafka's protocol.
+    #[command(subcommand)]
+    Bench(bench::Command),
 }
 
 /// Runs one subcommand to its exit code.
@@ -96,6 +100,7 @@ pub fn run(command: Command) -> Exit {
         Command::Broker(command) => wait_for(broker::run(command)),
         Command::Quorum(command) => wait_for(quorum::run(command)),
         Command::Log(command) => log::run(&command),
+        Command::Bench(command) => wait_for(bench::run(command)),
     };
     match result {
         Ok(()) => Exit::Ok,

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use clap::ValueEnum;
-use highwater_core::client::{Acks, Command, Completion, NewRecord, ProduceError, Produced};
+use highwater_core::client::{Acks, Command, Completion, NewRecord, ProduceError, Produced, ProducerConfig};
 use highwater_core::ids::PartitionIndex;
 use highwater_core::limits::REQUEST_BYTES_MAX;
 use highwater_wire::records::Compression;
@@ -57,6 +57,15 @@ pub struct Args {
     /// An empty value is null: a tombstone in a compacted topic.
     #[arg(long, short = 'Z')]
     null_empty: bool,
+    #[command(flatten)]
+    delivery: Delivery,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+/// How records travel.
+#[derive(Debug, clap::Args)]
+pub struct Delivery {
     /// How batches are compressed.
     #[arg(long, short = 'z', value_enum, value_name = "CODEC", default_value = "none")]
     compression: Codec,
@@ -64,8 +73,15 @@ pub struct Args {
     /// Only with `all` can a retry neither duplicate nor reorder records.
     #[arg(long, value_enum, value_name = "ACKS", default_value = "all")]
     acks: AcksArg,
-    #[command(flatten)]
-    client: ClientOptions,
+}
+
+impl Delivery {
+    /// Has a producer go by these flags.
+    pub fn apply(&self, producer: &mut ProducerConfig) {
+        producer.compression = self.compression.into();
+        producer.acks = self.acks.into();
+        producer.idempotent = producer.acks == Acks::All;
+    }
 }
 
 /// What stands between key and value.
@@ -102,9 +118,7 @@ struct ProducedRow<'a> {
 pub async fn run(args: Args) -> Result<(), CliError> {
     let mut config = args.client.config();
     config.create_topics = true;
-    config.producer.compression = args.compression.into();
-    config.producer.acks = args.acks.into();
-    config.producer.idempotent = config.producer.acks == Acks::All;
+    args.delivery.apply(&mut config.producer);
     config.producer.buffer_bytes_max = 2 * REQUEST_BYTES_MAX as usize;
     let lines = read_in_background(args.files.clone(), args.whole_files);
     let session = args.client.session_with(&config);

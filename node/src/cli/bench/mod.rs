@@ -1,0 +1,48 @@
+//! `bench`: a load generator that costs less than the broker that it measures.
+
+mod read;
+mod schedule;
+mod write;
+
+use std::time::Duration;
+
+use super::error::CliError;
+
+/// Bytes of what is called MB here, as in Kafka's own tools.
+const MB: f64 = 1024.0 * 1024.0;
+
+/// What to measure.
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Write random records to all partitions of a topic in turn; print how many were acknowledged, and how soon.
+    Write(write::Args),
+    /// Read a topic from its start to its end; print how fast that was.
+    Read(read::Args),
+}
+
+/// Runs the subcommand.
+pub async fn run(command: Command) -> Result<(), CliError> {
+    match command {
+        Command::Write(args) => tokio::task::LocalSet::new().run_until(write::run(args)).await,
+        Command::Read(args) => read::run(args).await,
+    }
+}
+
+/// How much went through in a second.
+#[derive(Debug, serde::Serialize)]
+struct Throughput {
+    records_per_s: f64,
+    mb_per_s: f64,
+}
+
+impl Throughput {
+    fn of(records: u64, bytes: u64, time: Duration) -> Self {
+        Self { records_per_s: records as f64 / time.as_secs_f64(), mb_per_s: bytes as f64 / MB / time.as_secs_f64() }
+    }
+}
+
+impl std::fmt::Display for Throughput {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{:.0} records/s, {:.1} MB/s", self.records_per_s, self.mb_per_s)
+    }
+}

@@ -1,0 +1,68 @@
+//! `bench read`.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use highwater_core::client::{Command, Completion, Position, TopicPartition};
+use highwater_core::ids::PartitionIndex;
+
+use super::Throughput;
+use crate::cli::error::CliError;
+use crate::cli::options::ClientOptions;
+use crate::cli::table::print_line;
+use crate::cli::{json, topic};
+
+/// Read a topic from its start to its end.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// What to read.
+    topic: String,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+#[derive(serde::Serialize)]
+struct Row {
+    #[serde(flatten)]
+    throughput: Throughput,
+    records_in_all: u64,
+    bytes_in_all: u64,
+}
+
+/// Runs the subcommand.
+pub async fn run(args: Args) -> Result<(), CliError> {
+    let mut session = args.client.session();
+    let found = topic::metadata(&mut session, Some(vec![args.topic.clone()])).await?;
+    let indexes = found.iter().flat_map(|topic| &topic.partitions).map(|row| PartitionIndex(row.partition_index));
+    let mut unread: BTreeSet<_> = indexes.map(|index| TopicPartition::new(&args.topic, index)).collect();
+    let (began, mut records_in_all, mut bytes_in_all) = (Instant::now(), 0, 0);
+    session.commands(unread.iter().cloned().map(|partition| Command::Assign { partition, from: Position::Earliest }));
+    let mut last_record = began;
+    while !unread.is_empty() {
+        match session.next().await? {
+            Completion::Fetched { records, .. } => {
+                records_in_all += records.len() as u64;
+                bytes_in_all +=
+                    records.iter().flat_map(|record| &record.value).map(|value| value.len() as u64).sum::<u64>();
+                last_record = Instant::now();
+            }
+            Completion::ReachedEnd { partition, .. } => {
+                unread.remove(&partition);
+                session.command(Command::Unassign(partition));
+            }
+            Completion::ConsumeFailed { partition, error } => {
+                return Err(CliError::Failed(format!("cannot read {partition}: {error}")));
+            }
+            _ => {}
+        }
+    }
+    if records_in_all == 0 {
+        return Err(CliError::Failed(format!("{} has no records; `highwater bench write` writes some", args.topic)));
+    }
+    let throughput = Throughput::of(records_in_all, bytes_in_all, last_record - began);
+    match args.client.json {
+        true => json::print(&Row { throughput, records_in_all, bytes_in_all })?,
+        false => print_line(&throughput.to_string())?,
+    }
+    Ok(())
+}

@@ -1,0 +1,258 @@
+//! `bench write`.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use clap::value_parser;
+use hdrhistogram::Histogram;
+use highwater_client::Session;
+use highwater_core::client::{Command, Completion, NewRecord};
+use highwater_core::ids::{CommandId, PartitionIndex};
+use tokio::task::JoinSet;
+
+use super::Throughput;
+use super::schedule::{self, Times};
+use crate::cli::error::CliError;
+use crate::cli::options::ClientOptions;
+use crate::cli::produce::Delivery;
+use crate::cli::table::print_line;
+use crate::cli::{json, topic};
+use crate::entropy;
+
+/// Bytes that wait for acknowledgement, of all producers together, before no more are given: Java's `buffer.memory`.
+const WAITING_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// Bytes that a producer is given at once, at most.
+const GIVEN_BYTES_MAX: usize = 1024 * 1024;
+/// Values are cut from so many random bytes: more than a batch, so that compression finds no repetition.
+const NOISE_BYTES: usize = 4 * 1024 * 1024;
+
+/// Write random records to all partitions of a topic in turn.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "The records stay in the topic, so give it one of its own.\n\
+    Example: highwater topic create bench --partitions 60 && highwater bench write bench --rate 1000")]
+pub struct Args {
+    /// Where to write. It must exist.
+    topic: String,
+    /// Records a second, of all producers together. A latency counts from when its record was meant to be sent [default: as many as
+    /// the cluster takes].
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=10_000_000))]
+    rate: Option<u32>,
+    /// The bytes of each record's value: random letters.
+    #[arg(long, value_name = "BYTES", default_value_t = 1024, value_parser = value_parser!(u32).range(1..=1_000_000))]
+    record_bytes: u32,
+    /// How many producers write, each with connections of its own.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u16).range(1..=10_000))]
+    producers: u16,
+    /// How long a batch waits for more records.
+    #[arg(long, value_name = "MS", default_value_t = 0, value_parser = value_parser!(u64).range(..=10_000))]
+    linger_ms: u64,
+    /// The bytes from which on a batch is full. A request has one batch of each partition, and five requests are under way.
+    #[arg(long, value_name = "BYTES", default_value_t = 65_536, value_parser = value_parser!(u32).range(1..=1_000_000))]
+    batch_bytes: u32,
+    /// For how long it measures.
+    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = value_parser!(u64).range(1..=3_600))]
+    seconds: u64,
+    /// For how long it writes before that.
+    #[arg(long, value_name = "SECONDS", default_value_t = 2, value_parser = value_parser!(u64).range(..=3_600))]
+    warm_up: u64,
+    #[command(flatten)]
+    delivery: Delivery,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+/// What all producers go by, and what they have seen.
+struct Load {
+    args: Args,
+    partitions: usize,
+    noise: Bytes,
+    /// Latencies count of the records that are meant to be sent within this; throughput, of those that are acknowledged within it.
+    measured: Range<Instant>,
+    seen: RefCell<Seen>,
+}
+
+struct Seen {
+    given: usize,
+    acknowledged_in_time: u64,
+    latencies_us: Histogram<u64>,
+}
+
+struct Producer {
+    session: Session,
+    load: Rc<Load>,
+    /// When the records from `first` on were meant to be sent; none for one that is acknowledged.
+    waiting: VecDeque<Option<Instant>>,
+    first: u64,
+}
+
+#[derive(serde::Serialize)]
+struct Row {
+    #[serde(flatten)]
+    throughput: Throughput,
+    p50_ms: f64,
+    p99_ms: f64,
+    p999_ms: f64,
+    max_ms: f64,
+    /// Those of the warm-up too.
+    records_in_all: usize,
+    bytes_in_all: usize,
+}
+
+/// Runs the subcommand.
+pub async fn run(args: Args) -> Result<(), CliError> {
+    let found = topic::metadata(&mut args.client.session(), Some(vec![args.topic.clone()])).await?;
+    let partitions = found.first().map_or(0, |topic| topic.partitions.len()).max(1);
+    let (noise, began) = (noise()?, Instant::now());
+    let from = began + Duration::from_secs(args.warm_up);
+    let measured = from..from + Duration::from_secs(args.seconds);
+    let producers = usize::from(args.producers);
+    let mut schedules = args.rate.map(|rate| schedule::start(rate, producers, began..measured.end)).unwrap_or_default();
+    let latencies_us = Histogram::new(3).expect("three digits are possible");
+    let seen = RefCell::new(Seen { given: 0, acknowledged_in_time: 0, latencies_us });
+    let load = Rc::new(Load { args, partitions, noise, measured, seen });
+    let mut running = JoinSet::new();
+    for _ in 0..producers {
+        running.spawn_local(Producer::new(Rc::clone(&load)).run(schedules.pop()));
+    }
+    while let Some(ended) = running.join_next().await {
+        ended.expect("a panic ends the process")?;
+    }
+    load.report()
+}
+
+impl Load {
+    /// The next record, for the next partition.
+    fn record(&self) -> NewRecord {
+        let (len, mut seen) = (self.args.record_bytes as usize, self.seen.borrow_mut());
+        let from = seen.given * len % (NOISE_BYTES - len);
+        let partition = Some(PartitionIndex((seen.given % self.partitions) as i32));
+        seen.given += 1;
+        let value = Some(self.noise.slice(from..from + len));
+        NewRecord { topic: self.args.topic.clone(), partition, value, ..NewRecord::default() }
+    }
+
+    fn note(&self, meant: Instant, acknowledged: Instant) {
+        let mut seen = self.seen.borrow_mut();
+        seen.acknowledged_in_time += u64::from(self.measured.contains(&acknowledged));
+        if self.measured.contains(&meant) {
+            seen.latencies_us += (acknowledged - meant).as_micros() as u64;
+        }
+    }
+
+    fn report(&self) -> Result<(), CliError> {
+        let Seen { given, acknowledged_in_time: records, ref latencies_us } = *self.seen.borrow();
+        let [p50_ms, p99_ms, p999_ms, max_ms] =
+            [0.5, 0.99, 0.999, 1.0].map(|quantile| latencies_us.value_at_quantile(quantile) as f64 / 1000.0);
+        let (len, time) = (self.args.record_bytes, self.measured.end - self.measured.start);
+        let throughput = Throughput::of(records, records * u64::from(len), time);
+        if self.args.client.json {
+            let (records_in_all, bytes_in_all) = (given, given * len as usize);
+            return Ok(json::print(&Row {
+                throughput,
+                p50_ms,
+                p99_ms,
+                p999_ms,
+                max_ms,
+                records_in_all,
+                bytes_in_all,
+            })?);
+        }
+        let latency = format!("p50 {p50_ms:.2} ms, p99 {p99_ms:.2} ms, p99.9 {p999_ms:.2} ms, at most {max_ms:.2} ms");
+        Ok(print_line(&format!("{throughput}; {latency}"))?)
+    }
+}
+
+impl Producer {
+    fn new(load: Rc<Load>) -> Self {
+        let mut config = load.args.client.config();
+        load.args.delivery.apply(&mut config.producer);
+        config.producer.linger = Duration::from_millis(load.args.linger_ms);
+        config.producer.batch_bytes = load.args.batch_bytes as usize;
+        // This producer keeps to its share by itself.
+        config.producer.buffer_bytes_max = usize::MAX;
+        Self { session: load.args.client.session_with(&config), load, waiting: VecDeque::new(), first: 0 }
+    }
+
+    /// Writes at these times, or without any as fast as it can.
+    async fn run(mut self, schedule: Option<Times>) -> Result<(), CliError> {
+        match schedule {
+            Some(times) => self.follow(times).await?,
+            None => self.flood().await?,
+        }
+        while !self.waiting.is_empty() {
+            let completion = self.session.next().await?;
+            self.settle(completion)?;
+        }
+        Ok(())
+    }
+
+    async fn follow(&mut self, mut times: Times) -> Result<(), CliError> {
+        loop {
+            let (mut due, room) = (Vec::new(), self.room());
+            tokio::select! {
+                biased;
+                completion = self.session.next() => self.settle(completion?)?,
+                count = times.recv_many(&mut due, room), if room > 0 => match count {
+                    0 => return Ok(()),
+                    _ => self.give(due),
+                },
+            }
+        }
+    }
+
+    async fn flood(&mut self) -> Result<(), CliError> {
+        while Instant::now() < self.load.measured.end {
+            match self.room() {
+                0 => {
+                    let completion = self.session.next().await?;
+                    self.settle(completion)?;
+                }
+                room => self.give(vec![Instant::now(); room]),
+            }
+        }
+        Ok(())
+    }
+
+    /// How many records it may be given now.
+    fn room(&self) -> usize {
+        let share = WAITING_BYTES_MAX / usize::from(self.load.args.producers);
+        let free = share.saturating_sub(self.session.buffered_bytes());
+        free.min(GIVEN_BYTES_MAX).div_ceil(self.load.args.record_bytes as usize)
+    }
+
+    fn give(&mut self, meant: Vec<Instant>) {
+        let ids = (self.first + self.waiting.len() as u64..).take(meant.len());
+        self.session.commands(ids.map(|id| Command::Produce { id: CommandId(id), record: self.load.record() }));
+        self.waiting.extend(meant.into_iter().map(Some));
+    }
+
+    /// Takes this completion, and all that came with it.
+    fn settle(&mut self, first: Completion) -> Result<(), CliError> {
+        let now = Instant::now();
+        for completion in std::iter::once(first).chain(std::iter::from_fn(|| self.session.take_completion())) {
+            let Completion::Produced { id, outcome } = completion else { continue };
+            outcome.map_err(|error| CliError::Failed(CliError::produce(&self.load.args.topic, &error)))?;
+            let meant = self.waiting[(id.0 - self.first) as usize].take().expect("a record is acknowledged once");
+            self.load.note(meant, now);
+        }
+        while self.waiting.pop_front_if(|meant| meant.is_none()).is_some() {
+            self.first += 1;
+        }
+        Ok(())
+    }
+}
+
+/// Random letters.
+fn noise() -> Result<Bytes, CliError> {
+    let mut letters = Vec::with_capacity(NOISE_BYTES);
+    while letters.len() < NOISE_BYTES {
+        let bytes: [u8; 256] =
+            entropy::seed().map_err(|error| CliError::Failed(format!("no random bytes: {error}")))?;
+        letters.extend(bytes.map(|byte| b'A' + byte % 26));
+    }
+    Ok(letters.into())
+}
