@@ -7,9 +7,11 @@
 //! * Any other end of a shard ends the process at once: what is not synced does not count, and recovery sorts it out.
 
 use std::io;
+use std::net::TcpListener;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use highwater_core::Input;
@@ -48,6 +50,8 @@ pub struct Setup {
     pub data_shards: u16,
     /// Where it listens.
     pub bound: Vec<Bound>,
+    /// Where it serves its metrics, if anywhere.
+    pub metrics: Option<TcpListener>,
     /// Its TLS.
     pub tls: Tls,
     /// The process's clocks.
@@ -74,6 +78,8 @@ pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open
     let (mut broker, inboxes) = Broker::new(&setup);
     #[cfg(not(madsim))]
     crate::signing_keys::follow(&setup.config, &broker.inboxes[1..], &setup.log)?;
+    #[cfg(not(madsim))]
+    crate::metrics::serve(&mut setup, &broker.inboxes, &broker.is_serving)?;
     let started = broker.start(&mut setup, &storage, inboxes, open_controller, open_shard);
     tokio::select! {
         biased;
@@ -94,6 +100,8 @@ struct Broker {
     acceptor: Rc<Acceptor>,
     accepting: Vec<AbortHandle>,
     disk_waits: Arc<DiskWaits>,
+    /// Whether it accepts clients, and was not asked to stop.
+    is_serving: Arc<AtomicBool>,
 }
 
 /// What the shards have reported so far.
@@ -150,6 +158,7 @@ impl Broker {
             progress: Progress::default(),
             accepting: Vec::new(),
             disk_waits,
+            is_serving: Arc::default(),
         };
         (broker, receivers)
     }
@@ -239,6 +248,7 @@ impl Broker {
         if let Err(error) = self.accept(&mut setup, |_| true) {
             return Failure::Io(error).exit(&setup.log);
         }
+        self.is_serving.store(true, Ordering::Relaxed);
         info!(setup.log, "serving on {}; data in {}", addresses.join(", "), setup.root.display();
             "listening" => addresses.join(","), "data" => setup.root.display().to_string());
         let ended = tokio::select! {
@@ -246,6 +256,7 @@ impl Broker {
             (shard, halt) = self.halted() => Err(Failure::Halted(shard, halt)),
             () = signals.next() => Ok(()),
         };
+        self.is_serving.store(false, Ordering::Relaxed);
         match ended {
             Ok(()) => self.stop_or_give_up(&setup, signals).await,
             Err(failure) => failure.exit(&setup.log),

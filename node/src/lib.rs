@@ -35,6 +35,8 @@ pub mod limits;
 pub mod listeners;
 pub mod logging;
 mod master_keys;
+#[cfg(not(madsim))]
+pub mod metrics;
 pub mod planted;
 pub mod repeats;
 #[cfg(not(madsim))]

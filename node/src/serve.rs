@@ -26,6 +26,7 @@ use crate::host;
 use crate::listeners;
 use crate::logging;
 use crate::master_keys;
+use crate::metrics;
 use crate::tls::Tls;
 use crate::tls::cluster::{self, Files, Token};
 use highwater_client::Clock;
@@ -69,6 +70,7 @@ fn prepare(
     exposure::narrow(&mut config, log);
     let bound = listeners::bind(&mut config.listeners)?;
     exposure::check(&config, &directory, &bound, log)?;
+    let metrics = metrics::bind(&config, log)?;
     let tls = open_tls(&config, &directory, args.token()?, log)?;
     let authority = Files::of(directory.path()).authority_certificate()?;
     administrator::prepare(&mut config, directory.path(), authority.as_deref(), log)
@@ -84,6 +86,7 @@ fn prepare(
         root: directory.path().to_owned(),
         data_shards,
         bound,
+        metrics,
         tls,
         clock: Clock::start(),
         log: log.clone(),

@@ -104,8 +104,16 @@ fn start(root: &Path) -> (SocketAddr, JoinHandle<Exit>) {
     let log = slog::Logger::root(slog::Discard, slog::o!());
     let config = Arc::new(config);
     let root = root.to_owned();
-    let setup =
-        Setup { config, root: root.clone(), data_shards: 2, bound, tls: Tls::default(), clock: Clock::start(), log };
+    let setup = Setup {
+        config,
+        root: root.clone(),
+        data_shards: 2,
+        bound,
+        metrics: None,
+        tls: Tls::default(),
+        clock: Clock::start(),
+        log,
+    };
     let broker = thread::spawn(move || {
         let open = |shard| move |disk| Ok(Echo::open(shard, disk));
         host::block_on(broker::run(setup, DataDirectory::new(root), open(ShardId::CONTROLLER), open)).unwrap().unwrap()

@@ -170,8 +170,16 @@ async fn live(broker: usize, disk: SimDisk, boot: BootId) -> Exit {
     }
     let log = slog::Logger::root(slog::Discard, slog::o!());
     let (root, clock) = (PathBuf::from("a simulated disk"), Clock::start());
-    let setup =
-        Setup { config: Arc::clone(&config), root, data_shards: SHARDS, bound, tls: Tls::default(), clock, log };
+    let setup = Setup {
+        config: Arc::clone(&config),
+        root,
+        data_shards: SHARDS,
+        bound,
+        metrics: None,
+        tls: Tls::default(),
+        clock,
+        log,
+    };
     let (controller_config, seed) = (Arc::clone(&config), random());
     let open_controller =
         move |disk| ControllerShard::open(controller_config, disk, seed, Some(boot), clock.now(), SHARDS);

@@ -17,6 +17,7 @@ mod group;
 mod json;
 mod log;
 mod login;
+mod metrics;
 mod options;
 mod produce;
 mod progress;
@@ -82,6 +83,9 @@ pub enum Command {
     /// Measure how fast a cluster takes records and gives them back, Highwater or any other that speaks Kafka's protocol.
     #[command(subcommand)]
     Bench(bench::Command),
+    /// Print what there is to know about the brokers' metrics: their list, a dashboard, rules for alerts.
+    #[command(subcommand)]
+    Metrics(metrics::Command),
 }
 
 /// Runs one subcommand to its exit code.
@@ -101,6 +105,7 @@ pub fn run(command: Command) -> Exit {
         Command::Quorum(command) => wait_for(quorum::run(command)),
         Command::Log(command) => log::run(&command),
         Command::Bench(command) => wait_for(bench::run(command)),
+        Command::Metrics(command) => metrics::run(&command),
     };
     match result {
         Ok(()) => Exit::Ok,

@@ -10,7 +10,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use highwater_core::Input;
 use highwater_core::ids::ConnectionId;
+use highwater_core::measure::Measures;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+use tokio::sync::oneshot;
 
 use crate::host::Handed;
 use crate::limits::ConnectionPermit;
@@ -25,6 +27,8 @@ pub enum Message {
     Input(Input),
     /// A connection that this shard owns from now on.
     Accepted(Accepted),
+    /// Somebody wants the machine's measures.
+    Measure(oneshot::Sender<Measures>),
 }
 
 /// A connection on its way from the acceptor to its shard.

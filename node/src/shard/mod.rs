@@ -14,14 +14,17 @@ mod overwrite_lane;
 mod peers;
 mod sync_lane;
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use highwater_core::event::Event;
 use highwater_core::ids::{JobId, ShardId};
+use highwater_core::measure::Measures;
 use highwater_core::outbox::{Halt, Job, Machine};
 use highwater_core::{Input, Outbox};
 use slog::Logger;
 use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::oneshot;
 
 pub use self::connections::ConnectionConfig;
 use self::connections::Connections;
@@ -127,6 +130,8 @@ struct Shard<M> {
     messages: Vec<Message>,
     batch: Vec<Input>,
     out: Outbox,
+    /// Who waits for the machine's measures, in order.
+    measuring: VecDeque<oneshot::Sender<Measures>>,
     repeats: Repeats,
 }
 
@@ -144,6 +149,7 @@ impl<M: Machine> Shard<M> {
             messages: Vec::new(),
             batch: Vec::new(),
             out: Outbox::default(),
+            measuring: VecDeque::new(),
             repeats: Repeats::default(),
         }
     }
@@ -187,6 +193,10 @@ impl<M: Machine> Shard<M> {
             match message {
                 Message::Input(input) => self.batch.push(input),
                 Message::Accepted(accepted) => self.connections.open(accepted),
+                Message::Measure(asker) => {
+                    self.measuring.push_back(asker);
+                    self.batch.push(Input::Measure);
+                }
             }
         }
         self.peers.take(&mut self.batch, MESSAGES_PER_BATCH);
@@ -238,6 +248,10 @@ impl<M: Machine> Shard<M> {
         }
         for (id, job) in std::mem::take(&mut self.out.jobs) {
             self.start_job(id, job);
+        }
+        for measures in self.out.measures.drain(..) {
+            // Whoever has asked may have given up.
+            let _ = self.measuring.pop_front().expect("a machine measures when it is asked to").send(measures);
         }
         for event in std::mem::take(&mut self.out.events) {
             self.tell(&event);

@@ -1,5 +1,6 @@
 //! `highwater serve` as a process of its own, on a free port.
 
+use std::cell::Cell;
 use std::io::{BufRead as _, BufReader};
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
@@ -19,6 +20,7 @@ pub struct Broker {
     child: Child,
     log: Receiver<Value>,
     address: SocketAddr,
+    metrics: Cell<Option<SocketAddr>>,
 }
 
 /// How a command ended that was not expected to serve.
@@ -64,7 +66,7 @@ impl Broker {
     pub fn launch(mut command: Command) -> Self {
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
         let log = follow(child.stderr.take().unwrap());
-        Self { child, log, address: SocketAddr::from(([0, 0, 0, 0], 0)) }
+        Self { child, log, address: SocketAddr::from(([0, 0, 0, 0], 0)), metrics: Cell::default() }
     }
 
     fn start_as(command: Command) -> Self {
@@ -80,6 +82,11 @@ impl Broker {
         self.address
     }
 
+    /// Where it serves its metrics.
+    pub fn metrics(&self) -> SocketAddr {
+        self.metrics.get().expect("its log has named the address")
+    }
+
     /// Its process.
     pub fn pid(&self) -> u32 {
         self.child.id()
@@ -92,6 +99,7 @@ impl Broker {
             let Ok(line) = self.log.recv_timeout(PATIENCE) else {
                 panic!("the broker did not say {message:?}, but:\n{}", seen.join("\n"))
             };
+            self.metrics.update(|known| known.or_else(|| line["metrics"].as_str()?.parse().ok()));
             if line["msg"].as_str().is_some_and(|msg| msg.starts_with(message)) {
                 return line;
             }

@@ -11,6 +11,7 @@ mod crash;
 mod descriptors;
 mod encryption;
 mod formats;
+mod metrics;
 mod own_certificates;
 mod pki;
 mod serve;

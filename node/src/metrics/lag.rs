@@ -1,0 +1,188 @@
+//! How far the groups that this broker coordinates are behind.
+//!
+//! In records, that is a partition's high watermark less what the group has committed; the leader is asked for the first, if it is another
+//! broker. In seconds, it is the time since the high watermark passed the committed offset. Scrapes note where each partition ends, and the
+//! time between two notes is shared out evenly over their records. So no record is read, and producers' clocks play no part.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_client::{Connector, Session};
+use highwater_core::client::{Address, ClientConfig, Target};
+use highwater_core::config::BrokerConfig;
+use highwater_core::ids::{BrokerId, Offset, PartitionId};
+use highwater_core::measure::Measures;
+use highwater_core::metadata::Image;
+use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use crate::entropy;
+
+/// How long another broker may take to tell where its partitions end. Without that, their lag is left out.
+const LEADER_WAIT_MAX: Duration = Duration::from_millis(500);
+
+/// Notes of one partition. When there are more, every second one of the older half goes.
+const NOTES_MAX: usize = 64;
+
+/// The timestamp by which ListOffsets asks for the high watermark.
+const LATEST: i64 = -1;
+
+/// How far one group is behind in one partition.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Lag {
+    /// The group.
+    pub group: String,
+    /// The partition.
+    pub partition: PartitionId,
+    /// Offsets that it has not committed.
+    pub records: u64,
+    /// For how long the first of them could have been read.
+    pub time: Duration,
+}
+
+/// Finds out where partitions end.
+pub(super) struct Ends {
+    config: Arc<BrokerConfig>,
+    connector: Connector,
+}
+
+/// When the partitions that groups read have reached which offsets.
+#[derive(Default)]
+pub(super) struct Lags(BTreeMap<PartitionId, Notes>);
+
+/// When a partition was seen to end where, oldest first. Offsets do not fall.
+#[derive(Default)]
+struct Notes(Vec<(Instant, Offset)>);
+
+impl Ends {
+    pub(super) fn new(config: Arc<BrokerConfig>, connector: Connector) -> Self {
+        Self { config, connector }
+    }
+
+    /// The high watermarks of the partitions for which groups have committed here, as far as their leaders tell.
+    pub(super) async fn of_what_groups_read(&self, measures: &Measures) -> BTreeMap<PartitionId, Offset> {
+        let read = partitions_read(measures);
+        let own = measures.logs.iter().filter(|log| read.contains(&log.partition));
+        let mut ends: BTreeMap<_, _> = own.filter_map(|log| Some((log.partition, log.high_watermark?))).collect();
+        let Some(image) = &measures.image else { return ends };
+        let mut by_leader: BTreeMap<BrokerId, Vec<PartitionId>> = BTreeMap::new();
+        for id in read {
+            let leader = image.partition(id).and_then(|partition| partition.leader);
+            leader
+                .filter(|leader| *leader != self.config.node_id)
+                .inspect(|it| by_leader.entry(*it).or_default().push(id));
+        }
+        let mut asking = JoinSet::new();
+        for (leader, partitions) in by_leader {
+            let Some(session) = self.address(image, leader).and_then(|address| self.session(address)) else { continue };
+            asking.spawn_local(tokio::time::timeout(LEADER_WAIT_MAX, ask(session, Arc::clone(image), partitions)));
+        }
+        ends.extend(asking.join_all().await.into_iter().flatten().flatten());
+        ends
+    }
+
+    fn address(&self, image: &Image, broker: BrokerId) -> Option<Address> {
+        image.broker(broker)?.endpoint(&self.config.inter_broker_listener_name)?.address()
+    }
+
+    fn session(&self, address: Address) -> Option<Session> {
+        let config = ClientConfig {
+            client_id: format!("broker-{}", self.config.node_id),
+            login: self.config.access.node_login.clone(),
+            seed: u64::from_ne_bytes(entropy::seed().ok()?),
+            ..ClientConfig::new(vec![address])
+        };
+        Some(Session::with_connector(&config, self.connector.clone()))
+    }
+}
+
+impl Lags {
+    /// Notes where partitions end now, and tells how far each group is behind those that are known.
+    pub(super) fn of(&mut self, now: Instant, measures: &Measures, ends: &BTreeMap<PartitionId, Offset>) -> Vec<Lag> {
+        let read = partitions_read(measures);
+        self.0.retain(|partition, _| read.contains(partition));
+        ends.iter().for_each(|(partition, end)| self.0.entry(*partition).or_default().add(now, *end));
+        let lag = |(group, partition, committed): (&str, PartitionId, Offset)| {
+            let records = u64::try_from(ends.get(&partition)?.0 - committed.0).unwrap_or(0);
+            let time = self.0[&partition].passed(committed).map_or(Duration::ZERO, |passed| now - passed);
+            Some(Lag { group: group.to_owned(), partition, records, time })
+        };
+        measures.groups.iter().flat_map(|known| known.offsets()).filter_map(lag).collect()
+    }
+}
+
+impl Notes {
+    fn add(&mut self, now: Instant, end: Offset) {
+        // An unclean election may have cut the log.
+        self.0.retain(|(_, noted)| *noted <= end);
+        // Of a time without new records, the first and the last note say everything.
+        if matches!(self.0[..], [.., (_, before), _] if before == end) {
+            self.0.pop();
+        }
+        self.0.push((now, end));
+        if self.0.len() > NOTES_MAX {
+            let mut numbers = 0..;
+            self.0.retain(|_| numbers.next().is_some_and(|number| number % 2 == 0 || number >= NOTES_MAX / 2));
+        }
+    }
+
+    /// When the record at `offset` could first be read, but no earlier than the first note; none if it cannot yet.
+    fn passed(&self, offset: Offset) -> Option<Instant> {
+        let next = self.0.partition_point(|(_, end)| *end <= offset);
+        let (after, reached) = *self.0.get(next)?;
+        let Some((before, lacking)) = next.checked_sub(1).map(|last| self.0[last]) else { return Some(after) };
+        let share = (offset.0 + 1 - lacking.0) as f64 / (reached.0 - lacking.0) as f64;
+        Some(before + (after - before).mul_f64(share))
+    }
+}
+
+fn partitions_read(measures: &Measures) -> BTreeSet<PartitionId> {
+    measures.groups.iter().flat_map(|known| known.offsets()).map(|(_, partition, _)| partition).collect()
+}
+
+/// Asks the one broker that `session` knows for the high watermarks of partitions, which are sorted.
+async fn ask(mut session: Session, image: Arc<Image>, partitions: Vec<PartitionId>) -> Vec<(PartitionId, Offset)> {
+    let row = |id: &PartitionId| ListOffsetsPartition {
+        partition_index: id.index.0,
+        timestamp: LATEST,
+        ..Default::default()
+    };
+    let topics = partitions.chunk_by(|a, b| a.topic == b.topic).filter_map(|ids| {
+        let name = image.topic_by_id(ids[0].topic)?.name.to_string();
+        Some(ListOffsetsTopic { name, partitions: ids.iter().map(row).collect() })
+    });
+    let request = ListOffsetsRequest { replica_id: -1, topics: topics.collect(), ..Default::default() };
+    let mut ends = Vec::new();
+    for topic in session.call(Target::Any, request).await.into_iter().flat_map(|response| response.topics) {
+        let told = topic.partitions.iter().filter(|row| row.error_code == 0 && row.offset >= 0);
+        let known = |index| Some(image.partition_named((&topic.name, index))?.0);
+        ends.extend(told.filter_map(|row| Some((known(row.partition_index)?, Offset(row.offset)))));
+    }
+    ends
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_is_as_old_as_the_notes_around_it_say() {
+        let (start, mut notes) = (Instant::now(), Notes::default());
+        for (second, end) in [(0, 100), (10, 200), (20, 200), (30, 200), (40, 201)] {
+            notes.add(start + Duration::from_secs(second), Offset(end));
+        }
+        let passed = |offset| notes.passed(Offset(offset)).map(|passed| (passed - start).as_secs());
+        assert_eq!([5, 149, 199, 200, 201].map(passed), [Some(0), Some(5), Some(10), Some(40), None]);
+    }
+
+    #[test]
+    fn a_group_that_has_stood_still_for_days_is_known_to_have() {
+        let (start, mut notes) = (Instant::now(), Notes::default());
+        (0..100_000)
+            .for_each(|second| notes.add(start + Duration::from_secs(second), Offset(10 * second.cast_signed())));
+        assert!(notes.0.len() <= NOTES_MAX);
+        assert_eq!(notes.passed(Offset(5_004)).map(|passed| (passed - start).as_secs()), Some(500));
+    }
+}

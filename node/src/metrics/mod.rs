@@ -1,0 +1,123 @@
+//! `/metrics`, `/ready` and `/health`, on a listener and a thread of their own.
+//!
+//! A scrape asks every shard for its measures, which takes each a moment, and does everything else here: adding them up, walking through
+//! groups and metadata, asking other brokers, writing text.
+//!
+//! Deliberately absent: TLS and logins. The listener is on loopback unless somebody says otherwise.
+
+mod http;
+mod lag;
+mod series;
+pub mod table;
+
+use std::cell::RefCell;
+use std::io;
+use std::net::TcpListener;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use highwater_core::config::BrokerConfig;
+use highwater_core::measure::Measures;
+use slog::{Logger, info};
+use tokio::sync::oneshot;
+
+use self::http::Response;
+use self::lag::{Ends, Lags};
+use self::table::Scrape;
+use crate::broker::Setup;
+use crate::host;
+use crate::shard::{InboxSender, Message};
+
+/// How long the shards may take to tell their measures.
+const SHARDS_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Takes the listener's address. The default one may be another broker's on this machine: then this one does without.
+///
+/// # Errors
+/// An address that somebody has chosen cannot be had.
+pub fn bind(config: &BrokerConfig, log: &Logger) -> Result<Option<TcpListener>, String> {
+    let Some(address) = config.metrics_listener else { return Ok(None) };
+    match TcpListener::bind(address) {
+        Ok(listener) => Ok(Some(listener)),
+        Err(error) if config.metrics_listener == BrokerConfig::default().metrics_listener => {
+            info!(log, "no metrics are served at {}: {}; metrics.listener names another address", address, error);
+            Ok(None)
+        }
+        Err(error) => Err(format!("cannot listen on {address} (metrics.listener): {error}")),
+    }
+}
+
+/// Answers on the broker's listener for metrics from now on, if it has one.
+///
+/// # Errors
+/// The operating system gives no thread.
+pub fn serve(setup: &mut Setup, shards: &[InboxSender], is_serving: &Arc<AtomicBool>) -> io::Result<()> {
+    let Some(listener) = setup.metrics.take() else { return Ok(()) };
+    let address = listener.local_addr()?;
+    listener.set_nonblocking(true)?;
+    info!(setup.log, "metrics on http://{}/metrics", address; "metrics" => %address);
+    let (config, connector) = (Arc::clone(&setup.config), setup.tls.connector().clone());
+    let (shards, is_serving, log) = (shards.to_vec(), Arc::clone(is_serving), setup.log.clone());
+    host::start_thread("metrics", move || {
+        let broker =
+            Rc::new(Observed { shards, is_serving, ends: Ends::new(config, connector), lags: RefCell::default() });
+        http::serve(listener, log, move |target| Rc::clone(&broker).answer(target))
+    })
+}
+
+/// The broker, as this thread sees it.
+struct Observed {
+    /// The controller's first.
+    shards: Vec<InboxSender>,
+    is_serving: Arc<AtomicBool>,
+    ends: Ends,
+    lags: RefCell<Lags>,
+}
+
+impl Observed {
+    async fn answer(self: Rc<Self>, target: String) -> Response {
+        let (path, query) = target.split_once('?').unwrap_or((&target, ""));
+        let answer = match path {
+            "/health" => Ok("alive\n".to_owned()),
+            "/ready" => self.readiness().await.map(|()| "ready\n".to_owned()),
+            "/metrics" => self.scrape(query.split('&').any(|pair| pair == "partitions=true")).await,
+            _ => return Response::refusal(http::NOT_FOUND, "there are /metrics, /ready and /health"),
+        };
+        answer.map_or_else(|reason| Response::refusal(http::UNAVAILABLE, reason), Response::ok)
+    }
+
+    /// Whether clients are accepted, and told of this broker.
+    async fn readiness(&self) -> Result<(), &'static str> {
+        if !self.is_serving.load(Ordering::Relaxed) {
+            return Err("the broker is starting or stopping");
+        }
+        let image = measure(&self.shards[..1]).await?.image.ok_or("the broker is not registered")?;
+        let config = image.broker_config();
+        if config.is_broker && !image.is_unfenced(config.node_id) { Err("the broker is fenced") } else { Ok(()) }
+    }
+
+    async fn scrape(&self, with_partitions: bool) -> Result<String, &'static str> {
+        let measures = measure(&self.shards).await?;
+        let ends = self.ends.of_what_groups_read(&measures).await;
+        let lags = self.lags.borrow_mut().of(tokio::time::Instant::now(), &measures, &ends);
+        Ok(table::render(&Scrape { measures: &measures, lags: &lags, with_partitions }))
+    }
+}
+
+/// The sum of what these shards tell.
+async fn measure(shards: &[InboxSender]) -> Result<Measures, &'static str> {
+    let ask = |shard: &InboxSender| {
+        let (asker, answer) = oneshot::channel();
+        shard.send(Message::Measure(asker));
+        answer
+    };
+    let deadline = tokio::time::Instant::now() + SHARDS_WAIT_MAX;
+    let mut sum = Measures::default();
+    for answer in shards.iter().map(ask).collect::<Vec<_>>() {
+        let answer = tokio::time::timeout_at(deadline, answer).await;
+        sum.add(answer.ok().and_then(Result::ok).ok_or("a shard does not answer: it recovers, or its disk hangs")?);
+    }
+    Ok(sum)
+}

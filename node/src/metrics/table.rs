@@ -1,0 +1,316 @@
+//! Every metric: its name, what it means, when it is a reason to wake somebody, and where its samples come from.
+//!
+//! Names that begin with `kafka_` are those that dashboards for Kafka's JMX exporter use, and mean the same.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::time::Duration;
+
+use highwater_core::ids::{PartitionId, TopicId};
+use highwater_core::measure::{Gauge, LogMeasures, Measures, Parts, Traffic};
+use highwater_core::metadata::Image;
+
+use super::lag::Lag;
+use super::series::Series;
+
+/// One row of the table.
+pub struct Metric {
+    /// What Prometheus knows it by.
+    pub name: &'static str,
+    /// How its samples behave.
+    pub kind: Kind,
+    /// What tells its series apart. One with `partition` is there only where a scrape asks for partitions.
+    pub labels: &'static [&'static str],
+    /// What it means.
+    pub help: &'static str,
+    /// When somebody should look.
+    pub alert: Option<Alert>,
+    samples: fn(&Scrape<'_>, &mut Series<'_>),
+}
+
+/// How a metric's samples behave.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// It says how things are now.
+    Gauge,
+    /// It grows from the broker's start on.
+    Counter,
+    /// It counts durations, in buckets.
+    Histogram,
+}
+
+/// A rule for Prometheus.
+pub struct Alert {
+    /// What it is called.
+    pub name: &'static str,
+    /// When it holds, with `$` for the metric's name.
+    pub condition: &'static str,
+    /// For how long it must.
+    pub lasting: &'static str,
+}
+
+/// What a scrape has found.
+pub(super) struct Scrape<'a> {
+    pub(super) measures: &'a Measures,
+    pub(super) lags: &'a [Lag],
+    pub(super) with_partitions: bool,
+}
+
+/// All of them.
+pub const METRICS: &[Metric] = &[
+    counter(
+        "kafka_server_brokertopicmetrics_messagesin_total",
+        &["topic"],
+        "Records that producers wrote.",
+        |it, out| {
+            it.traffic(out, |traffic| traffic.records_in);
+        },
+    ),
+    counter("kafka_server_brokertopicmetrics_bytesin_total", &["topic"], "Bytes of their batches.", |it, out| {
+        it.traffic(out, |traffic| traffic.bytes_in);
+    }),
+    counter("kafka_server_brokertopicmetrics_bytesout_total", &["topic"], "Bytes that consumers read.", |it, out| {
+        it.traffic(out, |traffic| traffic.bytes_out);
+    }),
+    counter(
+        "kafka_server_brokertopicmetrics_failedproducerequests_total",
+        &["topic"],
+        "Batches that their leader refused: invalid ones, too few replicas, a full disk.",
+        |it, out| it.traffic(out, |traffic| traffic.refused),
+    )
+    .alerts("BatchesRefused", "rate($[5m]) > 0", "10m"),
+    counter("kafka_network_requestmetrics_requests_total", &["request"], "Requests that were answered.", |it, out| {
+        let by_api = it.measures.requests.by_api.iter();
+        by_api.for_each(|(api, times)| out.put(&[api.name()], times.counts.iter().sum::<u64>()));
+    }),
+    times(
+        "highwater_request_seconds",
+        &["request"],
+        "From when a shard takes a request until it has the answer. A fetch's wait for records counts.",
+        |it, out| it.measures.requests.by_api.iter().for_each(|(api, times)| out.put_times(&[api.name()], times)),
+    ),
+    times(
+        "highwater_produce_part_seconds",
+        &["part"],
+        "Where the time of a produce went: queue, sync or replication.",
+        |it, out| {
+            let parts = Parts::NAMES.iter().zip(&it.measures.requests.produce_parts);
+            parts.for_each(|(part, times)| out.put_times(&[part], times));
+        },
+    ),
+    times(
+        "highwater_sync_seconds",
+        &["of"],
+        "Waits for the disk: of a round that is written ahead, of the files of partitions.",
+        |it, out| {
+            out.put_times(&["round"], &it.measures.rounds);
+            out.put_times(&["files"], &it.measures.syncs);
+        },
+    )
+    .alerts("DiskIsSlow", "histogram_quantile(0.99, rate($_bucket{of=\"round\"}[5m])) > 0.25", "10m"),
+    gauge("highwater_connections", &[], "Open connections of clients and other brokers.", |it, out| {
+        it.gauge(out, Gauge::Connections);
+    }),
+    gauge("highwater_requests_in_progress_bytes", &[], "Bytes of requests that are not answered yet.", |it, out| {
+        it.gauge(out, Gauge::RequestBytesInProgress);
+    }),
+    gauge("kafka_server_replicamanager_partitioncount", &[], "Partitions that are led or followed.", |it, out| {
+        it.gauge(out, Gauge::Replicas);
+    }),
+    gauge("kafka_server_replicamanager_leadercount", &[], "Partitions that are led.", |it, out| {
+        it.gauge(out, Gauge::Leaders);
+    }),
+    gauge(
+        "kafka_server_replicamanager_underreplicatedpartitions",
+        &[],
+        "Partitions that are led and have a replica that is not in sync.",
+        |it, out| it.gauge(out, Gauge::UnderReplicated),
+    )
+    .alerts("ReplicasOutOfSync", "$ > 0", "10m"),
+    gauge(
+        "kafka_server_replicamanager_underminisrpartitioncount",
+        &[],
+        "Partitions that are led and have too few replicas in sync for acks=all.",
+        |it, out| it.gauge(out, Gauge::UnderMinIsr),
+    )
+    .alerts("PartitionsRefuseWrites", "$ > 0", "1m"),
+    gauge(
+        "kafka_controller_kafkacontroller_activecontrollercount",
+        &[],
+        "1 on the node that decides about the metadata.",
+        |it, out| it.gauge(out, Gauge::ActiveController),
+    )
+    .alerts("NotOneController", "sum by (job) ($) != 1", "1m"),
+    gauge(
+        "kafka_controller_kafkacontroller_offlinepartitionscount",
+        &[],
+        "Partitions without a leader. The active controller tells; others say 0.",
+        |it, out| it.of_cluster(out, |image| image.partitions().filter(|(.., row)| row.leader.is_none()).count()),
+    )
+    .alerts("PartitionsWithoutLeader", "$ > 0", "1m"),
+    gauge(
+        "kafka_controller_kafkacontroller_fencedbrokercount",
+        &[],
+        "Brokers that are down, or not ready. The active controller tells; others say 0.",
+        |it, out| it.of_cluster(out, |image| image.brokers().filter(|broker| broker.is_fenced).count()),
+    )
+    .alerts("BrokersDown", "$ > 0", "5m"),
+    gauge(
+        "kafka_controller_kafkacontroller_globaltopiccount",
+        &[],
+        "Topics. The active controller tells; others say 0.",
+        |it, out| it.of_cluster(out, |image| image.topics().count()),
+    ),
+    gauge(
+        "kafka_controller_kafkacontroller_globalpartitioncount",
+        &[],
+        "Their partitions. The active controller tells; others say 0.",
+        |it, out| it.of_cluster(out, Image::partition_count),
+    ),
+    gauge("highwater_topic_size_bytes", &["topic"], "Bytes of a topic's replicas on this broker.", |it, out| {
+        let mut sizes: BTreeMap<TopicId, u64> = BTreeMap::new();
+        it.measures.logs.iter().for_each(|log| *sizes.entry(log.partition.topic).or_default() += log.bytes);
+        sizes.into_iter().for_each(|(topic, bytes)| it.of_topic(out, &[], topic, bytes));
+    }),
+    gauge(
+        "highwater_group_members",
+        &["group", "state"],
+        "Members of a group that this broker coordinates.",
+        |it, out| {
+            let standings = it.measures.groups.iter().flat_map(|known| known.standings());
+            standings.for_each(|(group, standing)| out.put(&[group, standing.state], standing.members));
+        },
+    ),
+    gauge(
+        "highwater_group_lag_records",
+        &["group", "topic"],
+        "Offsets that a group has not committed, in all partitions of which it has committed any.",
+        |it, out| {
+            it.lag_by_topic().for_each(|((group, topic), (records, _))| it.of_topic(out, &[group], topic, records))
+        },
+    ),
+    gauge(
+        "highwater_group_lag_seconds",
+        &["group", "topic"],
+        "For how long the oldest record that a group has not committed could have been read.",
+        |it, out| {
+            it.lag_by_topic()
+                .for_each(|((group, topic), (_, time))| it.of_topic(out, &[group], topic, time.as_secs_f64()));
+        },
+    )
+    .alerts("GroupFallsBehind", "$ > 600", "10m"),
+    gauge(
+        "highwater_group_partition_lag_records",
+        GROUP_AND_PARTITION,
+        "The lag in records, by partition.",
+        |it, out| {
+            it.lags.iter().for_each(|lag| it.of_partition(out, &[&lag.group], lag.partition, lag.records));
+        },
+    ),
+    gauge(
+        "highwater_group_partition_lag_seconds",
+        GROUP_AND_PARTITION,
+        "The lag in seconds, by partition.",
+        |it, out| {
+            it.lags.iter().for_each(|lag| it.of_partition(out, &[&lag.group], lag.partition, lag.time.as_secs_f64()));
+        },
+    ),
+    gauge("kafka_log_log_size", PARTITION, "Bytes of a replica.", |it, out| it.logs(out, |log| log.bytes)),
+    gauge("kafka_log_log_logstartoffset", PARTITION, "Its first offset.", |it, out| it.logs(out, |log| log.start)),
+    gauge("kafka_log_log_logendoffset", PARTITION, "The offset of its next record.", |it, out| {
+        it.logs(out, |log| log.end)
+    }),
+];
+
+const PARTITION: &[&str] = &["topic", "partition"];
+const GROUP_AND_PARTITION: &[&str] = &["group", "topic", "partition"];
+
+/// The answer to a scrape.
+pub(super) fn render(scrape: &Scrape<'_>) -> String {
+    let mut text = String::new();
+    for metric in METRICS.iter().filter(|metric| scrape.with_partitions || !metric.is_by_partition()) {
+        let Metric { name, labels, help, .. } = *metric;
+        text.extend(["# HELP ", name, " ", help, "\n# TYPE ", name, " ", metric.kind.name(), "\n"]);
+        (metric.samples)(scrape, &mut Series { name, labels, text: &mut text });
+    }
+    text
+}
+
+impl Metric {
+    /// Whether it has a series for each partition.
+    pub fn is_by_partition(&self) -> bool {
+        self.labels.contains(&"partition")
+    }
+
+    const fn alerts(self, name: &'static str, condition: &'static str, lasting: &'static str) -> Self {
+        Self { alert: Some(Alert { name, condition, lasting }), ..self }
+    }
+}
+
+impl Kind {
+    /// What Prometheus calls it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Gauge => "gauge",
+            Self::Counter => "counter",
+            Self::Histogram => "histogram",
+        }
+    }
+}
+
+type Samples = fn(&Scrape<'_>, &mut Series<'_>);
+
+const fn gauge(name: &'static str, labels: &'static [&'static str], help: &'static str, samples: Samples) -> Metric {
+    Metric { name, kind: Kind::Gauge, labels, help, alert: None, samples }
+}
+
+const fn counter(name: &'static str, labels: &'static [&'static str], help: &'static str, samples: Samples) -> Metric {
+    Metric { kind: Kind::Counter, ..gauge(name, labels, help, samples) }
+}
+
+const fn times(name: &'static str, labels: &'static [&'static str], help: &'static str, samples: Samples) -> Metric {
+    Metric { kind: Kind::Histogram, ..gauge(name, labels, help, samples) }
+}
+
+impl Scrape<'_> {
+    fn gauge(&self, out: &mut Series<'_>, gauge: Gauge) {
+        out.put(&[], self.measures.gauges.get(&gauge).unwrap_or(&0));
+    }
+
+    /// What is true of the whole cluster is told by one node, so that a sum over all of them is right.
+    fn of_cluster(&self, out: &mut Series<'_>, count: fn(&Image) -> usize) {
+        let is_active = self.measures.gauges.get(&Gauge::ActiveController) == Some(&1);
+        out.put(&[], self.measures.image.as_deref().filter(|_| is_active).map_or(0, count));
+    }
+
+    fn traffic(&self, out: &mut Series<'_>, count: fn(&Traffic) -> u64) {
+        self.measures.traffic.iter().for_each(|(topic, traffic)| self.of_topic(out, &[], *topic, count(traffic)));
+    }
+
+    fn logs<T: Display>(&self, out: &mut Series<'_>, sample: fn(&LogMeasures) -> T) {
+        self.measures.logs.iter().for_each(|log| self.of_partition(out, &[], log.partition, sample(log)));
+    }
+
+    /// The sum of the records, and the longest of the times.
+    fn lag_by_topic(&self) -> impl Iterator<Item = ((&str, TopicId), (u64, Duration))> {
+        let mut by_topic: BTreeMap<_, (u64, Duration)> = BTreeMap::new();
+        for lag in self.lags {
+            let (records, time) = by_topic.entry((&*lag.group, lag.partition.topic)).or_default();
+            (*records, *time) = (records.saturating_add(lag.records), lag.time.max(*time));
+        }
+        by_topic.into_iter()
+    }
+
+    fn of_topic(&self, out: &mut Series<'_>, before: &[&str], topic: TopicId, sample: impl Display) {
+        self.name_of(topic).inspect(|topic| out.put(&[before, &[topic]].concat(), sample));
+    }
+
+    fn of_partition(&self, out: &mut Series<'_>, before: &[&str], id: PartitionId, sample: impl Display) {
+        self.name_of(id.topic).inspect(|topic| out.put(&[before, &[topic, &id.index.to_string()]].concat(), sample));
+    }
+
+    /// None of a topic that has just been deleted.
+    fn name_of(&self, topic: TopicId) -> Option<&str> {
+        Some(&self.measures.image.as_ref()?.topic_by_id(topic)?.name)
+    }
+}

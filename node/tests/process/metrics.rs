@@ -1,0 +1,89 @@
+//! `/metrics`, `/ready` and `/health`, and the load generator that gives them something to count.
+
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
+
+use crate::broker::{Broker, highwater};
+use crate::cli::World;
+
+const ANY_PORT: &[&str] = &["--set", "metrics.listener=127.0.0.1:0"];
+
+fn exchange(address: SocketAddr, request: &[u8]) -> String {
+    let (mut stream, mut answer) = (TcpStream::connect(address).unwrap(), String::new());
+    stream.write_all(request).unwrap();
+    stream.read_to_string(&mut answer).unwrap();
+    answer
+}
+
+fn get(address: SocketAddr, target: &str) -> String {
+    exchange(address, format!("GET {target} HTTP/1.1\r\nHost: localhost\r\n\r\n").as_bytes())
+}
+
+fn sample(scrape: &str, series: &str) -> Option<f64> {
+    scrape.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
+}
+
+#[test]
+fn a_scrape_counts_what_was_written_and_read_and_what_a_group_has_not() {
+    let world = World::over(tempfile::tempdir().unwrap(), ANY_PORT);
+    let address = world.broker.metrics();
+    world.lines(&["topic", "create", "t", "--partitions", "2"]);
+    let write = ["bench", "write", "t", "--rate", "100", "--seconds", "1", "--warm-up", "0", "--producers", "2"];
+    assert_eq!(world.json(&write)[0]["records_in_all"], 100);
+    world.lines(&["consume", "t", "--group", "bill\"ing", "--from", "earliest", "--exit-at-end"]);
+    world.produce("a\nb\nc\n", &["t", "--partition", "1"]);
+    assert_eq!(world.json(&["bench", "read", "t"])[0]["bytes_in_all"], 100 * 1024 + 3);
+
+    let scrape = get(address, "/metrics");
+    let of_t = |name: &str| sample(&scrape, &format!("{name}{{topic=\"t\"}}")).unwrap();
+    assert_eq!(of_t("kafka_server_brokertopicmetrics_messagesin_total"), 103.0);
+    assert_eq!(of_t("kafka_server_brokertopicmetrics_bytesin_total"), of_t("highwater_topic_size_bytes"));
+    assert!(of_t("kafka_server_brokertopicmetrics_bytesout_total") > 2.0 * 100.0 * 1024.0);
+    assert_eq!(sample(&scrape, r#"highwater_group_lag_records{group="bill\"ing",topic="t"}"#), Some(3.0));
+    let produces = sample(&scrape, r#"highwater_request_seconds_count{request="Produce"}"#).unwrap();
+    assert_eq!(sample(&scrape, r#"highwater_produce_part_seconds_count{part="sync"}"#), Some(produces));
+    assert!(!scrape.contains("partition=\""), "partitions are there only where they are asked for");
+
+    let scrape = get(address, "/metrics?partitions=true");
+    assert_eq!(sample(&scrape, r#"kafka_log_log_logendoffset{topic="t",partition="1"}"#), Some(53.0));
+    assert!(sample(&scrape, r#"highwater_group_lag_seconds{group="bill\"ing",topic="t"}"#).unwrap() > 0.0);
+}
+
+#[test]
+fn what_is_no_scrape_is_refused_and_harms_nothing() {
+    let data = tempfile::tempdir().unwrap();
+    let broker = Broker::start_with(data.path(), ANY_PORT);
+    let address = broker.metrics();
+    let endless = [&b"GET /"[..], &[b'a'; 16 * 1024 - 5]].concat();
+    for (request, status) in [(&b"\0\0\0\x0a\0\x12"[..], 400), (b"PUT /metrics HTTP/1.1\r\n\r\n", 501), (&endless, 431)]
+    {
+        assert!(exchange(address, request).starts_with(&format!("HTTP/1.1 {status}")), "{status}");
+    }
+    for (target, status) in [("/", 404), ("/health", 200), ("/ready", 200)] {
+        assert!(get(address, target).starts_with(&format!("HTTP/1.1 {status}")), "{target}");
+    }
+}
+
+#[test]
+fn a_broker_that_waits_for_its_cluster_lives_and_is_not_ready() {
+    let (data, silent) = (tempfile::tempdir().unwrap(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let joins = format!("controller.quorum.bootstrap.servers={}", silent.local_addr().unwrap());
+    let listeners = "listeners=PLAINTEXT://127.0.0.1:0,INTERNAL://127.0.0.1:0";
+    let mut command = highwater();
+    command.arg("serve").arg("--data").arg(data.path()).args(ANY_PORT);
+    command.args([
+        "--set",
+        "log.format=json",
+        "--set",
+        &joins,
+        "--set",
+        listeners,
+        "--set",
+        "cluster.id=highwaterExample00000w",
+    ]);
+    let broker = Broker::launch(command);
+    broker.wait_for_log("metrics on");
+    let address = broker.metrics();
+    assert!(get(address, "/health").starts_with("HTTP/1.1 200"));
+    assert!(get(address, "/ready").ends_with("\r\n\r\nthe broker is starting or stopping\n"));
+}

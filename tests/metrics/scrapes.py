@@ -1,0 +1,112 @@
+"""Has Prometheus watch a cluster: `scrapes.py HIGHWATER [SCREENSHOT]`. See `run`."""
+
+import contextlib
+import json
+import subprocess
+import sys
+import time
+from pathlib import Path
+from urllib.parse import urlencode
+from urllib.request import ProxyHandler, build_opener
+
+from local_cluster import LocalCluster
+from ports import free_ports
+
+PATIENCE_S = 60
+LAG = "highwater_group_lag_records"
+OUT_OF_SYNC = "sum(kafka_server_replicamanager_underreplicatedpartitions)"
+FENCED = "sum(kafka_controller_kafkacontroller_fencedbrokercount)"
+WRITTEN = "rate(kafka_server_brokertopicmetrics_messagesin_total[3s])"
+
+
+def get(port, target):
+    return build_opener(ProxyHandler({})).open(f"http://127.0.0.1:{port}{target}", timeout=10).read()
+
+
+class Prometheus:
+    """A server that scrapes these ports twice a second."""
+
+    def __init__(self, directory, targets, port, rules):
+        self.port, config = port, directory / "prometheus.yml"
+        job = {"job_name": "highwater", "static_configs": [{"targets": [f"127.0.0.1:{target}" for target in targets]}]}
+        config.write_text(json.dumps({"global": {"scrape_interval": "500ms"}, "rule_files": [str(rules)], "scrape_configs": [job]}))
+        self.command = ["prometheus", f"--config.file={config}", f"--storage.tsdb.path={directory}/series",
+                        f"--web.listen-address=127.0.0.1:{port}", "--log.level=error"]
+
+    def values(self, query):
+        answer = json.loads(get(self.port, "/api/v1/query?" + urlencode({"query": query})))
+        return sorted(float(series["value"][1]) for series in answer["data"]["result"])
+
+    def expect(self, query, expected):
+        end, found = time.monotonic() + PATIENCE_S, None
+        while found != expected:
+            assert time.monotonic() < end, f"{query} is {found}, not {expected}"
+            time.sleep(0.2)
+            with contextlib.suppress(OSError):
+                found = self.values(query)
+        print(f"{query} = {expected}")
+
+    def screenshot(self, path, queries, seconds):
+        graphs = {f"g{number}.{key}": value for number, query in enumerate(queries)
+                  for key, value in {"expr": query, "tab": 0, "range_input": f"{seconds}s"}.items()}
+        subprocess.run(["chromium", "--headless", "--no-sandbox", "--virtual-time-budget=10000", f"--screenshot={path}",
+                        f"--window-size=1100,{90 + 780 * len(queries)}",
+                        f"http://127.0.0.1:{self.port}/classic/graph?{urlencode(graphs)}"], capture_output=True, check=True)
+
+
+@contextlib.contextmanager
+def running(command):
+    process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+    try:
+        yield
+    finally:
+        process.kill()
+        process.wait()
+
+
+def main(binary, screenshot=None):
+    def command(*words):
+        return [binary, *words, "--bootstrap", cluster.bootstrap]
+
+    def start(broker):
+        cluster.start("--only", str(broker), "--set", f"metrics.listener=127.0.0.1:{ports[broker]}")
+
+    def linger():
+        time.sleep(8 if screenshot else 0)
+
+    with LocalCluster(binary) as cluster:
+        ports, rules = free_ports(4), Path(cluster.dir) / "rules.yml"
+        cluster.command("stop")
+        for broker in 1, 2, 3:
+            start(broker)
+        rules.write_bytes(subprocess.check_output([binary, "metrics", "alerts"]))
+        subprocess.run(["promtool", "check", "rules", rules], check=True)
+        prometheus, began = Prometheus(Path(cluster.dir), ports[1:], ports[0], rules), time.monotonic()
+        subprocess.run(command("topic", "create", "orders", "--partitions", "6", "--replication-factor", "3"), check=True)
+        subprocess.run(command("group", "reset-offsets", "billing", "--topic", "orders", "--to", "earliest"), check=True)
+        subprocess.run(command("bench", "write", "orders", "--rate", "600", "--seconds", "1", "--warm-up", "0"), check=True)
+        with running(prometheus.command):
+            # Two thirds of that lie in partitions which the group's coordinator does not lead.
+            prometheus.expect(LAG, [600])
+            for port in ports[1:]:
+                subprocess.run(["promtool", "check", "metrics"], input=get(port, "/metrics?partitions=true"), check=True)
+            with running(command("bench", "write", "orders", "--rate", "600", "--seconds", "300")):
+                prometheus.expect(f"count({WRITTEN} > 0)", [3])
+                linger()
+                cluster.kill(2)
+                prometheus.expect(FENCED, [1])
+                prometheus.expect(f"{OUT_OF_SYNC} >= bool 6", [1])
+                prometheus.expect(f"sum({WRITTEN} and on (instance) up == 1) > bool 500", [1])
+                linger()
+                start(2)
+                prometheus.expect(f"{FENCED} + {OUT_OF_SYNC}", [0])
+                assert get(ports[2], "/ready") == b"ready\n"
+                linger()
+                for panel in json.loads(subprocess.check_output([binary, "metrics", "dashboard"]))["panels"]:
+                    assert panel["title"].startswith("highwater_group_members") or prometheus.values(panel["targets"][0]["expr"]), panel
+                if screenshot:
+                    prometheus.screenshot(screenshot, [WRITTEN, OUT_OF_SYNC], int(time.monotonic() - began))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
