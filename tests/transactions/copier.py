@@ -1,8 +1,12 @@
 """Copies "input" to the topic NAME in transactions: `copier.py BOOTSTRAP NAME PROTOCOL`. Any error ends it."""
 
+import signal
 import sys
 
 from confluent_kafka import Consumer, Producer, TopicPartition
+
+# librdkafka can wait for ever for a group's coordinator that was killed, whatever time-out it is given (its issues 5511 and 5456).
+TRANSACTION_S_MAX = 30
 
 bootstrap, name, protocol = sys.argv[1:]
 common = {"bootstrap.servers": bootstrap, "reconnect.backoff.max.ms": 500}
@@ -26,6 +30,7 @@ while True:
     if record is not None and not record.error():
         in_hand.append(record)
     elif in_hand:
+        signal.alarm(TRANSACTION_S_MAX)
         producer.begin_transaction()
         for record in in_hand:
             producer.produce(name, record.value(), record.value())
@@ -33,4 +38,5 @@ while True:
         producer.send_offsets_to_transaction([TopicPartition("input", *end) for end in ends.items()],
                                              consumer.consumer_group_metadata())
         producer.commit_transaction()
+        signal.alarm(0)
         in_hand.clear()
