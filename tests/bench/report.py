@@ -1,0 +1,82 @@
+"""What `bench.py` and `scale.py` have measured, as tables and as plots."""
+
+import math
+from html import escape
+from pathlib import Path
+from statistics import median
+
+DOCS = Path(__file__).parents[2] / "docs"
+BEGIN, END = "<!-- written by `tests/bench/run --docs` from here -->\n", "<!-- to here -->\n"
+WIDTH, ROW, MIDDLE, DOUBLING, DOUBLINGS = 890, 18, 690, 42, 4
+
+
+def ratios(row):
+    return sorted(ours / max(other, 1e-9) for ours, other in row["pairs"])
+
+
+def number(value):
+    return f"{value:,.0f}" if value >= 100 else f"{value:.3g}" if value >= 1 else f"{value:.2g}"
+
+
+def table(rows):
+    lines = [f"| load | figure | Highwater | {rows[0]['other'].capitalize()} | ratio | least and most |", "|---" * 6 + "|"]
+    for before, row in zip([{}] + rows, rows):
+        medians = [number(median(side)) for side in zip(*row["pairs"])]
+        spread = f"{number(ratios(row)[0])} to {number(ratios(row)[-1])}"
+        case = "" if before.get("case") == row["case"] else row["case"]
+        lines.append(f"| {' | '.join([case, row['figure'], *medians, number(median(ratios(row))), spread])} |")
+    return "\n".join(lines) + "\n"
+
+
+def plot(rows):
+    """A dot for each pair and a bar to their median, by how many times better Highwater is."""
+    height = ROW * (len(rows) + 3)
+    shapes = []
+    for step in range(-DOUBLINGS, DOUBLINGS + 1):
+        x = MIDDLE + step * DOUBLING
+        shapes.append(f'<path d="M{x} {2.3 * ROW}V{height}" stroke="{"#ddd" if step else "#444"}"/>')
+        shapes.append(f'<text x="{x}" y="{2 * ROW}" text-anchor="middle">{2 ** abs(step)}×</text>')
+    shapes.append(f'<text x="{MIDDLE - 10}" y="{ROW}" text-anchor="end">{rows[0]["other"].capitalize()} is better</text>')
+    shapes.append(f'<text x="{MIDDLE + 10}" y="{ROW}">Highwater is better</text>')
+    for place, row in enumerate(rows):
+        y, sign = ROW * (place + 3), 1 if row["figure"] == "MB/s" else -1
+        xs = [round(MIDDLE + DOUBLING * max(-DOUBLINGS, min(DOUBLINGS, sign * math.log2(ratio))), 1) for ratio in ratios(row)]
+        colour = "#4a90c2" if median(xs) >= MIDDLE else "#e08a3c"
+        label = escape(f"{row['case']}: {row['figure']}")
+        shapes.append(f'<text x="{MIDDLE - DOUBLINGS * DOUBLING - 14}" y="{y + 4}" text-anchor="end">{label}</text>')
+        shapes.append(f'<path d="M{MIDDLE} {y}H{median(xs)}" stroke="{colour}" stroke-width="11"/>')
+        shapes.extend(f'<circle cx="{x}" cy="{y}" r="2"/>' for x in xs)
+    return svg(height, shapes)
+
+
+def plain_table(rows):
+    lines = [list(rows[0]), ["---"] * len(rows[0]), *([number(value) for value in row.values()] for row in rows)]
+    return "".join(f"| {' | '.join(line)} |\n" for line in lines)
+
+
+def curves(rows):
+    """A panel for each column, over the first one. Both axes are linear, so a straight line is a constant cost for each."""
+    across, *columns = rows[0]
+    width, shapes = WIDTH // len(columns), []
+    for place, column in enumerate(columns):
+        left, most = place * width + 15, max(max(row[column] for row in rows), 1)
+        points = [(left + (width - 30) * row[across] / rows[-1][across], 140 - 100 * row[column] / most) for row in rows]
+        shapes.append(f'<text x="{left}" y="22">{escape(column)}: to {number(most)}</text><path d="M{left} 35V140h{width - 30}" fill="none" stroke="#444"/>')
+        shapes.append(f'<polyline points="{" ".join(f"{x:.0f},{y:.0f}" for x, y in points)}" fill="none" stroke="#4a90c2" stroke-width="2"/>')
+        shapes.extend(f'<circle cx="{x:.0f}" cy="{y:.0f}" r="2.5"/>' for x, y in points)
+        shapes.append(f'<text x="{left + width - 30}" y="156" text-anchor="end">{rows[-1][across]:,} {across}</text>')
+    return svg(170, shapes)
+
+
+def svg(height, shapes):
+    head = f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" font-family="sans-serif" font-size="12">'
+    return "\n".join([head, '<rect width="100%" height="100%" fill="white"/>', *shapes, "</svg>\n"])
+
+
+def show(rows, writes_docs):
+    print("\n" + table(rows), end="")
+    if writes_docs:
+        page = DOCS / "figures.md"
+        before, rest = page.read_text().split(BEGIN)
+        page.write_text(before + BEGIN + table(rows) + END + rest.split(END)[1])
+        (DOCS / "figures.svg").write_text(plot(rows))
