@@ -7,6 +7,7 @@ from statistics import median
 
 DOCS = Path(__file__).parents[2] / "docs"
 BEGIN, END = "<!-- written by `tests/bench/run --docs` from here -->\n", "<!-- to here -->\n"
+HEADING = "## Under `highwater bench`\n\n![The ratio of each pair](figures.svg)\n\n"
 WIDTH, ROW, MIDDLE, DOUBLING, DOUBLINGS = 890, 18, 690, 42, 4
 
 
@@ -78,5 +79,5 @@ def show(rows, writes_docs):
     if writes_docs:
         page = DOCS / "figures.md"
         before, rest = page.read_text().split(BEGIN)
-        page.write_text(before + BEGIN + table(rows) + END + rest.split(END)[1])
+        page.write_text(before + BEGIN + HEADING + table(rows) + END + rest.split(END)[1])
         (DOCS / "figures.svg").write_text(plot(rows))
