@@ -117,6 +117,8 @@ impl Member {
         let (group, client, member_id) = (context.oracle.group(self.group), self.number, self.member_id.as_str());
         let number = |(place, offset)| (place, offset, group.committing(client, member_id, place, offset, self.epoch));
         let commits: Vec<_> = offsets.into_iter().map(number).collect();
+        // The answer may be lost, and after a log has lost its end, the member may come to the former offset again.
+        self.holding.committed.retain(|place, _| commits.iter().all(|(asked, ..)| asked != place));
         let group = (self.group, self.group_options.name.as_str());
         context.notes.commits(context.now, self.coordinator.name(), group, &commits);
         let request = OffsetCommitRequest {
