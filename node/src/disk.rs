@@ -8,12 +8,13 @@
 //! * The bytes that a shared [`OpenFile`] shows never change: appends go behind them, and
 //!   [`Disk::truncate`] keeps what it cuts off for the shares that exist.
 //! * Names that begin with a dot at the root belong to this module and to [`crate::data_dir`]; core never sees them.
-//! * Only a [`Syncer`] and an [`Overwriter`] wait for the medium, each on a thread of its own. The one exception is a cut of more than
+//! * Only a [`Syncer`] and an [`Overwriter`] wait for the medium, on threads of their own. The one exception is a cut of more than
 //!   `CUT_KEPT_BYTES_MAX` off a file that is being read, which goes on as a copy.
 
 mod open_file;
 mod overwriter;
 mod replacements;
+mod side_by_side;
 mod storage;
 mod syncer;
 mod waits;
@@ -207,7 +208,7 @@ impl DirectoryDisk {
                 let mut waiting = self.replacements.lock();
                 fs::rename(&scratch, self.absolute(path))?;
                 waiting.forget(path);
-                syncer::sync_directory(&self.root, &path.parent().unwrap_or_else(LogPath::root))
+                syncer::sync_directory(&self.absolute(&path.parent().unwrap_or_else(LogPath::root)))
             }
         });
         if let Err(error) = placed {

@@ -18,6 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use highwater_core::disk::{DirEntry, LogPath};
 
+use super::side_by_side::SideBySide;
 use super::{absolute, begin_writeback, discard, rebased};
 
 /// The replaced files of one disk, shared by the shard that replaces them and the thread that syncs.
@@ -54,10 +55,11 @@ impl Replacements {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn settle(&self, root: &Path, directories: &BTreeSet<LogPath>) -> io::Result<()> {
+    pub fn settle(&self, root: &Path, directories: &BTreeSet<LogPath>, threads: &mut SideBySide) -> io::Result<()> {
         let belongs = |path: &LogPath| path.parent().is_some_and(|parent| directories.contains(&parent));
         let concerned = self.lock().choose(belongs);
-        let synced = sync(concerned)?;
+        let synced = sync(concerned, threads)?;
+        let _waits = threads.waiter.wait();
         self.lock().place(root, &synced)
     }
 }
@@ -113,7 +115,7 @@ impl Waiting {
     /// # Errors
     /// An I/O error.
     pub fn settle_now(&mut self, root: &Path, is_meant: impl Fn(&LogPath) -> bool) -> io::Result<()> {
-        let synced = sync(self.choose(is_meant))?;
+        let synced = sync(self.choose(is_meant), &mut SideBySide::default())?;
         self.place(root, &synced)
     }
 
@@ -164,9 +166,9 @@ impl Contents {
 }
 
 /// Makes contents durable, all of them together; tells where they lie.
-fn sync(contents: Vec<Contents>) -> io::Result<BTreeSet<PathBuf>> {
+fn sync(contents: Vec<Contents>, threads: &mut SideBySide) -> io::Result<BTreeSet<PathBuf>> {
     contents.iter().filter_map(|contents| contents.file.as_deref()).try_for_each(begin_writeback)?;
-    contents.iter().try_for_each(Contents::sync)?;
+    threads.sync(&contents, Contents::sync)?;
     Ok(contents.into_iter().map(|contents| contents.scratch).collect())
 }
 
@@ -188,12 +190,13 @@ mod tests {
         };
         let found = || fs::read(root.path().join("start")).ok();
         replace(1);
-        let under_way = sync(replacements.lock().choose(|_| true)).unwrap();
+        let threads = &mut SideBySide::default();
+        let under_way = sync(replacements.lock().choose(|_| true), threads).unwrap();
         replace(2);
         replace(3);
         replacements.lock().place(root.path(), &under_way).unwrap();
         assert_eq!(found(), Some(vec![1]));
-        replacements.settle(root.path(), &BTreeSet::from([LogPath::root()])).unwrap();
+        replacements.settle(root.path(), &BTreeSet::from([LogPath::root()]), threads).unwrap();
         assert_eq!(found(), Some(vec![3]));
         assert_eq!(fs::read_dir(root.path()).unwrap().count(), 1, "nothing is left behind");
     }

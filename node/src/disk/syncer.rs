@@ -1,5 +1,6 @@
 //! Makes durable what a disk was told: the only place that waits for the medium.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
@@ -8,26 +9,28 @@ use std::path::{Path, PathBuf};
 use highwater_core::disk::{LogPath, Pin};
 
 use super::replacements::Replacements;
+use super::side_by_side::SideBySide;
 use super::waits::Waiter;
 use super::{OpenFile, absolute};
 
-/// Syncs what one [`DirectoryDisk`](super::DirectoryDisk) has written, on a thread of its own.
+/// Syncs what one [`DirectoryDisk`](super::DirectoryDisk) has written, on threads of its own.
 #[derive(Debug)]
 pub struct Syncer {
     root: PathBuf,
     replacements: Replacements,
-    waiter: Waiter,
+    threads: RefCell<SideBySide>,
 }
 
 impl Syncer {
     pub(super) fn new(root: PathBuf, replacements: Replacements) -> Self {
-        Self { root, replacements, waiter: Waiter::default() }
+        Self { root, replacements, threads: RefCell::default() }
     }
 
     /// Lets somebody watch how long it waits.
     #[must_use]
-    pub fn watched_by(self, waiter: Waiter) -> Self {
-        Self { waiter, ..self }
+    pub fn watched_by(mut self, waiter: Waiter) -> Self {
+        self.threads.get_mut().waiter = waiter;
+        self
     }
 
     /// What [`MakeDurable`](super::MakeDurable) promises.
@@ -38,20 +41,18 @@ impl Syncer {
         for pin in files {
             OpenFile::of(pin).begin_writeback()?;
         }
-        for pin in files {
-            let _waits = self.waiter.wait();
-            OpenFile::of(pin).sync()?;
-        }
-        let _waits = self.waiter.wait();
-        self.replacements.settle(&self.root, directories)?;
-        directories.iter().try_for_each(|directory| sync_directory(&self.root, directory))
+        let threads = &mut *self.threads.borrow_mut();
+        threads.sync(files, |pin| OpenFile::of(pin).sync())?;
+        self.replacements.settle(&self.root, directories, threads)?;
+        let directories: Vec<_> = directories.iter().map(|directory| absolute(&self.root, directory)).collect();
+        threads.sync(&directories, |directory| sync_directory(directory))
     }
 }
 
 /// Makes the names in a directory durable. One that was removed or renamed since the sync was asked for has no names
 /// that anybody waits for.
-pub(super) fn sync_directory(root: &Path, directory: &LogPath) -> io::Result<()> {
-    match File::open(absolute(root, directory)) {
+pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
+    match File::open(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         opened => opened?.sync_all(),
     }
@@ -66,9 +67,9 @@ mod tests {
     #[test]
     fn a_directory_that_is_gone_needs_no_sync() {
         let root = tempfile::tempdir().unwrap();
-        let directory = LogPath::root().join("partitions");
-        assert!(sync_directory(root.path(), &directory).is_ok());
-        std::fs::create_dir(absolute(root.path(), &directory)).unwrap();
-        assert!(sync_directory(root.path(), &directory).is_ok());
+        let directory = root.path().join("partitions");
+        assert!(sync_directory(&directory).is_ok());
+        std::fs::create_dir(&directory).unwrap();
+        assert!(sync_directory(&directory).is_ok());
     }
 }
