@@ -13,6 +13,7 @@
 
 mod access;
 mod broker;
+mod changes;
 mod partition;
 
 use std::sync::Arc;

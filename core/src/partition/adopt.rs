@@ -15,23 +15,28 @@ use crate::disk::{Disk, LogPath, is_refusal};
 use crate::event::Event;
 use crate::ids::{Offset, PartitionId, ShardId};
 use crate::log::{Log, LogConfig, OpenLogError, RecoveryPoints, RecoveryPointsError};
-use crate::metadata::{Image, METADATA_PARTITION};
+use crate::metadata::{Image, METADATA_PARTITION, Topic};
 use crate::outbox::{Halt, Outbox};
 use crate::planted::{self, Bug};
 use crate::sealing::{PartitionKeys, Sealer};
 use crate::time::Now;
 
 impl<D: Disk> Partitions<D> {
-    /// Follows the metadata. The first time, this recovers every log that the shard has on its disk.
+    /// Follows the metadata, for the partitions that have changed. The first time, this recovers every log that the shard has on its disk.
     pub fn adopt(&mut self, now: Now, image: &Arc<Image>, out: &mut Outbox) {
         if let Some(halt) = missing_master_key(image).filter(|_| self.config.is_broker) {
             return out.halt(halt);
         }
         self.coordinators.adopt(image);
-        self.image = Some(Arc::clone(image));
-        let assigned = Assignment::of(image, self.config.broker, self.config.shard, self.config.shards);
+        let mut changed = match self.image.replace(Arc::clone(image)) {
+            Some(before) => image.partitions_changed_since(&before),
+            None => image.topics().flat_map(Topic::partition_ids).collect(),
+        };
+        changed.extend(self.unopened.keys());
+        let assigned = Assignment::of(image, &changed, &self.config);
         let stays = |id: &PartitionId| image.partition(*id).is_some() && planted::is(Bug::MovedReplicaKept);
-        let gone = self.hosted().into_iter().filter(|id| !assigned.contains_key(id) && !stays(id)).collect::<Vec<_>>();
+        let is_gone = |id: &PartitionId| changed.contains(id) && !assigned.contains_key(id) && !stays(id);
+        let gone = self.hosted().into_iter().filter(is_gone).collect::<Vec<_>>();
         gone.into_iter().for_each(|id| self.remove(id, out));
         self.traffic.retain(|topic, _| image.topic_by_id(*topic).is_some());
         self.unopened.retain(|id, _| assigned.contains_key(id));

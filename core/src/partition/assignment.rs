@@ -1,8 +1,9 @@
 //! Which partitions a shard has copies of, as the metadata says.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::PartitionsConfig;
 use super::replica::{Counting, PartitionState};
 use super::throttle::ThrottledSides;
 use crate::config::Flush;
@@ -23,21 +24,26 @@ pub struct Assignment {
 }
 
 impl Assignment {
-    /// The partitions that `shard` of `shards` has a copy of on this broker.
-    pub fn of(image: &Image, broker: BrokerId, shard: ShardId, shards: u16) -> BTreeMap<PartitionId, Self> {
-        let mut assignments = BTreeMap::new();
+    /// Those of `partitions` that this shard has a copy of.
+    pub fn of(
+        image: &Image,
+        partitions: &BTreeSet<PartitionId>,
+        config: &PartitionsConfig,
+    ) -> BTreeMap<PartitionId, Self> {
         let producer_id_expiration_ms = image.producer_id_expiration_ms();
-        for topic in image.topics() {
-            for (index, partition) in topic.partitions() {
-                let id = PartitionId { topic: topic.id, index };
-                if partition.replicas.contains(&broker) && ShardId::owner_of(id, shards) == shard {
-                    let log = topic.config.log(producer_id_expiration_ms);
-                    let keys = topic.keys.as_ref().map(|keys| keys.of_partition(index));
-                    assignments.insert(id, Self { state: state(broker, topic, index, partition), log, keys });
-                }
-            }
-        }
-        assignments
+        let assign = |&id: &PartitionId| {
+            let topic = image.topic_by_id(id.topic)?;
+            let partition =
+                topic.partition(id.index).filter(|partition| partition.replicas.contains(&config.broker))?;
+            let log = topic.config.log(producer_id_expiration_ms);
+            let keys = topic.keys.as_ref().map(|keys| keys.of_partition(id.index));
+            Some((id, Self { state: state(config.broker, topic, id.index, partition), log, keys }))
+        };
+        partitions
+            .iter()
+            .filter(|id| ShardId::owner_of(**id, config.shards) == config.shard)
+            .filter_map(assign)
+            .collect()
     }
 }
 
