@@ -259,7 +259,8 @@ impl Fault {
     }
 }
 
-/// The fields of one record, which says how long it is.
+/// The fields of one record, which says how long it is. A broker reads six numbers of every record that it is given, so what
+/// reads a number is always inlined.
 struct Fields<'a, R> {
     source: &'a mut R,
     left: usize,
@@ -267,6 +268,7 @@ struct Fields<'a, R> {
 
 impl<'a, R: BufRead> Fields<'a, R> {
     /// Reads the record's length.
+    #[inline(always)]
     fn of_record(source: &'a mut R) -> Result<Self, Fault> {
         let mut fields = Self { source, left: usize::MAX };
         let length = fields.varint()?;
@@ -274,6 +276,7 @@ impl<'a, R: BufRead> Fields<'a, R> {
         Ok(fields)
     }
 
+    #[inline(always)]
     fn byte(&mut self) -> Result<u8, Fault> {
         self.claim(1)?;
         let byte = *self.source.fill_buf()?.first().ok_or(Fault::Reason("the batch ends inside it"))?;
@@ -302,17 +305,20 @@ impl<'a, R: BufRead> Fields<'a, R> {
         Ok(())
     }
 
+    #[inline(always)]
     fn varint(&mut self) -> Result<i32, Fault> {
         let raw = self.unsigned::<5>()?;
         let raw = u32::try_from(raw).map_err(|_| Fault::Reason("a number has more than 32 bits"))?;
         Ok((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
     }
 
+    #[inline(always)]
     fn varlong(&mut self) -> Result<i64, Fault> {
         let raw = self.unsigned::<10>()?;
         Ok((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
     }
 
+    #[inline(always)]
     fn unsigned<const BYTES_MAX: u32>(&mut self) -> Result<u64, Fault> {
         let mut value = 0;
         for at in 0..BYTES_MAX {
@@ -330,6 +336,7 @@ impl<'a, R: BufRead> Fields<'a, R> {
     }
 
     /// The length of a nullable field.
+    #[inline(always)]
     fn length(&mut self) -> Result<Option<usize>, Fault> {
         match self.varint()? {
             -1 => Ok(None),
@@ -337,6 +344,7 @@ impl<'a, R: BufRead> Fields<'a, R> {
         }
     }
 
+    #[inline(always)]
     fn header_count(&mut self) -> Result<usize, Fault> {
         usize::try_from(self.varint()?).map_err(|_| Fault::Reason("its number of headers is negative"))
     }
