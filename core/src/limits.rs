@@ -91,14 +91,16 @@ pub const FETCH_PARTITIONS_MAX: usize = 100_000;
 /// Bytes accepted while a sync runs from which on more is thought to be on its way.
 pub const SYNC_BULK_BYTES: u64 = 64 * 1024;
 
-/// Time between two syncs of a shard that gathers bulk traffic: about what a producer lingers (`linger.ms` is 5 by default).
-pub const SYNC_INTERVAL_UNDER_BULK: Duration = Duration::from_millis(4);
+/// Time between two syncs of a shard that gathers bulk traffic. A longer one saves CPU, but leaves the disk idle while a producer
+/// that has five requests under way waits for their answers.
+pub const SYNC_INTERVAL_UNDER_BULK: Duration = Duration::from_millis(2);
 
 /// Bytes that are synced at once, however long ago the last sync was.
 pub const SYNC_GATHERED_BYTES_MAX: u64 = 1024 * 1024;
 
-/// Bytes of one log that wait to be durable, above which a sync of its own file is cheaper than to write them ahead too.
-pub const WRITE_AHEAD_TAIL_BYTES_MAX: u64 = 64 * 1024;
+/// Bytes of one log that wait to be durable, above which a sync of its own file is cheaper than to write them ahead too: two
+/// full batches of Java's default size.
+pub const WRITE_AHEAD_TAIL_BYTES_MAX: u64 = 32 * 1024;
 
 /// Bytes of one round that is written ahead.
 pub const WRITE_AHEAD_ROUND_BYTES_MAX: u64 = 4 * 1024 * 1024;
