@@ -65,6 +65,8 @@ pub(super) struct Producer {
     next_batch: u64,
     /// The partitions that its transaction has, where they must be added before they are written to.
     added: Option<BTreeSet<TopicPartition>>,
+    /// The partition that a broker's last request had no room for. The next one begins there, so that none waits for ever.
+    left_out: BTreeMap<BrokerId, TopicPartition>,
 }
 
 /// The records of one topic that are not acknowledged yet.
@@ -98,6 +100,7 @@ impl Producer {
             buffered_bytes: 0,
             next_batch: 0,
             added: None,
+            left_out: BTreeMap::new(),
         }
     }
 
@@ -366,7 +369,7 @@ impl Producer {
             match connection.version_for(highwater_wire::ApiKey::Produce) {
                 Ok(version) => {
                     let version = if self.added.is_some() { version.min(UNADDING_VERSION) } else { version };
-                    let batches = self.take_batches(&partitions, metadata);
+                    let batches = self.take_batches(broker, &partitions, metadata);
                     request::send(now, version, &batches, &self.config, connection, out);
                     if self.config.acks == Acks::None {
                         self.complete_unanswered(&batches, out);
@@ -412,22 +415,33 @@ impl Producer {
         due
     }
 
-    fn take_batches(&mut self, partitions: &[TopicPartition], metadata: &Metadata) -> Vec<request::Outgoing> {
+    /// One request's batches of these sorted partitions, sorted too.
+    fn take_batches(
+        &mut self,
+        broker: BrokerId,
+        partitions: &[TopicPartition],
+        metadata: &Metadata,
+    ) -> Vec<request::Outgoing> {
         let mut batches = Vec::new();
         let mut size = 0;
-        for partition in partitions {
+        let first = self.left_out.remove(&broker).map_or(0, |first| partitions.partition_point(|due| *due < first));
+        for partition in partitions[first..].iter().chain(&partitions[..first]) {
             let config = &self.config;
             let queue = self
                 .topics
                 .get_mut(&partition.topic)
                 .and_then(|topic| topic.partitions.get_mut(partition.index.0 as usize));
             let queue = queue.expect("what is due is in a queue");
-            let Some((batch, bytes)) = queue.take_next(config, size) else { break };
+            let Some((batch, bytes)) = queue.take_next(config, size) else {
+                self.left_out.insert(broker, partition.clone());
+                break;
+            };
             size += bytes.len();
             let topic_id = metadata.leader(partition).expect("what is due has a leader").topic_id;
             batches
                 .push(request::Outgoing { sent: SentBatch { partition: partition.clone(), topic_id, batch }, bytes });
         }
+        batches.sort_by(|a, b| a.sent.partition.cmp(&b.sent.partition));
         batches
     }
 

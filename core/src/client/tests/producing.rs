@@ -59,6 +59,24 @@ fn one_request_carries_one_batch_of_each_partition_of_a_leader() {
     assert_eq!(script.advance(5), ["send 0 Produce v13 0:a 2:c"]);
 }
 
+/// Under full load each request began with the first partitions again, and the last ones waited until their records timed out.
+#[test]
+fn a_request_begins_with_the_partition_that_the_one_before_had_no_room_for() {
+    let mut config = config();
+    (config.producer.linger, config.producer.batch_bytes, config.producer.request_bytes_max) = (Duration::ZERO, 1, 1);
+    let mut script = Script::with_topic(&config, 2);
+    script.produce(1, Some(0), "first");
+    script.answer(0, producer_id(7));
+    script.answer(0, produced(0, Ok(0)));
+    // The connection takes five requests.
+    for (id, value) in (2..).zip(["a", "b", "c", "d", "e", "f", "g"]) {
+        script.produce(id, Some(0), value);
+    }
+    assert_eq!(script.produce(9, Some(1), "x"), [""; 0]);
+    assert_eq!(script.answer(0, produced(0, Ok(1))), ["send 0 Produce v13 0:f#0/6", "ok 2 0@1"]);
+    assert_eq!(script.answer(0, produced(0, Ok(2))), ["send 0 Produce v13 1:x#0/0", "ok 3 0@2"]);
+}
+
 #[test]
 fn without_idempotence_one_batch_of_a_partition_is_in_flight() {
     let mut script = Script::with_topic(&plain(), 1);
