@@ -23,11 +23,10 @@ impl World {
 
     /// The first sync of a lane ends, unless the disk hangs.
     pub(super) fn sync_ends(&mut self, index: usize, shard: ShardId) {
-        let broker = &mut self.brokers[index];
-        if let Some(until) = broker.pace.hangs_until(self.queue.now()) {
-            let what = Inside::SyncEnds;
-            return self.queue.schedule(until, Event::Inside { broker: index, life: broker.life, shard, what });
+        if self.maybe_hang(index, shard, Inside::SyncEnds) {
+            return;
         }
+        let broker = &mut self.brokers[index];
         let Some(process) = &mut broker.process else { return };
         let lane = &mut process.shard(shard).lane;
         let (token, scope) = lane.pop_front().expect("a sync that ends has begun");
@@ -55,17 +54,24 @@ impl World {
 
     /// That ends, unless the disk hangs.
     pub(super) fn round_ends(&mut self, index: usize, shard: ShardId) {
-        let broker = &mut self.brokers[index];
-        if let Some(until) = broker.pace.hangs_until(self.queue.now()) {
-            let what = Inside::RoundEnds;
-            return self.queue.schedule(until, Event::Inside { broker: index, life: broker.life, shard, what });
+        if self.maybe_hang(index, shard, Inside::RoundEnds) {
+            return;
         }
+        let broker = &mut self.brokers[index];
         let Some(process) = &mut broker.process else { return };
         let result = broker.disk.complete(&process.shard(shard).round.take().expect("a round that ends has begun"));
         let is_ok = result.is_ok();
         self.trace.event(self.queue.now(), if is_ok { "written ahead" } else { "round failed" }, shard.0.into());
         self.trace.record(|recorder| recorder.sync_ends(self.queue.now(), index, (shard, ROUND), is_ok));
         self.push_input(index, shard, Input::Overwritten(result));
+    }
+
+    /// Puts `what` off for as long as the disk hangs; false if it does not.
+    fn maybe_hang(&mut self, index: usize, shard: ShardId, what: Inside) -> bool {
+        let broker = &self.brokers[index];
+        let Some(until) = broker.pace.hangs_until(self.queue.now()) else { return false };
+        self.queue.schedule(until, Event::Inside { broker: index, life: broker.life, shard, what });
+        true
     }
 
     fn wait_for_medium(&mut self, index: usize, shard: ShardId, what: Inside) {
