@@ -9,58 +9,16 @@ import contextlib
 import json
 import os
 import subprocess
-import threading
 import time
-from dataclasses import dataclass
 from pathlib import Path
 
+import machine
 import report
-from compare import Broker, touch_memory
+from cases import CASES, FLOOD, Case
+from compare import MB, RECORD_BYTES, Broker, touch_memory
 
-FLOOD = ("--linger-ms", 5)
-BULK, LATENCY = ("MB/s", "CPU s/GB"), ("p50 ms", "p99 ms")
 WARM_UP_BYTES = 3e9
-NEIGHBOUR_BYTES_PER_S, NEIGHBOUR_TURN_S, NEIGHBOUR_FILE_BYTES = 60 << 20, 0.1, 1 << 30
-
-
-@dataclass
-class Case:
-    """One load. `flags` are those of `highwater bench write`."""
-
-    says: str
-    figures: tuple
-    flags: tuple = FLOOD
-    partitions: int = 6
-    brokers: int = 1
-    has_neighbour: bool = False
-    is_half_of_peak: bool = False
-    flush: str = None
-
-
-def beside_neighbour(partitions):
-    says = f"1,000 records/s, {partitions:,} partition{'s' * (partitions > 1)}, a neighbour syncs 60 MB/s"
-    return Case(says, LATENCY, ("--rate", 1000), partitions, has_neighbour=True)
-
-
-CASES = {
-    "bulk": Case("1 kB, 6 partitions", BULK + ("read CPU s/GB",)),
-    "page-cache": Case("1 kB, 6 partitions, flush=page-cache", BULK, flush="page-cache"),
-    "100-partitions": Case("1 kB, 100 partitions", BULK, partitions=100),
-    "1000-partitions": Case("1 kB, 1,000 partitions", BULK, partitions=1000),
-    "100-bytes": Case("100 B, 6 partitions", BULK, FLOOD + ("--record-bytes", 100)),
-    "100-kilobytes": Case("100 kB, 6 partitions", BULK, FLOOD + ("--record-bytes", 102400)),
-    "lz4": Case("1 kB, lz4", BULK, FLOOD + ("--compression", "lz4")),
-    "acks-1": Case("1 kB, acks=1", BULK, FLOOD + ("--acks", 1)),
-    "10-producers": Case("1 kB, 10 producers", BULK, FLOOD + ("--producers", 10)),
-    "1000-producers": Case("1 kB, 1,000 producers", BULK, FLOOD + ("--producers", 1000)),
-    "quiet": Case("2,000 records/s, 6 partitions", LATENCY, ("--rate", 2000)),
-    "neighbour-1": beside_neighbour(1),
-    "neighbour-60": beside_neighbour(60),
-    "neighbour-1000": beside_neighbour(1000),
-    "half-load": Case("half of the other's peak, 6 partitions", LATENCY, (), is_half_of_peak=True),
-    "replicated": Case("3 brokers, 1 kB, 6 partitions", BULK, brokers=3),
-    "replicated-15000": Case("3 brokers, 15,000 records/s", LATENCY, ("--rate", 15000), brokers=3),
-}
+BACKLOG = "backlog"
 
 
 class Cluster:
@@ -92,21 +50,66 @@ class Cluster:
                 break
         os.sync()
 
-    def round(self, case, *flags):
-        self.topics += 1
-        topic = f"bench-{self.topics}"
+    def create(self, topic, case):
         config = ["--config", f"flush={case.flush}"] if case.flush and self.name != "kafka" else []
         self.ask("topic", "create", topic, "--partitions", case.partitions, "--replication-factor", case.brokers, *config)
         self.await_calm()
-        with neighbour(self.options.dir) if case.has_neighbour else contextlib.nullcontext():
-            warm_up = 1 + case.partitions // 500
-            row, cpu = self.timed("write", topic, "--warm-up", warm_up, "--seconds", self.options.seconds, *case.flags, *flags)
-        row |= {"MB/s": row["mb_per_s"], "CPU s/GB": cpu, "p50 ms": row["p50_ms"], "p99 ms": row["p99_ms"]}
-        if "read CPU s/GB" in case.figures:
-            row["read CPU s/GB"] = self.timed("read", topic)[1]
+
+    def delete(self, topic):
         self.ask("topic", "delete", topic)
         self.await_calm()
+
+    @contextlib.contextmanager
+    def reading(self, topic, group):
+        """A group reads meanwhile, from where it stopped the last time. Yields what tells how many records that were."""
+        command = [self.options.program, "consume", topic, "--group", group, "--format", "x", "--bootstrap", self.address]
+        with machine.scratch(self.options.dir / group) as marks, subprocess.Popen(command, stdout=marks) as reader:
+            try:
+                yield marks.tell
+            finally:
+                reader.terminate()
+
+    def write(self, topic, case, flags):
+        if case.java_records:
+            before, row = self.cpu_s(), self.brokers[0].produce(topic, case.java_records)
+            return {"MB/s": row["produce MB/s"], "CPU s/GB": (self.cpu_s() - before) / (case.java_records * RECORD_BYTES / 1e9)}
+        warm_up = 1 + min(case.partitions // 500, 4)
+        row, cpu = self.timed("write", topic, "--warm-up", warm_up, "--seconds", self.options.seconds, *case.flags, *flags)
+        return row | {"MB/s": row["mb_per_s"], "CPU s/GB": cpu, "p50 ms": row["p50_ms"], "p99 ms": row["p99_ms"]}
+
+    def write_beside_backlog(self, topic, case):
+        machine.forget(self.options.dir, BACKLOG)
+        with self.reading(BACKLOG, BACKLOG) as records:
+            began, p99_ms = time.monotonic(), self.write(topic, case, ())["p99 ms"]
+            return p99_ms, records() * RECORD_BYTES / MB / (time.monotonic() - began)
+
+    def round(self, case, *flags):
+        self.topics += 1
+        topic = f"bench-{self.topics}"
+        self.create(topic, case)
+        with contextlib.ExitStack() as company:
+            if case.has_neighbour:
+                company.enter_context(machine.neighbour(self.options.dir))
+            readers = [company.enter_context(self.reading(topic, f"{topic}-{group}")) for group in range(case.groups)]
+            row = self.write(topic, case, flags)
+            assert all(records() > 0 for records in readers), "a group has read nothing"
+        row["memory MiB"] = sum(broker.rss_mib() for broker in self.brokers)
+        if "read CPU s/GB" in case.figures:
+            row["read CPU s/GB"] = self.timed("read", topic)[1]
+        if case.backlog_bytes:
+            p99_ms, row["read MB/s"] = self.write_beside_backlog(topic, case)
+            row["p99 over p99 alone"] = p99_ms / row["p99 ms"]
+        self.delete(topic)
         return row
+
+    @contextlib.contextmanager
+    def with_backlog(self, case):
+        self.create(BACKLOG, case)
+        written = 0
+        while written < case.backlog_bytes:
+            written += self.ask("bench", "write", BACKLOG, "--warm-up", 0, "--seconds", 2, *FLOOD)["bytes_in_all"]
+        yield
+        self.delete(BACKLOG)
 
     def warm_up(self):
         """Lets a JVM compile what is hot, for large batches and for small ones. Returns the most records that a second took."""
@@ -117,29 +120,6 @@ class Cluster:
         return max(row["records_per_s"] for row in rounds)
 
 
-@contextlib.contextmanager
-def neighbour(directory):
-    """Somebody else appends to a file on the same disk, and syncs it."""
-    is_over, piece = threading.Event(), os.urandom(int(NEIGHBOUR_BYTES_PER_S * NEIGHBOUR_TURN_S))
-
-    def write(file):
-        turn = time.monotonic()
-        while file.tell() < NEIGHBOUR_FILE_BYTES and not is_over.wait(max(0, turn - time.monotonic())):
-            file.write(piece)
-            os.fdatasync(file.fileno())
-            turn += NEIGHBOUR_TURN_S
-
-    with open(directory / "neighbour", "wb", buffering=0) as file:
-        writer = threading.Thread(target=write, args=[file])
-        writer.start()
-        try:
-            yield
-        finally:
-            is_over.set()
-            writer.join()
-            os.unlink(file.name)
-
-
 def measure(options, cases, results):
     """Appends a line to `results` for each figure of the cases that are for so many brokers."""
     clusters = [Cluster(text, options) for text in options.cluster]
@@ -147,7 +127,10 @@ def measure(options, cases, results):
     peak = [cluster.warm_up() for cluster in clusters][1]
     for case in (case for case in cases if case.brokers == len(clusters[0].brokers)):
         flags = ("--rate", int(peak / 2)) if case.is_half_of_peak else ()
-        pairs = [[cluster.round(case, *flags) for cluster in clusters] for _ in range(options.pairs)]
+        with contextlib.ExitStack() as backlogs:
+            for cluster in clusters if case.backlog_bytes else []:
+                backlogs.enter_context(cluster.with_backlog(case))
+            pairs = [[cluster.round(case, *flags) for cluster in clusters] for _ in range(options.pairs)]
         for figure in case.figures:
             row = {"case": case.says, "figure": figure, "pairs": [[side[figure] for side in pair] for pair in pairs]}
             print(f"{case.says}, {figure}:", *(f"{ours:.3g}/{other:.3g}" for ours, other in row["pairs"]), flush=True)
@@ -174,7 +157,8 @@ def main():
     elif options.cluster:
         measure(options, cases, results)
     else:
-        report.show([json.loads(line) for line in results.read_text().splitlines()], options.docs)
+        rows = [json.loads(line) for line in results.read_text().splitlines()]
+        report.show(rows, machine.limits(options.dir), options.docs)
 
 
 if __name__ == "__main__":

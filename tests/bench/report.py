@@ -7,7 +7,7 @@ from statistics import median
 
 DOCS = Path(__file__).parents[2] / "docs"
 BEGIN, END = "<!-- written by `tests/bench/run --docs` from here -->\n", "<!-- to here -->\n"
-HEADING = "## Under `highwater bench`\n\n![The ratio of each pair](figures.svg)\n\n"
+PLOT = "![The ratio of each pair](figures.svg)\n\n"
 WIDTH, ROW, MIDDLE, DOUBLING, DOUBLINGS = 890, 18, 690, 42, 4
 
 
@@ -40,7 +40,7 @@ def plot(rows):
     shapes.append(f'<text x="{MIDDLE - 10}" y="{ROW}" text-anchor="end">{rows[0]["other"].capitalize()} is better</text>')
     shapes.append(f'<text x="{MIDDLE + 10}" y="{ROW}">Highwater is better</text>')
     for place, row in enumerate(rows):
-        y, sign = ROW * (place + 3), 1 if row["figure"] == "MB/s" else -1
+        y, sign = ROW * (place + 3), 1 if row["figure"].endswith("MB/s") else -1
         xs = [round(MIDDLE + DOUBLING * max(-DOUBLINGS, min(DOUBLINGS, sign * math.log2(ratio))), 1) for ratio in ratios(row)]
         colour = "#4a90c2" if median(xs) >= MIDDLE else "#e08a3c"
         label = escape(f"{row['case']}: {row['figure']}")
@@ -74,10 +74,16 @@ def svg(height, shapes):
     return "\n".join([head, '<rect width="100%" height="100%" fill="white"/>', *shapes, "</svg>\n"])
 
 
-def show(rows, writes_docs):
-    print("\n" + table(rows), end="")
+def limits_table(limits):
+    said = {says: "; ".join(f"{figure}: {number(value)}" for figure, value in row.items()) for says, row in limits.items()}
+    return "| without a broker | the limit |\n|---|---|\n" + "".join(f"| {says} | {row} |\n" for says, row in said.items())
+
+
+def show(rows, limits, writes_docs):
+    tables = table(rows) + "\n" + limits_table(limits)
+    print("\n" + tables, end="")
     if writes_docs:
         page = DOCS / "figures.md"
         before, rest = page.read_text().split(BEGIN)
-        page.write_text(before + BEGIN + HEADING + table(rows) + END + rest.split(END)[1])
+        page.write_text(before + BEGIN + PLOT + tables + END + rest.split(END)[1])
         (DOCS / "figures.svg").write_text(plot(rows))
