@@ -5,6 +5,7 @@
 //! for another thread to count. A broker's measures are the [sum](Measures::add) of its shards'.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use highwater_wire::ApiKey;
 use crate::group::KnownGroups;
 use crate::ids::{Offset, PartitionId, TopicId};
 use crate::metadata::Image;
+use crate::time::Instant;
 
 /// Everything that is measured.
 #[derive(Debug, Default)]
@@ -57,21 +59,38 @@ pub enum Gauge {
 /// How long requests have taken.
 #[derive(Clone, Debug, Default)]
 pub struct RequestTimes {
-    /// As a whole.
+    /// From a request's first byte until its answer was made.
     pub by_api: BTreeMap<ApiKey, Histogram>,
+    /// From then until the socket had taken the answer. Only a driver knows that, and fills it in.
+    pub sends: BTreeMap<ApiKey, Histogram>,
     /// The parts of produce requests that wrote something, in the order of [`Parts::NAMES`].
-    pub produce_parts: [Histogram; 3],
+    pub produce_parts: [Histogram; Parts::NAMES.len()],
 }
 
 /// Where the time of a produce request went. Of several batches the last one counts in each step.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Parts {
-    /// Until the shard that owns the partition took the batch.
+    /// From its first byte until a gateway took it.
+    pub read: Duration,
+    /// From then until the shard that owns the partition took the batch.
     pub queue: Duration,
-    /// From then until the batch was checked, written, and durable on this broker.
+    /// From then until the batch was checked and written.
+    pub log: Duration,
+    /// From then until it was durable on this broker.
     pub sync: Duration,
     /// From then until the followers had it too, and the answer was made.
     pub replication: Duration,
+}
+
+/// What a driver needs to time the sending of an answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Answered {
+    /// What was asked.
+    pub api: ApiKey,
+    /// When the input came that has led to the answer.
+    pub at: Instant,
+    /// How long sending may take before the operator is told; none if that is not of interest.
+    pub slow_after: Option<Duration>,
 }
 
 /// What clients have done with one topic.
@@ -115,9 +134,7 @@ impl Measures {
     /// Adds another shard's.
     pub fn add(&mut self, mut other: Self) {
         other.gauges.into_iter().for_each(|(gauge, value)| *self.gauges.entry(gauge).or_default() += value);
-        other.requests.by_api.iter().for_each(|(api, times)| self.requests.by_api.entry(*api).or_default().add(times));
-        let parts = self.requests.produce_parts.iter_mut().zip(&other.requests.produce_parts);
-        parts.for_each(|(sum, times)| sum.add(times));
+        self.requests.add(&other.requests);
         self.syncs.add(&other.syncs);
         self.rounds.add(&other.rounds);
         other.traffic.into_iter().for_each(|(topic, traffic)| self.traffic.entry(topic).or_default().add(traffic));
@@ -130,15 +147,44 @@ impl Measures {
 impl RequestTimes {
     pub(crate) fn note(&mut self, api: ApiKey, took: Duration, parts: Option<Parts>) {
         self.by_api.entry(api).or_default().note(took);
-        if let Some(Parts { queue, sync, replication }) = parts {
-            self.produce_parts.iter_mut().zip([queue, sync, replication]).for_each(|(times, took)| times.note(took));
+        if let Some(parts) = parts {
+            self.produce_parts.iter_mut().zip(parts.times()).for_each(|(times, took)| times.note(took));
         }
+    }
+
+    fn add(&mut self, other: &Self) {
+        for (sum, more) in [(&mut self.by_api, &other.by_api), (&mut self.sends, &other.sends)] {
+            more.iter().for_each(|(api, times)| sum.entry(*api).or_default().add(times));
+        }
+        self.produce_parts.iter_mut().zip(&other.produce_parts).for_each(|(sum, times)| sum.add(times));
     }
 }
 
 impl Parts {
     /// What people know them by.
-    pub const NAMES: [&str; 3] = ["queue", "sync", "replication"];
+    pub const NAMES: [&str; 5] = ["read", "queue", "log", "sync", "replication"];
+
+    /// In the order of their names.
+    pub fn times(self) -> [Duration; Self::NAMES.len()] {
+        [self.read, self.queue, self.log, self.sync, self.replication]
+    }
+
+    /// The reverse of [`Self::times`].
+    pub fn of([read, queue, log, sync, replication]: [Duration; Self::NAMES.len()]) -> Self {
+        Self { read, queue, log, sync, replication }
+    }
+
+    /// All of them together.
+    pub fn total(self) -> Duration {
+        self.times().into_iter().sum()
+    }
+}
+
+impl fmt::Display for Parts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let named = Self::NAMES.iter().zip(self.times()).map(|(name, took)| format!("{name} {took:.1?}"));
+        f.write_str(&named.collect::<Vec<_>>().join(", "))
+    }
 }
 
 impl Traffic {
@@ -156,7 +202,8 @@ impl Histogram {
         100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 2_500_000, 10_000_000,
     ];
 
-    pub(crate) fn note(&mut self, took: Duration) {
+    /// Counts one more time.
+    pub fn note(&mut self, took: Duration) {
         let bucket = Self::BOUNDS_US.partition_point(|bound| Duration::from_micros((*bound).into()) < took);
         self.counts[bucket] += 1;
         self.sum += took;

@@ -245,6 +245,8 @@ pub struct Produced {
     pub log_start_offset: Offset,
     /// When its partition's shard took it.
     pub taken_at: Instant,
+    /// When the shard was done with the input that brought it; when it was taken, if it was answered before that.
+    pub written_at: Instant,
     /// When the leader's own copy counted; when it was taken, if its answer did not wait for that.
     pub counted_at: Instant,
 }

@@ -18,7 +18,7 @@ use crate::disk::{FileSlice, LogPath, Pin};
 use crate::event::Event;
 use crate::gateway::LoginRefusal;
 use crate::ids::{ConnectionId, JobId, ShardId, SyncToken};
-use crate::measure::Measures;
+use crate::measure::{Answered, Measures};
 use crate::message::ShardMessage;
 use crate::replicated::{Replay, ReplayError};
 use crate::time::{Instant, Now, Reason};
@@ -29,6 +29,10 @@ pub trait Machine {
     /// Takes one input and adds its effects to `out`. Never fails: a fault of the world that cannot be answered halts
     /// the broker through [`Outbox::halt`].
     fn handle(&mut self, now: Now, input: Input, out: &mut Outbox);
+
+    /// Is told when the last input had been handled. Only what is measured depends on it, so a driver whose time stands still
+    /// meanwhile need not tell.
+    fn note_handled(&mut self, _now: Instant) {}
 
     /// When [`Input::Timeout`] is due next, and for what; `None` if only another input can bring work.
     fn poll_timeout(&self) -> Option<(Instant, Reason)>;
@@ -94,8 +98,8 @@ pub enum ConnectionInput {
         /// TLS is opened when its handshake has ended.
         certificate: Option<String>,
     },
-    /// One whole request frame, without its length prefix.
-    Frame(Bytes),
+    /// One whole request frame, without its length prefix, and when its first byte was read, if the driver knows.
+    Frame(Bytes, Option<Instant>),
     /// The connection is gone, whoever closed it. Nothing follows.
     Closed,
 }
@@ -164,6 +168,14 @@ impl Outbox {
 pub struct Reply {
     /// Its parts, to be sent one after the other.
     pub parts: Vec<Part>,
+    /// What it answers, and since when.
+    pub answered: Option<Answered>,
+}
+
+impl From<Vec<Part>> for Reply {
+    fn from(parts: Vec<Part>) -> Self {
+        Self { parts, answered: None }
+    }
 }
 
 /// A piece of a response frame.

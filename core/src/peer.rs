@@ -264,6 +264,7 @@ fn unreachable(completion: Completion) -> Option<Event> {
         | Completion::ConsumeFailed { .. }
         | Completion::Assigned { .. }
         | Completion::Revoked
+        | Completion::Timed(_)
         | Completion::Left { .. }
         | Completion::Transacted(_)
         | Completion::Answered { .. } => None,

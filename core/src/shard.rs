@@ -259,6 +259,10 @@ impl<D: Disk> Machine for Shard<D> {
         self.deliver_local(now, out);
     }
 
+    fn note_handled(&mut self, now: Instant) {
+        self.partitions.note_handled(now);
+    }
+
     fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         let leaders = self.leaders.poll_timeout().map(|at| (at, "connection to a leader"));
         let errands = self.couriers.poll_timeout().map(|at| (at, "connection for transactions"));

@@ -4,7 +4,6 @@ use highwater_core::controller::ControllerEvent;
 use highwater_core::controller::quorum::{Member, QuorumEvent, Role};
 use highwater_core::event::{AccessEvent, Event};
 use highwater_core::group::GroupEvent;
-use highwater_core::measure::Parts;
 use slog::{Logger, debug, error, info, trace, warn};
 use tokio::time::Instant;
 
@@ -122,9 +121,7 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
         Event::DiskHasRoom => info!(log, "disk has room again"),
         Event::SlowRequest { api, client_id, took, parts } => {
             let Some(left_out) = repeats.count(Instant::now(), format!("slow {}", api.name())) else { return };
-            let parts = parts.map_or_else(String::new, |Parts { queue, sync, replication }| {
-                format!(": queue {queue:.1?}, sync {sync:.1?}, replication {replication:.1?}")
-            });
+            let parts = parts.map_or_else(String::new, |parts| format!(": {parts}"));
             warn!(log, "a {} took {:.1?}{}", api.name(), took, parts;
                 "client_id" => client_id.escape_debug().to_string(), "left_out" => left_out);
         }

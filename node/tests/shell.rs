@@ -47,14 +47,14 @@ impl Echo {
             _ => Part::Bytes(frame),
         };
         let prefix = u32::try_from(body.len()).unwrap().to_be_bytes();
-        Reply { parts: vec![Part::Bytes(Bytes::copy_from_slice(&prefix)), body] }
+        vec![Part::Bytes(Bytes::copy_from_slice(&prefix)), body].into()
     }
 }
 
 impl Machine for Echo {
     fn handle(&mut self, _: Now, input: Input, out: &mut Outbox) {
         match input {
-            Input::Connection(connection, ConnectionInput::Frame(frame)) => {
+            Input::Connection(connection, ConnectionInput::Frame(frame, _)) => {
                 let token = SyncToken(self.syncs);
                 self.syncs += 1;
                 self.parked.push((token, connection, self.reply(frame)));

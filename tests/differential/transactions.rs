@@ -164,8 +164,13 @@ impl Draw<'_> {
         batch.push(&Record { timestamp: 1_600_000_000_000, value: Some("entry".into()), ..Record::default() });
         let partition_data = vec![PartitionProduceData { index, records: batch.build().into() }];
         let topic_data = vec![TopicProduceData { name: TOPIC.to_owned(), partition_data, ..Default::default() }];
-        let request =
-            ProduceRequest { transactional_id: Some(self.id.clone()), acks: -1, timeout_ms: 5_000, topic_data };
+        let request = ProduceRequest {
+            transactional_id: Some(self.id.clone()),
+            acks: -1,
+            timeout_ms: 5_000,
+            topic_data,
+            ..Default::default()
+        };
         (request.into(), if self.bumps { 12 } else { self.version(8, 11) })
     }
 

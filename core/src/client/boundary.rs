@@ -209,6 +209,8 @@ pub enum Completion {
         /// Where the record is, or why not.
         outcome: Result<Produced, ProduceError>,
     },
+    /// Where the time of a produce request went in its broker, for a producer that wants to know.
+    Timed(crate::measure::Parts),
     /// Records of an assigned partition, in offset order, each at most once for each `Assign`.
     Fetched {
         /// Which partition.

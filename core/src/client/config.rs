@@ -108,6 +108,8 @@ pub struct ProducerConfig {
     pub ack_timeout: Duration,
     /// With this, every record is part of a transaction; only with idempotence.
     pub transactional: Option<TransactionalConfig>,
+    /// Whether brokers are asked where the time of each request went. Those of Highwater tell.
+    pub wants_parts: bool,
 }
 
 /// How a producer writes in transactions.
@@ -135,6 +137,7 @@ impl Default for ProducerConfig {
             delivery_timeout: Duration::from_secs(120),
             ack_timeout: Duration::from_secs(30),
             transactional: None,
+            wants_parts: false,
         }
     }
 }

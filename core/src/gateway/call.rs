@@ -58,7 +58,9 @@ pub(super) struct Caller {
     pub(super) pause: Cell<Duration>,
     /// When the gateway got its request.
     pub(super) began: Instant,
-    /// Where the time went since, if the request wrote records.
+    /// How long the request had been arriving by then.
+    pub(super) read: Duration,
+    /// Where its time went, if the request wrote records.
     pub(super) parts: Cell<Option<Parts>>,
 }
 
@@ -79,6 +81,7 @@ impl Caller {
             refusals: RefCell::default(),
             pause: Cell::default(),
             began: now,
+            read: Duration::ZERO,
             parts: Cell::default(),
         }
     }
@@ -122,7 +125,7 @@ impl Outcome {
             Self::Last(response, reason) => (encode(Answer { response: *response, records: Vec::new() }), Some(reason)),
             Self::Bare(message) => {
                 let len = u32::try_from(message.len()).expect("a message of a login is short");
-                (Some(Reply { parts: vec![Part::Bytes([&len.to_be_bytes(), &message[..]].concat().into())] }), None)
+                (Some(vec![Part::Bytes([&len.to_be_bytes(), &message[..]].concat().into())].into()), None)
             }
             Self::Silent => (None, None),
             Self::Close(reason) => (None, Some(reason)),
@@ -167,7 +170,7 @@ impl Answer {
                 }
             }
         }
-        Reply { parts }
+        parts.into()
     }
 }
 

@@ -175,7 +175,7 @@ mod tests {
     use std::net::Ipv4Addr;
 
     fn reply(text: &'static str) -> Option<Reply> {
-        Some(Reply { parts: vec![Part::Bytes(Bytes::from_static(text.as_bytes()))] })
+        Some(vec![Part::Bytes(Bytes::from_static(text.as_bytes()))].into())
     }
 
     fn sent(out: &mut Outbox) -> String {

@@ -84,7 +84,7 @@ impl Gateway {
             .ok_or(CloseReason::TooManyConnections)
     }
 
-    pub(super) fn handle_frame(&mut self, now: Now, id: ConnectionId, frame: &Bytes, out: &mut Outbox) {
+    pub(super) fn handle_frame(&mut self, now: Now, id: ConnectionId, frame: &Bytes, read: Duration, out: &mut Outbox) {
         let Some(connection) = self.connections.get_mut(&id).filter(|connection| connection.is_open()) else { return };
         let identity = connection.identity.clone().unwrap_or_else(|| self.logins.identity(id));
         let decoded = if self.logins.expects_bare(id) { Ok(bare(frame)) } else { decode(frame, &identity.principal) };
@@ -110,6 +110,7 @@ impl Gateway {
             refusals: RefCell::default(),
             pause: Cell::default(),
             began: now.mono,
+            read,
             parts: Cell::default(),
         };
         let sender = Sender::Connection(id, connection.begin(frame.len(), out));

@@ -57,7 +57,7 @@ use crate::ids::{BrokerId, ConnectionId, ShardId, Ticket};
 use crate::measure::{Gauge, RequestTimes};
 use crate::message::PartitionResponse;
 use crate::metadata::Image;
-use crate::outbox::{CloseReason, ConnectionInput, Outbox};
+use crate::outbox::{CloseReason, ConnectionInput, Outbox, Reply};
 use crate::time::{Instant, Now, Reason};
 use crate::txn::TxnResponse;
 use call::{CallId, Caller, Context, Outcome, Tickets};
@@ -171,7 +171,9 @@ impl Gateway {
             ConnectionInput::Opened { listener, peer, certificate } => {
                 self.handle_opened(now, Connection::new(id, listener, peer), certificate.as_deref(), out);
             }
-            ConnectionInput::Frame(frame) => self.handle_frame(now, id, &frame, out),
+            ConnectionInput::Frame(frame, since) => {
+                self.handle_frame(now, id, &frame, now.mono - since.unwrap_or(now.mono), out)
+            }
             ConnectionInput::Closed => self.handle_closed(now, id, out),
         }
     }
@@ -349,14 +351,14 @@ impl Gateway {
             }
         };
         report_refusals(caller, out);
-        self.note_time(now.mono, caller, out);
+        let answered = Some(self.note_time(now.mono, caller, out));
         if self.image.access().has_quotas() {
             self.charge(now.mono, id, caller, &mut outcome, out);
         }
         let connection = self.connections.get_mut(&id).expect("calls end with their connection");
         let before = connection.bytes_in_progress();
         let (reply, closing) = outcome.into_reply(caller);
-        connection.finish(slot, reply, out);
+        connection.finish(slot, reply.map(|reply| Reply { answered, ..reply }), out);
         let freed = before - connection.bytes_in_progress();
         if let Some(reason) = closing {
             self.close(id, reason, out);

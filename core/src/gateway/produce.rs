@@ -21,9 +21,10 @@ use crate::ids::{PartitionId, Ticket};
 use crate::limits;
 use crate::log::RecordError;
 use crate::measure::Parts;
-use crate::message::{Acks, InTransaction, PartitionRequest, ProduceOutcome, ProduceRefusal};
+use crate::message::{Acks, InTransaction, PartitionRequest, ProduceOutcome, ProduceRefusal, Produced};
 use crate::metadata::Topic;
 use crate::outbox::CloseReason;
+use crate::time::Instant;
 
 /// The first version that names topics by id (KIP-516).
 const TOPIC_ID_VERSION: i16 = 13;
@@ -46,6 +47,8 @@ pub(super) struct ProduceCall {
     /// Topics and partitions as the client named them.
     named: Vec<(TopicRef, Vec<i32>)>,
     acks: Acks,
+    /// Whether the answer is to say where the time went.
+    wants_parts: bool,
     gather: Gather<ProduceOutcome>,
 }
 
@@ -61,7 +64,8 @@ impl ProduceCall {
         };
         let may_transact = require_transaction(context, &request);
         let total = request.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
-        let mut call = Self { named: Vec::with_capacity(request.topic_data.len()), acks, gather: Gather::new(total) };
+        let named = Vec::with_capacity(request.topic_data.len());
+        let mut call = Self { named, acks, wants_parts: request.wants_parts, gather: Gather::new(total) };
         let mut batches = Vec::with_capacity(total);
         let mut index = 0;
         for topic in request.topic_data {
@@ -103,7 +107,8 @@ impl ProduceCall {
     /// nothing else can tell the client.
     pub(super) fn end(self, context: &Context<'_>) -> Outcome {
         let mut outcomes = self.gather.finish().into_iter();
-        context.caller.parts.set(parts(context, outcomes.as_slice()));
+        let parts = parts(context, outcomes.as_slice());
+        context.caller.parts.set(parts);
         if self.acks == Acks::None {
             let refused = outcomes.find_map(Result::err);
             return refused.map_or(Outcome::Silent, |refusal| {
@@ -130,16 +135,24 @@ impl ProduceCall {
         let responses = self.named.into_iter().map(respond).collect();
         let endpoints = leaders.endpoints(context);
         let node_endpoints = endpoints.map(|(node_id, host, port, rack)| NodeEndpoint { node_id, host, port, rack });
-        ProduceResponse { responses, node_endpoints: node_endpoints.collect(), ..Default::default() }.into()
+        let told = parts.filter(|_| self.wants_parts).into_iter().flat_map(Parts::times);
+        let parts_us = told.map(|took| i32::try_from(took.as_micros()).unwrap_or(i32::MAX)).collect();
+        ProduceResponse { responses, node_endpoints: node_endpoints.collect(), parts_us, ..Default::default() }.into()
     }
 }
 
 /// Where the time of a request went that ends now; none if it wrote nothing.
 fn parts(context: &Context<'_>, outcomes: &[ProduceOutcome]) -> Option<Parts> {
-    let taken_at = outcomes.iter().flatten().map(|produced| produced.taken_at).max()?;
-    let counted_at = outcomes.iter().flatten().map(|produced| produced.counted_at).max()?;
-    let (began, now) = (context.caller.began, context.now.mono);
-    Some(Parts { queue: taken_at - began, sync: counted_at - taken_at, replication: now - counted_at })
+    let last = |step: fn(&Produced) -> Instant| outcomes.iter().flatten().map(step).max();
+    let (taken_at, written_at) = (last(|batch| batch.taken_at)?, last(|batch| batch.written_at)?);
+    let counted_at = last(|batch| batch.counted_at)?.max(written_at);
+    Some(Parts {
+        read: context.caller.read,
+        queue: taken_at - context.caller.began,
+        log: written_at - taken_at,
+        sync: counted_at - written_at,
+        replication: context.now.mono - counted_at,
+    })
 }
 
 /// How long the client lets a request wait.

@@ -1,11 +1,11 @@
-//! How long requests take, from when the gateway has a request's frame until it has the answer.
+//! How long requests take, from their first byte until the gateway has the answer. The driver times the sending.
 
 use highwater_wire::ApiKey;
 
 use super::Gateway;
 use super::call::Caller;
 use crate::event::Event;
-use crate::measure::Measures;
+use crate::measure::{Answered, Measures};
 use crate::outbox::Outbox;
 use crate::time::Instant;
 
@@ -17,13 +17,15 @@ impl Gateway {
     }
 
     /// Counts a request that is answered now, and reports it if it was slow.
-    pub(super) fn note_time(&mut self, now: Instant, caller: &Caller, out: &mut Outbox) {
-        let (took, parts) = (now - caller.began, caller.parts.get());
-        self.requests.note(caller.api, took, parts);
-        if took > self.config.request_slow && !waits_on_purpose(caller.api) && !caller.is_node() {
+    pub(super) fn note_time(&mut self, now: Instant, caller: &Caller, out: &mut Outbox) -> Answered {
+        let (api, took, parts) = (caller.api, caller.read + (now - caller.began), caller.parts.get());
+        self.requests.note(api, took, parts);
+        let slow_after = (!waits_on_purpose(api) && !caller.is_node()).then_some(self.config.request_slow);
+        if slow_after.is_some_and(|limit| took > limit) {
             let client_id = caller.client_id.clone().unwrap_or_default();
-            out.events.push(Event::SlowRequest { api: caller.api, client_id, took, parts });
+            out.events.push(Event::SlowRequest { api, client_id, took, parts });
         }
+        Answered { api, at: now, slow_after }
     }
 }
 

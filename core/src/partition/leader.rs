@@ -508,6 +508,7 @@ fn produced(now: Instant, appended: &Appended) -> Produced {
         log_append_time: appended.log_append_time.map(WallMs),
         log_start_offset: appended.log_start_offset,
         taken_at: now,
+        written_at: now,
         counted_at: now,
     }
 }

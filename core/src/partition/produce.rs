@@ -24,12 +24,17 @@ use crate::event::Event;
 use crate::ids::{LeaderEpoch, Offset, PartitionId, Producer, ShardId, Ticket};
 use crate::limits;
 use crate::log::{AppendError, TransactionEnd};
-use crate::message::{Acks, InTransaction, PartitionResponse, ProduceOutcome, ProduceRefusal, ShardMessage};
+use crate::message::{Acks, InTransaction, PartitionResponse, ProduceOutcome, ProduceRefusal, Produced, ShardMessage};
 use crate::outbox::Outbox;
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now};
 
 impl<D: Disk> Partitions<D> {
+    /// See [`Machine::note_handled`](crate::outbox::Machine::note_handled).
+    pub fn note_handled(&mut self, now: Instant) {
+        self.produces.note_written(now);
+    }
+
     pub(super) fn handle_produce(
         &mut self,
         now: Now,
@@ -194,6 +199,8 @@ pub(super) struct Produces {
     pending: BTreeMap<ProduceId, Pending>,
     deadlines: BTreeSet<(Instant, ProduceId)>,
     next: ProduceId,
+    /// The first request that has come since the driver last told the time after an input.
+    untimed: ProduceId,
 }
 
 struct Pending {
@@ -201,6 +208,7 @@ struct Pending {
     deadline: Option<Instant>,
     outcomes: Vec<Option<ProduceOutcome>>,
     missing: usize,
+    written_at: Instant,
 }
 
 impl Produces {
@@ -209,10 +217,17 @@ impl Produces {
         assert!(batches > 0, "a gateway asks only shards that own something of the request");
         let id = self.next;
         self.next = ProduceId(id.0 + 1);
-        let pending = Pending { caller, deadline, outcomes: vec![None; batches], missing: batches };
+        let outcomes = vec![None; batches];
+        let pending = Pending { caller, deadline, outcomes, missing: batches, written_at: Instant::default() };
         self.pending.insert(id, pending);
         self.deadlines.extend(deadline.map(|at| (at, id)));
         id
+    }
+
+    /// Takes note that the batches of the newest requests are written by now.
+    pub(super) fn note_written(&mut self, now: Instant) {
+        let newest = std::mem::replace(&mut self.untimed, self.next)..;
+        self.pending.range_mut(newest).for_each(|(_, pending)| pending.written_at = now);
     }
 
     /// Takes an outcome; the last one answers the request. One that comes after the deadline is dropped.
@@ -262,7 +277,9 @@ impl Produces {
             self.deadlines.remove(&(at, id));
         }
         let timed_out = || Err(ProduceRefusal::from(ErrorCode::RequestTimedOut));
-        let outcomes = pending.outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(timed_out)).collect();
+        let timed = |batch: Produced| Produced { written_at: batch.written_at.max(pending.written_at), ..batch };
+        let outcomes =
+            pending.outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(timed_out).map(timed)).collect();
         let (shard, ticket) = pending.caller;
         let response = PartitionResponse::Produced(outcomes);
         out.shards.push((shard, ShardMessage::PartitionResponse { ticket, response }));

@@ -222,7 +222,7 @@ impl World {
         if wants_answer {
             self.asked.push_back((self.correlation_id, request.key(), version));
         }
-        self.handle(Input::Connection(CLIENT, ConnectionInput::Frame(frame.slice(4..))));
+        self.handle(Input::Connection(CLIENT, ConnectionInput::Frame(frame.slice(4..), None)));
     }
 
     fn create_topic(&mut self, name: &str, num_partitions: i32) {
@@ -453,7 +453,7 @@ fn a_long_poll_is_answered_when_records_become_visible() {
         &mut world.out,
     );
     let frame = AnyRequest::from(produce(0, "t", 1, batch(&["a"]))).encode_frame(9, 1, None).unwrap().bytes;
-    world.handle(Input::Connection(ConnectionId(2), ConnectionInput::Frame(frame.slice(4..))));
+    world.handle(Input::Connection(ConnectionId(2), ConnectionInput::Frame(frame.slice(4..), None)));
     assert!(world.answers.is_empty(), "not before the sync");
     world.sync_all();
     let response = world.fetched();

@@ -191,7 +191,10 @@ impl Consuming<'_> {
                     .map_err(|error| CliError::member(self.args.group.as_deref().unwrap_or_default(), &error));
             }
             Completion::Unreachable { address, reason, .. } => self.warnings.unreachable(&address, reason),
-            Completion::Produced { .. } | Completion::Answered { .. } | Completion::Transacted(_) => {
+            Completion::Produced { .. }
+            | Completion::Timed(_)
+            | Completion::Answered { .. }
+            | Completion::Transacted(_) => {
                 unreachable!("nothing else was asked for")
             }
         }

@@ -186,6 +186,7 @@ impl Producing<'_> {
             | Completion::ConsumeFailed { .. }
             | Completion::Assigned { .. }
             | Completion::Revoked
+            | Completion::Timed(_)
             | Completion::Left { .. }
             | Completion::Transacted(_)
             | Completion::Answered { .. } => unreachable!("nothing else was asked for"),

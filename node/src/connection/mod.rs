@@ -12,6 +12,7 @@ mod budget;
 mod handshake;
 mod link;
 mod stream;
+mod times;
 mod wire;
 mod writer;
 
@@ -21,7 +22,7 @@ use std::io;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use highwater_core::gateway::{FrameError, FrameReader};
 use highwater_core::ids::ConnectionId;
 use highwater_core::outbox::ConnectionInput;
@@ -32,6 +33,7 @@ use self::budget::{Reservation, SMALL_FRAME_BYTES};
 pub use self::handshake::{Greeted, HandshakeError, Shaken, shake_hands};
 pub use self::link::{Closing, Link};
 pub use self::stream::Stream;
+pub use self::times::SocketTimes;
 use crate::host::SendError;
 use crate::limits::ConnectionPermit;
 use crate::shard::FrameQueue;
@@ -94,6 +96,10 @@ pub struct Connection {
     pub budget: Rc<FrameBudget>,
     /// Room for the frame in progress, if that is a large one.
     pub reservation: Option<Reservation>,
+    /// When the first byte of the frame in progress was read.
+    pub frame_since: Option<highwater_core::time::Instant>,
+    /// What times its frames.
+    pub times: Rc<SocketTimes>,
 }
 
 impl Connection {
@@ -144,8 +150,10 @@ impl Connection {
 
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Result<Poll<()>, SendError> {
         let mut moved = false;
-        let sent = self.link.writer.borrow_mut().poll_send_all(cx, &mut self.stream, &mut moved);
+        let mut writer = self.link.writer.borrow_mut();
+        let sent = writer.poll_send_all(cx, &mut self.stream, &mut moved);
         if moved {
+            std::iter::from_fn(|| writer.take_sent()).for_each(|answered| self.times.note_sent(answered));
             self.link.active_at.set(Instant::now());
         }
         match sent {
@@ -183,7 +191,7 @@ impl Connection {
         if missing >= DIRECT_BYTES_MIN {
             let read = ready!(self.stream.poll_read_into(cx, self.reader.body_mut(), missing))?;
             if let Some(frame) = self.reader.take_whole() {
-                self.frames.push(self.id, ConnectionInput::Frame(frame));
+                self.pass_on(frame);
             }
             return Poll::Ready(if read == 0 { Err(Ended::ByClient) } else { Ok(read) });
         }
@@ -195,9 +203,17 @@ impl Connection {
     }
 
     fn take(&mut self, mut bytes: &[u8]) -> Result<(), FrameError> {
-        while let Some(frame) = self.reader.next(&mut bytes)? {
-            self.frames.push(self.id, ConnectionInput::Frame(frame));
+        let now = self.times.now();
+        while !bytes.is_empty() {
+            self.frame_since.get_or_insert(now);
+            if let Some(frame) = self.reader.next(&mut bytes)? {
+                self.pass_on(frame);
+            }
         }
         Ok(())
+    }
+
+    fn pass_on(&mut self, frame: Bytes) {
+        self.frames.push(self.id, ConnectionInput::Frame(frame, self.frame_since.take()));
     }
 }

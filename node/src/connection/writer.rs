@@ -12,6 +12,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, Bytes};
 use highwater_core::disk::FileSlice;
+use highwater_core::measure::Answered;
 use highwater_core::outbox::{Part, Reply};
 use tokio::task::JoinHandle;
 
@@ -32,6 +33,10 @@ pub struct Writer {
     parts: VecDeque<Part>,
     /// The sum of the parts' lengths.
     queued: u64,
+    /// Bytes that have left.
+    sent: u64,
+    /// The answers that are timed, each with what `sent` is when it has left.
+    timed: VecDeque<(u64, Answered)>,
     /// The first part's next bytes, on their way from the disk.
     reading: Option<JoinHandle<io::Result<Front>>>,
 }
@@ -48,6 +53,12 @@ impl Writer {
                 self.parts.push_back(part);
             }
         }
+        self.timed.extend(reply.answered.map(|answered| (self.sent + self.queued, answered)));
+    }
+
+    /// An answer that has left.
+    pub fn take_sent(&mut self) -> Option<Answered> {
+        self.timed.pop_front_if(|(end, _)| *end <= self.sent).map(|(_, answered)| answered)
     }
 
     /// Bytes that wait to be sent.
@@ -133,6 +144,7 @@ impl Writer {
     /// Forgets `count` bytes that were sent.
     fn advance(&mut self, mut count: u64) {
         self.queued -= count;
+        self.sent += count;
         while count > 0 {
             let part = self.parts.front_mut().expect("no more is sent than was queued");
             let step = count.min(part.len());

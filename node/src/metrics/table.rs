@@ -86,13 +86,19 @@ pub const METRICS: &[Metric] = &[
     times(
         "highwater_request_seconds",
         &["request"],
-        "From when a shard takes a request until it has the answer. A fetch's wait for records counts.",
+        "From a request's first byte until the broker has the answer. A fetch's wait for records counts.",
         |it, out| it.measures.requests.by_api.iter().for_each(|(api, times)| out.put_times(&[api.name()], times)),
+    ),
+    times(
+        "highwater_request_send_seconds",
+        &["request"],
+        "From then until the socket has taken the answer's last byte.",
+        |it, out| it.measures.requests.sends.iter().for_each(|(api, times)| out.put_times(&[api.name()], times)),
     ),
     times(
         "highwater_produce_part_seconds",
         &["part"],
-        "Where the time of a produce went: queue, sync or replication.",
+        "Where the time of a produce went: read, queue, log, sync or replication.",
         |it, out| {
             let parts = Parts::NAMES.iter().zip(&it.measures.requests.produce_parts);
             parts.for_each(|(part, times)| out.put_times(&[part], times));

@@ -9,6 +9,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use highwater_client::Clock;
 use highwater_core::gateway::{FrameError, FrameReader};
 use highwater_core::ids::ConnectionId;
 use highwater_core::outbox::{ConnectionInput, Flow, Halt, Reply};
@@ -19,7 +20,7 @@ use tokio::time::Instant;
 use super::frames::FrameQueue;
 use super::inbox::Accepted;
 use crate::connection::{
-    self, Closing, Connection, Ended, FrameBudget, Greeted, HandshakeError, Link, Scratch, Shaken,
+    self, Closing, Connection, Ended, FrameBudget, Greeted, HandshakeError, Link, Scratch, Shaken, SocketTimes,
 };
 use crate::host::{SendError, Socket};
 use crate::limits::ConnectionPermit;
@@ -57,6 +58,7 @@ pub struct Connections {
     frames: Rc<FrameQueue>,
     scratch: Scratch,
     budget: Rc<FrameBudget>,
+    times: Rc<SocketTimes>,
     log: Logger,
 }
 
@@ -79,11 +81,17 @@ struct Arrival {
 
 impl Connections {
     /// No connections yet.
-    pub fn new(config: ConnectionConfig, log: Logger) -> Self {
+    pub fn new(config: ConnectionConfig, clock: Clock, log: Logger) -> Self {
         let open = Rc::new(Table::default());
         let budget = FrameBudget::new(ARRIVING_BYTES_MAX.max(config.request_bytes_max as usize));
         tokio::task::spawn_local(sweep(Rc::downgrade(&open), Rc::clone(&budget), config.idle_max));
-        Self { config, open, frames: Rc::default(), scratch: connection::scratch(), budget, log }
+        let times = Rc::new(SocketTimes::new(clock, log.clone()));
+        Self { config, open, frames: Rc::default(), scratch: connection::scratch(), budget, times, log }
+    }
+
+    /// How long their answers have taken to leave.
+    pub fn times(&self) -> &SocketTimes {
+        &self.times
     }
 
     /// What the connections have for the machine.
@@ -121,6 +129,8 @@ impl Connections {
             permit,
             budget: Rc::clone(&self.budget),
             reservation: None,
+            frame_since: None,
+            times: Rc::clone(&self.times),
         };
         let table = Rc::clone(&self.open);
         tokio::task::spawn_local(async move {

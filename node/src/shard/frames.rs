@@ -58,7 +58,7 @@ impl FrameQueue {
 
 fn bytes_of(input: &ConnectionInput) -> usize {
     match input {
-        ConnectionInput::Frame(frame) => frame.len(),
+        ConnectionInput::Frame(frame, _) => frame.len(),
         ConnectionInput::Opened { .. } | ConnectionInput::Closed => 0,
     }
 }

@@ -137,7 +137,7 @@ struct Shard<M> {
 
 impl<M: Machine> Shard<M> {
     fn new(machine: M, context: ShardContext, (syncs, overwrites): (SyncLane, OverwriteLane)) -> Self {
-        let connections = Connections::new(context.connections.clone(), context.log.clone());
+        let connections = Connections::new(context.connections.clone(), context.clock, context.log.clone());
         let peers = PeerConnections::new(context.connections.tls.connector().clone(), context.log.clone());
         Self {
             machine,
@@ -210,18 +210,15 @@ impl<M: Machine> Shard<M> {
     }
 
     fn handle_batch(&mut self) {
-        for input in self.batch.drain(..) {
-            self.machine.handle(self.context.clock.now(), input, &mut self.out);
-            if self.out.halt.is_some() {
-                return;
-            }
-        }
-        for _ in 0..TIMEOUTS_PER_BATCH {
-            let now = self.context.clock.now();
-            if self.machine.poll_timeout().is_none_or(|(at, _)| at > now.mono) || self.out.halt.is_some() {
-                return;
-            }
-            self.machine.handle(now, Input::Timeout, &mut self.out);
+        let mut now = self.context.clock.now();
+        let (mut batch, mut timeouts) =
+            (self.batch.drain(..), std::iter::repeat_with(|| Input::Timeout).take(TIMEOUTS_PER_BATCH));
+        while self.out.halt.is_none() {
+            let is_due = || self.machine.poll_timeout().is_some_and(|(at, _)| at <= now.mono);
+            let Some(input) = batch.next().or_else(|| timeouts.next().filter(|_| is_due())) else { return };
+            self.machine.handle(now, input, &mut self.out);
+            now = self.context.clock.now();
+            self.machine.note_handled(now.mono);
         }
     }
 
@@ -249,7 +246,8 @@ impl<M: Machine> Shard<M> {
         for (id, job) in std::mem::take(&mut self.out.jobs) {
             self.start_job(id, job);
         }
-        for measures in self.out.measures.drain(..) {
+        for mut measures in self.out.measures.drain(..) {
+            measures.requests.sends = self.connections.times().sends();
             // Whoever has asked may have given up.
             let _ = self.measuring.pop_front().expect("a machine measures when it is asked to").send(measures);
         }

@@ -111,7 +111,7 @@ fn produce(client: &mut Client, partition: i32, value: &str) -> std::io::Result<
     batch.push(&Record { offset: 0, timestamp: 0, key: None, value: Some(value.clone()), headers: Vec::new() });
     let partition_data = vec![PartitionProduceData { index: partition, records: Records::Inline(batch.build()) }];
     let topic = TopicProduceData { name: TOPIC.into(), topic_id: Default::default(), partition_data };
-    let request = ProduceRequest { transactional_id: None, acks: -1, timeout_ms: 10_000, topic_data: vec![topic] };
+    let request = ProduceRequest { acks: -1, timeout_ms: 10_000, topic_data: vec![topic], ..Default::default() };
     let response = client.ask(&request, PRODUCE_VERSION)?;
     let produced = &response.responses[0].partition_responses[0];
     assert_eq!(produced.error_code, 0, "{response:?}");

@@ -29,7 +29,10 @@ fn a_scrape_counts_what_was_written_and_read_and_what_a_group_has_not() {
     let address = world.broker.metrics();
     world.lines(&["topic", "create", "t", "--partitions", "2"]);
     let write = ["bench", "write", "t", "--rate", "100", "--seconds", "1", "--warm-up", "0", "--producers", "2"];
-    assert_eq!(world.json(&write)[0]["records_in_all"], 100);
+    let written = &world.json(&write)[0];
+    assert_eq!(written["records_in_all"], 100);
+    let spent = |part: &str| written["in_broker"]["mean_ms"][part].as_f64().unwrap();
+    assert!(["read", "log", "sync"].into_iter().all(|part| spent(part) > 0.0), "{written}");
     world.lines(&["consume", "t", "--group", "bill\"ing", "--from", "earliest", "--exit-at-end"]);
     world.produce("a\nb\nc\n", &["t", "--partition", "1"]);
     assert_eq!(world.json(&["bench", "read", "t"])[0]["bytes_in_all"], 100 * 1024 + 3);
@@ -42,6 +45,7 @@ fn a_scrape_counts_what_was_written_and_read_and_what_a_group_has_not() {
     assert_eq!(sample(&scrape, r#"highwater_group_lag_records{group="bill\"ing",topic="t"}"#), Some(3.0));
     let produces = sample(&scrape, r#"highwater_request_seconds_count{request="Produce"}"#).unwrap();
     assert_eq!(sample(&scrape, r#"highwater_produce_part_seconds_count{part="sync"}"#), Some(produces));
+    assert_eq!(sample(&scrape, r#"highwater_request_send_seconds_count{request="Produce"}"#), Some(produces));
     assert!(!scrape.contains("partition=\""), "partitions are there only where they are asked for");
 
     let scrape = get(address, "/metrics?partitions=true");

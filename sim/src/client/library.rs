@@ -187,7 +187,10 @@ impl LibraryMember {
                 self.end(&format!("stops at {partition}: {error}"), context)
             }
             Completion::Unreachable { .. } => {}
-            Completion::Produced { .. } | Completion::Transacted(_) | Completion::Answered { .. } => {
+            Completion::Produced { .. }
+            | Completion::Timed(_)
+            | Completion::Transacted(_)
+            | Completion::Answered { .. } => {
                 unreachable!("it only reads")
             }
         }

@@ -113,7 +113,7 @@ impl World {
             }
         };
         for frame in frames {
-            self.push_input(broker, shard, Input::Connection(id, ConnectionInput::Frame(frame)));
+            self.push_input(broker, shard, Input::Connection(id, ConnectionInput::Frame(frame, None)));
         }
         if broken {
             self.close_by_broker(id);

@@ -37,6 +37,7 @@ impl Draw<'_> {
     pub(super) fn produce(&mut self) -> ProduceRequest {
         let topic_data = self.different_topic_names().into_iter().map(|name| self.topic_produce_data(name)).collect();
         ProduceRequest {
+            wants_parts: false,
             transactional_id: None,
             acks: self.dice.pick(&[-1, -1, -1, -1, 1, 1, 1, 0, 2, -2]),
             timeout_ms: 30_000,

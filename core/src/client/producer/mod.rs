@@ -219,6 +219,7 @@ impl Producer {
         let Ok(response) = answer.decode::<ProduceRequest>() else {
             return self.on_lost(now, sent, "malformed answer to Produce", metadata, out);
         };
+        out.completions.extend(request::parts(&response).map(Completion::Timed));
         for batch in sent {
             match request::find_result(&response, batch) {
                 Some(result) => {

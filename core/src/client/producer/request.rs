@@ -1,5 +1,7 @@
 //! Produce requests and what their answers say about each batch.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use highwater_wire::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceData,
@@ -12,6 +14,7 @@ use crate::client::connection::Connection;
 use crate::client::error_of;
 use crate::client::purpose::{Purpose, SentBatch};
 use crate::ids::Offset;
+use crate::measure::Parts;
 use crate::time::{Instant, WallMs};
 
 /// A batch on its way into a request.
@@ -51,6 +54,7 @@ pub(super) fn send(
         acks: config.acks.code(),
         timeout_ms: i32::try_from(config.ack_timeout.as_millis()).unwrap_or(i32::MAX),
         topic_data: batches.chunk_by(|a, b| a.sent.partition.topic == b.sent.partition.topic).map(topic_data).collect(),
+        wants_parts: config.wants_parts,
     }
     .into();
     let sent = if config.acks == Acks::None {
@@ -70,6 +74,12 @@ pub(super) fn find_result(response: &ProduceResponse, batch: &SentBatch) -> Opti
     })?;
     let row = topic.partition_responses.iter().find(|row| row.index == batch.partition.index.0)?;
     Some(result_of(row))
+}
+
+/// Where the time of a request went, if its answer tells.
+pub(super) fn parts(response: &ProduceResponse) -> Option<Parts> {
+    let micros = response.parts_us.first_chunk()?;
+    Some(Parts::of(micros.map(|micros| Duration::from_micros(micros.unsigned_abs().into()))))
 }
 
 fn result_of(row: &PartitionProduceResponse) -> PartitionResult {

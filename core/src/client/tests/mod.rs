@@ -205,6 +205,7 @@ fn completion(completion: &Completion) -> String {
             let partitions: Vec<_> = partitions.iter().map(TopicPartition::to_string).collect();
             format!("assigned {}", partitions.join(","))
         }
+        Completion::Timed(parts) => format!("timed {parts}"),
         Completion::Revoked => "revoked".to_owned(),
         Completion::Transacted(outcome) => format!("transacted {outcome:?}"),
         Completion::Left { outcome: Ok(()) } => "left".to_owned(),

@@ -41,7 +41,7 @@ fn garbage_of_a_peer_closes_its_connection_with_an_event_and_does_nothing_else()
     for bytes in garbage {
         let mut world = world();
         let before = Arc::clone(world.controller.image());
-        world.handle(Input::Connection(PEER, ConnectionInput::Frame(bytes.clone())));
+        world.handle(Input::Connection(PEER, ConnectionInput::Frame(bytes.clone(), None)));
         assert!(is_closed(&world, PEER), "{bytes:?}");
         assert!(world.halt.is_none() && *world.controller.image() == before, "{bytes:?}");
         world.send(MetadataRequest::default(), 12);
@@ -54,7 +54,7 @@ fn what_brokers_say_to_each_other_is_not_heard_from_clients() {
     for api in [ApiKey::RaftMessages, ApiKey::JoinQuorum, ApiKey::BrokerRegistration, ApiKey::AlterPartition] {
         let mut world = world();
         let version = *api.versions().end();
-        world.handle(Input::Connection(CLIENT, ConnectionInput::Frame(frame(api, version, &[]))));
+        world.handle(Input::Connection(CLIENT, ConnectionInput::Frame(frame(api, version, &[]), None)));
         assert!(is_closed(&world, CLIENT), "{api:?}");
     }
 }

@@ -118,7 +118,7 @@ fn after_the_first_version_of_the_handshake_messages_come_and_go_bare() {
     while let Some((attempt, message)) = next {
         world.shard.handle(
             world.now,
-            Input::Connection(CLIENT, ConnectionInput::Frame(message.into())),
+            Input::Connection(CLIENT, ConnectionInput::Frame(message.into(), None)),
             &mut world.out,
         );
         next = attempt.step(&collect(&world.out.replies.pop().unwrap().1.parts)[4..]).unwrap();

@@ -113,7 +113,7 @@ fn what_is_used_on_one_shard_counts_on_the_others() {
     other.handle_connection(
         world.now,
         CLIENT,
-        ConnectionInput::Frame(request.encode_frame(12, 1, None).unwrap().bytes.slice(4..)),
+        ConnectionInput::Frame(request.encode_frame(12, 1, None).unwrap().bytes.slice(4..), None),
         &mut out,
     );
     world.now.mono = other.poll_timeout().unwrap().0;

@@ -71,13 +71,25 @@ fn a_round_that_fails_halts_the_broker_and_acknowledges_nothing() {
 }
 
 #[test]
-fn a_slow_request_says_where_its_time_went() {
+fn a_slow_request_says_where_its_time_went_and_tells_a_client_that_asks() {
+    let [read, log, sync] = [200, 30, 900].map(Duration::from_millis);
     let mut world = world();
-    world.send(produce(1, "t", 0, batch(&["a"])), 12);
-    let sync = Duration::from_millis(1500);
-    world.advance(sync);
+    let request = AnyRequest::from(ProduceRequest { wants_parts: true, ..produce(1, "t", 0, batch(&["a"])) });
+    let (frame, first_byte) = (request.encode_frame(12, 99, Some("test")).unwrap().bytes, world.now.mono);
+    world.asked.push_back((99, ApiKey::Produce, 12));
+    world.advance(read);
+    world.handle(Input::Connection(CLIENT, ConnectionInput::Frame(frame.slice(4..), Some(first_byte))));
+    world.shard.note_handled(world.now.mono + log);
+    world.shard.note_handled(world.now.mono + 2 * log);
+    world.advance(log + sync);
     end_round(&mut world);
-    let parts = Some(crate::measure::Parts { queue: Duration::ZERO, sync, replication: Duration::ZERO });
-    let slow = Event::SlowRequest { api: ApiKey::Produce, client_id: "test".to_owned(), took: sync, parts };
+    let parts = Some(crate::measure::Parts { read, log, sync, ..Default::default() });
+    let slow =
+        Event::SlowRequest { api: ApiKey::Produce, client_id: "test".to_owned(), took: read + log + sync, parts };
     assert_eq!(world.events.last(), Some(&slow));
+    assert_eq!(world.produced()[0].parts_us, [200_000, 0, 30_000, 900_000, 0]);
+
+    world.send(produce(1, "t", 0, batch(&["b"])), 12);
+    end_round(&mut world);
+    assert_eq!(world.produced()[0].parts_us, [0; 0], "Kafka's clients get Kafka's answer");
 }

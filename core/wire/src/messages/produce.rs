@@ -1,6 +1,7 @@
 //! Appends records to partitions.
 //!
-//! Sources: KIP-98 (idempotence), KIP-467 (errors by record), KIP-516 (topic ids), KIP-951 (new leaders in the answer).
+//! Sources: KIP-98 (idempotence), KIP-467 (errors by record), KIP-482 (tagged fields, which a reader may skip), KIP-516 (topic ids),
+//! KIP-951 (new leaders in the answer).
 
 use crate::{Message, Part, Records, Uuid};
 
@@ -16,6 +17,9 @@ pub struct ProduceRequest {
     pub timeout_ms: i32,
     /// The records, by topic.
     pub topic_data: Vec<TopicProduceData>,
+    /// Whether the answer is to say where the request's time went.
+    #[field(versions = 9.., tag = 10_000, ignorable, own)]
+    pub wants_parts: bool,
 }
 
 /// The records for one topic.
@@ -51,6 +55,9 @@ pub struct ProduceResponse {
     /// Where the new leaders in this response listen.
     #[field(versions = 10.., tag = 0)]
     pub node_endpoints: Vec<NodeEndpoint>,
+    /// If that was asked for and something was written, the microseconds of read, queue, log, sync and replication.
+    #[field(versions = 9.., tag = 10_000, ignorable, own)]
+    pub parts_us: Vec<i32>,
 }
 
 /// The results for one topic.

@@ -1,5 +1,6 @@
 //! `bench`: a load generator that costs less than the broker that it measures.
 
+mod inside;
 mod read;
 mod schedule;
 mod write;

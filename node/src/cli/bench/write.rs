@@ -15,6 +15,7 @@ use highwater_core::ids::{CommandId, PartitionIndex};
 use tokio::task::JoinSet;
 
 use super::Throughput;
+use super::inside::{self, Inside};
 use super::schedule::{self, Times};
 use crate::cli::error::CliError;
 use crate::cli::options::ClientOptions;
@@ -79,6 +80,7 @@ struct Seen {
     given: usize,
     acknowledged_in_time: u64,
     latencies_us: Histogram<u64>,
+    inside: Inside,
 }
 
 struct Producer {
@@ -100,6 +102,7 @@ struct Row {
     /// Those of the warm-up too.
     records_in_all: usize,
     bytes_in_all: usize,
+    in_broker: Option<inside::Row>,
 }
 
 /// Runs the subcommand.
@@ -112,7 +115,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     let producers = usize::from(args.producers);
     let mut schedules = args.rate.map(|rate| schedule::start(rate, producers, began..measured.end)).unwrap_or_default();
     let latencies_us = Histogram::new(3).expect("three digits are possible");
-    let seen = RefCell::new(Seen { given: 0, acknowledged_in_time: 0, latencies_us });
+    let seen = RefCell::new(Seen { given: 0, acknowledged_in_time: 0, latencies_us, inside: Inside::default() });
     let load = Rc::new(Load { args, partitions, noise, measured, seen });
     let mut running = JoinSet::new();
     for _ in 0..producers {
@@ -144,7 +147,7 @@ impl Load {
     }
 
     fn report(&self) -> Result<(), CliError> {
-        let Seen { given, acknowledged_in_time: records, ref latencies_us } = *self.seen.borrow();
+        let Seen { given, acknowledged_in_time: records, ref latencies_us, ref inside } = *self.seen.borrow();
         let [p50_ms, p99_ms, p999_ms, max_ms] =
             [0.5, 0.99, 0.999, 1.0].map(|quantile| latencies_us.value_at_quantile(quantile) as f64 / 1000.0);
         let (len, time) = (self.args.record_bytes, self.measured.end - self.measured.start);
@@ -159,10 +162,12 @@ impl Load {
                 max_ms,
                 records_in_all,
                 bytes_in_all,
+                in_broker: inside.told().map(Inside::row),
             })?);
         }
         let latency = format!("p50 {p50_ms:.2} ms, p99 {p99_ms:.2} ms, p99.9 {p999_ms:.2} ms, at most {max_ms:.2} ms");
-        Ok(print_line(&format!("{throughput}; {latency}"))?)
+        let inside = inside.told().map_or_else(String::new, |inside| format!("\n{inside}"));
+        Ok(print_line(&format!("{throughput}; {latency}{inside}"))?)
     }
 }
 
@@ -172,6 +177,7 @@ impl Producer {
         load.args.delivery.apply(&mut config.producer);
         config.producer.linger = Duration::from_millis(load.args.linger_ms);
         config.producer.batch_bytes = load.args.batch_bytes as usize;
+        config.producer.wants_parts = true;
         // This producer keeps to its share by itself.
         config.producer.buffer_bytes_max = usize::MAX;
         Self { session: load.args.client.session_with(&config), load, waiting: VecDeque::new(), first: 0 }
@@ -234,6 +240,11 @@ impl Producer {
     fn settle(&mut self, first: Completion) -> Result<(), CliError> {
         let now = Instant::now();
         for completion in std::iter::once(first).chain(std::iter::from_fn(|| self.session.take_completion())) {
+            if let Completion::Timed(parts) = completion
+                && self.load.measured.contains(&now)
+            {
+                self.load.seen.borrow_mut().inside.note(parts);
+            }
             let Completion::Produced { id, outcome } = completion else { continue };
             outcome.map_err(|error| CliError::Failed(CliError::produce(&self.load.args.topic, &error)))?;
             let meant = self.waiting[(id.0 - self.first) as usize].take().expect("a record is acknowledged once");

@@ -89,7 +89,13 @@ fn requests(id: &str, producer: Producer, scene: &mut Scene<'_>) -> [AnyRequest;
         v3_and_below_topics: vec![AddPartitionsToTxnTopic { name: LEDGER.to_owned(), partitions: vec![0] }],
         ..Default::default()
     };
-    let write = ProduceRequest { transactional_id: Some(id.to_owned()), acks: -1, timeout_ms: 1_000, topic_data };
+    let write = ProduceRequest {
+        transactional_id: Some(id.to_owned()),
+        acks: -1,
+        timeout_ms: 1_000,
+        topic_data,
+        ..Default::default()
+    };
     let abort = EndTxnRequest { transactional_id: id.to_owned(), producer_id, producer_epoch, committed: false };
     [add.into(), write.into(), abort.into()]
 }

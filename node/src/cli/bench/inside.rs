@@ -1,0 +1,55 @@
+//! Where the time of produce requests went inside the brokers, as they tell in their answers.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use highwater_core::measure::Parts;
+
+/// What was told of all requests.
+#[derive(Default)]
+pub struct Inside {
+    requests: u32,
+    sums: [Duration; Parts::NAMES.len()],
+    slowest: Parts,
+}
+
+/// The milliseconds of each part.
+#[derive(serde::Serialize)]
+pub struct Row {
+    mean_ms: BTreeMap<&'static str, f64>,
+    slowest_ms: BTreeMap<&'static str, f64>,
+}
+
+impl Inside {
+    /// Adds a request.
+    pub fn note(&mut self, parts: Parts) {
+        self.requests = self.requests.saturating_add(1);
+        self.sums.iter_mut().zip(parts.times()).for_each(|(sum, took)| *sum += took);
+        self.slowest = std::cmp::max_by_key(self.slowest, parts, |parts| parts.total());
+    }
+
+    /// None if no broker has told anything, as those of Kafka do not.
+    pub fn told(&self) -> Option<&Self> {
+        (self.requests > 0).then_some(self)
+    }
+
+    /// For programs.
+    pub fn row(&self) -> Row {
+        let in_ms =
+            |parts: Parts| Parts::NAMES.into_iter().zip(parts.times().map(|took| took.as_secs_f64() * 1e3)).collect();
+        Row { mean_ms: in_ms(self.mean()), slowest_ms: in_ms(self.slowest) }
+    }
+
+    fn mean(&self) -> Parts {
+        Parts::of(self.sums.map(|sum| sum / self.requests.max(1)))
+    }
+}
+
+impl fmt::Display for Inside {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (mean, slowest) = (self.mean(), self.slowest);
+        writeln!(f, "in the broker a request took {:.1?} on average: {mean}", mean.total())?;
+        write!(f, "the slowest of {} took {:.1?}: {slowest}", self.requests, slowest.total())
+    }
+}

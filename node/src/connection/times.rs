@@ -1,0 +1,48 @@
+//! The times that the core cannot know: when a request began to arrive, and when its answer had left.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use highwater_client::Clock;
+use highwater_core::measure::{Answered, Histogram};
+use highwater_core::time::Instant;
+use highwater_wire::ApiKey;
+use slog::{Logger, warn};
+
+use crate::repeats::Repeats;
+
+/// The clock of a shard's connections, and how long their answers have taken to leave.
+#[derive(Debug)]
+pub struct SocketTimes {
+    clock: Clock,
+    sends: RefCell<BTreeMap<ApiKey, Histogram>>,
+    log: Logger,
+    repeats: Repeats,
+}
+
+impl SocketTimes {
+    /// Nothing was sent yet.
+    pub fn new(clock: Clock, log: Logger) -> Self {
+        Self { clock, sends: RefCell::default(), log, repeats: Repeats::default() }
+    }
+
+    /// How long answers have taken to leave, by their kind.
+    pub fn sends(&self) -> BTreeMap<ApiKey, Histogram> {
+        self.sends.borrow().clone()
+    }
+
+    pub(super) fn now(&self) -> Instant {
+        self.clock.mono()
+    }
+
+    /// Counts an answer whose last byte the socket has just taken, and reports it if that was slow.
+    pub(super) fn note_sent(&self, Answered { api, at, slow_after }: Answered) {
+        let took = self.now() - at;
+        self.sends.borrow_mut().entry(api).or_default().note(took);
+        if slow_after.is_some_and(|limit| took > limit)
+            && let Some(left_out) = self.repeats.count(tokio::time::Instant::now(), api.name().to_owned())
+        {
+            warn!(self.log, "the answer to a {} took {:.1?} to send", api.name(), took; "left_out" => left_out);
+        }
+    }
+}
