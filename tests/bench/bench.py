@@ -17,8 +17,10 @@ import report
 from cases import CASES, FLOOD, Case
 from compare import MB, RECORD_BYTES, Broker, touch_memory
 
-WARM_UP_BYTES = 3e9
+WARM_UP_BYTES, TIMEOUT_S = 3e9, 120
 BACKLOG = "backlog"
+# Kafka refuses to make 10,000 with one request.
+PARTITIONS_AT_ONCE_MAX, KEPT_PARTITIONS_MIN = 5000, 1000
 
 
 class Cluster:
@@ -33,7 +35,7 @@ class Cluster:
         return sum(broker.cpu_s() for broker in self.brokers)
 
     def ask(self, *words):
-        command = [self.options.program, *map(str, words), "--bootstrap", self.address, "--json", "--timeout", "120"]
+        command = [self.options.program, *map(str, words), "--bootstrap", self.address, "--json", "--timeout", str(TIMEOUT_S)]
         return json.loads(subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout)
 
     def timed(self, *words):
@@ -50,21 +52,31 @@ class Cluster:
                 break
         os.sync()
 
-    def create(self, topic, case):
+    @contextlib.contextmanager
+    def topic(self, case, name=None):
+        """A new topic, for as long as it is needed."""
+        self.topics += 1
+        name, first = name or f"bench-{self.topics}", min(case.partitions, PARTITIONS_AT_ONCE_MAX)
         config = ["--config", f"flush={case.flush}"] if case.flush and self.name != "kafka" else []
-        self.ask("topic", "create", topic, "--partitions", case.partitions, "--replication-factor", case.brokers, *config)
+        self.ask("topic", "create", name, "--partitions", first, "--replication-factor", case.brokers, *config)
         self.await_calm()
-
-    def delete(self, topic):
-        self.ask("topic", "delete", topic)
+        if first < case.partitions:
+            self.ask("topic", "alter", name, "--partitions", case.partitions)
+            self.await_calm()
+        yield name
+        self.ask("topic", "delete", name)
         self.await_calm()
 
     @contextlib.contextmanager
     def reading(self, topic, group):
-        """A group reads meanwhile, from where it stopped the last time. Yields what tells how many records that were."""
+        """A group reads meanwhile, from where it stopped the last time. Once it has begun, yields what tells how many records it has read."""
         command = [self.options.program, "consume", topic, "--group", group, "--format", "x", "--bootstrap", self.address]
         with machine.scratch(self.options.dir / group) as marks, subprocess.Popen(command, stdout=marks) as reader:
             try:
+                deadline = time.monotonic() + TIMEOUT_S
+                while marks.tell() == 0:
+                    assert time.monotonic() < deadline, f"the group {group} reads nothing"
+                    time.sleep(0.01)
                 yield marks.tell
             finally:
                 reader.terminate()
@@ -80,36 +92,47 @@ class Cluster:
     def write_beside_backlog(self, topic, case):
         machine.forget(self.options.dir, BACKLOG)
         with self.reading(BACKLOG, BACKLOG) as records:
-            began, p99_ms = time.monotonic(), self.write(topic, case, ())["p99 ms"]
-            return p99_ms, records() * RECORD_BYTES / MB / (time.monotonic() - began)
+            began, before, p99_ms = time.monotonic(), records(), self.write(topic, case, ())["p99 ms"]
+            return p99_ms, (records() - before) * RECORD_BYTES / MB / (time.monotonic() - began)
 
-    def round(self, case, *flags):
-        self.topics += 1
-        topic = f"bench-{self.topics}"
-        self.create(topic, case)
+    def measure(self, topic, case, flags):
         with contextlib.ExitStack() as company:
             if case.has_neighbour:
                 company.enter_context(machine.neighbour(self.options.dir))
-            readers = [company.enter_context(self.reading(topic, f"{topic}-{group}")) for group in range(case.groups)]
+            if case.groups:
+                self.ask("bench", "write", topic, "--rate", 1, "--warm-up", 0, "--seconds", 1)
+            for group in range(case.groups):
+                company.enter_context(self.reading(topic, f"{topic}-{group}"))
             row = self.write(topic, case, flags)
-            assert all(records() > 0 for records in readers), "a group has read nothing"
         row["memory MiB"] = sum(broker.rss_mib() for broker in self.brokers)
         if "read CPU s/GB" in case.figures:
             row["read CPU s/GB"] = self.timed("read", topic)[1]
         if case.backlog_bytes:
             p99_ms, row["read MB/s"] = self.write_beside_backlog(topic, case)
             row["p99 over p99 alone"] = p99_ms / row["p99 ms"]
-        self.delete(topic)
         return row
 
-    @contextlib.contextmanager
-    def with_backlog(self, case):
-        self.create(BACKLOG, case)
-        written = 0
-        while written < case.backlog_bytes:
-            written += self.ask("bench", "write", BACKLOG, "--warm-up", 0, "--seconds", 2, *FLOOD)["bytes_in_all"]
-        yield
-        self.delete(BACKLOG)
+    def round(self, case, *flags):
+        with self.topic(case) as topic:
+            return self.measure(topic, case, flags)
+
+    def rounds(self, case, flags):
+        """One round whenever one is asked for, and a last step that tidies up. Many partitions take long to make, and serve all rounds."""
+        with contextlib.ExitStack() as kept:
+            if case.backlog_bytes:
+                self.fill(kept.enter_context(self.topic(case, BACKLOG)), case.backlog_bytes)
+            topic = kept.enter_context(self.topic(case)) if case.partitions >= KEPT_PARTITIONS_MIN else None
+            for _ in range(self.options.pairs):
+                if topic:
+                    row = self.measure(topic, case, flags)
+                    self.await_calm()
+                else:
+                    row = self.round(case, *flags)
+                yield row
+
+    def fill(self, topic, size):
+        while size > 0:
+            size -= self.ask("bench", "write", topic, "--warm-up", 0, "--seconds", 2, *FLOOD)["bytes_in_all"]
 
     def warm_up(self):
         """Lets a JVM compile what is hot, for large batches and for small ones. Returns the most records that a second took."""
@@ -127,10 +150,7 @@ def measure(options, cases, results):
     peak = [cluster.warm_up() for cluster in clusters][1]
     for case in (case for case in cases if case.brokers == len(clusters[0].brokers)):
         flags = ("--rate", int(peak / 2)) if case.is_half_of_peak else ()
-        with contextlib.ExitStack() as backlogs:
-            for cluster in clusters if case.backlog_bytes else []:
-                backlogs.enter_context(cluster.with_backlog(case))
-            pairs = [[cluster.round(case, *flags) for cluster in clusters] for _ in range(options.pairs)]
+        pairs = list(zip(*(cluster.rounds(case, flags) for cluster in clusters), strict=True))
         for figure in case.figures:
             row = {"case": case.says, "figure": figure, "pairs": [[side[figure] for side in pair] for pair in pairs]}
             print(f"{case.says}, {figure}:", *(f"{ours:.3g}/{other:.3g}" for ours, other in row["pairs"]), flush=True)

@@ -56,7 +56,7 @@ CASES = {
     "half-load": Case("half of the other's peak, 6 partitions", LATENCY, (), is_half_of_peak=True),
     "tail-1": read_at_tail(1),
     "tail-10": read_at_tail(10),
-    "catch-up": Case("full load, a group catches up with 10 GB", ("read MB/s", "p99 over p99 alone"), backlog_bytes=10e9),
+    "catch-up": Case("full load, a group reads 10 GB behind", ("read MB/s", "p99 over p99 alone"), backlog_bytes=10e9),
     "10000-partitions": Case("1 kB, 10,000 partitions", BULK, partitions=10_000),
     "java-replicated": Case("3 brokers, Java's producer", BULK, brokers=3, java_records=200_000),
     "replicated": Case("3 brokers, 1 kB, 6 partitions", BULK, brokers=3),

@@ -13,7 +13,7 @@ import report
 from compare import Broker
 from ports import free_ports
 
-PARTITIONS, TOPIC_PARTITIONS_MAX, PRODUCERS = (1_000, 10_000, 30_000, 100_000), 10_000, (100, 1_000, 9_000)
+PARTITIONS, TOPIC_PARTITIONS_MAX, PRODUCERS = (1_000, 10_000, 30_000, 100_000), 10_000, (100, 1_000, 10_000)
 IDLE_S = 5
 
 
