@@ -98,8 +98,8 @@ pub const SYNC_INTERVAL_UNDER_BULK: Duration = Duration::from_millis(2);
 /// Bytes that are synced at once, however long ago the last sync was.
 pub const SYNC_GATHERED_BYTES_MAX: u64 = 1024 * 1024;
 
-/// Bytes of one log that wait to be durable, above which a sync of its own file is cheaper than to write them ahead too: two
-/// full batches of Java's default size.
+/// Bytes of one log that wait to be durable, above which a sync of its own file is cheaper than to write them ahead too. A
+/// full batch of Java's default size, 16 KiB, is still written ahead.
 pub const WRITE_AHEAD_TAIL_BYTES_MAX: u64 = 32 * 1024;
 
 /// Bytes of one round that is written ahead.

@@ -1,7 +1,8 @@
 """Measures two clusters in turns, or reports what was measured; run it through ./run.
 
 A round makes a topic, waits until the cluster is calm and the disk is synced, writes for a second to warm up, measures, and deletes
-the topic. CPU is the user and system time of all brokers, for all bytes of the round. Each cluster takes 3 GB before the first round.
+the topic; one of 1,000 partitions or more serves all rounds. CPU is the user and system time of all brokers, for all bytes of the round.
+Each cluster takes 3 GB before the first round.
 """
 
 import argparse

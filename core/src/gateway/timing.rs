@@ -16,7 +16,7 @@ impl Gateway {
         measures.requests.clone_from(&self.requests);
     }
 
-    /// Counts a request that is answered now, and reports it if it was slow.
+    /// Counts a request that is answered now, and reports it if it was slow. Returns what the driver times its answer by.
     pub(super) fn note_time(&mut self, now: Instant, caller: &Caller, out: &mut Outbox) -> Answered {
         let (api, took, parts) = (caller.api, caller.read + (now - caller.began), caller.parts.get());
         self.requests.note(api, took, parts);

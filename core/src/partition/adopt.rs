@@ -32,6 +32,7 @@ impl<D: Disk> Partitions<D> {
             Some(before) => image.partitions_changed_since(&before),
             None => image.topics().flat_map(Topic::partition_ids).collect(),
         };
+        // What found no room is tried again with every image.
         changed.extend(self.unopened.keys());
         let assigned = Assignment::of(image, &changed, &self.config);
         let stays = |id: &PartitionId| image.partition(*id).is_some() && planted::is(Bug::MovedReplicaKept);

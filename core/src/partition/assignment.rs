@@ -25,6 +25,8 @@ pub struct Assignment {
 
 impl Assignment {
     /// Those of `partitions` that this shard has a copy of.
+    ///
+    /// It is asked only for what `Image::partitions_changed_since` names, so that must notice a change of anything that is read here.
     pub fn of(
         image: &Image,
         partitions: &BTreeSet<PartitionId>,

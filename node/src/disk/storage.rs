@@ -23,7 +23,7 @@ pub trait Storage {
     fn of_shard(&self, waits: &DiskWaits) -> ShardStorage<Self::Disk, Self::Syncer, Self::Overwriter>;
 }
 
-/// What the three threads of a shard store with.
+/// What a shard and its two lanes store with.
 #[derive(Debug)]
 pub struct ShardStorage<D, S, O> {
     /// For the shard's own thread.

@@ -10,6 +10,7 @@ impl Image {
     /// The partitions that are new, gone or changed since `before`, or whose logs are configured differently. Images that share
     /// nothing differ in all.
     pub fn partitions_changed_since(&self, before: &Self) -> BTreeSet<PartitionId> {
+        // The one setting of a log that no topic's configuration holds.
         let is_comparable = self.producer_id_expiration_ms() == before.producer_id_expiration_ms();
         let mut changed = BTreeSet::new();
         for (id, topic) in &self.topics {
