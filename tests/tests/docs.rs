@@ -8,7 +8,8 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use highwater_core::config::{
-    ACCESS_KEYS, BROKER_KEYS, Check, ENCRYPTION_KEYS, GROUP_KEYS, KEPT_KEYS, Key, TLS_KEYS, TOPIC_KEYS, Update,
+    ACCESS_KEYS, BROKER_KEYS, COORDINATOR_KEYS, Check, ENCRYPTION_KEYS, GROUP_KEYS, KEPT_KEYS, Key, LOG_KEYS, TLS_KEYS,
+    TOPIC_KEYS, Update,
 };
 use highwater_core::gateway::served;
 use highwater_wire::ApiKey;
@@ -27,6 +28,8 @@ fn the_table_of_served_apis_is_what_the_gateway_serves() {
 fn the_tables_of_keys_are_what_can_be_configured() {
     for (heading, keys) in [
         ("Brokers", BROKER_KEYS),
+        ("Logs", LOG_KEYS),
+        ("Coordinators of groups and transactions", COORDINATOR_KEYS),
         ("TLS", TLS_KEYS),
         ("Logins and rights", ACCESS_KEYS),
         ("Encryption on disk", ENCRYPTION_KEYS),

@@ -1,21 +1,23 @@
 //! The keys of a broker.
 
 use super::access_keys::ACCESS_KEYS;
+use super::coordinator_keys::COORDINATOR_KEYS;
 use super::encryption::ENCRYPTION_KEYS;
 use super::kept_keys::KEPT_KEYS;
-use super::key::{self, Check, Key, Kind};
+use super::key::{self, Check, Key, Kind, MAX_INT, MAX_LONG};
 use super::listener::SecurityProtocol;
+use super::log_keys::LOG_KEYS;
 use super::tls_keys::TLS_KEYS;
-use crate::limits;
 
-const MAX_INT: &str = "2147483647";
-const MAX_LONG: &str = "9223372036854775807";
 const LEADER_SELECTOR: &str = "org.apache.kafka.common.replica.LeaderSelector";
 
 /// The `replica.selector.class` by which consumers read from replicas in their rack.
 pub(super) const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
-/// All keys of a broker that Highwater acts on, and some more, sorted by name.
+/// The tables of the keys that Highwater acts on.
+const TABLES: [&[Key]; 6] = [BROKER_KEYS, LOG_KEYS, COORDINATOR_KEYS, TLS_KEYS, ACCESS_KEYS, ENCRYPTION_KEYS];
+
+/// The keys of a broker as a node of its cluster, sorted by name.
 pub const BROKER_KEYS: &[Key] = &[
     Key::new(
         "advertised.listeners",
@@ -67,35 +69,6 @@ pub const BROKER_KEYS: &[Key] = &[
         "Highwater's own: the cluster to found, or the only one that the data directory may belong to.",
     )
     .read_only(),
-    Key::new(
-        "compression.gzip.level",
-        Kind::Int,
-        Some("-1"),
-        Check::BetweenOr(1, 9, -1),
-        "The default of the topics' compression.gzip.level.",
-    ),
-    Key::new(
-        "compression.lz4.level",
-        Kind::Int,
-        Some("9"),
-        Check::Between(1, 17),
-        "The default of the topics' compression.lz4.level.",
-    )
-    .only_kept(),
-    Key::new(
-        "compression.type",
-        Kind::String,
-        Some("producer"),
-        Check::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]),
-        "The default of the topics' compression.type.",
-    ),
-    Key::new(
-        "compression.zstd.level",
-        Kind::Int,
-        Some("3"),
-        Check::Between(-131_072, 22),
-        "The default of the topics' compression.zstd.level.",
-    ),
     Key::new(
         "connections.max.idle.ms",
         Kind::Long,
@@ -184,102 +157,6 @@ pub const BROKER_KEYS: &[Key] = &[
         "How many bytes a second the followers of throttled replicas may fetch, all of them on this broker together.",
     ),
     Key::new(
-        "group.consumer.heartbeat.interval.ms",
-        Kind::Int,
-        Some("5000"),
-        Check::AtLeast(1),
-        "The default of the groups' consumer.heartbeat.interval.ms.",
-    )
-    .read_only(),
-    Key::new(
-        "group.consumer.max.heartbeat.interval.ms",
-        Kind::Int,
-        Some("15000"),
-        Check::AtLeast(1),
-        "The longest consumer.heartbeat.interval.ms that a group may have.",
-    )
-    .read_only(),
-    Key::new(
-        "group.consumer.max.session.timeout.ms",
-        Kind::Int,
-        Some("60000"),
-        Check::AtLeast(1),
-        "The longest consumer.session.timeout.ms that a group may have.",
-    )
-    .read_only(),
-    Key::new(
-        "group.consumer.max.size",
-        Kind::Int,
-        Some("2147483647"),
-        Check::AtLeast(1),
-        "How many members a consumer group may have.",
-    )
-    .read_only(),
-    Key::new(
-        "group.consumer.migration.policy",
-        Kind::String,
-        Some("bidirectional"),
-        Check::OneOf(&["disabled", "upgrade", "downgrade", "bidirectional"]),
-        "Whether groups that have members may change from the classic to the consumer protocol, or back.",
-    )
-    .read_only(),
-    Key::new(
-        "group.consumer.min.heartbeat.interval.ms",
-        Kind::Int,
-        Some("5000"),
-        Check::AtLeast(1),
-        "The shortest consumer.heartbeat.interval.ms that a group may have.",
-    )
-    .read_only(),
-    Key::new(
-        "group.consumer.min.session.timeout.ms",
-        Kind::Int,
-        Some("45000"),
-        Check::AtLeast(1),
-        "The shortest consumer.session.timeout.ms that a group may have.",
-    )
-    .read_only(),
-    Key::new(
-        "group.consumer.session.timeout.ms",
-        Kind::Int,
-        Some("45000"),
-        Check::AtLeast(1),
-        "The default of the groups' consumer.session.timeout.ms.",
-    )
-    .read_only(),
-    Key::new(
-        "group.initial.rebalance.delay.ms",
-        Kind::Int,
-        Some("0"),
-        Check::AtLeast(0),
-        "How long the first rebalance of an empty group waits for more members. Kafka waits for 3000.",
-    )
-    .read_only(),
-    Key::new(
-        "group.max.session.timeout.ms",
-        Kind::Int,
-        Some("1800000"),
-        Check::AtLeast(0),
-        "The longest session that a member of a classic group may ask for.",
-    )
-    .read_only(),
-    Key::new(
-        "group.max.size",
-        Kind::Int,
-        Some("2147483647"),
-        Check::AtLeast(1),
-        "How many members a classic group may have.",
-    )
-    .read_only(),
-    Key::new(
-        "group.min.session.timeout.ms",
-        Kind::Int,
-        Some("6000"),
-        Check::AtLeast(0),
-        "The shortest session that a member of a classic group may ask for.",
-    )
-    .read_only(),
-    Key::new(
         "inter.broker.listener.name",
         Kind::String,
         None,
@@ -288,14 +165,6 @@ pub const BROKER_KEYS: &[Key] = &[
          without one cannot be in a cluster with others.",
     )
     .read_only(),
-    Key::new(
-        "internal.log.segment.bytes",
-        Kind::Int,
-        None,
-        Check::AtLeast(0),
-        "As log.segment.bytes and before it, without its lower bound: for tests.",
-    )
-    .internal(),
     Key::new(
         "leader.imbalance.check.interval.seconds",
         Kind::Long,
@@ -329,70 +198,6 @@ pub const BROKER_KEYS: &[Key] = &[
     )
     .read_only(),
     Key::new(
-        "log.cleaner.backoff.ms",
-        Kind::Long,
-        Some("15000"),
-        Check::AtLeast(0),
-        "How long a shard waits before it looks again for a log to compact, where it found none.",
-    ),
-    Key::new(
-        "log.cleaner.dedupe.buffer.size",
-        Kind::Long,
-        Some("134217728"),
-        Check::AtLeast(0),
-        "How much memory compaction may use, in all shards together, to remember the newest offset of each key. A log with \
-         more keys is compacted in several rounds.",
-    ),
-    Key::new(
-        "log.cleaner.delete.retention.ms",
-        Kind::Long,
-        Some("86400000"),
-        Check::AtLeast(0),
-        "The default of the topics' delete.retention.ms.",
-    ),
-    Key::new(
-        "log.cleaner.io.buffer.size",
-        Kind::Int,
-        Some("524288"),
-        Check::AtLeast(0),
-        "How many bytes one step of a compaction reads.",
-    ),
-    Key::new(
-        "log.cleaner.io.max.bytes.per.second",
-        Kind::Double,
-        Some("1.7976931348623157E308"),
-        Check::With(positive),
-        "How many bytes compaction reads and writes in a second at most, in all shards together.",
-    ),
-    Key::new(
-        "log.cleaner.max.compaction.lag.ms",
-        Kind::Long,
-        Some(MAX_LONG),
-        Check::AtLeast(1),
-        "The default of the topics' max.compaction.lag.ms.",
-    ),
-    Key::new(
-        "log.cleaner.min.cleanable.ratio",
-        Kind::Double,
-        Some("0.5"),
-        Check::Fraction,
-        "The default of the topics' min.cleanable.dirty.ratio.",
-    ),
-    Key::new(
-        "log.cleaner.min.compaction.lag.ms",
-        Kind::Long,
-        Some("0"),
-        Check::AtLeast(0),
-        "The default of the topics' min.compaction.lag.ms.",
-    ),
-    Key::new(
-        "log.cleanup.policy",
-        Kind::List,
-        Some("delete"),
-        Check::OneOf(&["compact", "delete"]),
-        "The default of the topics' cleanup.policy.",
-    ),
-    Key::new(
         "log.dirs",
         Kind::List,
         Some("highwater-data"),
@@ -400,23 +205,6 @@ pub const BROKER_KEYS: &[Key] = &[
         "The data directory. Highwater has one; log.dir is another name for it.",
     )
     .read_only(),
-    Key::new(
-        "log.flush",
-        Kind::String,
-        Some("sync"),
-        Check::OneOf(&["sync", "page-cache"]),
-        "Highwater's own: the default of the topics' flush.",
-    ),
-    Key::new(
-        "log.flush.interval.messages",
-        Kind::Long,
-        Some(MAX_LONG),
-        Check::AtLeast(1),
-        "The default of the topics' flush.messages.",
-    )
-    .only_kept(),
-    Key::new("log.flush.interval.ms", Kind::Long, None, Check::AtLeast(0), "The default of the topics' flush.ms.")
-        .only_kept(),
     Key::new(
         "log.format",
         Kind::String,
@@ -426,125 +214,11 @@ pub const BROKER_KEYS: &[Key] = &[
     )
     .read_only(),
     Key::new(
-        "log.index.interval.bytes",
-        Kind::Int,
-        Some("4096"),
-        Check::AtLeast(0),
-        "The default of the topics' index.interval.bytes.",
-    ),
-    Key::new(
-        "log.index.size.max.bytes",
-        Kind::Int,
-        Some("10485760"),
-        Check::AtLeast(4),
-        "The default of the topics' segment.index.bytes.",
-    )
-    .only_kept(),
-    Key::new(
         "log.level",
         Kind::String,
         Some("info"),
         Check::OneOf(&["error", "warn", "info", "debug", "trace"]),
         "Highwater's own: how much the process writes to its log.",
-    )
-    .read_only(),
-    Key::new(
-        "log.message.timestamp.after.max.ms",
-        Kind::Long,
-        Some("3600000"),
-        Check::AtLeast(0),
-        "The default of the topics' message.timestamp.after.max.ms.",
-    ),
-    Key::new(
-        "log.message.timestamp.before.max.ms",
-        Kind::Long,
-        Some(MAX_LONG),
-        Check::AtLeast(0),
-        "The default of the topics' message.timestamp.before.max.ms.",
-    ),
-    Key::new(
-        "log.message.timestamp.type",
-        Kind::String,
-        Some("CreateTime"),
-        Check::OneOf(&["CreateTime", "LogAppendTime"]),
-        "The default of the topics' message.timestamp.type.",
-    ),
-    Key::new("log.preallocate", Kind::Boolean, Some("false"), Check::Any, "The default of the topics' preallocate.")
-        .only_kept(),
-    Key::new("log.retention.bytes", Kind::Long, Some("-1"), Check::Any, "The default of the topics' retention.bytes."),
-    Key::new(
-        "log.retention.check.interval.ms",
-        Kind::Long,
-        Some("300000"),
-        Check::AtLeast(1),
-        "How often the broker looks for segments that are to be deleted.",
-    )
-    .read_only(),
-    Key::new(
-        "log.retention.hours",
-        Kind::Int,
-        Some("168"),
-        Check::AtLeast(-1),
-        "The default of the topics' retention.ms, in hours.",
-    )
-    .read_only(),
-    Key::new(
-        "log.retention.minutes",
-        Kind::Int,
-        None,
-        Check::AtLeast(-1),
-        "The default of the topics' retention.ms, in minutes.",
-    )
-    .read_only(),
-    Key::new("log.retention.ms", Kind::Long, None, Check::AtLeast(-1), "The default of the topics' retention.ms."),
-    Key::new(
-        "log.roll.hours",
-        Kind::Int,
-        Some("168"),
-        Check::AtLeast(1),
-        "The default of the topics' segment.ms, in hours.",
-    )
-    .read_only(),
-    Key::new(
-        "log.roll.jitter.hours",
-        Kind::Int,
-        Some("0"),
-        Check::AtLeast(0),
-        "The default of the topics' segment.jitter.ms, in hours.",
-    )
-    .read_only()
-    .only_kept(),
-    Key::new(
-        "log.roll.jitter.ms",
-        Kind::Long,
-        None,
-        Check::AtLeast(0),
-        "The default of the topics' segment.jitter.ms.",
-    )
-    .only_kept(),
-    Key::new("log.roll.ms", Kind::Long, None, Check::AtLeast(1), "The default of the topics' segment.ms."),
-    Key::new(
-        "log.segment.bytes",
-        Kind::Int,
-        Some("1073741824"),
-        Check::AtLeast(1024 * 1024),
-        "The default of the topics' segment.bytes.",
-    ),
-    Key::new(
-        "log.segment.delete.delay.ms",
-        Kind::Long,
-        Some("60000"),
-        Check::AtLeast(0),
-        "The default of the topics' file.delete.delay.ms.",
-    )
-    .only_kept(),
-    Key::new(
-        "log.write.ahead.bytes",
-        Kind::Long,
-        Some("33554432"),
-        Check::BetweenOr(16 * 1024, limits::WRITE_AHEAD_BYTES_MAX.cast_signed(), 0),
-        "Highwater's own: the size of the file, one for each core, in which one write makes small batches of any number of \
-         partitions durable. With 0 every partition's own file is synced.",
     )
     .read_only(),
     Key::new(
@@ -571,13 +245,6 @@ pub const BROKER_KEYS: &[Key] = &[
         "How many fetch sessions the broker remembers.",
     )
     .read_only(),
-    Key::new(
-        "message.max.bytes",
-        Kind::Int,
-        Some("1048588"),
-        Check::AtLeast(0),
-        "The default of the topics' max.message.bytes.",
-    ),
     Key::new(
         "metrics.listener",
         Kind::String,
@@ -619,62 +286,6 @@ pub const BROKER_KEYS: &[Key] = &[
     )
     .read_only(),
     Key::new(
-        "offset.metadata.max.bytes",
-        Kind::Int,
-        Some("4096"),
-        Check::AtLeast(0),
-        "How many bytes the note on a committed offset may have.",
-    )
-    .read_only(),
-    Key::new(
-        "offsets.commit.timeout.ms",
-        Kind::Int,
-        Some("5000"),
-        Check::AtLeast(1),
-        "How long a group's coordinator waits for the replicas of what it has decided, before it lets clients try again.",
-    )
-    .read_only(),
-    Key::new(
-        "offsets.retention.check.interval.ms",
-        Kind::Long,
-        Some("600000"),
-        Check::AtLeast(1),
-        "How often offsets that have expired are looked for.",
-    )
-    .read_only(),
-    Key::new(
-        "offsets.retention.minutes",
-        Kind::Int,
-        Some("10080"),
-        Check::AtLeast(1),
-        "How long offsets are kept after their group has lost its last member.",
-    )
-    .read_only(),
-    Key::new(
-        "offsets.topic.num.partitions",
-        Kind::Int,
-        Some("16"),
-        Check::AtLeast(1),
-        "How many partitions __consumer_offsets gets when it is made; groups are spread over them. Kafka makes 50.",
-    )
-    .read_only(),
-    Key::new(
-        "offsets.topic.replication.factor",
-        Kind::Short,
-        Some("3"),
-        Check::AtLeast(1),
-        "How many replicas __consumer_offsets has, or as many as there are brokers: when brokers come, it gets more.",
-    )
-    .read_only(),
-    Key::new(
-        "offsets.topic.segment.bytes",
-        Kind::Int,
-        Some("104857600"),
-        Check::AtLeast(1),
-        "The segment.bytes of __consumer_offsets when it is made.",
-    )
-    .read_only(),
-    Key::new(
         "process.roles",
         Kind::List,
         Some("broker,controller"),
@@ -683,13 +294,6 @@ pub const BROKER_KEYS: &[Key] = &[
          holds partitions and serves clients. A node keeps the part in the vote that it had when it joined.",
     )
     .read_only(),
-    Key::new(
-        "producer.id.expiration.ms",
-        Kind::Int,
-        Some("86400000"),
-        Check::AtLeast(1),
-        "How long a partition remembers a producer that has fallen silent.",
-    ),
     Key::new(
         "queued.max.unsynced.bytes",
         Kind::Long,
@@ -781,46 +385,6 @@ pub const BROKER_KEYS: &[Key] = &[
     )
     .read_only(),
     Key::new(
-        "transaction.max.timeout.ms",
-        Kind::Int,
-        Some("900000"),
-        Check::AtLeast(1),
-        "The longest transaction.timeout.ms that a producer may ask for.",
-    )
-    .read_only(),
-    Key::new(
-        "transaction.state.log.num.partitions",
-        Kind::Int,
-        Some("50"),
-        Check::AtLeast(1),
-        "How many partitions __transaction_state has when it is made.",
-    )
-    .read_only(),
-    Key::new(
-        "transaction.state.log.replication.factor",
-        Kind::Short,
-        Some("3"),
-        Check::AtLeast(1),
-        "How many replicas __transaction_state has, or as many as there are brokers: when brokers come, it gets more.",
-    )
-    .read_only(),
-    Key::new(
-        "transaction.state.log.segment.bytes",
-        Kind::Int,
-        Some("104857600"),
-        Check::AtLeast(1),
-        "The segment.bytes of __transaction_state when it is made.",
-    )
-    .read_only(),
-    Key::new(
-        "transactional.id.expiration.ms",
-        Kind::Int,
-        Some("604800000"),
-        Check::AtLeast(1),
-        "After how long a transactional id without an open transaction is forgotten.",
-    )
-    .read_only(),
-    Key::new(
         "unclean.leader.election.enable",
         Kind::Boolean,
         Some("false"),
@@ -844,16 +408,12 @@ pub(super) const ALIASES: &[(&str, &str)] = &[("broker.id", "node.id"), ("log.di
 
 /// The key with this name.
 pub fn broker_key(name: &str) -> Option<&'static Key> {
-    [BROKER_KEYS, TLS_KEYS, ACCESS_KEYS, ENCRYPTION_KEYS, KEPT_KEYS].into_iter().find_map(|keys| key::find(keys, name))
+    TABLES.into_iter().chain([KEPT_KEYS]).find_map(|keys| key::find(keys, name))
 }
 
 /// The keys that Highwater acts on, table by table.
 pub(super) fn acted_on() -> impl Iterator<Item = &'static Key> {
-    BROKER_KEYS.iter().chain(TLS_KEYS).chain(ACCESS_KEYS).chain(ENCRYPTION_KEYS)
-}
-
-fn positive(text: &str) -> Result<(), String> {
-    if text.parse().is_ok_and(|number: f64| number > 0.0) { Ok(()) } else { Err("must be greater than 0".into()) }
+    TABLES.into_iter().flatten()
 }
 
 fn metrics_listener(text: &str) -> Result<(), String> {
@@ -892,7 +452,7 @@ mod tests {
 
     #[test]
     fn names_are_sorted_and_defaults_are_valid() {
-        for keys in [BROKER_KEYS, TLS_KEYS, ACCESS_KEYS, ENCRYPTION_KEYS] {
+        for keys in TABLES {
             assert!(keys.is_sorted_by(|left, right| left.name < right.name));
         }
         for key in acted_on() {

@@ -4,9 +4,7 @@
 //! Only such keys stand here as nobody relies on: how many threads, how large a buffer, how often something is looked at.
 //! What would give a false sense of safety if it were ignored, security above all, is refused like any unknown key.
 
-use super::key::{Check, Key, Kind};
-
-const MAX_LONG: &str = "9223372036854775807";
+use super::key::{Check, Key, Kind, MAX_LONG};
 
 /// All of them, sorted by name.
 pub const KEPT_KEYS: &[Key] = &[
@@ -91,7 +89,7 @@ const fn signed(name: &'static str, default: &'static str, doc: &'static str) ->
 
 #[cfg(test)]
 mod tests {
-    use super::super::broker_keys::BROKER_KEYS;
+    use super::super::broker_keys::acted_on;
     use super::*;
 
     #[test]
@@ -99,7 +97,7 @@ mod tests {
         assert!(KEPT_KEYS.is_sorted_by(|left, right| left.name < right.name));
         for key in KEPT_KEYS {
             assert!(key.default.is_some_and(|default| key.parse(default).is_ok()), "{}", key.name);
-            assert!(!key.acted_on && BROKER_KEYS.iter().all(|other| other.name != key.name), "{}", key.name);
+            assert!(!key.acted_on && acted_on().all(|other| other.name != key.name), "{}", key.name);
         }
     }
 }

@@ -4,6 +4,11 @@ use super::amount::not_a_number;
 use super::error::{Refusal, nearest};
 use crate::limits;
 
+/// The largest `int`, as a default.
+pub(super) const MAX_INT: &str = "2147483647";
+/// The largest `long`, as a default.
+pub(super) const MAX_LONG: &str = "9223372036854775807";
+
 /// A value's type, with DescribeConfigs' code for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {

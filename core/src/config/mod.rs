@@ -18,6 +18,7 @@ mod access_keys;
 mod amount;
 mod broker;
 mod broker_keys;
+mod coordinator_keys;
 pub mod describe;
 mod encryption;
 mod error;
@@ -28,6 +29,7 @@ mod key;
 mod layers;
 mod listener;
 mod listener_keys;
+mod log_keys;
 mod machines;
 mod reader;
 mod tls;
@@ -39,6 +41,7 @@ pub use access::{AccessConfig, BearerConfig, LoginConfig, TokenConfig};
 pub use access_keys::{ACCESS_KEYS, AUTHORIZER};
 pub use broker::{BrokerConfig, LogFormat, LogLevel, check_broker_value, key_of};
 pub use broker_keys::{BROKER_KEYS, broker_key};
+pub use coordinator_keys::COORDINATOR_KEYS;
 pub use encryption::{ENCRYPTION, ENCRYPTION_KEYS, EncryptionConfig, KEY_VERSION, KeySource};
 pub use error::{ConfigError, ConfigErrors, Refusal};
 pub use group::{check_group_configs, check_group_value, resolve_group};
@@ -47,6 +50,7 @@ pub use kept_keys::KEPT_KEYS;
 pub use key::{Check, Key, Kind, Synonym, Update, Value};
 pub use layers::{Layers, Setting, Source};
 pub use listener::{Listener, SecurityProtocol};
+pub use log_keys::LOG_KEYS;
 pub use machines::{
     CleanerConfig, ConsumerGroupConfig, CoordinatorTopicConfig, FetcherConfig, GroupConfig, MemberTimes,
     MigrationPolicy, TransactionConfig,

@@ -1,9 +1,8 @@
 //! The keys of a topic.
 
 use super::encryption::{ENCRYPTION, KEY_VERSION};
-use super::key::{self, Check, Key, Kind, Synonym};
+use super::key::{self, Check, Key, Kind, MAX_LONG, Synonym};
 
-const MAX_LONG: &str = "9223372036854775807";
 const HOUR_MS: i64 = 3_600_000;
 const MINUTE_MS: i64 = 60_000;
 
