@@ -16,6 +16,8 @@
 
 mod availability;
 mod batches;
+mod brokers;
+mod coordination;
 mod decisions;
 mod groups;
 mod history;
@@ -29,32 +31,26 @@ mod replicas;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_core::Now;
-use highwater_core::controller::quorum::Quorum;
-use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, PartitionIndex, TopicId};
-use highwater_core::metadata::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, coordinator_partition};
-use highwater_core::partition::Partitions;
+use highwater_core::ids::{Offset, PartitionId, PartitionIndex, TopicId};
 use highwater_wire::Uuid;
 use highwater_wire::records::{Codecs, Record};
 
 use availability::Availability;
 use batches::{Batches, Found};
+use coordination::judge_groups;
 pub use groups::{CommitAnswer, Generation, GroupHistory, Told};
 use history::{Lookup, Partition};
 use images::Images;
 use library::LibraryGroup;
 use moves::Moves;
-use namesakes::{Namesakes, topic_of};
+use namesakes::Namesakes;
 use quorum::QuorumHistory;
 use replicas::Replicas;
 
 use crate::clock::SimTime;
-use crate::disk::SimDisk;
-use crate::faults::Moment;
 use crate::options::{Judge, Options};
 use crate::records::{RecordId, Sent, Writer};
 
@@ -430,21 +426,6 @@ impl Oracle {
         self.availability.written(place, sent_at);
     }
 
-    /// A broker has lost its disk.
-    pub fn disk_lost(&mut self) {
-        self.images.disk_lost();
-    }
-
-    /// Somebody is about to ask for a broker to be forgotten.
-    pub fn forget_asked(&mut self, broker: BrokerId) {
-        self.images.forget_asked(broker);
-    }
-
-    /// Whether a broker may have been forgotten, and have come back.
-    pub fn may_be_forgotten(&self, broker: usize) -> bool {
-        self.images.may_be_forgotten(broker)
-    }
-
     /// A broker's process is gone, and what its coordinators had decided last, maybe. Its logs may start again where they did before somebody
     /// asked to delete records, or before retention.
     pub fn process_ended(&mut self) {
@@ -453,11 +434,6 @@ impl Oracle {
             let start_at_most = if self.topics[place.topic].retention { i64::MAX } else { partition.delete_asked };
             partition.lookups.iter_mut().for_each(|lookup| lookup.start_at_most = start_at_most);
         }
-    }
-
-    /// What coordinators had decided last may be lost.
-    pub fn coordinators_died(&mut self) {
-        self.groups.iter_mut().for_each(GroupHistory::coordinator_died);
     }
 
     /// A broker has lost power: partitions that count on the page cache may have lost anything, if nobody else has everything, all
@@ -521,16 +497,6 @@ impl Oracle {
         records.filter(|record| record.value.is_none()).map(|record| record.key).collect()
     }
 
-    /// Whether somebody else has everything that a broker has of a partition, which needs several replicas in sync and their disks.
-    pub fn can_spare_copy(&self, broker: usize, partition: PartitionId) -> bool {
-        self.images.can_spare_copy(broker, partition)
-    }
-
-    /// Whether everything that a broker has counts on others too, or on it alone.
-    pub fn can_doubt(&self, broker: usize, brokers: usize) -> bool {
-        self.images.can_doubt(broker, brokers)
-    }
-
     /// Whether the answer that a client is about to read was damaged where it lay: it must notice.
     pub fn set_answer_damaged(&mut self, is_damaged: bool) {
         self.is_answer_damaged = is_damaged;
@@ -551,235 +517,6 @@ impl Oracle {
         self.noisy_at.is_some_and(|at| at >= sent_at)
     }
 
-    /// The epoch in which a broker has registered last.
-    pub fn epoch_of(&self, broker: usize) -> Option<i64> {
-        self.images.epoch_of(broker)
-    }
-
-    /// The directory that a broker has registered last.
-    pub fn directory_of(&self, broker: usize) -> Option<u128> {
-        self.images.directory_of(broker)
-    }
-
-    /// Whether a broker is in sync wherever it has a replica, on another disk than the one that it has lost.
-    pub fn has_everything(&self, broker: usize, lost: Option<u128>) -> bool {
-        self.images.has_everything(broker, lost)
-    }
-
-    /// Whether somebody else has everything that a broker has of partitions that need several replicas in sync.
-    pub fn can_spare(&self, broker: usize) -> bool {
-        self.images.can_spare(broker)
-    }
-
-    /// The least replicas in sync that a record has before it counts, over all partitions with records. A topic that is about to be made
-    /// again counts with what it asks for: it may be on a broker that has just lost its disk.
-    pub fn insync_min(&self) -> usize {
-        let Some(image) = self.images.newest() else { return 0 };
-        let topics = self.topics.iter().map(|topic| (topic.name.as_str(), topic.insync_min as usize));
-        let least = |(name, planned)| match image.topic(name) {
-            Some(topic) => topic.partitions().map(|(_, row)| row.isr_min).min(),
-            None => Some(planned),
-        };
-        topics
-            .chain([OFFSETS_TOPIC, TRANSACTIONS_TOPIC].map(|topic| (topic, usize::MAX)))
-            .filter_map(least)
-            .min()
-            .unwrap_or(0)
-    }
-
-    /// A broker shows an image in one of its lives.
-    pub fn image_shown(&mut self, broker: usize, life: u64, image: &Arc<Image>) {
-        let (offset, before) = match self.images.newest() {
-            Some(newest) => (Some(newest.offset()), Some(coordinators(newest))),
-            None => (None, None),
-        };
-        let result = self.images.newest().map_or(Ok(()), |newest| self.decisions.judge(newest, image));
-        self.note(result);
-        let result = self.images.show(broker, life, image);
-        self.note(result);
-        self.images.take_turns().into_iter().for_each(|turn| self.count(turn));
-        if let Some(newest) = self.images.newest().filter(|newest| Some(newest.offset()) != offset) {
-            let lost = self.replicas.left_to_lossy(newest);
-            let result = self.replicas.image_changed(newest, &self.unclean);
-            self.begin_eras(&lost);
-            self.note(result);
-            self.count_partitions();
-        }
-        if before != self.images.newest().map(|newest| coordinators(newest)) {
-            self.coordinators_died();
-        }
-        self.note_unclean_elections(image);
-        if let Some(newest) = self.images.newest() {
-            let allow = newest.topics().filter(|topic| topic.config.unclean_leader_election_enable);
-            self.unclean = allow.map(|topic| topic.id).collect();
-        }
-    }
-
-    /// A coordinator has put a member of a group out, maybe because it was silent. One that another has followed decides nothing
-    /// any more.
-    pub fn member_removed(&mut self, now: SimTime, broker: usize, group: &str, member: &str, is_silent: bool) {
-        let leads = self.coordinator(group) == Some(broker);
-        let Some(group) = self.group_named(group).filter(|_| leads) else { return };
-        group.member_removed(member);
-        let judged = if is_silent { group.silent(member, now) } else { Ok(()) };
-        self.note(judged);
-    }
-
-    /// A broker has answered the heartbeat that a member of a group sent at a time.
-    pub fn heartbeat_answered(&mut self, broker: usize, group: usize, member: &str, at: SimTime) {
-        if self.coordinates(Some(broker), group) {
-            self.groups[group].heard_of(member, at);
-        }
-        let log = self
-            .images
-            .newest()
-            .and_then(|image| coordinator_partition(image, OFFSETS_TOPIC, &self.groups[group].name));
-        let is_deposed = log.is_some_and(|log| self.replicas.has_followed_since(broker, log, at));
-        self.require(!is_deposed, "CoordinatorLeads", || {
-            format!("broker {} keeps {member} in a group that it does not coordinate", broker + 1)
-        });
-    }
-
-    /// A broker has answered a client that joins a group. `known` is what the group's generation was when the client asked. A
-    /// coordinator that was asleep while another one took over may answer before it hears of that: the assignment that it is asked for
-    /// next does not reach the log, so nobody works by this generation.
-    pub fn joined(&mut self, broker: Option<usize>, group: usize, client: usize, number: i32, known: Generation) {
-        if self.coordinates(broker, group) {
-            let grown = self.groups[group].joined(client, number, known);
-            self.note(grown);
-        }
-    }
-
-    /// The broker that coordinates the group of a name, by the newest image.
-    pub fn coordinator(&self, group: &str) -> Option<usize> {
-        let image = self.images.newest()?;
-        let leader = image.partition(coordinator_partition(image, OFFSETS_TOPIC, group)?)?.leader?;
-        usize::try_from(leader.0 - 1).ok()
-    }
-
-    /// The epoch in which another broker than this one has begun to coordinate a group, if one has.
-    pub fn successor(&self, broker: Option<usize>, group: usize) -> Option<LeaderEpoch> {
-        let (image, name) = (self.images.newest()?, &self.groups[group].name);
-        let (log, other) = (coordinator_partition(image, OFFSETS_TOPIC, name)?, self.coordinator(name)?);
-        let epoch = image.partition(log)?.leader_epoch;
-        (other != broker? && self.replicas.epoch_at(other, log) == Some(epoch)).then_some(epoch)
-    }
-
-    /// Whether a broker coordinates a group. One that did and is cut off, or waits for its disk, answers from what it knows until it hears
-    /// of its successor: what it says then counts for nobody else.
-    pub fn coordinates(&self, broker: Option<usize>, group: usize) -> bool {
-        broker.is_some() && broker == self.coordinator(&self.groups[group].name)
-    }
-
-    /// Somebody leads who may lack what counts, as topics allow, those above all that count on the page cache.
-    fn note_unclean_elections(&mut self, image: &Image) {
-        for (number, known) in self.topics.iter().enumerate() {
-            let Some(topic) = topic_of(image, known) else { continue };
-            let allows = topic.config.unclean_leader_election_enable || self.unclean.contains(&topic.id);
-            if !known.page_cache && !allows {
-                continue;
-            }
-            for (index, row) in topic.partitions().filter(|(_, row)| row.is_recovering) {
-                let place = Place { topic: number, partition: index.0 };
-                let partition = self.partitions.entry(place).or_default();
-                if partition.unclean_epoch < Some(row.leader_epoch) {
-                    partition.begin_era();
-                    partition.unclean_epoch = Some(row.leader_epoch);
-                    *self.counts.entry("unclean leader elected").or_default() += 1;
-                }
-            }
-        }
-    }
-
-    /// A shard of a broker may have changed its copies of partitions in one of its lives.
-    pub fn copies_changed(
-        &mut self,
-        now: (SimTime, Now),
-        (broker, life): (usize, u64),
-        partitions: &Partitions<SimDisk>,
-    ) {
-        let result = self.replicas.look(now, (broker, life), partitions, self.images.newest(), &mut self.decisions);
-        self.note(result);
-    }
-
-    /// The moments that only a look into brokers shows, with the broker that has come to each, since this was asked last.
-    pub fn take_moments(&mut self) -> Vec<(Moment, usize)> {
-        std::mem::take(&mut self.replicas.moments)
-    }
-
-    /// Whether a broker knows that a leader epoch of a partition is over.
-    pub fn is_over_at(&self, broker: usize, place: Place, epoch: i32) -> bool {
-        self.partition_id(place).and_then(|id| self.replicas.epoch_at(broker, id)) > Some(LeaderEpoch(epoch))
-    }
-
-    /// Whether a broker was active in every image from an offset on.
-    pub fn was_active_since(&self, broker: usize, offset: Offset) -> bool {
-        self.images.was_active_since(broker, offset)
-    }
-
-    /// How far the metadata are that a broker shows in one of its lives.
-    pub fn shown_by(&self, broker: usize, life: u64) -> Option<Offset> {
-        self.images.shown_by(broker, life)
-    }
-
-    /// The newest image that any broker has shown.
-    pub fn newest_image(&self) -> Option<Arc<Image>> {
-        self.images.newest().cloned()
-    }
-
-    /// Everything that was compared is compared again.
-    pub fn compare_again(&mut self) {
-        self.replicas.compare_again();
-    }
-
-    /// A broker's member of the quorum may have changed in one of its lives.
-    pub fn quorum_moved(&mut self, broker: usize, life: u64, quorum: &Quorum) {
-        let result = self.quorum.look(broker, life, quorum);
-        self.note(result);
-    }
-
-    /// The copies that differ still, if any do.
-    pub fn differing_copies(&self) -> Option<String> {
-        self.replicas.differing(self.images.newest()?)
-    }
-
-    /// The broker that leads a partition, or led it last, as far as that is known.
-    pub fn leader(&self, place: Place) -> Option<usize> {
-        let image = self.images.newest()?;
-        let leader = topic_of(image, &self.topics[place.topic])?.partition(PartitionIndex(place.partition))?.leader?;
-        usize::try_from(leader.0 - 1).ok()
-    }
-
-    /// Whether somebody leads a partition in a newer epoch than this: whoever led in it may lack what was written since.
-    pub fn is_over(&self, place: Place, epoch: i32) -> bool {
-        let newest = self.images.newest().and_then(|image| topic_of(image, &self.topics[place.topic]));
-        let row = newest.and_then(|topic| topic.partition(PartitionIndex(place.partition)));
-        row.is_some_and(|row| row.leader_epoch > LeaderEpoch(epoch))
-    }
-
-    /// What keeps the cluster of so many brokers from being whole, if anything does.
-    pub fn is_lacking(&self, brokers: usize) -> Option<String> {
-        self.images.is_lacking(brokers)
-    }
-
-    /// The end of what is committed in a partition.
-    pub fn committed_end(&self, name: (&str, i32)) -> i64 {
-        self.images
-            .newest()
-            .and_then(|image| image.partition_named(name))
-            .map_or(0, |(id, _)| self.replicas.end_of(id).0)
-    }
-
-    /// A group's history.
-    pub fn group(&mut self, group: usize) -> &mut GroupHistory {
-        &mut self.groups[group]
-    }
-
-    /// The group of a name, if it is one of the run's.
-    pub fn group_named(&mut self, name: &str) -> Option<&mut GroupHistory> {
-        self.groups.iter_mut().find(|group| group.name == name)
-    }
-
     /// Something happened between clients and brokers that is worth counting.
     pub fn count(&mut self, what: &'static str) {
         *self.counts.entry(what).or_default() += 1;
@@ -788,44 +525,6 @@ impl Oracle {
     /// How often each thing happened that was counted.
     pub fn take_counts(&mut self) -> BTreeMap<&'static str, u64> {
         std::mem::take(&mut self.counts)
-    }
-
-    /// How many groups there are.
-    pub fn groups_count(&self) -> usize {
-        self.groups.len()
-    }
-
-    /// Every partition that a group reads.
-    pub fn places_of_group(&self, group: usize) -> Vec<Place> {
-        let mut places = self.places();
-        places.retain(|place| self.groups[group].reads(place.topic));
-        places
-    }
-
-    /// Whether a group is stable and has got to the end of everything.
-    pub fn group_is_settled(&mut self, group: usize) -> bool {
-        let ends = self.group_ends(group);
-        self.groups[group].is_settled(&ends)
-    }
-
-    /// What a group still lacks, in a few words.
-    pub fn describe_group(&self, group: usize) -> String {
-        self.groups[group].describe(&self.group_ends(group))
-    }
-
-    fn group_ends(&self, group: usize) -> BTreeMap<Place, i64> {
-        self.places_of_group(group).into_iter().map(|place| (place, self.end_at_least(place))).collect()
-    }
-
-    /// The group whose members use the core's own client.
-    pub fn library(&mut self) -> &mut LibraryGroup {
-        self.library.as_mut().expect("only its members ask for it")
-    }
-
-    /// A partition of which that group has not read everything, if there is such a group.
-    pub fn unread_by_library(&self) -> Option<Place> {
-        let ends = self.places().into_iter().map(|place| (place, self.end_at_least(place))).collect();
-        self.library.as_ref()?.unread(&ends)
     }
 
     /// How many records were acknowledged.
@@ -870,27 +569,6 @@ impl Oracle {
     }
 }
 
-/// Whether every group has processed what is in a partition. What was lost under `flush=page-cache` makes room for records
-/// at offsets that a group has passed.
-fn judge_groups(
-    (groups, library): (&[GroupHistory], Option<&LibraryGroup>),
-    place: Place,
-    partition: &Partition,
-    log_start: i64,
-) -> Result<(), Violation> {
-    if partition.era > 0 {
-        return Ok(());
-    }
-    let readers: Vec<&GroupHistory> = groups.iter().filter(|group| group.reads(place.topic)).collect();
-    let found = (0..).zip(&partition.slots).filter(|(offset, slot)| *offset >= log_start && slot.audited);
-    for (offset, slot) in found {
-        let is_acked = slot.acked.is_some();
-        readers.iter().try_for_each(|group| group.judge(place, offset, is_acked))?;
-        library.filter(|_| is_acked).map_or(Ok(()), |library| library.judge(place, offset))?;
-    }
-    Ok(())
-}
-
 impl std::fmt::Display for Place {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "topic-{}/{}", self.topic, self.partition)
@@ -901,10 +579,4 @@ fn brief(record: &Record) -> String {
     let len = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map(bytes::Bytes::len);
     let (key, value) = (len(&record.key), len(&record.value));
     format!("timestamp {}, key {key:?}, value {value:?}, {} headers", record.timestamp, record.headers.len())
-}
-
-/// In which epochs groups are coordinated.
-fn coordinators(image: &Image) -> Vec<LeaderEpoch> {
-    let topic = image.topic(OFFSETS_TOPIC);
-    topic.into_iter().flat_map(|topic| topic.partitions()).map(|(_, row)| row.leader_epoch).collect()
 }

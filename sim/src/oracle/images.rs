@@ -19,9 +19,9 @@ use std::sync::Arc;
 use highwater_core::config::Flush;
 use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId};
 use highwater_core::metadata::record::Record;
-use highwater_core::metadata::{Broker, Image, Partition, Topic};
+use highwater_core::metadata::{Broker, Image, OFFSETS_TOPIC, Partition, Topic};
 
-use super::{OFFSETS_TOPIC, Violation};
+use super::Violation;
 
 /// Every committed image that was ever shown.
 #[derive(Debug, Default)]

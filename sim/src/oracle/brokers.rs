@@ -1,0 +1,211 @@
+//! What the oracle is shown of the brokers' insides, and what faults and clients may ask about them.
+
+use std::sync::Arc;
+
+use highwater_core::Now;
+use highwater_core::controller::quorum::Quorum;
+use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, PartitionIndex};
+use highwater_core::metadata::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use highwater_core::partition::Partitions;
+
+use super::namesakes::topic_of;
+use super::{Oracle, Place};
+use crate::clock::SimTime;
+use crate::disk::SimDisk;
+use crate::faults::Moment;
+
+impl Oracle {
+    /// A broker shows an image in one of its lives.
+    pub fn image_shown(&mut self, broker: usize, life: u64, image: &Arc<Image>) {
+        let (offset, before) = match self.images.newest() {
+            Some(newest) => (Some(newest.offset()), Some(coordinators(newest))),
+            None => (None, None),
+        };
+        let result = self.images.newest().map_or(Ok(()), |newest| self.decisions.judge(newest, image));
+        self.note(result);
+        let result = self.images.show(broker, life, image);
+        self.note(result);
+        self.images.take_turns().into_iter().for_each(|turn| self.count(turn));
+        if let Some(newest) = self.images.newest().filter(|newest| Some(newest.offset()) != offset) {
+            let lost = self.replicas.left_to_lossy(newest);
+            let result = self.replicas.image_changed(newest, &self.unclean);
+            self.begin_eras(&lost);
+            self.note(result);
+            self.count_partitions();
+        }
+        if before != self.images.newest().map(|newest| coordinators(newest)) {
+            self.coordinators_died();
+        }
+        self.note_unclean_elections(image);
+        if let Some(newest) = self.images.newest() {
+            let allow = newest.topics().filter(|topic| topic.config.unclean_leader_election_enable);
+            self.unclean = allow.map(|topic| topic.id).collect();
+        }
+    }
+
+    /// Somebody leads who may lack what counts, as topics allow, those above all that count on the page cache.
+    fn note_unclean_elections(&mut self, image: &Image) {
+        for (number, known) in self.topics.iter().enumerate() {
+            let Some(topic) = topic_of(image, known) else { continue };
+            let allows = topic.config.unclean_leader_election_enable || self.unclean.contains(&topic.id);
+            if !known.page_cache && !allows {
+                continue;
+            }
+            for (index, row) in topic.partitions().filter(|(_, row)| row.is_recovering) {
+                let place = Place { topic: number, partition: index.0 };
+                let partition = self.partitions.entry(place).or_default();
+                if partition.unclean_epoch < Some(row.leader_epoch) {
+                    partition.begin_era();
+                    partition.unclean_epoch = Some(row.leader_epoch);
+                    *self.counts.entry("unclean leader elected").or_default() += 1;
+                }
+            }
+        }
+    }
+
+    /// A shard of a broker may have changed its copies of partitions in one of its lives.
+    pub fn copies_changed(
+        &mut self,
+        now: (SimTime, Now),
+        (broker, life): (usize, u64),
+        partitions: &Partitions<SimDisk>,
+    ) {
+        let result = self.replicas.look(now, (broker, life), partitions, self.images.newest(), &mut self.decisions);
+        self.note(result);
+    }
+
+    /// Everything that was compared is compared again.
+    pub fn compare_again(&mut self) {
+        self.replicas.compare_again();
+    }
+
+    /// A broker's member of the quorum may have changed in one of its lives.
+    pub fn quorum_moved(&mut self, broker: usize, life: u64, quorum: &Quorum) {
+        let result = self.quorum.look(broker, life, quorum);
+        self.note(result);
+    }
+
+    /// The moments that only a look into brokers shows, with the broker that has come to each, since this was asked last.
+    pub fn take_moments(&mut self) -> Vec<(Moment, usize)> {
+        std::mem::take(&mut self.replicas.moments)
+    }
+
+    /// A broker has lost its disk.
+    pub fn disk_lost(&mut self) {
+        self.images.disk_lost();
+    }
+
+    /// Somebody is about to ask for a broker to be forgotten.
+    pub fn forget_asked(&mut self, broker: BrokerId) {
+        self.images.forget_asked(broker);
+    }
+
+    /// Whether a broker may have been forgotten, and have come back.
+    pub fn may_be_forgotten(&self, broker: usize) -> bool {
+        self.images.may_be_forgotten(broker)
+    }
+
+    /// Whether somebody else has everything that a broker has of partitions that need several replicas in sync.
+    pub fn can_spare(&self, broker: usize) -> bool {
+        self.images.can_spare(broker)
+    }
+
+    /// Whether somebody else has everything that a broker has of a partition, which needs several replicas in sync and their disks.
+    pub fn can_spare_copy(&self, broker: usize, partition: PartitionId) -> bool {
+        self.images.can_spare_copy(broker, partition)
+    }
+
+    /// Whether everything that a broker has counts on others too, or on it alone.
+    pub fn can_doubt(&self, broker: usize, brokers: usize) -> bool {
+        self.images.can_doubt(broker, brokers)
+    }
+
+    /// Whether a broker is in sync wherever it has a replica, on another disk than the one that it has lost.
+    pub fn has_everything(&self, broker: usize, lost: Option<u128>) -> bool {
+        self.images.has_everything(broker, lost)
+    }
+
+    /// The least replicas in sync that a record has before it counts, over all partitions with records. A topic that is about to be made
+    /// again counts with what it asks for: it may be on a broker that has just lost its disk.
+    pub fn insync_min(&self) -> usize {
+        let Some(image) = self.images.newest() else { return 0 };
+        let topics = self.topics.iter().map(|topic| (topic.name.as_str(), topic.insync_min as usize));
+        let least = |(name, planned)| match image.topic(name) {
+            Some(topic) => topic.partitions().map(|(_, row)| row.isr_min).min(),
+            None => Some(planned),
+        };
+        topics
+            .chain([OFFSETS_TOPIC, TRANSACTIONS_TOPIC].map(|topic| (topic, usize::MAX)))
+            .filter_map(least)
+            .min()
+            .unwrap_or(0)
+    }
+
+    /// The epoch in which a broker has registered last.
+    pub fn epoch_of(&self, broker: usize) -> Option<i64> {
+        self.images.epoch_of(broker)
+    }
+
+    /// The directory that a broker has registered last.
+    pub fn directory_of(&self, broker: usize) -> Option<u128> {
+        self.images.directory_of(broker)
+    }
+
+    /// Whether a broker was active in every image from an offset on.
+    pub fn was_active_since(&self, broker: usize, offset: Offset) -> bool {
+        self.images.was_active_since(broker, offset)
+    }
+
+    /// How far the metadata are that a broker shows in one of its lives.
+    pub fn shown_by(&self, broker: usize, life: u64) -> Option<Offset> {
+        self.images.shown_by(broker, life)
+    }
+
+    /// The newest image that any broker has shown.
+    pub fn newest_image(&self) -> Option<Arc<Image>> {
+        self.images.newest().cloned()
+    }
+
+    /// The broker that leads a partition, or led it last, as far as that is known.
+    pub fn leader(&self, place: Place) -> Option<usize> {
+        let image = self.images.newest()?;
+        let leader = topic_of(image, &self.topics[place.topic])?.partition(PartitionIndex(place.partition))?.leader?;
+        usize::try_from(leader.0 - 1).ok()
+    }
+
+    /// Whether somebody leads a partition in a newer epoch than this: whoever led in it may lack what was written since.
+    pub fn is_over(&self, place: Place, epoch: i32) -> bool {
+        let newest = self.images.newest().and_then(|image| topic_of(image, &self.topics[place.topic]));
+        let row = newest.and_then(|topic| topic.partition(PartitionIndex(place.partition)));
+        row.is_some_and(|row| row.leader_epoch > LeaderEpoch(epoch))
+    }
+
+    /// Whether a broker knows that a leader epoch of a partition is over.
+    pub fn is_over_at(&self, broker: usize, place: Place, epoch: i32) -> bool {
+        self.partition_id(place).and_then(|id| self.replicas.epoch_at(broker, id)) > Some(LeaderEpoch(epoch))
+    }
+
+    /// The end of what is committed in a partition.
+    pub fn committed_end(&self, name: (&str, i32)) -> i64 {
+        self.images
+            .newest()
+            .and_then(|image| image.partition_named(name))
+            .map_or(0, |(id, _)| self.replicas.end_of(id).0)
+    }
+
+    /// The copies that differ still, if any do.
+    pub fn differing_copies(&self) -> Option<String> {
+        self.replicas.differing(self.images.newest()?)
+    }
+
+    /// What keeps the cluster of so many brokers from being whole, if anything does.
+    pub fn is_lacking(&self, brokers: usize) -> Option<String> {
+        self.images.is_lacking(brokers)
+    }
+}
+
+/// In which epochs groups are coordinated.
+fn coordinators(image: &Image) -> Vec<LeaderEpoch> {
+    let topic = image.topic(OFFSETS_TOPIC);
+    topic.into_iter().flat_map(|topic| topic.partitions()).map(|(_, row)| row.leader_epoch).collect()
+}
