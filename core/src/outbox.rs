@@ -170,11 +170,13 @@ pub struct Reply {
     pub parts: Vec<Part>,
     /// What it answers, and since when.
     pub answered: Option<Answered>,
+    /// Whether its records go to a follower.
+    pub is_for_replica: bool,
 }
 
 impl From<Vec<Part>> for Reply {
     fn from(parts: Vec<Part>) -> Self {
-        Self { parts, answered: None }
+        Self { parts, ..Self::default() }
     }
 }
 

@@ -206,6 +206,8 @@ impl Broker {
                 idle_max: setup.config.connections_max_idle,
                 tls: setup.tls.clone(),
                 has_sasl: setup.config.listeners.iter().map(|listener| listener.protocol.has_sasl()).collect(),
+                disk_waits: Arc::clone(&self.disk_waits),
+                backlog_percent: setup.config.fetch_backlog_disk_percent,
             },
             log: setup.log.new(slog::o!("shard" => id.0)),
         };

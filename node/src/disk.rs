@@ -11,6 +11,7 @@
 //! * Only a [`Syncer`] and an [`Overwriter`] wait for the medium, on threads of their own. The one exception is a cut of more than
 //!   `CUT_KEPT_BYTES_MAX` off a file that is being read, which goes on as a copy.
 
+mod cache;
 mod open_file;
 mod overwriter;
 mod replacements;
@@ -33,7 +34,8 @@ use highwater_core::Disk;
 use highwater_core::disk::{DirEntry, LogPath, OpenMode, Pin, Space};
 use highwater_core::ids::FileId;
 
-pub use self::open_file::{Descriptors, OpenFile, Source, is_cached};
+pub use self::cache::{bring_in, is_cached, sequel_of};
+pub use self::open_file::{Descriptors, OpenFile, Source};
 pub use self::overwriter::Overwriter;
 use self::replacements::Replacements;
 pub use self::storage::{DataDirectory, MakeDurable, OverwriteDurably, ShardStorage, Storage};

@@ -114,6 +114,8 @@ pub struct BrokerConfig {
     pub max_connections_per_ip: u32,
     /// `connections.max.idle.ms`; `None` is never.
     pub connections_max_idle: Option<Duration>,
+    /// `fetch.backlog.disk.percent`.
+    pub fetch_backlog_disk_percent: u32,
     /// `fetch.max.bytes`.
     pub fetch_max_bytes: u32,
     /// `max.incremental.fetch.session.cache.slots`.
@@ -281,6 +283,7 @@ impl BrokerConfig {
                 read.integer("controller.quorum.election.timeout.ms"),
             ),
             connections_max_idle: read.limit("connections.max.idle.ms").map(Duration::from_millis),
+            fetch_backlog_disk_percent: read.integer("fetch.backlog.disk.percent"),
             fetch_max_bytes: read.integer("fetch.max.bytes"),
             max_incremental_fetch_session_cache_slots: read.integer("max.incremental.fetch.session.cache.slots"),
             queued_max_unsynced_bytes: read.integer("queued.max.unsynced.bytes"),

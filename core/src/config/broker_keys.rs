@@ -142,6 +142,15 @@ pub const BROKER_KEYS: &[Key] = &[
     Key::new("delete.topic.enable", Kind::Boolean, Some("true"), Check::Any, "Whether topics can be deleted.")
         .read_only(),
     Key::new(
+        "fetch.backlog.disk.percent",
+        Kind::Int,
+        Some("50"),
+        Check::Between(1, 100),
+        "Highwater's own: how much of the time consumers may spend reading records that are not in memory, while the disk is busy \
+         with syncs for producers. Raise it if a consumer does not catch up; 100 holds nobody back.",
+    )
+    .read_only(),
+    Key::new(
         "fetch.max.bytes",
         Kind::Int,
         Some("57671680"),

@@ -122,7 +122,7 @@ impl Outcome {
         let encode = |answer: Answer| Some(answer.into_reply(caller.version, caller.correlation_id));
         match self {
             Self::Answer(answer) => (encode(*answer), None),
-            Self::Last(response, reason) => (encode(Answer { response: *response, records: Vec::new() }), Some(reason)),
+            Self::Last(response, reason) => (encode(Answer::without_records(*response)), Some(reason)),
             Self::Bare(message) => {
                 let len = u32::try_from(message.len()).expect("a message of a login is short");
                 (Some(vec![Part::Bytes([&len.to_be_bytes(), &message[..]].concat().into())].into()), None)
@@ -135,7 +135,7 @@ impl Outcome {
 
 impl<R: Into<AnyResponse>> From<R> for Outcome {
     fn from(response: R) -> Self {
-        Self::Answer(Box::new(Answer { response: response.into(), records: Vec::new() }))
+        Self::Answer(Box::new(Answer::without_records(response.into())))
     }
 }
 
@@ -145,9 +145,15 @@ pub(super) struct Answer {
     pub(super) response: AnyResponse,
     /// One run of file slices for each gap.
     pub(super) records: Vec<Vec<FileSlice>>,
+    /// Whether they go to a follower.
+    pub(super) is_for_replica: bool,
 }
 
 impl Answer {
+    fn without_records(response: AnyResponse) -> Self {
+        Self { response, records: Vec::new(), is_for_replica: false }
+    }
+
     /// How many bytes of records it has.
     pub(super) fn records_bytes(&self) -> u64 {
         self.records.iter().flatten().map(|slice| slice.len).sum()
@@ -170,7 +176,7 @@ impl Answer {
                 }
             }
         }
-        parts.into()
+        Reply { is_for_replica: self.is_for_replica, ..parts.into() }
     }
 }
 

@@ -52,6 +52,7 @@ const FOLLOWER_VERSION: i16 = 11;
 pub(super) struct FetchCall {
     session: SessionUse,
     isolation: Isolation,
+    is_for_replica: bool,
     budget: FetchBudget,
     /// When it is answered whatever there is; `None` once that time has come.
     deadline: Option<Instant>,
@@ -119,7 +120,7 @@ impl FetchCall {
         let unknown = if replica.is_some() { ProbeOutcome::Refused } else { ProbeOutcome::Bytes(0) };
         let found = rows.iter().map(|row| row.target.err().map(|_| unknown)).collect();
         let phase = Phase::Probing { probes: BTreeMap::new(), found };
-        let mut call = Self { session, isolation, budget, deadline, rows, phase };
+        let mut call = Self { session, isolation, is_for_replica: replica.is_some(), budget, deadline, rows, phase };
         call.probe(context);
         Ok(call)
     }
@@ -270,7 +271,7 @@ impl FetchCall {
                 builder.push(context, row, outcome);
             }
         }
-        builder.finish(context)
+        builder.finish(context, self.is_for_replica)
     }
 }
 
@@ -339,13 +340,13 @@ impl ResponseBuilder {
         self.response.responses.last_mut().expect("pushed above, if it was not there")
     }
 
-    fn finish(mut self, context: &Context<'_>) -> Answer {
+    fn finish(mut self, context: &Context<'_>, is_for_replica: bool) -> Answer {
         if context.version >= NODE_ENDPOINTS_VERSION {
             let endpoints = self.leaders.endpoints(context);
             let endpoints = endpoints.map(|(node_id, host, port, rack)| NodeEndpoint { node_id, host, port, rack });
             self.response.node_endpoints = endpoints.collect();
         }
-        Answer { response: self.response.into(), records: self.records }
+        Answer { response: self.response.into(), records: self.records, is_for_replica }
     }
 }
 

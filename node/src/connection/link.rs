@@ -1,11 +1,13 @@
 //! What a shard's loop and the task of one of its connections share.
 
 use std::cell::{Cell, RefCell};
+use std::rc::Rc;
 use std::task::Waker;
 
 use highwater_core::outbox::{CloseReason, Flow, Reply};
 use tokio::time::Instant;
 
+use super::backlog::Backlog;
 use super::writer::Writer;
 use crate::tls::cluster::Pass;
 
@@ -45,9 +47,9 @@ pub enum Closing {
 
 impl Link {
     /// A connection on which nothing has happened yet.
-    pub fn new(is_in: bool, pass: Option<Pass>) -> Self {
+    pub fn new(is_in: bool, pass: Option<Pass>, backlog: Rc<Backlog>) -> Self {
         Self {
-            writer: RefCell::default(),
+            writer: RefCell::new(Writer::new(backlog)),
             paused: Cell::new(false),
             is_in: Cell::new(is_in),
             closing: RefCell::new(None),

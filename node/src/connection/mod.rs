@@ -8,6 +8,7 @@
 //! * One turn of the task reads at most `BYTES_PER_TURN`.
 //! * The machine hears `Opened` first, `Closed` last, each exactly once.
 
+mod backlog;
 mod budget;
 mod handshake;
 mod link;
@@ -28,6 +29,7 @@ use highwater_core::ids::ConnectionId;
 use highwater_core::outbox::ConnectionInput;
 use tokio::time::Instant;
 
+pub use self::backlog::Backlog;
 pub use self::budget::FrameBudget;
 use self::budget::{Reservation, SMALL_FRAME_BYTES};
 pub use self::handshake::{Greeted, HandshakeError, Shaken, shake_hands};

@@ -2,22 +2,24 @@
 //!
 //! Invariants:
 //! * A slow client delays nobody: what its socket does not take at once waits here.
-//! * A shard's thread does not wait for a disk: file bytes outside the page cache are read on another thread.
+//! * A shard's thread does not wait for a disk: file bytes outside the page cache are read on another thread, and so are those
+//!   that the client will ask for next.
 
 use std::collections::VecDeque;
-use std::future::Future as _;
+use std::fmt;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
+use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, Bytes};
 use highwater_core::disk::FileSlice;
 use highwater_core::measure::Answered;
 use highwater_core::outbox::{Part, Reply};
-use tokio::task::JoinHandle;
 
+use super::backlog::{Backlog, off_thread};
 use super::stream::Stream;
-use crate::disk::is_cached;
+use crate::disk::{is_cached, sequel_of};
 use crate::host::SendError;
 
 /// Slices of one vectored write.
@@ -28,7 +30,7 @@ const FILE_BYTES_PER_CALL: u64 = 256 * 1024;
 const COPIED_BYTES_MAX: u64 = 16 * 1024;
 
 /// What a connection still has to send.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Writer {
     parts: VecDeque<Part>,
     /// The sum of the parts' lengths.
@@ -37,16 +39,35 @@ pub struct Writer {
     sent: u64,
     /// The answers that are timed, each with what `sent` is when it has left.
     timed: VecDeque<(u64, Answered)>,
-    /// The first part's next bytes, on their way from the disk.
-    reading: Option<JoinHandle<io::Result<Front>>>,
+    /// What `sent` is when the last file part has left whose sequel was looked for in the page cache.
+    looked_ahead_until: u64,
+    reading: Option<Reading>,
+    backlog: Rc<Backlog>,
+    is_for_replica: bool,
+}
+
+/// The first part's next bytes, on their way from the disk.
+struct Reading(Pin<Box<dyn Future<Output = io::Result<Front>>>>);
+
+impl fmt::Debug for Reading {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Reading")
+    }
 }
 
 /// The first bytes of a file part, and what is left of it.
 type Front = (Bytes, FileSlice);
 
 impl Writer {
+    /// Nothing to send yet.
+    pub fn new(backlog: Rc<Backlog>) -> Self {
+        let (parts, timed) = (VecDeque::new(), VecDeque::new());
+        Self { parts, queued: 0, sent: 0, timed, looked_ahead_until: 0, reading: None, backlog, is_for_replica: false }
+    }
+
     /// Queues a whole answer.
     pub fn push(&mut self, reply: Reply) {
+        self.is_for_replica = reply.is_for_replica;
         for part in reply.parts {
             self.queued += part.len();
             if !part.is_empty() {
@@ -92,15 +113,15 @@ impl Writer {
                 None => return Poll::Ready(Ok(())),
                 Some(Part::Bytes(_)) => ready!(self.poll_send_bytes(cx, stream)).map_err(SendError::Socket)?,
                 Some(Part::File(slice)) => {
+                    let slice = slice.clone();
                     let front = slice.stored(FILE_BYTES_PER_CALL);
-                    if !is_cached(&front).map_err(SendError::File)? {
-                        let slice = slice.clone();
-                        self.reading = Some(tokio::task::spawn_blocking(move || read_front(slice)));
+                    self.reading = self.maybe_read(&slice, &front).map_err(SendError::File)?;
+                    if self.reading.is_some() {
                         continue;
                     }
                     let is_copied = front.len <= COPIED_BYTES_MAX || slice.sealed.is_some();
                     let Some(socket) = stream.socket_for_files().filter(|_| !is_copied) else {
-                        self.replace_file(read_front(slice.clone()).map_err(SendError::File)?);
+                        self.replace_file(read_front(slice).map_err(SendError::File)?);
                         continue;
                     };
                     ready!(socket.poll_send_file(cx, &front))? as u64
@@ -111,13 +132,33 @@ impl Writer {
         }
     }
 
+    /// The read that the first part must wait for, if its `front` or its sequel is not in memory. The kernel reads far enough ahead
+    /// of a small part by itself.
+    fn maybe_read(&mut self, slice: &FileSlice, front: &FileSlice) -> io::Result<Option<Reading>> {
+        let mut missing = None;
+        if self.sent >= self.looked_ahead_until && slice.len > COPIED_BYTES_MAX {
+            self.looked_ahead_until = self.sent + slice.len;
+            let sequel = sequel_of(slice);
+            missing = (!is_cached(&sequel)?).then_some(sequel);
+        }
+        if missing.is_none() && is_cached(front)? {
+            return Ok(None);
+        }
+        let (slice, backlog, is_for_replica) = (slice.clone(), Rc::clone(&self.backlog), self.is_for_replica);
+        Ok(Some(Reading(Box::pin(async move {
+            if let Some(sequel) = missing {
+                backlog.read(sequel, is_for_replica).await?;
+            }
+            off_thread(move || read_front(slice)).await
+        }))))
+    }
+
     /// Puts the bytes that a read has brought in front of the file part that they come from.
     fn poll_file_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Some(reading) = &mut self.reading else { return Poll::Ready(Ok(())) };
-        let outcome = ready!(Pin::new(reading).poll(cx));
+        let Some(Reading(reading)) = &mut self.reading else { return Poll::Ready(Ok(())) };
+        let front = ready!(reading.as_mut().poll(cx));
         self.reading = None;
-        let front = outcome.expect("reading a file does not panic, and the runtime outlives its connections")?;
-        self.replace_file(front);
+        self.replace_file(front?);
         Poll::Ready(Ok(()))
     }
 

@@ -11,7 +11,7 @@
 use std::any::Any;
 use std::fmt;
 use std::fs::File;
-use std::io::{self, IoSliceMut, Read as _};
+use std::io::{self, Read as _};
 use std::ops::Deref;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt as _;
@@ -19,8 +19,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
-use highwater_core::disk::{FileBytes, FileSlice, Pin};
-use rustix::io::{Errno, ReadWriteFlags};
+use highwater_core::disk::{FileBytes, Pin};
 use rustix::process::{Resource, getrlimit};
 
 /// Of the last descriptors, so many at most are for files alone.
@@ -216,29 +215,6 @@ impl FileBytes for OpenFile {
 
     fn as_any(&self) -> &dyn Any {
         self
-    }
-}
-
-/// Whether a slice's ends are in memory, which says enough about what lies between: read-ahead and eviction work on longer runs than
-/// one call sends.
-///
-/// # Errors
-/// The file cannot be read.
-pub fn is_cached(slice: &FileSlice) -> io::Result<bool> {
-    // A simulated file never is anywhere else.
-    let Some(bytes) = slice.bytes.as_any().downcast_ref::<OpenFile>() else { return Ok(true) };
-    let file = bytes.file()?;
-    Ok(is_byte_cached(&file, slice.pos)? && is_byte_cached(&file, slice.pos + slice.len - 1)?)
-}
-
-fn is_byte_cached(file: &File, pos: u64) -> io::Result<bool> {
-    let mut byte = [0];
-    match rustix::io::preadv2(file, &mut [IoSliceMut::new(&mut byte)], pos, ReadWriteFlags::NOWAIT) {
-        Ok(_) => Ok(true),
-        Err(Errno::AGAIN) => Ok(false),
-        // A file system that cannot tell: it is read like any other.
-        Err(Errno::OPNOTSUPP) => Ok(true),
-        Err(errno) => Err(errno.into()),
     }
 }
 

@@ -24,6 +24,8 @@ pub enum Thread {
     Shard,
     /// It syncs.
     Sync,
+    /// It writes ahead.
+    Ahead,
 }
 
 /// One thread's word on whether it waits for the disk.
@@ -52,6 +54,14 @@ impl DiskWaits {
         let waiter = Waiter { beat: Arc::clone(&self.beat), since: Arc::new(AtomicU64::new(NOT_WAITING)) };
         self.waiters.lock().unwrap_or_else(PoisonError::into_inner).push((thread, waiter.clone()));
         waiter
+    }
+
+    /// Whether a sync waits at this moment.
+    pub fn is_syncing(&self) -> bool {
+        let waiters = self.waiters.lock().unwrap_or_else(PoisonError::into_inner);
+        waiters
+            .iter()
+            .any(|(thread, waiter)| *thread == Thread::Sync && waiter.since.load(Ordering::Relaxed) != NOT_WAITING)
     }
 
     /// Another beat has passed; tells who still waits.

@@ -6,6 +6,7 @@ use std::fmt::Display;
 use std::io;
 use std::net::IpAddr;
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -20,8 +21,9 @@ use tokio::time::Instant;
 use super::frames::FrameQueue;
 use super::inbox::Accepted;
 use crate::connection::{
-    self, Closing, Connection, Ended, FrameBudget, Greeted, HandshakeError, Link, Scratch, Shaken, SocketTimes,
+    self, Backlog, Closing, Connection, Ended, FrameBudget, Greeted, HandshakeError, Link, Scratch, Shaken, SocketTimes,
 };
+use crate::disk::DiskWaits;
 use crate::host::{SendError, Socket};
 use crate::limits::ConnectionPermit;
 use crate::repeats::Repeats;
@@ -38,6 +40,10 @@ pub struct ConnectionConfig {
     pub tls: Tls,
     /// Whether the clients of each listener must log in.
     pub has_sasl: Vec<bool>,
+    /// Who of the broker waits for the disk.
+    pub disk_waits: Arc<DiskWaits>,
+    /// How much of the disk's time old records may take while syncs wait (`fetch.backlog.disk.percent`).
+    pub backlog_percent: u32,
 }
 
 /// How often idle and slow connections are looked for.
@@ -58,6 +64,7 @@ pub struct Connections {
     frames: Rc<FrameQueue>,
     scratch: Scratch,
     budget: Rc<FrameBudget>,
+    backlog: Rc<Backlog>,
     times: Rc<SocketTimes>,
     log: Logger,
 }
@@ -86,7 +93,8 @@ impl Connections {
         let budget = FrameBudget::new(ARRIVING_BYTES_MAX.max(config.request_bytes_max as usize));
         tokio::task::spawn_local(sweep(Rc::downgrade(&open), Rc::clone(&budget), config.idle_max));
         let times = Rc::new(SocketTimes::new(clock, log.clone()));
-        Self { config, open, frames: Rc::default(), scratch: connection::scratch(), budget, times, log }
+        let backlog = Rc::new(Backlog::new(Arc::clone(&config.disk_waits), config.backlog_percent));
+        Self { config, open, frames: Rc::default(), scratch: connection::scratch(), budget, backlog, times, log }
     }
 
     /// How long their answers have taken to leave.
@@ -116,7 +124,7 @@ impl Connections {
 
     fn serve(&self, arrival: Arrival, Greeted { stream, first, certificate, pass }: Greeted) {
         let Arrival { id, listener, peer, permit, log } = arrival;
-        let link = Rc::new(Link::new(!self.config.has_sasl[listener], pass));
+        let link = Rc::new(Link::new(!self.config.has_sasl[listener], pass, Rc::clone(&self.backlog)));
         self.open.links.borrow_mut().insert(id, Rc::clone(&link));
         self.frames.push(id, ConnectionInput::Opened { listener, peer, certificate });
         let connection = Connection {

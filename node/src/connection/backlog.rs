@@ -1,0 +1,84 @@
+//! Reads ahead for clients that are far behind, and leaves a share of the disk to those who write.
+//!
+//! While a sync waits for the disk, a shard's reads take turns, and each is followed by a pause. With a share of 25 %, a read of
+//! 2 ms is followed by a pause of 6 ms. A follower never waits so: until it has caught up, its partition has one copy less.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_core::disk::FileSlice;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use crate::disk::{DiskWaits, bring_in};
+
+/// One read that has met a stall of the disk does not keep readers waiting for several times as long.
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+
+/// The reads of one shard's connections that the page cache cannot serve.
+#[derive(Debug)]
+pub struct Backlog {
+    waits: Arc<DiskWaits>,
+    /// How much of the time reads may take while syncs wait (`fetch.backlog.disk.percent`).
+    percent: u32,
+    turn: Mutex<()>,
+}
+
+impl Backlog {
+    /// `waits` tells when syncs wait.
+    pub fn new(waits: Arc<DiskWaits>, percent: u32) -> Self {
+        Self { waits, percent, turn: Mutex::new(()) }
+    }
+
+    /// Brings a slice into the page cache.
+    pub(super) async fn read(&self, slice: FileSlice, is_for_replica: bool) -> io::Result<()> {
+        self.in_turn(off_thread(move || bring_in(&slice)), is_for_replica).await
+    }
+
+    async fn in_turn<T>(&self, read: impl Future<Output = T>, is_for_replica: bool) -> T {
+        if is_for_replica || self.percent == 100 || !self.waits.is_syncing() {
+            return read.await;
+        }
+        let _turn = self.turn.lock().await;
+        let began = Instant::now();
+        let outcome = read.await;
+        tokio::time::sleep((began.elapsed() * (100 - self.percent) / self.percent).min(PAUSE_MAX)).await;
+        outcome
+    }
+}
+
+/// Waits for the disk on another thread than the shard's.
+pub(super) async fn off_thread<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'static) -> T {
+    let read = tokio::task::spawn_blocking(read).await;
+    read.expect("reading a file does not panic, and the runtime outlives its connections")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::Thread;
+
+    /// Milliseconds until two reads of 10 ms each, begun together, are over, while such a thread waits for the disk.
+    async fn two_reads(waiting: Thread, percent: u32, is_for_replica: bool) -> u128 {
+        let waits = Arc::new(DiskWaits::default());
+        let _waits = waits.waiter(waiting).wait();
+        let (backlog, began) = (Backlog::new(waits, percent), Instant::now());
+        let read = || backlog.in_turn(async { tokio::time::sleep(Duration::from_millis(10)).await }, is_for_replica);
+        tokio::join!(read(), read());
+        began.elapsed().as_millis()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn consumers_together_keep_to_their_share_while_a_sync_waits() {
+        assert_eq!(two_reads(Thread::Sync, 25, false).await, 80);
+        assert_eq!(two_reads(Thread::Sync, 1, false).await, 2 * (10 + PAUSE_MAX.as_millis()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn nobody_else_is_held_back() {
+        assert_eq!(two_reads(Thread::Sync, 25, true).await, 10, "a follower");
+        assert_eq!(two_reads(Thread::Sync, 100, false).await, 10, "turned off");
+        assert_eq!(two_reads(Thread::Ahead, 25, false).await, 10, "rounds leave the disk nearly idle");
+    }
+}
