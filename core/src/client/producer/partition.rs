@@ -382,7 +382,7 @@ impl Batch {
     }
 
     fn encode(&self, config: &ProducerConfig, identity: Option<Identity>) -> Bytes {
-        let mut builder = BatchBuilder::new(config.compression);
+        let mut builder = BatchBuilder::new(config.compression).reserve(self.size);
         if let (Some(identity), Some(sequence)) = (identity, self.sequence) {
             builder = builder.producer(identity.id.0, identity.epoch.0, sequence);
         }

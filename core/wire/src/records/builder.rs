@@ -11,7 +11,8 @@ pub struct BatchBuilder {
     header: BatchHeader,
     compression: Compression,
     level: Option<i32>,
-    records: Vec<u8>,
+    /// Room for the header, then the records: without compression that is the batch.
+    bytes: Vec<u8>,
 }
 
 impl BatchBuilder {
@@ -32,7 +33,14 @@ impl BatchBuilder {
             base_sequence: BatchHeader::NONE,
             record_count: 0,
         };
-        Self { header, compression, level: None, records: Vec::new() }
+        Self { header, compression, level: None, bytes: vec![0; BatchHeader::LEN] }
+    }
+
+    /// Makes room for so many bytes of records, which saves copying them as they grow.
+    #[must_use]
+    pub fn reserve(mut self, bytes: usize) -> Self {
+        self.bytes.reserve(bytes);
+        self
     }
 
     /// The codec's level, on its own scale.
@@ -88,14 +96,14 @@ impl BatchBuilder {
         (self.header.last_offset_delta, self.header.record_count) = (offset_delta, offset_delta + 1);
         let timestamp_delta = record.timestamp.wrapping_sub(self.header.base_timestamp);
         let len = record_len(record, timestamp_delta, offset_delta);
-        put_varint(&mut self.records, len as i64);
-        let end = self.records.len() + len;
+        put_varint(&mut self.bytes, len as i64);
+        let end = self.bytes.len() + len;
         self.put_record(record, timestamp_delta, offset_delta);
-        assert_eq!(self.records.len(), end, "a record is as long as it says");
+        assert_eq!(self.bytes.len(), end, "a record is as long as it says");
     }
 
     fn put_record(&mut self, record: &Record, timestamp_delta: i64, offset_delta: i32) {
-        let out = &mut self.records;
+        let out = &mut self.bytes;
         out.push(0);
         put_varint(out, timestamp_delta);
         put_varint(out, i64::from(offset_delta));
@@ -115,7 +123,7 @@ impl BatchBuilder {
 
     /// Bytes of the batch, were it not compressed.
     pub fn size_in_bytes(&self) -> usize {
-        BatchHeader::LEN + self.records.len()
+        self.bytes.len()
     }
 
     /// The batch as it goes over the wire.
@@ -125,12 +133,14 @@ impl BatchBuilder {
 
     /// As [`Self::build`], for who makes many batches.
     pub fn build_with(self, codecs: &mut Codecs) -> Bytes {
-        let mut batch = Vec::with_capacity(self.size_in_bytes());
-        batch.resize(BatchHeader::LEN, 0);
-        let size = Some(self.records.len());
-        let records = &mut &self.records[..];
-        let mut batch = compress(&mut codecs.encoders, self.compression, self.level, records, size, batch, usize::MAX)
-            .expect("compressing memory into memory cannot fail");
+        let mut batch = self.bytes;
+        if self.compression != Compression::None {
+            let (header, mut records) = batch.split_at(BatchHeader::LEN);
+            let (size, mut out) = (Some(records.len()), Vec::with_capacity(batch.len()));
+            out.extend_from_slice(header);
+            batch = compress(&mut codecs.encoders, self.compression, self.level, &mut records, size, out, usize::MAX)
+                .expect("compressing memory into memory cannot fail");
+        }
         seal(&mut batch, self.header);
         batch.into()
     }
