@@ -139,6 +139,9 @@ pub const CHECKPOINT_BYTES: u64 = 64 * 1024 * 1024;
 /// Time that a fetch may wait for bytes, whatever the client asks for.
 pub const FETCH_WAIT_MAX: Duration = Duration::from_secs(5 * 60);
 
+/// Time that a new high watermark waits for records to travel to a follower with. An answer of its own would double the fetches.
+pub const WATERMARK_LINGER: Duration = Duration::from_millis(10);
+
 /// Time that a request may wait for replication, whatever the client asks for.
 pub const REPLICATION_WAIT_MAX: Duration = Duration::from_secs(15 * 60);
 

@@ -311,7 +311,9 @@ impl FetchBudget {
         let mut total = 0_u64;
         for (bytes_max, outcome) in found {
             match outcome {
-                ProbeOutcome::Bytes(bytes) => total = total.saturating_add(bytes.min(bytes_max)),
+                ProbeOutcome::Bytes(bytes) | ProbeOutcome::Watermark(bytes) => {
+                    total = total.saturating_add(bytes.min(bytes_max))
+                }
                 ProbeOutcome::News(_) | ProbeOutcome::Refused => return true,
             }
         }
@@ -339,7 +341,9 @@ pub struct FetchingReplica {
 pub enum ProbeOutcome {
     /// About so many bytes can be read; 0 only if there are none.
     Bytes(u64),
-    /// The same, and the reader, a replica, does not know the high watermark yet, or is called: there is nothing to wait for.
+    /// The same, and the reader, a replica, does not know the high watermark yet: it should soon.
+    Watermark(u64),
+    /// The same, and the reader, a replica, is called, or can delete records: there is nothing to wait for.
     News(u64),
     /// Reading will answer an error or a divergence: there is nothing to wait for.
     Refused,

@@ -170,7 +170,13 @@ impl FetchCall {
         let bytes_max = |row: &Row| row.target.map_or(0, |target| target.bytes_max);
         let is_time = self.deadline.is_none() || self.rows.iter().all(|row| row.target.is_err());
         if is_time || self.budget.is_met(self.rows.iter().map(bytes_max).zip(known.iter().copied())) {
-            self.read(context, known);
+            return self.read(context, known);
+        }
+        if known.iter().any(|outcome| matches!(outcome, ProbeOutcome::Watermark(_))) {
+            // Consumers that are sent to followers see a record only when these know of the high watermark.
+            let linger =
+                if context.config.replica_selector_is_rack_aware { Duration::ZERO } else { limits::WATERMARK_LINGER };
+            self.deadline = self.deadline.min(Some(context.now.mono + linger));
         }
     }
 
@@ -373,7 +379,7 @@ fn ask_for(
 
 fn available(outcome: &ProbeOutcome) -> u64 {
     match outcome {
-        ProbeOutcome::Bytes(bytes) | ProbeOutcome::News(bytes) => *bytes,
+        ProbeOutcome::Bytes(bytes) | ProbeOutcome::Watermark(bytes) | ProbeOutcome::News(bytes) => *bytes,
         ProbeOutcome::Refused => 0,
     }
 }

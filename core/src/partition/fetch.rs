@@ -271,16 +271,15 @@ impl Replica {
         }
         let bytes = self.log.bytes_between(target.offset, end);
         match target.replica {
-            Some(replica) if is_called || self.has_news_for(&replica, end) => ProbeOutcome::News(bytes),
+            Some(replica) if is_called || self.has_deleted_more_than(&replica) => ProbeOutcome::News(bytes),
+            Some(replica) if replica.high_watermark < self.high_watermark.min(end) => ProbeOutcome::Watermark(bytes),
             Some(_) | None => ProbeOutcome::Bytes(bytes),
         }
     }
 
-    /// Whether a replica that may read up to `end` does not know the high watermark as far as that, or records that it could
-    /// delete.
-    fn has_news_for(&self, replica: &FetchingReplica, end: Offset) -> bool {
-        let deleted = self.log.start_offset().min(replica.high_watermark);
-        replica.high_watermark < self.high_watermark.min(end) || replica.log_start_offset < deleted
+    /// Whether a replica has records that it could delete.
+    fn has_deleted_more_than(&self, replica: &FetchingReplica) -> bool {
+        replica.log_start_offset < self.log.start_offset().min(replica.high_watermark)
     }
 
     /// The records for a reader at `target` who may read up to `end`.

@@ -33,6 +33,7 @@ macro_rules! ask {
     }};
 }
 
+mod followers;
 mod full_disk;
 mod groups;
 mod groups_bad_input;
