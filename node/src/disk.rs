@@ -8,10 +8,12 @@
 //! * The bytes that a shared [`OpenFile`] shows never change: appends go behind them, and
 //!   [`Disk::truncate`] keeps what it cuts off for the shares that exist.
 //! * Names that begin with a dot at the root belong to this module and to [`crate::data_dir`]; core never sees them.
-//! * Only a [`Syncer`] and an [`Overwriter`] wait for the medium, on threads of their own. The one exception is a cut of more than
-//!   `CUT_KEPT_BYTES_MAX` off a file that is being read, which goes on as a copy.
+//! * Only a [`Syncer`] and an [`Overwriter`] wait for the medium, on threads of their own. The exceptions are a read of what is not in
+//!   the page cache, which `cache` makes rare, and a cut of more than `CUT_KEPT_BYTES_MAX` off a file that is being read, which goes
+//!   on as a copy.
 
 mod cache;
+mod names;
 mod open_file;
 mod overwriter;
 mod replacements;
@@ -35,6 +37,7 @@ use highwater_core::disk::{DirEntry, LogPath, OpenMode, Pin, Space};
 use highwater_core::ids::FileId;
 
 pub use self::cache::{bring_in, is_cached, sequel_of};
+use self::names::Names;
 pub use self::open_file::{Descriptors, OpenFile, Source};
 pub use self::overwriter::Overwriter;
 use self::replacements::Replacements;
@@ -65,6 +68,8 @@ pub struct DirectoryDisk {
     files: BTreeMap<FileId, Inode>,
     /// What [`files`](Self::files) stand for: a file that is open twice has one length.
     nodes: BTreeMap<Inode, Node>,
+    /// The nodes by their paths.
+    names: Names,
     /// Nodes that nobody has open any more, but that were pinned then: who opens such a file again must know.
     lingering: BTreeSet<Inode>,
     /// Files that do not have their names yet.
@@ -77,7 +82,7 @@ pub struct DirectoryDisk {
 }
 
 /// The file system's own name of a file. No other file can have it for as long as this one is open, or has a name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Inode {
     device: u64,
     number: u64,
@@ -147,6 +152,7 @@ impl DirectoryDisk {
             root,
             files: BTreeMap::new(),
             nodes: BTreeMap::new(),
+            names: Names::default(),
             lingering: BTreeSet::new(),
             replacements: Replacements::default(),
             ids,
@@ -227,6 +233,8 @@ impl DirectoryDisk {
         let path = node.path.as_ref().map(|path| absolute(&self.root, path));
         node.bytes = Arc::new(OpenFile::new(copy, path));
         (node.len, node.reserved) = (len, len);
+        self.names.note(old, node.path.clone(), None);
+        self.names.note(new, None, node.path.clone());
         self.nodes.insert(new, node);
         self.files.values_mut().filter(|inode| **inode == old).for_each(|inode| *inode = new);
         Ok(())
@@ -298,17 +306,17 @@ impl DirectoryDisk {
 
     /// Keeps those files open that have their names in `path`, or are it, before these lead elsewhere.
     fn keep_open(&self, path: &LogPath) -> io::Result<()> {
-        let is_inside = |node: &&Node| node.path.as_ref().is_some_and(|inside| rebased(inside, path, path).is_some());
-        self.nodes.values().filter(is_inside).try_for_each(|node| node.bytes.keep())
+        self.names.within(path).iter().try_for_each(|(_, inode)| self.nodes[inode].bytes.keep())
     }
 
     /// Closes what nobody has open or pinned any more.
     fn forget_unpinned(&mut self) {
-        let nodes = &mut self.nodes;
-        self.lingering.retain(|inode| {
+        let Self { nodes, names, lingering, .. } = self;
+        lingering.retain(|inode| {
             let node = nodes.get_mut(inode).expect("a lingering file has a node");
             let is_pinned = Arc::get_mut(&mut node.bytes).is_none();
             if !is_pinned {
+                names.note(*inode, node.path.take(), None);
                 nodes.remove(inode);
             }
             is_pinned
@@ -317,14 +325,8 @@ impl DirectoryDisk {
 
     /// Keeps the paths of open files true after `from` has become `to`.
     fn note_rename(&mut self, from: &LogPath, to: &LogPath) {
-        for node in self.nodes.values_mut() {
-            let Some(path) = &node.path else { continue };
-            if path == to {
-                node.path = None;
-            } else if let Some(moved) = rebased(path, from, to) {
-                node.path = Some(moved);
-            }
-        }
+        self.note_gone(to);
+        self.names.within(from).into_iter().for_each(|(path, inode)| self.set_path(inode, rebased(&path, from, to)));
     }
 
     /// Whether a file can have contents at `path`: its directory is there, and it is none itself.
@@ -340,8 +342,13 @@ impl DirectoryDisk {
 
     /// Forgets the path of an open file that has lost it.
     fn note_gone(&mut self, path: &LogPath) {
-        let gone = self.nodes.values_mut().filter(|node| node.path.as_ref() == Some(path));
-        gone.for_each(|node| node.path = None);
+        let gone = self.names.within(path).into_iter().filter(|(name, _)| name == path);
+        gone.for_each(|(_, inode)| self.set_path(inode, None));
+    }
+
+    fn set_path(&mut self, inode: Inode, path: Option<LogPath>) {
+        let before = std::mem::replace(&mut self.node_of(inode).path, path.clone());
+        self.names.note(inode, before, path);
     }
 }
 
@@ -357,6 +364,7 @@ impl Disk for DirectoryDisk {
         let metadata = file.metadata()?;
         let (inode, len) = (inode_of(&metadata), metadata.len());
         let node = self.nodes.entry(inode).or_insert_with(|| {
+            self.names.note(inode, None, Some(path.clone()));
             let bytes = Arc::new(OpenFile::new(file, again));
             Node { bytes, path: Some(path.clone()), len, reserved: len, handles: 0 }
         });
