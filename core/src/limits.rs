@@ -133,6 +133,9 @@ pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 /// In so many turns a shard's logs write theirs, one part of them after the other: all at once would keep the disk busy for seconds.
 pub const CHECKPOINT_TURNS: u32 = 60;
 
+/// Logs of a shard that one sync covers at a stop: their files stay open until it has ended.
+pub const STOP_PORTION_LOGS: usize = 256;
+
 /// Bytes appended to one log after which it writes a checkpoint at once.
 pub const CHECKPOINT_BYTES: u64 = 64 * 1024 * 1024;
 

@@ -180,9 +180,11 @@ enum Readiness {
     /// Recovered, but what was recovered is not durable yet.
     Recovered,
     Ready,
-    /// Stopping; so many syncs are still needed: one for the data, one for how far that reached.
+    /// Stopping; so many passes over all logs are still needed: one for the data, one for how far that reached. The logs up to
+    /// `passed` have had the one that is under way.
     Stopping {
-        syncs_left: u8,
+        passes_left: u8,
+        passed: Option<PartitionId>,
     },
     Stopped,
 }
@@ -420,7 +422,7 @@ impl<D: Disk> Partitions<D> {
     /// Makes everything durable, including where recovery may begin, then halts with [`Halt::Stopped`].
     pub fn handle_stop(&mut self, now: Now, out: &mut Outbox) {
         self.cleaner.stop(&mut self.replicas, out);
-        self.readiness = Readiness::Stopping { syncs_left: 2 };
+        self.readiness = Readiness::Stopping { passes_left: 2, passed: None };
         self.refuse_unverified(now, out);
         self.stop_coordinators(out);
         self.maybe_finish_stop(now, out);
@@ -527,10 +529,6 @@ impl<D: Disk> Partitions<D> {
         }
     }
 
-    fn checkpoint_all(&mut self, now: Now, out: &mut Outbox) {
-        self.replicas.ids().into_iter().for_each(|id| self.replicas.checkpoint(now, id, out));
-    }
-
     /// Checkpoints the logs whose turn it is.
     fn checkpoint_some(&mut self, now: Now, out: &mut Outbox) {
         let (logs, turns) = (self.replicas.ids(), limits::CHECKPOINT_TURNS as usize);
@@ -594,18 +592,26 @@ impl<D: Disk> Partitions<D> {
     }
 
     fn maybe_finish_stop(&mut self, now: Now, out: &mut Outbox) {
-        let Readiness::Stopping { syncs_left } = self.readiness else { return };
+        let Readiness::Stopping { passes_left, passed } = self.readiness else { return };
         if !self.replicas.lane.is_idle() || !self.ahead.is_idle() {
             return;
         }
-        if syncs_left == 0 {
+        if passes_left == 0 {
             self.remove_ring(out);
             self.readiness = Readiness::Stopped;
             out.shards.push((ShardId::CONTROLLER, ShardMessage::Stopped));
             return out.halt(Halt::Stopped);
         }
-        self.readiness = Readiness::Stopping { syncs_left: syncs_left - 1 };
-        self.checkpoint_all(now, out);
+        let mut logs = self.replicas.ids();
+        logs.retain(|id| Some(*id) > passed);
+        logs.sort_unstable();
+        let is_last = logs.len() <= limits::STOP_PORTION_LOGS;
+        logs.truncate(limits::STOP_PORTION_LOGS);
+        self.readiness = match is_last {
+            true => Readiness::Stopping { passes_left: passes_left - 1, passed: None },
+            false => Readiness::Stopping { passes_left, passed: logs.last().copied() },
+        };
+        logs.into_iter().for_each(|id| self.replicas.checkpoint(now, id, out));
         self.replicas.lane.mark_directory(LogPath::root());
     }
 

@@ -700,6 +700,24 @@ fn a_stopped_shard_has_synced_what_it_accepted() {
     assert!(matches!(world.flow.last(), Some(Flow::Close(CloseReason::Stopping))));
 }
 
+/// A broker with 100,000 partitions ran out of descriptors for the one sync of its stop, and gave up.
+#[test]
+fn a_stop_checkpoints_many_logs_in_portions() {
+    let (mut world, logs) = (World::new(), crate::limits::STOP_PORTION_LOGS as i32 + 10);
+    world.create_topic("many", logs);
+    (0..logs).for_each(|partition| world.send(produce(0, "many", partition, batch(&["a"])), 12));
+    world.sync_all();
+    world.handle(Input::Stop);
+    while let Some(sync) = world.out.syncs.pop() {
+        assert!(sync.files.len() <= crate::limits::STOP_PORTION_LOGS + 1, "an index of each log, and the points");
+        world.handle(Input::Synced { token: sync.token, result: Ok(()) });
+    }
+    assert!(matches!(world.halt, Some(Halt::Stopped)));
+    let (disk, root) = (world.shard.partitions.disk(), LogPath::root().join("partitions"));
+    let has_checkpoint = |name: &str| disk.list(&root.join(name)).unwrap().iter().any(|file| file.name == "checkpoint");
+    assert_eq!(disk.list(&root).unwrap().iter().filter(|log| has_checkpoint(&log.name)).count(), logs as usize);
+}
+
 #[test]
 fn a_full_disk_refuses_produces_until_there_is_room() {
     let mut world = World::new();
