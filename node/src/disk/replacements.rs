@@ -58,7 +58,7 @@ impl Replacements {
     pub fn settle(&self, root: &Path, directories: &BTreeSet<LogPath>, threads: &mut SideBySide) -> io::Result<()> {
         let belongs = |path: &LogPath| path.parent().is_some_and(|parent| directories.contains(&parent));
         let concerned = self.lock().choose(belongs);
-        let synced = sync(concerned, threads)?;
+        let synced = sync(concerned, |all| threads.sync(all, Contents::sync))?;
         let _waits = threads.waiter.wait();
         self.lock().place(root, &synced)
     }
@@ -115,7 +115,7 @@ impl Waiting {
     /// # Errors
     /// An I/O error.
     pub fn settle_now(&mut self, root: &Path, is_meant: impl Fn(&LogPath) -> bool) -> io::Result<()> {
-        let synced = sync(self.choose(is_meant), &mut SideBySide::default())?;
+        let synced = sync(self.choose(is_meant), one_by_one)?;
         self.place(root, &synced)
     }
 
@@ -166,10 +166,18 @@ impl Contents {
 }
 
 /// Makes contents durable, all of them together; tells where they lie.
-fn sync(contents: Vec<Contents>, threads: &mut SideBySide) -> io::Result<BTreeSet<PathBuf>> {
+fn sync(
+    contents: Vec<Contents>,
+    sync_each: impl FnOnce(&[Contents]) -> io::Result<()>,
+) -> io::Result<BTreeSet<PathBuf>> {
     contents.iter().filter_map(|contents| contents.file.as_deref()).try_for_each(begin_writeback)?;
-    threads.sync(&contents, Contents::sync)?;
+    sync_each(&contents)?;
     Ok(contents.into_iter().map(|contents| contents.scratch).collect())
+}
+
+/// A shard starts no threads for this.
+fn one_by_one(all: &[Contents]) -> io::Result<()> {
+    all.iter().try_for_each(Contents::sync)
 }
 
 #[cfg(test)]
@@ -191,7 +199,7 @@ mod tests {
         let found = || fs::read(root.path().join("start")).ok();
         replace(1);
         let threads = &mut SideBySide::default();
-        let under_way = sync(replacements.lock().choose(|_| true), threads).unwrap();
+        let under_way = sync(replacements.lock().choose(|_| true), one_by_one).unwrap();
         replace(2);
         replace(3);
         replacements.lock().place(root.path(), &under_way).unwrap();
