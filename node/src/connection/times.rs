@@ -46,3 +46,35 @@ impl SocketTimes {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use super::*;
+
+    struct Lines(mpsc::Sender<String>);
+
+    impl slog::Drain for Lines {
+        type Ok = ();
+        type Err = mpsc::SendError<String>;
+
+        fn log(&self, record: &slog::Record<'_>, _: &slog::OwnedKVList) -> Result<(), Self::Err> {
+            self.0.send(record.msg().to_string())
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_send_is_reported_once_unless_it_is_of_no_interest() {
+        let (sender, lines) = mpsc::channel();
+        let times = SocketTimes::new(Clock::start(), Logger::root(slog::Fuse(Lines(sender)), slog::o!()));
+        let at = times.now();
+        tokio::time::advance(Duration::from_secs(2)).await;
+        let asked = [(ApiKey::Fetch, None), (ApiKey::Produce, Some(3)), (ApiKey::Metadata, Some(1))];
+        for (api, limit_s) in asked.repeat(2) {
+            times.note_sent(Answered { api, at, slow_after: limit_s.map(Duration::from_secs) });
+        }
+        assert_eq!(lines.try_iter().collect::<Vec<_>>(), ["the answer to a Metadata took 2.0s to send"]);
+    }
+}
