@@ -16,7 +16,9 @@ impl Image {
         for (id, topic) in &self.topics {
             match before.topics.get(id) {
                 Some(old) if is_comparable && Arc::ptr_eq(old, topic) => {}
-                Some(old) if is_comparable && topic.is_configured_as(old) => changed.extend(topic.changed_since(old)),
+                Some(old) if is_comparable && topic.differs_only_in_partitions(old) => {
+                    changed.extend(topic.changed_since(old))
+                }
                 old => changed.extend(old.into_iter().chain([topic]).flat_map(|topic| topic.partition_ids())),
             }
         }
@@ -33,7 +35,7 @@ impl Topic {
     }
 
     /// Whether it differs from `old` in partitions that were changed or added, and in nothing else.
-    fn is_configured_as(&self, old: &Self) -> bool {
+    fn differs_only_in_partitions(&self, old: &Self) -> bool {
         let Self { id: _, name, configs, config, keys, partitions } = self;
         (name, configs, config, keys) == (&old.name, &old.configs, &old.config, &old.keys)
             && partitions.size() >= old.partitions.size()

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use highwater_core::measure::Parts;
 
-/// What was told of all requests.
+/// What was told of one request or more.
 #[derive(Default)]
 pub struct Inside {
     requests: u32,
@@ -29,11 +29,6 @@ impl Inside {
         self.slowest = std::cmp::max_by_key(self.slowest, parts, |parts| parts.total());
     }
 
-    /// None if no broker has told anything, as those of Kafka do not.
-    pub fn told(&self) -> Option<&Self> {
-        (self.requests > 0).then_some(self)
-    }
-
     /// For programs.
     pub fn row(&self) -> Row {
         let in_ms =
@@ -42,7 +37,7 @@ impl Inside {
     }
 
     fn mean(&self) -> Parts {
-        Parts::of(self.sums.map(|sum| sum / self.requests.max(1)))
+        Parts::of(self.sums.map(|sum| sum / self.requests))
     }
 }
 

@@ -80,7 +80,8 @@ struct Seen {
     given: usize,
     acknowledged_in_time: u64,
     latencies_us: Histogram<u64>,
-    inside: Inside,
+    /// None while no broker has told anything, as those of Kafka do not.
+    inside: Option<Inside>,
 }
 
 struct Producer {
@@ -115,7 +116,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     let producers = usize::from(args.producers);
     let mut schedules = args.rate.map(|rate| schedule::start(rate, producers, began..measured.end)).unwrap_or_default();
     let latencies_us = Histogram::new(3).expect("three digits are possible");
-    let seen = RefCell::new(Seen { given: 0, acknowledged_in_time: 0, latencies_us, inside: Inside::default() });
+    let seen = RefCell::new(Seen { given: 0, acknowledged_in_time: 0, latencies_us, inside: None });
     let load = Rc::new(Load { args, partitions, noise, measured, seen });
     let mut running = JoinSet::new();
     for _ in 0..producers {
@@ -162,11 +163,11 @@ impl Load {
                 max_ms,
                 records_in_all,
                 bytes_in_all,
-                in_broker: inside.told().map(Inside::row),
+                in_broker: inside.as_ref().map(Inside::row),
             })?);
         }
         let latency = format!("p50 {p50_ms:.2} ms, p99 {p99_ms:.2} ms, p99.9 {p999_ms:.2} ms, at most {max_ms:.2} ms");
-        let inside = inside.told().map_or_else(String::new, |inside| format!("\n{inside}"));
+        let inside = inside.as_ref().map_or_else(String::new, |inside| format!("\n{inside}"));
         Ok(print_line(&format!("{throughput}; {latency}{inside}"))?)
     }
 }
@@ -243,7 +244,7 @@ impl Producer {
             if let Completion::Timed(parts) = completion
                 && self.load.measured.contains(&now)
             {
-                self.load.seen.borrow_mut().inside.note(parts);
+                self.load.seen.borrow_mut().inside.get_or_insert_default().note(parts);
             }
             let Completion::Produced { id, outcome } = completion else { continue };
             outcome.map_err(|error| CliError::Failed(CliError::produce(&self.load.args.topic, &error)))?;
