@@ -1,6 +1,6 @@
 """Measures two clusters in turns, or reports what was measured; run it through ./run.
 
-A round makes a topic, waits until the cluster is calm and the disk is synced, writes for a second to warm up, measures, and deletes
+A round makes a topic, waits until the cluster is calm and the disk is synced (for a p99: steady), writes for a second to warm up, measures, and deletes
 the topic; one of 1,000 partitions or more serves all rounds. CPU is the user and system time of all brokers, for all bytes of the round.
 Each cluster takes 3 GB before the first round.
 """
@@ -12,11 +12,12 @@ import os
 import subprocess
 import time
 from pathlib import Path
+from statistics import median
 
 import machine
 import report
 from cases import CASES, FLOOD, Case
-from compare import MB, RECORD_BYTES, Broker, touch_memory
+from compare import MB, RECORD_BYTES, Broker
 
 WARM_UP_BYTES, TIMEOUT_S = 3e9, 120
 BACKLOG = "backlog"
@@ -30,7 +31,7 @@ class Cluster:
     def __init__(self, text, options):
         self.name, self.address, pids = text.split("=")
         self.brokers = [Broker(f"{self.name}={self.address}={pid}") for pid in pids.split(",")]
-        self.options, self.topics = options, 0
+        self.options, self.topics, self.backlog_read = options, 0, 0
 
     def cpu_s(self):
         return sum(broker.cpu_s() for broker in self.brokers)
@@ -91,12 +92,21 @@ class Cluster:
         return row | {"MB/s": row["mb_per_s"], "CPU s/GB": cpu, "p50 ms": row["p50_ms"], "p99 ms": row["p99_ms"]}
 
     def write_beside_backlog(self, topic, case):
+        """Writes until the group has read this round's part of the backlog. Returns the writers' median p99, and the group's MB/s."""
         machine.forget(self.options.dir, BACKLOG)
-        with self.reading(BACKLOG, BACKLOG) as records:
-            began, before, p99_ms = time.monotonic(), records(), self.write(topic, case, ())["p99 ms"]
-            return p99_ms, (records() - before) * RECORD_BYTES / MB / (time.monotonic() - began)
+        part = case.backlog_bytes / self.options.pairs
+        lap, goal = int(self.backlog_read // case.backlog_bytes), (self.backlog_read // part + 1) * part
+        with self.reading(BACKLOG, f"{BACKLOG}-{lap}") as records:
+            began, before, p99s = time.monotonic(), records(), []
+            while not p99s or self.backlog_read + records() * RECORD_BYTES < goal:
+                assert time.monotonic() < began + TIMEOUT_S, "the group does not catch up"
+                p99s.append(self.write(topic, case, ())["p99 ms"])
+            self.backlog_read += records() * RECORD_BYTES
+            return median(p99s), (records() - before) * RECORD_BYTES / MB / (time.monotonic() - began)
 
     def measure(self, topic, case, flags):
+        if "p99 ms" in case.figures:
+            machine.await_steady(self.options.dir)
         with contextlib.ExitStack() as company:
             if case.has_neighbour:
                 company.enter_context(machine.neighbour(self.options.dir))
@@ -121,7 +131,8 @@ class Cluster:
         """One round whenever one is asked for, and a last step that tidies up. Many partitions take long to make, and serve all rounds."""
         with contextlib.ExitStack() as kept:
             if case.backlog_bytes:
-                self.fill(kept.enter_context(self.topic(case, BACKLOG)), case.backlog_bytes)
+                # A group reads on for a moment after it was last counted.
+                self.fill(kept.enter_context(self.topic(case, BACKLOG)), 1.1 * case.backlog_bytes)
             topic = kept.enter_context(self.topic(case)) if case.partitions >= KEPT_PARTITIONS_MIN else None
             for _ in range(self.options.pairs):
                 if topic:
@@ -147,7 +158,6 @@ class Cluster:
 def measure(options, cases, results):
     """Appends a line to `results` for each figure of the cases that are for so many brokers."""
     clusters = [Cluster(text, options) for text in options.cluster]
-    touch_memory()
     peak = [cluster.warm_up() for cluster in clusters][1]
     for case in (case for case in cases if case.brokers == len(clusters[0].brokers)):
         flags = ("--rate", int(peak / 2)) if case.is_half_of_peak else ()
@@ -157,6 +167,12 @@ def measure(options, cases, results):
             print(f"{case.says}, {figure}:", *(f"{ours:.3g}/{other:.3g}" for ours, other in row["pairs"]), flush=True)
             with results.open("a") as file:
                 print(json.dumps(row | {"other": clusters[1].name}), file=file)
+
+
+def failover(options):
+    """A line for each client, on how long it misses a leader that is killed."""
+    command = [Path(__file__).parents[1] / "failover/defaults", str(2 * options.pairs)]
+    return subprocess.check_output(command, env=os.environ | {"HIGHWATER": options.program}, text=True).splitlines()
 
 
 def main():
@@ -179,7 +195,7 @@ def main():
         measure(options, cases, results)
     else:
         rows = [json.loads(line) for line in results.read_text().splitlines()]
-        report.show(rows, machine.limits(options.dir), options.docs)
+        report.show(rows, machine.limits(options.dir), [] if options.case else failover(options), options.docs)
 
 
 if __name__ == "__main__":

@@ -79,8 +79,13 @@ def limits_table(limits):
     return "| without a broker | the limit |\n|---|---|\n" + "".join(f"| {says} | {row} |\n" for says, row in said.items())
 
 
-def show(rows, limits, writes_docs):
-    tables = table(rows) + "\n" + limits_table(limits)
+def failover_table(lines):
+    head = "| client, with its default settings | from the last acknowledgement of a leader that is killed with -9 to the next |\n|---|---|\n"
+    return head + "".join(f"| {line.replace(': ', ' | ')} |\n" for line in lines)
+
+
+def show(rows, limits, failover, writes_docs):
+    tables = "\n".join([table(rows), *[failover_table(failover)] * bool(failover), limits_table(limits)])
     print("\n" + tables, end="")
     if writes_docs:
         page = DOCS / "figures.md"

@@ -43,6 +43,10 @@ class Node:
                 time.sleep(0.005)
         sys.exit("the broker does not start")
 
+    def stop(self):
+        self.process.terminate()
+        assert self.process.wait() == 0, "the broker does not stop in good order"
+
     def get(self, target):
         return build_opener(ProxyHandler({})).open(f"http://127.0.0.1:{self.metrics}{target}", timeout=60).read()
 
@@ -58,10 +62,9 @@ def milliseconds(work):
 
 
 def with_partitions(node, count):
-    node.process.terminate()
-    node.process.wait()
+    row = {"partitions": count, "stop, ms": milliseconds(node.stop)}
     os.sync()
-    row = {"partitions": count, "start, ms": milliseconds(node.start)}
+    row["start, ms"] = milliseconds(node.start)
     before = node.usage.cpu_s()
     time.sleep(IDLE_S)
     row |= {"idle, % of a core": 100 * (node.usage.cpu_s() - before) / IDLE_S, "memory, MiB": node.usage.rss_mib()}
@@ -82,7 +85,10 @@ def main(binary, directory, svg=None):
         rows, made = [], 0
         for count in PARTITIONS:
             while made < count:
-                made += node.ask("topic", "create", f"many-{made}", "--partitions", min(count - made, TOPIC_PARTITIONS_MAX))["partitions"]
+                name, partitions = f"many-{made}", min(count - made, TOPIC_PARTITIONS_MAX)
+                node.ask("topic", "create", name, "--partitions", partitions)
+                node.ask("bench", "write", name, "--rate", partitions, "--warm-up", 0, "--seconds", 1)
+                made += partitions
             rows.append(with_partitions(node, count))
     print(report.plain_table(rows), flush=True)
     if svg:
