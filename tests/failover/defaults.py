@@ -18,6 +18,7 @@ HERE = Path(__file__).parent
 PARTITIONS = 6
 # franz-go asks for metadata at most every five seconds, so a round begins when the last one is longer ago.
 CALM_S, DOWN_S = 6, 6
+START_S = 120
 
 
 class Client:
@@ -32,6 +33,12 @@ class Client:
         for line in self.process.stdout:
             if line.strip().isdigit():
                 self.acknowledged[int(line)].append(time.monotonic())
+
+    def await_start(self):
+        deadline = time.monotonic() + START_S
+        while not all(self.acknowledged):
+            assert time.monotonic() < deadline, f"{self.process.args[0]} does not write"
+            time.sleep(0.1)
 
     def gap(self, partitions, since):
         """The longest time without an acknowledgement that ends after `since`."""
@@ -62,6 +69,8 @@ def main(binary, franz, rounds):
         admin.create_topics([NewTopic(TOPIC, PARTITIONS, cluster.nodes)])[TOPIC].result()
         clients = {name: Client([*command, cluster.bootstrap, TOPIC]) for name, command in commands.items()}
         try:
+            for client in clients.values():
+                client.await_start()
             measured = [kill(cluster, admin, clients, number % cluster.nodes + 1) for number in range(int(rounds))]
         finally:
             for client in clients.values():
