@@ -1,4 +1,4 @@
-//! The keys of a broker.
+//! The keys of a broker as a node, and the look-up of a key in all tables of a broker.
 
 use super::access_keys::ACCESS_KEYS;
 use super::coordinator_keys::COORDINATOR_KEYS;
