@@ -173,7 +173,9 @@ impl Log {
 
     /// Where the batch begins that holds an offset; the offset itself where none does.
     pub(super) fn batch_of(&self, disk: &impl Disk, offset: Offset) -> io::Result<Offset> {
-        let Some((_, segment)) = self.segments.range(..=offset).next_back() else { return Ok(offset) };
+        // A batch lies in one segment. Most logs start with a segment, so opening them reads none.
+        let around = self.segments.range(..=offset).next_back().filter(|(base, _)| **base < offset);
+        let Some((_, segment)) = around else { return Ok(offset) };
         let header = Headers::new(disk, segment.file, segment.size).at(segment.locate(disk, offset)?)?;
         Ok(header.map_or(offset, |header| offset.min(Offset(header.base_offset))))
     }

@@ -45,14 +45,9 @@ fn a_bit_that_flips_below_the_checkpoint_is_noticed_by_whoever_reads_there() {
         }
         let mut disk = disk.clone();
         disk.bytes_mut(&sealed).unwrap()[at] ^= 1 << (at % 8);
-        match Log::open(&mut disk, dir(), small(), log.end_offset(), now(3000)) {
-            Ok((log, recovery)) => {
-                assert_eq!(recovery.bytes_read, 0, "a start does not read what a checkpoint covers");
-                assert!(read_soundly(&log, &disk).is_err(), "byte {at}, {inside} of its batch");
-            }
-            // It looks at the batch that holds the log's start.
-            Err(error) => assert!(matches!(error, OpenLogError::Damaged { .. }), "{error}"),
-        }
+        let (log, recovery) = Log::open(&mut disk, dir(), small(), log.end_offset(), now(3000)).unwrap();
+        assert_eq!(recovery.bytes_read, 0, "a start does not read what a checkpoint covers");
+        assert!(read_soundly(&log, &disk).is_err(), "byte {at}, {inside} of its batch");
     }
 }
 
