@@ -238,7 +238,8 @@ fn log_quorum(log: &Logger, event: &QuorumEvent) {
             match standing.role {
                 Role::Leader => info!(log, "leads the metadata quorum"; fields),
                 Role::Candidate => info!(log, "wants to lead the metadata quorum"; fields),
-                Role::Follower | Role::Learner => info!(log, "follows the metadata quorum"; fields),
+                Role::Follower => info!(log, "follows the metadata quorum"; "is_voter" => true, fields),
+                Role::Learner => info!(log, "follows the metadata quorum"; "is_voter" => false, fields),
             }
         }
         QuorumEvent::MemberAdded(member) => info!(log, "member of the metadata quorum"; named(member)),
