@@ -25,8 +25,9 @@ use highwater_core::time::{Instant, Reason};
 use highwater_core::{Input, Now, Outbox};
 
 const FILE_BYTES: usize = 3_000_000;
+const DATA_SHARDS: u16 = 2;
 
-/// Answers a frame with itself, and `file` with a file of [`FILE_BYTES`], in both cases only after a sync.
+/// Answers a frame with itself, `file` with a file of [`FILE_BYTES`], and `half` with the first half of it, always only after a sync.
 struct Echo {
     file: Pin,
     ready: bool,
@@ -44,6 +45,7 @@ impl Echo {
     fn reply(&self, frame: Bytes) -> Reply {
         let body = match &frame[..] {
             b"file" => Part::File(FileSlice::new(Pin::clone(&self.file), 0, FILE_BYTES as u64)),
+            b"half" => Part::File(FileSlice::new(Pin::clone(&self.file), 0, FILE_BYTES as u64 / 2)),
             _ => Part::Bytes(frame),
         };
         let prefix = u32::try_from(body.len()).unwrap().to_be_bytes();
@@ -107,7 +109,7 @@ fn start(root: &Path) -> (SocketAddr, JoinHandle<Exit>) {
     let setup = Setup {
         config,
         root: root.clone(),
-        data_shards: 2,
+        data_shards: DATA_SHARDS,
         bound,
         metrics: None,
         tls: Tls::default(),
@@ -134,6 +136,15 @@ fn receive(stream: &mut TcpStream) -> Vec<u8> {
     body
 }
 
+/// Has the page cache drop the files of all shards.
+fn evict(root: &Path) {
+    for shard in 0..=DATA_SHARDS {
+        let file = std::fs::File::open(root.join(format!("file-{shard}"))).unwrap();
+        file.sync_data().unwrap();
+        rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
+    }
+}
+
 /// Whether the other side has closed, after whatever it still had to say.
 fn is_closed(stream: &mut TcpStream) -> bool {
     stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
@@ -149,6 +160,21 @@ fn a_machine_is_served_over_sockets_until_a_signal_stops_it() {
     let root = tempfile::tempdir().unwrap();
     let (address, broker) = start(root.path());
     let connect = || TcpStream::connect(address).unwrap();
+
+    // An answer shows that the shards have made their files.
+    let mut first = connect();
+    send(&mut first, b"ready");
+    assert_eq!(receive(&mut first), b"ready");
+
+    // Bytes that must come from the disk first keep their place among the answers, with more of the file behind them or not.
+    for (request, len) in [(b"half", FILE_BYTES / 2), (b"file", FILE_BYTES)] {
+        evict(root.path());
+        let mut behind = connect();
+        [&b"before"[..], request, b"after"].iter().for_each(|frame| send(&mut behind, frame));
+        assert_eq!(receive(&mut behind), b"before");
+        assert!(receive(&mut behind) == pattern(len), "{len} bytes from the disk");
+        assert_eq!(receive(&mut behind), b"after");
+    }
 
     // Pipelined frames of all sizes come back in order.
     let mut client = connect();

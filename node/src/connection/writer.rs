@@ -115,7 +115,7 @@ impl Writer {
                 Some(Part::File(slice)) => {
                     let slice = slice.clone();
                     let front = slice.stored(FILE_BYTES_PER_CALL);
-                    self.reading = self.maybe_read(&slice, &front).map_err(SendError::File)?;
+                    self.reading = self.needed_read(&slice, &front).map_err(SendError::File)?;
                     if self.reading.is_some() {
                         continue;
                     }
@@ -134,7 +134,7 @@ impl Writer {
 
     /// The read that the first part must wait for, if its `front` or its sequel is not in memory. The kernel reads far enough ahead
     /// of a small part by itself.
-    fn maybe_read(&mut self, slice: &FileSlice, front: &FileSlice) -> io::Result<Option<Reading>> {
+    fn needed_read(&mut self, slice: &FileSlice, front: &FileSlice) -> io::Result<Option<Reading>> {
         let mut missing = None;
         if self.sent >= self.looked_ahead_until && slice.len > COPIED_BYTES_MAX {
             self.looked_ahead_until = self.sent + slice.len;
