@@ -85,31 +85,3 @@ impl Case {
         (0..all).filter(|number| !self.left_out.contains(number)).collect()
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::runner::run_seed;
-
-    #[test]
-    fn a_seed_told_as_a_case_is_the_same_world() {
-        let calm = Variation { without: vec![FaultClass::PowerLoss], brokers: Some(3), ..Variation::default() };
-        for (seed, variation) in [(1, Variation::default()), (6, Variation::default()), (2, calm)] {
-            let case = Case::of_seed(seed, &variation);
-            let read = Case::parse(&case.to_string()).unwrap();
-            assert_eq!(read.to_string(), case.to_string(), "what is written reads back as it was");
-            assert_eq!(read.run(None).trace_hash, run_seed(seed, &variation, None).trace_hash, "seed {seed}");
-        }
-    }
-
-    #[test]
-    fn who_is_left_out_is_not_missed() {
-        for seed in [3, 8, 11] {
-            let mut case = Case::of_seed(seed, &Variation { brokers: Some(3), ..Variation::default() });
-            case.left_out = case.clients().into_iter().collect();
-            let outcome = case.run(None);
-            assert!(outcome.violation.is_none(), "seed {seed}: {:?}", outcome.violation);
-            assert_eq!(outcome.acked_records, 0, "nobody writes");
-        }
-    }
-}

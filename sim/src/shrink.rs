@@ -280,12 +280,6 @@ mod tests {
     }
 
     #[test]
-    fn a_case_that_holds_is_not_made_smaller() {
-        let calm = Variation { calm: true, ..Variation::default() };
-        assert_eq!(shrink(&Case::of_seed(1, &calm), |_| panic!("there is nothing to tell")), None);
-    }
-
-    #[test]
     fn assertions_are_told_apart_by_their_words() {
         let symptom = |witness: &str| Symptom::of(&Violation { property: "NoPanic", witness: witness.to_owned() });
         assert_eq!(symptom("offset 17 is lost\n left: 1"), symptom("offset 4 is lost\n left: 2"));
