@@ -71,16 +71,22 @@ fn check_decode<M: Message + PartialEq + Debug>(bytes: &Bytes, version: i16) {
     }
 }
 
+/// Shows `check` damaged samples, and bytes that never were a message. Not generic, or proptest would be compiled for every message.
+fn check_foreign(version: i16, sample: fn(u64, i16) -> Bytes, check: fn(&Bytes, i16)) {
+    proptest!(cases(), |(seed: u64, damages in prop::collection::vec(damage(), 1..4))| {
+        check(&damaged(&sample(seed, version), &damages), version);
+    });
+    proptest!(cases(), |(bytes in prop::collection::vec(any::<u8>(), 0..200))| {
+        check(&bytes.into(), version);
+    });
+}
+
 fn check_message<M: Message + Sample + PartialEq + Debug>() {
+    let encoded_sample = |seed, version| encoded(&sample::<M>(seed, version), version);
     for version in M::VERSIONS {
-        proptest!(cases(), |(seed: u64, damages in prop::collection::vec(damage(), 1..4))| {
-            check_decode::<M>(&damaged(&encoded(&sample::<M>(seed, version), version), &damages), version);
-        });
-        proptest!(cases(), |(bytes in prop::collection::vec(any::<u8>(), 0..200))| {
-            check_decode::<M>(&bytes.into(), version);
-        });
+        check_foreign(version, encoded_sample, check_decode::<M>);
         for seed in 0..10 {
-            let whole = encoded(&sample::<M>(seed, version), version);
+            let whole = encoded_sample(seed, version);
             for len in 0..whole.len() {
                 let decoded = M::decode_body(Decoder::new(&whole.slice(..len)), version);
                 assert!(decoded.is_err(), "{} version {version}: {len} of {} bytes pass", M::NAME, whole.len());

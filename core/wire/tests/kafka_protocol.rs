@@ -15,9 +15,11 @@ use highwater_wire::{
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message as Theirs};
 use proptest::prelude::*;
 
-/// A failure prints its seed, which is the whole case: there is nothing to keep in a file.
-fn cases() -> ProptestConfig {
-    ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() }
+/// Not generic, or proptest would be compiled for every message.
+fn for_random_seeds(check: &dyn Fn(u64)) {
+    // A failure prints its seed, which is the whole case: there is nothing to keep in a file.
+    let cases = ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() };
+    proptest!(cases, |(seed: u64)| check(seed));
 }
 
 /// Compares our message `O` with their message `T` in every version that both know; returns the versions.
@@ -25,16 +27,17 @@ fn compare<O: Message + Sample, T: Theirs + Encodable + Decodable + Debug>() -> 
     let versions: Vec<i16> =
         O::VERSIONS.filter(|version| (T::VERSIONS.min..=T::VERSIONS.max).contains(version)).collect();
     for &version in &versions {
-        proptest!(cases(), |(seed: u64)| {
+        for_random_seeds(&|seed| {
             let ours = encoded(&sample::<O>(seed, version), version);
             let mut rest = ours.clone();
             let decoded = T::decode(&mut rest, version).expect("what we encode is what they decode");
-            prop_assert!(rest.is_empty(), "{} version {version}: {} bytes left over", O::NAME, rest.len());
-            let unknown = format!("{decoded:?}").replace("unknown_tagged_fields: {}", "").contains("unknown_tagged_fields");
-            prop_assert!(!unknown, "{} version {version} has a tag that they do not know: {decoded:?}", O::NAME);
+            assert!(rest.is_empty(), "{} version {version}: {} bytes left over", O::NAME, rest.len());
+            let unknown =
+                format!("{decoded:?}").replace("unknown_tagged_fields: {}", "").contains("unknown_tagged_fields");
+            assert!(!unknown, "{} version {version} has a tag that they do not know: {decoded:?}", O::NAME);
             let mut theirs = BytesMut::new();
             decoded.encode(&mut theirs, version).expect("what they decode they encode");
-            prop_assert_eq!(&theirs[..], &ours[..], "{} version {}", O::NAME, version);
+            assert_eq!(&theirs[..], &ours[..], "{} version {}", O::NAME, version);
         });
     }
     versions
