@@ -16,6 +16,7 @@ mod cache;
 mod names;
 mod open_file;
 mod overwriter;
+mod removal;
 mod replacements;
 mod side_by_side;
 mod storage;
@@ -515,7 +516,7 @@ impl Disk for DirectoryDisk {
             }
             self.keep_open(path)?;
             let was_waiting = waiting.forget(path);
-            match fs::remove_file(absolute) {
+            match removal::remove_file(&absolute) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound && was_waiting => {}
                 removed => removed?,
             }

@@ -199,6 +199,14 @@ impl Descriptor {
     }
 }
 
+impl Drop for Descriptor {
+    fn drop(&mut self) {
+        // Only a file that was kept open can have lost its name.
+        let kept = self.file.take().filter(|_| self.path.is_none());
+        kept.and_then(Arc::into_inner).into_iter().for_each(super::removal::close);
+    }
+}
+
 impl FileBytes for OpenFile {
     fn read_exact_at(&self, mut pos: u64, mut out: &mut [u8]) -> io::Result<()> {
         while !out.is_empty() {
