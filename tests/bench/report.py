@@ -85,7 +85,7 @@ def failover_table(lines):
 
 
 def show(rows, limits, failover, writes_docs):
-    tables = "\n".join([table(rows), *[failover_table(failover)] * bool(failover), limits_table(limits)])
+    tables = "\n".join(filter(None, [table(rows), failover and failover_table(failover), limits_table(limits)]))
     print("\n" + tables, end="")
     if writes_docs:
         page = DOCS / "figures.md"
