@@ -8,9 +8,9 @@
 //! * The bytes that a shared [`OpenFile`] shows never change: appends go behind them, and
 //!   [`Disk::truncate`] keeps what it cuts off for the shares that exist.
 //! * Names that begin with a dot at the root belong to this module and to [`crate::data_dir`]; core never sees them.
-//! * Only a [`Syncer`] and an [`Overwriter`] wait for the medium, on threads of their own. The exceptions are a read of what is not in
-//!   the page cache, which `cache` makes rare, and a cut of more than `CUT_KEPT_BYTES_MAX` off a file that is being read, which goes
-//!   on as a copy.
+//! * Only a [`Syncer`], an [`Overwriter`] and the thread of `removal` wait for the medium. The exceptions are a read of what is not in
+//!   the page cache, which `cache` makes rare; a removal while descriptors are scarce; and a large cut, whose room is freed at once.
+//!   After a cut of more than `CUT_KEPT_BYTES_MAX`, a file that is being read goes on as a copy.
 
 mod cache;
 mod names;

@@ -16,10 +16,14 @@ use std::sync::LazyLock;
 use std::sync::mpsc::{self, Sender};
 use std::thread;
 
+use highwater_core::limits::RESERVE_FILE_BYTES;
+
 use super::Descriptors;
 
 /// The length from which on a file takes milliseconds to free.
 const LARGE_BYTES: u64 = 8 * 1024 * 1024;
+const _: () =
+    assert!((RESERVE_FILE_BYTES as u64) < LARGE_BYTES, "a write is tried again right after such a file is removed");
 
 /// Where the operating system gives no thread, nobody receives, and a file is closed by whoever sends it.
 static CLOSER: LazyLock<Sender<File>> = LazyLock::new(|| {
@@ -44,11 +48,11 @@ pub(super) fn close(file: File) {
 }
 
 fn is_for_closer(file: &File, descriptors: Descriptors) -> bool {
-    !descriptors.are_scarce(file) && file.metadata().is_ok_and(|file| file.nlink() == 0 && is_large(&file))
+    !descriptors.are_scarce(file) && file.metadata().is_ok_and(|found| found.nlink() == 0 && is_large(&found))
 }
 
-fn is_large(file: &Metadata) -> bool {
-    file.len() >= LARGE_BYTES
+fn is_large(metadata: &Metadata) -> bool {
+    metadata.len() >= LARGE_BYTES
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Makes durable what a disk was told: the only place that waits for the medium.
+//! Makes durable what a disk was told, and waits for the medium so that no shard has to.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
