@@ -320,7 +320,7 @@ impl std::str::FromStr for Bug {
 
     fn from_str(name: &str) -> Result<Self, String> {
         let found = Self::ALL.iter().find(|bug| bug.name() == name);
-        found.copied().ok_or_else(|| "docs/planted-bugs.md names them all".to_owned())
+        found.copied().ok_or_else(|| "docs/contributing/planted-bugs.md names them all".to_owned())
     }
 }
 

@@ -1,4 +1,4 @@
-//! Everything that a history is judged by. Each check has a file; `docs/histories.md` says what each anomaly means.
+//! Everything that a history is judged by. Each check has a file; `docs/contributing/histories.md` says what each anomaly means.
 //!
 //! All but the searches for an order are near-linear in the number of records. The searches take at most as many steps as
 //! [`Options`] give them.

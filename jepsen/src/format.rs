@@ -1,4 +1,4 @@
-//! Histories as files of JSON lines: one event each, close to those of Jepsen's Kafka workload. `docs/histories.md` describes them.
+//! Histories as files of JSON lines: one event each, close to those of Jepsen's Kafka workload. `docs/contributing/histories.md` describes them.
 
 mod line;
 mod read;

@@ -23,7 +23,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Looks for anomalies in histories; `docs/histories.md` describes both.
+    /// Looks for anomalies in histories; `docs/contributing/histories.md` describes both.
     ///
     /// The exit code is 0 if there are none, 1 if there is one, and 2 if a file cannot be read or a search was given up.
     Check(Check),

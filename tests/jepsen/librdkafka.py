@@ -2,7 +2,7 @@
 """A client of `jepsen run` with librdkafka: `librdkafka.py BROKERS TOPIC PARTITIONS NUMBER`.
 
 It writes with idempotence and acks=all, and reads as the only member of two groups, one on the classic protocol and one on the new
-one (KIP-848), which commit how far they are. What it does and hears stands in its output as a history (docs/histories.md), with the times
+one (KIP-848), which commit how far they are. What it does and hears stands in its output as a history (docs/contributing/histories.md), with the times
 of CLOCK_MONOTONIC. When its input ends, it finishes what it has begun.
 """
 

@@ -93,7 +93,7 @@ fn parse_address(text: &str) -> Result<Address, String> {
 
 fn parse_bug(name: &str) -> Result<&'static str, String> {
     if !cfg!(planted) {
-        return Err("this build plants nothing; docs/testing.md tells how to make one that does".to_owned());
+        return Err("this build plants nothing; docs/contributing/testing.md tells how to make one that does".to_owned());
     }
     name.parse().map(Bug::name)
 }

@@ -11,7 +11,7 @@ use std::process::ExitCode;
 
 use highwater_sim::plant::Bug;
 
-/// Searches for each planted bug, and writes into docs/planted-bugs.md how many seeds that takes.
+/// Searches for each planted bug, and writes into docs/contributing/planted-bugs.md how many seeds that takes.
 ///
 /// Each search has worlds of its own. Then each bug is searched for without one class of faults at a time, to learn which it needs. Bugs
 /// that share their worlds get their rows together, the oldest rows first. The exit code is 1 if a search gave up, or a world failed without any bug.

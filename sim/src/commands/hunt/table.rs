@@ -1,4 +1,4 @@
-//! The table in `docs/planted-bugs.md`, between two marks. What stands beside it is left alone.
+//! The table in `docs/contributing/planted-bugs.md`, between two marks. What stands beside it is left alone.
 
 use std::fmt::{self, Display, Write};
 use std::io;
@@ -52,7 +52,7 @@ pub struct Table {
 
 /// Where the page is.
 pub fn path() -> PathBuf {
-    in_project("../docs/planted-bugs.md")
+    in_project("../docs/contributing/planted-bugs.md")
 }
 
 impl Table {
