@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 use highwater_core::client::Address;
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::chronicle::Chronicle;
-use super::network::{Network, Side};
+use crate::network::{Network, Side};
+use crate::recorder::Chronicle;
 
 /// All clusters that are started here have it.
 const CLUSTER_ID: &str = "jepsenClusterOfOneRun1";

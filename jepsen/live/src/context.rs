@@ -13,7 +13,7 @@ use highwater_jepsen::format::{self, Unreadable};
 use highwater_jepsen::history::{Action, History, OperationId, Outcome};
 use rustix::time::{ClockId, clock_gettime};
 
-use super::client::Client;
+use crate::client::Client;
 
 /// The topic that is written and read, and how many partitions it has.
 pub const QUEUE: &str = "queue";

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use highwater_core::client::Address;
 
-use super::world::{PARTITIONS, QUEUE};
+use crate::context::{PARTITIONS, QUEUE};
 
 /// How long a guest may take to finish what it has begun.
 const PATIENCE: Duration = Duration::from_secs(60);

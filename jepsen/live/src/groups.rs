@@ -12,8 +12,8 @@ use highwater_wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPart
 use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use highwater_wire::{ErrorCode, Uuid};
 
-use super::client::Client;
-use super::world::{PARTITIONS, QUEUE, World};
+use crate::client::Client;
+use crate::context::{PARTITIONS, QUEUE, World};
 
 const GROUP: &str = "jepsen";
 

@@ -1,6 +1,17 @@
 //! `jepsen`: judges what clients of a broker have seen, and has them see something.
 
-mod live;
+mod client;
+mod cluster;
+mod context;
+mod external_client;
+mod groups;
+mod members;
+mod nemesis;
+mod network;
+mod queue;
+mod recorder;
+mod run;
+mod topics;
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -30,7 +41,7 @@ enum Command {
     /// Starts a cluster, lets things go wrong while clients use it, and judges what they have seen.
     ///
     /// The exit code is that of `check`. Root gets faults of the network and full disks too.
-    Run(live::Run),
+    Run(run::Run),
     /// Writes a history without anomalies to the standard output.
     Generate(Generate),
 }

@@ -13,9 +13,9 @@ use highwater_jepsen::history::{Action, Ownership};
 use highwater_jepsen::random::Random;
 use highwater_wire::Uuid;
 
-use super::client::Client;
-use super::groups::{self, Asker, Stored};
-use super::world::{QUEUE, World};
+use crate::client::Client;
+use crate::context::{QUEUE, World};
+use crate::groups::{self, Asker, Stored};
 
 const GROUP: &str = "members";
 

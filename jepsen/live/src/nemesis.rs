@@ -16,10 +16,10 @@ use highwater_wire::describe_quorum::{DescribeQuorumRequest, PartitionRequest, T
 use highwater_wire::metadata::MetadataRequest;
 use rustix::process::Signal;
 
-use super::client::Client;
-use super::cluster::Cluster;
-use super::network::{Network, Side};
-use super::world::{PARTITIONS, QUEUE, World};
+use crate::client::Client;
+use crate::cluster::Cluster;
+use crate::context::{PARTITIONS, QUEUE, World};
+use crate::network::{Network, Side};
 
 /// One kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]

@@ -9,8 +9,8 @@ use highwater_jepsen::history::{Action, Messages, Name, OperationId, Polled, Ste
 use highwater_jepsen::random::Random;
 use highwater_wire::records::Record;
 
-use super::client::Client;
-use super::world::{PARTITIONS, QUEUE, World};
+use crate::client::Client;
+use crate::context::{PARTITIONS, QUEUE, World};
 
 /// Records that a writer makes at once, at most, and how long it rests then.
 const RECORDS_MAX: usize = 10;

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use highwater_jepsen::timeline::{Begun, BrokerLog, Event, Kind, Timeline};
 use highwater_jepsen::{History, Report};
 
-use super::world::monotonic;
+use crate::context::monotonic;
 
 /// See the [module](self). Clones write in the same one.
 #[derive(Clone)]

@@ -1,17 +1,5 @@
 //! `jepsen run`: real processes are killed, stopped, cut off, moved and filled while clients work, and what the clients saw is judged.
 
-mod chronicle;
-mod client;
-mod cluster;
-mod groups;
-mod guest;
-mod members;
-mod nemesis;
-mod network;
-mod queue;
-mod topics;
-mod world;
-
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
@@ -30,12 +18,13 @@ use highwater_wire::Uuid;
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use highwater_wire::metadata::MetadataRequest;
 
-use chronicle::Chronicle;
-use cluster::{Cluster, Program};
-use guest::Guest;
-use nemesis::{Fault, Nemesis, Tally};
-use network::Network;
-use world::{PARTITIONS, QUEUE, World};
+use crate::cluster::{Cluster, Program};
+use crate::context::{PARTITIONS, QUEUE, World};
+use crate::external_client::Guest;
+use crate::nemesis::{Fault, Nemesis, Tally};
+use crate::network::Network;
+use crate::recorder::Chronicle;
+use crate::{groups, members, queue, topics};
 
 /// How many clients do each kind of work.
 const WRITERS: u64 = 3;
@@ -93,7 +82,9 @@ fn parse_address(text: &str) -> Result<Address, String> {
 
 fn parse_bug(name: &str) -> Result<&'static str, String> {
     if !cfg!(planted) {
-        return Err("this build plants nothing; docs/contributing/testing.md tells how to make one that does".to_owned());
+        return Err(
+            "this build plants nothing; docs/contributing/testing.md tells how to make one that does".to_owned()
+        );
     }
     name.parse().map(Bug::name)
 }

@@ -10,8 +10,8 @@ use highwater_wire::ErrorCode;
 use highwater_wire::create_topics::{CreatableTopic, CreateTopicsRequest};
 use highwater_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 
-use super::client::Client;
-use super::world::World;
+use crate::client::Client;
+use crate::context::World;
 
 /// How many names there are to quarrel about.
 const NAMES: usize = 4;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
 fn history(name: &str) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/histories").join(name)
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../tests/histories").join(name)
 }
 
 fn jepsen(arguments: &[&str], input: &[u8]) -> Output {

@@ -1,8 +1,6 @@
 //! Each anomaly has a history that shows it, and the nearest one that does not: `histories/ANOMALY.jsonl` and `ANOMALY.not.jsonl`,
 //! and more of both kinds where one is not enough.
 
-#![allow(clippy::unwrap_used)]
-
 use std::path::{Path, PathBuf};
 
 use highwater_jepsen::report::Anomaly;

@@ -1,7 +1,5 @@
 //! What may stand in a file, and what happens if something else does.
 
-#![allow(clippy::unwrap_used)]
-
 use std::path::Path;
 
 use highwater_jepsen::generate::{Shape, generate};

@@ -1,7 +1,5 @@
 //! The fast checks agree with slow ones that follow the definitions word by word, on small histories drawn from seeds.
 
-#![allow(clippy::unwrap_used)]
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_jepsen::history::{Action, Messages, Outcome, Step};

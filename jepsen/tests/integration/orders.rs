@@ -1,7 +1,5 @@
 //! The searches for an order agree with one that tries all orders, on small histories drawn from seeds.
 
-#![allow(clippy::unwrap_used)]
-
 use highwater_jepsen::history::{Action, Offsets, Outcome, Topic, Verb};
 use highwater_jepsen::random::Random;
 use highwater_jepsen::report::Anomaly;

@@ -13,7 +13,7 @@ use highwater_wire::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use highwater_wire::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, ErrorCode};
 
 use super::{GROUP, Member, REBALANCE_TIMEOUT_MS};
-use crate::live::world::{PARTITIONS, QUEUE};
+use crate::context::{PARTITIONS, QUEUE};
 
 /// What a member has that waits for one.
 pub const NO_GENERATION: i32 = -1;

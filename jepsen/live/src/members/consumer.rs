@@ -6,7 +6,7 @@ use highwater_wire::ErrorCode;
 use highwater_wire::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest, TopicPartitions};
 
 use super::{GROUP, Member, REBALANCE_TIMEOUT_MS};
-use crate::live::world::QUEUE;
+use crate::context::QUEUE;
 
 /// The epochs with which a member joins and leaves.
 pub const JOINS: i32 = 0;
