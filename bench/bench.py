@@ -171,7 +171,7 @@ def measure(options, cases, results):
 
 def failover(options):
     """A line for each client, on how long it misses a leader that is killed."""
-    command = [Path(__file__).parents[1] / "failover/defaults", str(2 * options.pairs)]
+    command = [Path(__file__).parents[1] / "tests/faults/failover/defaults", str(2 * options.pairs)]
     return subprocess.check_output(command, env=os.environ | {"HIGHWATER": options.program}, text=True).splitlines()
 
 

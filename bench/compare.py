@@ -27,7 +27,7 @@ RSS_MIB_MAX = 100
 def java(*arguments):
     """Runs a Java program and returns what it printed."""
     command = ["java", "-Xmx512m", "-cp", os.environ["KAFKA_CLASSPATH"],
-               f"-Dlog4j2.configurationFile={HERE.parent / 'kafka' / 'log4j2.yaml'}", *map(str, arguments)]
+               f"-Dlog4j2.configurationFile={HERE.parent / 'tests/support/kafka/log4j2.yaml'}", *map(str, arguments)]
     done = subprocess.run(command, stdout=subprocess.PIPE, stdin=subprocess.DEVNULL, text=True, timeout=600, check=True)
     return done.stdout
 

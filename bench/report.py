@@ -5,9 +5,9 @@ from html import escape
 from pathlib import Path
 from statistics import median
 
-DOCS = Path(__file__).parents[2] / "docs"
-BEGIN, END = "<!-- written by `tests/bench/run --docs` from here -->\n", "<!-- to here -->\n"
-PLOT = "![The ratio of each pair](figures.svg)\n\n"
+DOCS = Path(__file__).parents[1] / "docs"
+BEGIN, END = "<!-- written by `bench/run --docs` from here -->\n", "<!-- to here -->\n"
+PLOT = "![The ratio of each pair](images/benchmarks.svg)\n\n"
 WIDTH, ROW, MIDDLE, DOUBLING, DOUBLINGS = 890, 18, 690, 42, 4
 
 
@@ -88,7 +88,7 @@ def show(rows, limits, failover, writes_docs):
     tables = "\n".join(filter(None, [table(rows), failover and failover_table(failover), limits_table(limits)]))
     print("\n" + tables, end="")
     if writes_docs:
-        page = DOCS / "figures.md"
+        page = DOCS / "benchmarks.md"
         before, rest = page.read_text().split(BEGIN)
         page.write_text(before + BEGIN + PLOT + tables + END + rest.split(END)[1])
-        (DOCS / "figures.svg").write_text(plot(rows))
+        (DOCS / "images/benchmarks.svg").write_text(plot(rows))

@@ -1,7 +1,6 @@
-//! Scenarios, real clients and real processes.
+//! A minimal blocking Kafka [`client`], shared by the tests of the `highwater` package and by the differential tester.
 //!
-//! Here: the smallest client that can talk to a broker ([`client`]). What is tested with it lies beside it and in the
-//! tests of `highwater`'s own package, what needs other languages' clients in the directories beside this one.
+//! The suites that use real clients and clusters are scripts; `tests/README.md` lists them.
 
 #![allow(clippy::unwrap_used)]
 

@@ -1,16 +1,30 @@
-# What the scripts below tests/ share; to be sourced.
+# What the scripts below tests/ and bench/ share; to be sourced.
 #
+#   build BINARY...            builds them into $BIN with the cargo profile $PROFILE (default dev). If $HIGHWATER is set,
+#                              nothing is built, and $BIN is the directory of that binary
 #   need PROGRAM PACKAGE       installs a Debian package if the program is missing
-#   python_env                 a virtual environment with the clients of clients/requirements.txt; sets PYTHON
+#   python_env                 a virtual environment with the clients of requirements.txt; sets PYTHON
 #   free_port                  prints a TCP port that nobody listens on
 #   broker_start DIR ARG...    `highwater serve` over DIR; sets BROKER_PID and BOOTSTRAP once it answers. The binary is
-#                              $HIGHWATER, by default the release build; $LISTENER names another protocol than PLAINTEXT
+#                              $HIGHWATER; $LISTENER names another protocol than PLAINTEXT
 #   broker_stop                SIGTERM, and waits; fails if the broker did not end well
 #   broker_kill                SIGKILL, and waits
 
-TESTS=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+SUPPORT=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+TESTS=$(dirname "$SUPPORT")
+ROOT=$(dirname "$TESTS")
 CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/highwater
-HIGHWATER=${HIGHWATER:-${CARGO_TARGET_DIR:-$TESTS/../target}/release/highwater}
+PROFILE=${PROFILE:-dev}
+# Where cargo puts what it builds with that profile.
+PROFILE_DIR=$(cd "$ROOT" && realpath -m "${CARGO_TARGET_DIR:-target}")/$(sed -E 's/^(dev|test)$/debug/; s/^bench$/release/' <<< "$PROFILE")
+PREBUILT=${HIGHWATER:+yes}
+HIGHWATER=${HIGHWATER:-$PROFILE_DIR/highwater}
+BIN=$(dirname "$HIGHWATER")
+
+# cargo_profile COMMAND ARG...: cargo with $PROFILE, from the root, so that features resolve as they do for `cargo test`.
+cargo_profile() { (cd "$ROOT" && "${CARGO:-cargo}" "$1" --profile "$PROFILE" "${@:2}"); }
+
+build() { [ -n "$PREBUILT" ] || cargo_profile build "${@/#/--bin=}" >&2; }
 
 need() {
   command -v "$1" > /dev/null && return
@@ -23,12 +37,12 @@ need() {
 cached() { echo "$CACHE/$1-$(sha256sum "$2" | head -c 16)"; }
 
 python_env() {
-  local home; home=$(cached python "$TESTS/clients/requirements.txt")
+  local home; home=$(cached python "$SUPPORT/requirements.txt")
   PYTHON=$home/bin/python
   [ -e "$home/.complete" ] && return
   python3 -c 'import venv, ensurepip' 2> /dev/null || need python3-venv python3-venv
   python3 -m venv --clear "$home"
-  "$PYTHON" -m pip install -q -r "$TESTS/clients/requirements.txt" >&2
+  "$PYTHON" -m pip install -q -r "$SUPPORT/requirements.txt" >&2
   touch "$home/.complete"
 }
 

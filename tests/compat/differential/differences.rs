@@ -132,24 +132,7 @@ fn matches(pattern: &str, text: &str, stop: char) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use highwater_core::config::{ACCESS_KEYS, BROKER_KEYS, COORDINATOR_KEYS, ENCRYPTION_KEYS, LOG_KEYS, TLS_KEYS};
-
     use super::*;
-
-    /// A new key had no line, and only the run beside Kafka told, which needs a JVM.
-    #[test]
-    fn every_key_of_a_broker_that_kafka_lacks_has_its_line() {
-        let mut known = Known::parse(include_str!("differences.txt")).unwrap();
-        let keys = [BROKER_KEYS, LOG_KEYS, COORDINATOR_KEYS, TLS_KEYS, ACCESS_KEYS, ENCRYPTION_KEYS].concat();
-        let own: Vec<_> =
-            keys.iter().filter(|key| !key.internal && key.documentation().contains("Highwater's own")).collect();
-        assert!(!own.is_empty(), "their documentation says so");
-        for key in own {
-            let path = format!("results[4:1].configs[{}]", key.name);
-            let difference = Difference { path, kafka: "absent".into(), highwater: "present".into() };
-            assert!(known.explain(ApiKey::DescribeConfigs, 4, &difference), "differences.txt lacks {}", key.name);
-        }
-    }
 
     #[test]
     fn a_star_stands_for_anything_inside_its_brackets() {

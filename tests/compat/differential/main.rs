@@ -115,7 +115,7 @@ impl Options {
             requests: 20_000,
             steps: 150,
             sequence: None,
-            differences: concat!(env!("CARGO_MANIFEST_DIR"), "/differential/differences.txt").to_owned(),
+            differences: concat!(env!("CARGO_MANIFEST_DIR"), "/differences.txt").to_owned(),
             words: Vec::new(),
             shrink: true,
             lines: false,

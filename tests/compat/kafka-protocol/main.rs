@@ -2,7 +2,7 @@
 //!
 //! A random message that we encode must decode there and come out of its encoder as the same bytes. With our own round
 //! trip (see `messages`) that covers both directions. The crate stops at Kafka 4.1; newer versions are compared with
-//! Kafka's own classes in `tests/wire-oracle`.
+//! Kafka's own classes in `tests/compat/wire-oracle`.
 
 use std::fmt::Debug;
 

@@ -33,7 +33,7 @@ import org.apache.kafka.common.record.internal.MemoryRecords;
 /**
  * Kafka's side of the oracle: its own message classes judge our bytes, its own schemas make bytes for us.
  *
- * "check" reads what `oracle write` (in core/wire/examples) writes and fails unless Kafka agrees with every line.
+ * "check" reads what `oracle write` (in main.rs) writes and fails unless Kafka agrees with every line.
  * "make COUNT KEY:FIRST-LAST... NAME:FIRST-LAST..." writes COUNT random messages of every version and direction, and
  * COUNT random structs of every version, each as the bytes that the schema allows and as those that the message class
  * writes after reading them, which differ in needless tagged fields.

@@ -1,4 +1,4 @@
-//! Our side of `tests/wire-oracle`, which lets Kafka's own classes judge our bytes.
+//! Our side of `tests/compat/wire-oracle`, which lets Kafka's own classes judge our bytes.
 //!
 //! `oracle write SEEDS` writes, one line each, what there is and random messages of it:
 //! ```text

@@ -173,7 +173,7 @@ def run(arguments):
         print(f"chaos: {sum(faults.counts.values())} faults in {arguments.seconds} s {dict(faults.counts)}, "
               f"seed {arguments.seed}: {verdict}")
         if not all(good):
-            sys.exit(f"tests/chaos/run --seconds {arguments.seconds} --seed {arguments.seed}   draws the same schedule")
+            sys.exit(f"tests/run chaos --seconds {arguments.seconds} --seed {arguments.seed}   draws the same schedule")
 
 
 def main():

@@ -1,7 +1,5 @@
 //! The real file system and the simulated one are the same to core, or the simulator proves nothing.
 
-#![allow(clippy::unwrap_used)]
-
 use highwater::data_dir::DataDir;
 use highwater::disk::{DirectoryDisk, FileIds};
 use highwater_sim::disk::{SimDisk, differential};

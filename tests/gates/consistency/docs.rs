@@ -1,8 +1,6 @@
 //! Holds the documents to what is true: tables that the code knows better are compared with it.
 //!
-//! `UPDATE_DOCS=1 cargo test -p highwater-tests --test docs` writes the tables anew.
-
-#![allow(clippy::unwrap_used)]
+//! `UPDATE_DOCS=1 cargo test --test consistency` writes the tables anew.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -54,7 +52,11 @@ fn check(page: &str, head: &str, rows: &str) {
     if std::env::var_os("UPDATE_DOCS").is_some() {
         std::fs::write(path, format!("{before}{head}{rows}{}", &after[len..])).unwrap();
     } else {
-        assert_eq!(&after[..len], rows, "docs/{page} is out of date; UPDATE_DOCS=1 cargo test --test docs writes it");
+        assert_eq!(
+            &after[..len],
+            rows,
+            "docs/{page} is out of date; UPDATE_DOCS=1 cargo test --test consistency writes it"
+        );
     }
 }
 

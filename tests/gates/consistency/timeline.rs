@@ -1,7 +1,5 @@
 //! The page of a live run understands what brokers write to their logs.
 
-#![allow(clippy::unwrap_used)]
-
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 

@@ -2,7 +2,7 @@
 # Kafka's own command line tools against a broker: tools.sh BOOTSTRAP RECORDS PREFIX.
 set -euo pipefail
 bootstrap=$1 topic=$3-tools
-source "$(dirname "$0")/../../kafka/kafka.sh"
+source "$(dirname "$0")/../../../support/kafka/kafka.sh"
 kafka_jars
 work=$(mktemp -d); trap 'rm -rf "$work"' EXIT
 passed=0 failed=0

@@ -1,4 +1,4 @@
-// Writes with franz-go as it comes: plain BOOTSTRAP TOPIC. See ../../../failover/defaults for what it prints.
+// Writes with franz-go as it comes: plain BOOTSTRAP TOPIC. See ../../../faults/failover/defaults for what it prints.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Writes and reads with franz-go: steady BOOTSTRAP TOPIC PARTITIONS. See ../../../chaos/run for what it prints.
+// Writes and reads with franz-go: steady BOOTSTRAP TOPIC PARTITIONS. See ../../../faults/chaos/run for what it prints.
 package main
 
 import (
