@@ -7,7 +7,7 @@ from statistics import median
 
 DOCS = Path(__file__).parents[1] / "docs"
 BEGIN, END = "<!-- written by `bench/run --docs` from here -->\n", "<!-- to here -->\n"
-PLOT = "![The ratio of each pair](images/benchmarks.svg)\n\n"
+PLOT = "![Highwater relative to Kafka: a dot per pair of runs, a bar to their median](images/benchmarks.svg)\n\n"
 WIDTH, ROW, MIDDLE, DOUBLING, DOUBLINGS = 890, 18, 690, 42, 4
 
 
@@ -20,7 +20,7 @@ def number(value):
 
 
 def table(rows):
-    lines = [f"| load | figure | Highwater | {rows[0]['other'].capitalize()} | ratio | least and most |", "|---" * 6 + "|"]
+    lines = [f"| Workload | Metric | Highwater | {rows[0]['other'].capitalize()} | Ratio | Range of ratios |", "|---" * 6 + "|"]
     for before, row in zip([{}] + rows, rows):
         medians = [number(median(side)) for side in zip(*row["pairs"])]
         spread = f"{number(ratios(row)[0])} to {number(ratios(row)[-1])}"
@@ -55,18 +55,33 @@ def plain_table(rows):
     return "".join(f"| {' | '.join(line)} |\n" for line in lines)
 
 
+def ticks(most):
+    """Round values from 0 to at least `most`, in at most four steps."""
+    power = 10 ** math.floor(math.log10(most / 4))
+    step = next(factor * power for factor in (1, 2, 2.5, 5, 10) if 4 * factor * power >= most)
+    return [count * step for count in range(math.ceil(most / step) + 1)]
+
+
 def curves(rows):
     """A panel for each column, over the first one. Both axes are linear, so a straight line is a constant cost for each."""
     across, *columns = rows[0]
-    width, shapes = WIDTH // len(columns), []
+    xs, shapes = ticks(rows[-1][across]), []
     for place, column in enumerate(columns):
-        left, most = place * width + 15, max(max(row[column] for row in rows), 1)
-        points = [(left + (width - 30) * row[across] / rows[-1][across], 140 - 100 * row[column] / most) for row in rows]
-        shapes.append(f'<text x="{left}" y="22">{escape(column)}: to {number(most)}</text><path d="M{left} 35V140h{width - 30}" fill="none" stroke="#444"/>')
+        left, bottom = place % 3 * (WIDTH // 3) + 55, place // 3 * 200 + 155
+        ys = ticks(max(row[column] for row in rows) or 1)
+        shapes.append(f'<text x="{left}" y="{bottom - 133}" font-weight="bold">{escape(column)}</text>')
+        for tick in ys:
+            y = round(bottom - 120 * tick / ys[-1])
+            shapes.append(f'<path d="M{left - 4} {y}h214" stroke="#ddd"/><text x="{left - 7}" y="{y + 4}" text-anchor="end">{tick:,g}</text>')
+        for tick in xs:
+            x = round(left + 210 * tick / xs[-1])
+            shapes.append(f'<path d="M{x} {bottom}v4" stroke="#444"/><text x="{x}" y="{bottom + 17}" text-anchor="middle">{tick / 1000:g}k</text>')
+        shapes.append(f'<path d="M{left} {bottom - 120}V{bottom}h210" fill="none" stroke="#444"/>')
+        shapes.append(f'<text x="{left + 105}" y="{bottom + 33}" text-anchor="middle">{across}</text>')
+        points = [(left + 210 * row[across] / xs[-1], bottom - 120 * row[column] / ys[-1]) for row in rows]
         shapes.append(f'<polyline points="{" ".join(f"{x:.0f},{y:.0f}" for x, y in points)}" fill="none" stroke="#4a90c2" stroke-width="2"/>')
         shapes.extend(f'<circle cx="{x:.0f}" cy="{y:.0f}" r="2.5"/>' for x, y in points)
-        shapes.append(f'<text x="{left + width - 30}" y="156" text-anchor="end">{rows[-1][across]:,} {across}</text>')
-    return svg(170, shapes)
+    return svg(200 * math.ceil(len(columns) / 3), shapes)
 
 
 def svg(height, shapes):
@@ -76,16 +91,16 @@ def svg(height, shapes):
 
 def limits_table(limits):
     said = {says: "; ".join(f"{figure}: {number(value)}" for figure, value in row.items()) for says, row in limits.items()}
-    return "| without a broker | the limit |\n|---|---|\n" + "".join(f"| {says} | {row} |\n" for says, row in said.items())
+    return "### Hardware limits\n\n| Workload without a broker | Result |\n|---|---|\n" + "".join(f"| {says} | {row} |\n" for says, row in said.items())
 
 
 def failover_table(lines):
-    head = "| client, with its default settings | from the last acknowledgement of a leader that is killed with -9 to the next |\n|---|---|\n"
+    head = "## Failover\n\n| Client, with default settings | Longest gap between acknowledgements after `kill -9` of the leader |\n|---|---|\n"
     return head + "".join(f"| {line.replace(': ', ' | ')} |\n" for line in lines)
 
 
 def show(rows, limits, failover, writes_docs):
-    tables = "\n".join(filter(None, [table(rows), failover and failover_table(failover), limits_table(limits)]))
+    tables = "\n".join(filter(None, [table(rows), limits_table(limits), failover and failover_table(failover)]))
     print("\n" + tables, end="")
     if writes_docs:
         page = DOCS / "benchmarks.md"

@@ -67,16 +67,16 @@ def with_partitions(node, count):
     row["start, ms"] = milliseconds(node.start)
     before = node.usage.cpu_s()
     time.sleep(IDLE_S)
-    row |= {"idle, % of a core": 100 * (node.usage.cpu_s() - before) / IDLE_S, "memory, MiB": node.usage.rss_mib()}
+    row |= {"idle CPU, % of a core": 100 * (node.usage.cpu_s() - before) / IDLE_S, "memory, MiB": node.usage.rss_mib()}
     changes = (milliseconds(lambda: node.ask("topic", "create", f"one-{count}-{number}")) for number in range(5))
-    return row | {"a new topic, ms": median(changes), "a scrape, ms": median(milliseconds(lambda: node.get("/metrics")) for _ in range(5))}
+    return row | {"topic creation, ms": median(changes), "metrics scrape, ms": median(milliseconds(lambda: node.get("/metrics")) for _ in range(5))}
 
 
 def with_producers(node, count):
     before = node.usage.cpu_s()
     row = node.ask("bench", "write", "load", "--producers", count, "--rate", 3000, "--record-bytes", 100, "--warm-up", 5, "--seconds", 3)
     cpu_us = 1e6 * (node.usage.cpu_s() - before) / row["records_in_all"]
-    return {"producers": count, "p50, ms": row["p50_ms"], "p99, ms": row["p99_ms"], "CPU for a record, µs": cpu_us,
+    return {"producers": count, "p50, ms": row["p50_ms"], "p99, ms": row["p99_ms"], "CPU per record, µs": cpu_us,
             "memory, MiB": node.usage.rss_mib()}
 
 
