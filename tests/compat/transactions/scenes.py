@@ -17,7 +17,7 @@ from local_cluster import LocalCluster
 
 HERE, WORK, HIGHWATER = Path(__file__).parent, Path(os.environ["WORK"]), os.environ["HIGHWATER"]
 JAVA = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-Djava.io.tmpdir={WORK}",
-        f"-Dlog4j2.configurationFile={HERE.parent / 'kafka' / 'log4j2.yaml'}"]
+        f"-Dlog4j2.configurationFile={HERE.parents[1] / 'support/kafka/log4j2.yaml'}"]
 PARTITIONS = 3
 PATIENCE_S = 180
 
