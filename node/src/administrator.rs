@@ -11,12 +11,11 @@ use std::path::Path;
 use highwater_core::client::Address;
 use highwater_core::config::{BrokerConfig, Listener};
 use highwater_core::controller::META_FILE;
+use highwater_environment::entropy;
+use highwater_environment::properties;
 use highwater_security::Secret;
 use highwater_security::sasl::{Credential, Hash, Login, Mechanism, Nonces, jaas_options};
 use slog::{Logger, info};
-
-use crate::config::properties;
-use crate::entropy;
 
 /// The file in the data directory.
 pub const FILE: &str = "admin.properties";

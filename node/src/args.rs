@@ -4,36 +4,47 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use highwater_cli as cli;
+use highwater_cli_bench as bench;
 use highwater_security::Secret;
 
-use crate::cli;
+use crate::commands::{log, metrics, quorum};
 use crate::exit;
 use crate::serve;
-use crate::status::{self, StatusArgs};
 use crate::tls::cluster::{MalformedToken, Token};
 
 /// A message broker that speaks Kafka's protocol.
 #[derive(Debug, Parser)]
 #[command(name = "highwater", version, after_help = exit::HELP, args_conflicts_with_subcommands = true)]
-pub struct Args {
+struct Args {
     /// What to do; `serve` if nothing is named.
     #[command(subcommand)]
-    pub command: Option<Command>,
+    command: Option<Command>,
     /// The flags of `serve`, which may stand without its name.
     #[command(flatten)]
-    pub serve: ServeArgs,
+    serve: ServeArgs,
 }
 
 /// The subcommands.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+enum Command {
     /// Run a broker (what `highwater` without a subcommand does).
     Serve(ServeArgs),
-    /// Tell whether a broker serves; exits 0 if it does, else 1.
-    Status(StatusArgs),
     /// What clients and operators do.
     #[command(flatten)]
     Cli(cli::Command),
+    /// Look at the quorum that keeps the metadata, say who votes, repair it.
+    #[command(subcommand)]
+    Quorum(quorum::Command),
+    /// Look into a data directory or a segment file, without a broker.
+    #[command(subcommand)]
+    Log(log::Command),
+    /// Measure how fast a cluster takes records and gives them back, Highwater or any other that speaks Kafka's protocol.
+    #[command(subcommand)]
+    Bench(bench::Command),
+    /// Print what there is to know about the brokers' metrics: their list, a dashboard, rules for alerts.
+    #[command(subcommand)]
+    Metrics(metrics::Command),
 }
 
 /// The flags of `serve`.
@@ -79,8 +90,11 @@ pub fn run() -> ExitCode {
     let exit = match args.command {
         None => serve::run(&args.serve),
         Some(Command::Serve(serve_args)) => serve::run(&serve_args),
-        Some(Command::Status(status_args)) => status::run(&status_args),
         Some(Command::Cli(command)) => cli::run(command),
+        Some(Command::Quorum(command)) => cli::report(quorum::run(command)),
+        Some(Command::Log(command)) => cli::report(log::run(&command)),
+        Some(Command::Bench(command)) => cli::report(cli::wait_for(bench::run(command))),
+        Some(Command::Metrics(command)) => cli::report(metrics::run(&command)),
     };
     exit.into()
 }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use highwater_client::Clock;
 use highwater_core::Input;
 use highwater_core::config::BrokerConfig;
 use highwater_core::ids::ShardId;
@@ -30,7 +31,6 @@ use crate::host::{self, OpenSockets, Signals};
 use crate::limits::ConnectionLimits;
 use crate::shard::{self, ConnectionConfig, Inbox, InboxSender, Message, Report, ShardContext, inbox};
 use crate::tls::Tls;
-use highwater_client::Clock;
 
 /// How long a broker may take to stop.
 const STOP_MAX: Duration = Duration::from_secs(30);

@@ -16,24 +16,21 @@ pub mod administrator;
 pub mod args;
 pub mod broker;
 #[cfg(not(madsim))]
-pub mod cli;
+mod commands;
 #[cfg(not(madsim))]
 pub mod config;
 pub mod connection;
 pub mod data_dir;
 pub mod disk;
 pub mod disk_watch;
-pub mod entropy;
 pub mod events;
-pub mod exit;
 pub mod exposure;
 pub mod host;
-#[cfg(not(madsim))]
-pub mod http;
 pub mod limits;
 #[cfg(not(madsim))]
 pub mod listeners;
 pub mod logging;
+#[cfg(not(madsim))]
 mod master_keys;
 #[cfg(not(madsim))]
 pub mod metrics;
@@ -44,7 +41,6 @@ pub mod serve;
 pub mod shard;
 #[cfg(not(madsim))]
 pub mod signing_keys;
-#[cfg(not(madsim))]
-pub mod status;
-pub mod text;
 pub mod tls;
+
+pub use highwater_environment::exit;

@@ -8,9 +8,8 @@ use std::thread;
 use std::time::Duration;
 
 use highwater_core::config::KeySource;
+use highwater_environment::text::{self, TextError};
 use highwater_security::encryption::MasterKeys;
-
-use crate::text::{self, TextError};
 
 /// Bytes of a file of master keys, or of what a command prints in its place.
 const BYTES_MAX: u64 = 64 * 1024;

@@ -5,11 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::thread;
 
+use highwater_client::Clock;
 use highwater_core::config::{BrokerConfig, Listener};
 use highwater_core::controller::ControllerShard;
 use highwater_core::ids::BootId;
 use highwater_core::outbox::Halt;
 use highwater_core::shard::Shard;
+use highwater_environment::entropy;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use slog::{Logger, debug, info, warn};
 
@@ -19,7 +21,6 @@ use crate::broker::{self, Setup};
 use crate::config;
 use crate::data_dir::DataDir;
 use crate::disk::DataDirectory;
-use crate::entropy;
 use crate::exit::Exit;
 use crate::exposure;
 use crate::host;
@@ -29,7 +30,6 @@ use crate::master_keys;
 use crate::metrics;
 use crate::tls::Tls;
 use crate::tls::cluster::{self, Files, Token};
-use highwater_client::Clock;
 
 /// Runs a broker until it is asked to stop or must.
 pub fn run(args: &ServeArgs) -> Exit {

@@ -9,11 +9,11 @@ use std::{io, thread};
 
 use highwater_core::Input;
 use highwater_core::config::{BearerConfig, BrokerConfig};
+use highwater_environment::http;
 use highwater_jwt::KeySet;
 use highwater_security::sasl::SigningKeys;
 use slog::{Logger, info, warn};
 
-use crate::http;
 use crate::shard::{InboxSender, Message};
 
 /// How soon the keys are asked for again after a failure.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use highwater_client::Session;
 use highwater_core::client::Target;
 use highwater_wire::metadata::MetadataRequest;
 use highwater_wire::{DrainBrokerRequest, UnregisterBrokerRequest};
@@ -12,7 +13,6 @@ use super::error::{CliError, error_of};
 use super::json;
 use super::options::ClientOptions;
 use super::table::print_line;
-use highwater_client::Session;
 
 /// Between two looks at how far a broker is drained.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);

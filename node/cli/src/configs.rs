@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use clap::Args;
+use highwater_client::Session;
 use highwater_core::client::Target;
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
@@ -15,7 +16,6 @@ use serde::Serialize;
 use super::error::{CliError, error_of};
 use super::options::parse_pair;
 use super::table::print_line;
-use highwater_client::Session;
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;

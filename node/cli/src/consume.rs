@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, Stdout, Write};
 
+use highwater_client::Session;
 use highwater_core::client::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
 use highwater_core::ids::{Offset, PartitionIndex};
 use highwater_core::time::WallMs;
+use highwater_environment::signals::Signals;
 use highwater_wire::records::Record;
 
 use super::error::CliError;
@@ -15,8 +17,6 @@ use super::options::ClientOptions;
 use super::progress::{Progress, Warnings, rate};
 use super::timestamp::parse_timestamp;
 use super::topic::metadata;
-use crate::host::Signals;
-use highwater_client::Session;
 
 const OUTPUT_BUFFER_BYTES: usize = 256 * 1024;
 

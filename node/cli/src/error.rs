@@ -2,11 +2,10 @@
 
 use std::io;
 
-use highwater_core::client::{CallError, ConsumeError, MemberError, ProduceError, ProduceErrorReason};
-use highwater_wire::ErrorCode;
-
-use crate::exit::Exit;
 use highwater_client::{HUNG_UP, SessionError};
+use highwater_core::client::{CallError, ConsumeError, MemberError, ProduceError, ProduceErrorReason};
+use highwater_environment::exit::Exit;
+use highwater_wire::ErrorCode;
 
 /// Why a subcommand fails.
 #[derive(Debug, thiserror::Error)]

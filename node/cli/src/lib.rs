@@ -1,48 +1,52 @@
-//! The subcommands that talk to a broker or look into its files.
+//! The subcommands of `highwater` that are clients of a cluster.
+//!
+//! This crate does not depend on the broker's process, and is compiled at a low `opt-level`. The load generator, which
+//! must be fast, is `highwater-cli-bench`.
 //!
 //! Results go to standard output, as text for people or with `--json` as one object a line; everything else goes to
 //! standard error. What a command has written when it fails is true.
 
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
 mod acl;
-mod bench;
 mod broker;
 mod cluster;
 mod configs;
 mod consume;
 mod coordinator;
-mod data_keys;
-mod error;
+pub mod error;
 mod format;
 mod group;
-mod json;
-mod log;
+pub mod json;
 mod login;
-mod metrics;
-mod options;
-mod produce;
-mod progress;
+pub mod options;
+pub mod produce;
+pub mod progress;
 mod properties;
-mod quorum;
+pub mod quorum;
 mod quota;
-mod table;
+mod status;
+pub mod table;
 mod timestamp;
 mod token;
-mod topic;
+pub mod topic;
 mod transaction;
 mod user;
 
-use std::future::Future;
+use std::io;
+use std::pin::Pin;
 
 use clap::Subcommand;
+use highwater_environment::exit::Exit;
 
 use self::error::CliError;
-pub(crate) use self::options::parse_address;
-pub(crate) use self::properties::{PropertiesOption, spell_out_config};
-use crate::exit::Exit;
+pub use self::properties::spell_out_config;
 
 /// What clients and operators do.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Tell whether a broker serves; exits 0 if it does, else 1.
+    Status(status::StatusArgs),
     /// Create, list, describe, change and delete topics.
     #[command(subcommand)]
     Topic(topic::Command),
@@ -74,23 +78,12 @@ pub enum Command {
     /// Empty brokers and forget them.
     #[command(subcommand)]
     Broker(broker::Command),
-    /// Look at the quorum that keeps the metadata, say who votes, repair it.
-    #[command(subcommand)]
-    Quorum(quorum::Command),
-    /// Look into a data directory or a segment file, without a broker.
-    #[command(subcommand)]
-    Log(log::Command),
-    /// Measure how fast a cluster takes records and gives them back, Highwater or any other that speaks Kafka's protocol.
-    #[command(subcommand)]
-    Bench(bench::Command),
-    /// Print what there is to know about the brokers' metrics: their list, a dashboard, rules for alerts.
-    #[command(subcommand)]
-    Metrics(metrics::Command),
 }
 
 /// Runs one subcommand to its exit code.
 pub fn run(command: Command) -> Exit {
     let result = match command {
+        Command::Status(args) => return status::run(&args),
         Command::Topic(command) => wait_for(topic::run(command)),
         Command::Produce(args) => wait_for(produce::run(args)),
         Command::Consume(args) => wait_for(consume::run(args)),
@@ -102,15 +95,16 @@ pub fn run(command: Command) -> Exit {
         Command::Quota(command) => wait_for(quota::run(command)),
         Command::Cluster(command) => wait_for(cluster::run(command)),
         Command::Broker(command) => wait_for(broker::run(command)),
-        Command::Quorum(command) => wait_for(quorum::run(command)),
-        Command::Log(command) => log::run(&command),
-        Command::Bench(command) => wait_for(bench::run(command)),
-        Command::Metrics(command) => metrics::run(&command),
     };
+    report(result)
+}
+
+/// Prints the error of a subcommand, if any, and returns its exit code.
+pub fn report(result: Result<(), CliError>) -> Exit {
     match result {
         Ok(()) => Exit::Ok,
         // Whoever reads our output has seen enough.
-        Err(CliError::Output(error)) if error.kind() == std::io::ErrorKind::BrokenPipe => Exit::Ok,
+        Err(CliError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Exit::Ok,
         Err(CliError::No) => Exit::Failed,
         Err(error) => {
             eprintln!("highwater: {error}");
@@ -119,11 +113,17 @@ pub fn run(command: Command) -> Exit {
     }
 }
 
-fn wait_for(work: impl Future<Output = Result<(), CliError>>) -> Result<(), CliError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| CliError::Failed(format!("cannot start: {error}")))?;
+/// Runs an asynchronous subcommand on this thread.
+pub fn wait_for(work: impl Future<Output = Result<(), CliError>>) -> Result<(), CliError> {
+    // Boxed, so that the runtime's code is generated once instead of once per subcommand.
+    let work: Pin<Box<dyn Future<Output = _> + '_>> = Box::pin(work);
+    block_on(work).map_err(|error| CliError::Failed(format!("cannot start: {error}")))?
+}
+
+fn block_on<T>(work: impl Future<Output = T>) -> io::Result<T> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = runtime.block_on(work);
-    // A thread may still wait for standard input; there is no reason to wait for it.
+    // A thread may still be blocked on standard input.
     runtime.shutdown_background();
-    result
+    Ok(result)
 }

@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use highwater_core::config::{Configs, SecurityProtocol};
+use highwater_environment::http;
 use highwater_security::Secret;
 use highwater_security::sasl::{Login, Mechanism, jaas_options};
 use serde_json::Value;
-
-use crate::http;
 
 /// What a client logs in with; none if its protocol has no SASL. A bearer token is fetched now, once.
 ///

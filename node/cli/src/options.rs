@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use highwater_client::Session;
 use highwater_core::client::{Address, ClientConfig};
 
 use super::error::CliError;
 use super::properties::PropertiesOption;
-use highwater_client::Session;
 
 const DEFAULT_PORT: u16 = 9092;
 

@@ -7,9 +7,11 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use clap::ValueEnum;
+use highwater_client::Session;
 use highwater_core::client::{Acks, Command, Completion, NewRecord, ProduceError, Produced, ProducerConfig};
 use highwater_core::ids::PartitionIndex;
 use highwater_core::limits::REQUEST_BYTES_MAX;
+use highwater_environment::text;
 use highwater_wire::records::Compression;
 use serde::Serialize;
 use tokio::sync::mpsc;
@@ -18,8 +20,6 @@ use super::error::CliError;
 use super::json;
 use super::options::{ClientOptions, parse_escapes, parse_pair};
 use super::progress::{Progress, Warnings, rate};
-use crate::text;
-use highwater_client::Session;
 
 /// Bytes of records that wait for acknowledgement before more input is read.
 const UNACKNOWLEDGED_BYTES_MAX: usize = 32 * 1024 * 1024;

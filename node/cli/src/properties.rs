@@ -9,11 +9,11 @@ use std::path::Path;
 use highwater_client::Connector;
 use highwater_core::client::{Address, ClientConfig, Login};
 use highwater_core::config::{Configs, TlsConfig};
+use highwater_environment::properties;
+use highwater_environment::{entropy, text};
 
 use super::login;
 use super::options::parse_address;
-use crate::config::properties;
-use crate::{entropy, text};
 
 /// The largest file.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use clap::Subcommand;
+use highwater_client::Session;
 use highwater_core::client::Target;
 use highwater_core::metadata::METADATA_TOPIC;
 use highwater_wire::add_raft_voter::{self, AddRaftVoterRequest};
@@ -11,12 +13,11 @@ use highwater_wire::describe_quorum::{
 use highwater_wire::{AnyRequest, ErrorCode, RemoveRaftVoterRequest, RequestMessage, Uuid};
 use serde::Serialize;
 
-use crate::cli::error::{CliError, error_of};
-use crate::cli::json;
-use crate::cli::options::ClientOptions;
-use crate::cli::table::Table;
-use crate::cli::timestamp::format_timestamp;
-use highwater_client::Session;
+use crate::error::{CliError, error_of};
+use crate::json;
+use crate::options::ClientOptions;
+use crate::table::Table;
+use crate::timestamp::format_timestamp;
 
 /// How long a node may take to get its vote, in milliseconds.
 const ADD_MAX_MS: i32 = 10_000;
@@ -26,6 +27,41 @@ const ATTEMPTS_MAX: u32 = 50;
 
 /// Between two of them.
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(100);
+
+/// The subcommands of `quorum` for a running cluster.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Who votes, who only follows, and how far each of them is.
+    Status {
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+    /// Give a node a vote that has none: one whose vote was taken, or one more than controller.quorum.voter.count.
+    Add {
+        /// The node's node.id.
+        node: i32,
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+    /// Take a node's vote. It goes on as a learner, and gets no vote again until it is added.
+    ///
+    /// If there are fewer voters then than controller.quorum.voter.count says, other nodes get a vote.
+    Remove {
+        /// The node's node.id.
+        node: i32,
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+}
+
+/// Runs a subcommand.
+pub async fn run(command: Command) -> Result<(), CliError> {
+    match command {
+        Command::Status { client } => status(&client).await,
+        Command::Add { node, client } => add(&client, node).await,
+        Command::Remove { node, client } => remove(&client, node).await,
+    }
+}
 
 /// What a node is in the quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -51,7 +87,7 @@ struct Row {
 }
 
 /// Prints a line for each member.
-pub async fn status(options: &ClientOptions) -> Result<(), CliError> {
+async fn status(options: &ClientOptions) -> Result<(), CliError> {
     let rows = rows(&describe(&mut options.session()).await?);
     if options.json {
         return rows.iter().try_for_each(json::print).map_err(CliError::from);
@@ -76,7 +112,7 @@ pub async fn status(options: &ClientOptions) -> Result<(), CliError> {
 }
 
 /// Gives a node a vote.
-pub async fn add(options: &ClientOptions, node: i32) -> Result<(), CliError> {
+async fn add(options: &ClientOptions, node: i32) -> Result<(), CliError> {
     let mut session = options.session();
     let described = describe(&mut session).await?;
     // The node has said itself where it can be reached; the name is that of the listener that all of them have.
@@ -94,7 +130,7 @@ pub async fn add(options: &ClientOptions, node: i32) -> Result<(), CliError> {
 }
 
 /// Takes a node's vote.
-pub async fn remove(options: &ClientOptions, node: i32) -> Result<(), CliError> {
+async fn remove(options: &ClientOptions, node: i32) -> Result<(), CliError> {
     let mut session = options.session();
     let voter_directory_id = directory(&describe(&mut session).await?, node)?;
     let request = RemoveRaftVoterRequest { voter_id: node, voter_directory_id, ..Default::default() };
@@ -121,7 +157,7 @@ async fn decide<R: RequestMessage + Clone + Into<AnyRequest>>(
 }
 
 /// How many vote, as far as whoever is asked can find out.
-pub async fn count(session: &mut Session) -> Result<usize, CliError> {
+pub(crate) async fn voter_count(session: &mut Session) -> Result<usize, CliError> {
     Ok(rows(&describe(session).await?).iter().filter(|row| row.role != Role::Learner).count())
 }
 

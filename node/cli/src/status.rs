@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use highwater_client::{Session, SessionError};
 use highwater_core::client::{Address, CallError, ClientConfig, Target};
+use highwater_environment::exit::Exit;
 use highwater_wire::ErrorCode;
 use highwater_wire::metadata::{MetadataRequest, MetadataResponse};
 use serde_json::{Value, json};
 
-use crate::cli::{PropertiesOption, parse_address};
-use crate::exit::Exit;
-use crate::host;
+use crate::block_on;
+use crate::options::parse_address;
+use crate::properties::PropertiesOption;
 
 /// The flags of `status`.
 #[derive(Clone, Debug, clap::Args)]
@@ -46,7 +47,7 @@ enum NotReady {
 /// Asks a broker whether it serves and prints one line about it.
 pub fn run(args: &StatusArgs) -> Exit {
     let config = client_config(args);
-    let outcome = host::block_on(ask(args, &config)).map_err(NotReady::NoRuntime).flatten();
+    let outcome = block_on(ask(args, &config)).map_err(NotReady::NoRuntime).flatten();
     let exit = if outcome.is_ok() { Exit::Ok } else { Exit::Failed };
     match (outcome, args.json) {
         (Ok(answer), true) => println!("{}", as_json(&shown(&config), &answer)),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
+use highwater_client::Session;
 use highwater_core::client::Target;
 use highwater_core::ids::BrokerId;
 use highwater_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
@@ -21,7 +22,6 @@ use super::json;
 use super::options::{ClientOptions, parse_pair, usage};
 use super::table::{Table, counted, list, print_line};
 use super::transaction::{OpenTransaction, open_transactions};
-use highwater_client::Session;
 
 /// The timestamp that stands for the first offset that can be read.
 pub const EARLIEST: i64 = -2;

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use highwater_core::client::Target;
+use highwater_environment::{entropy, text};
 use highwater_security::Secret;
 use highwater_security::sasl::{Credential, Hash, Mechanism, Nonces};
 use highwater_wire::alter_user_scram_credentials::{ScramCredentialDeletion, ScramCredentialUpsertion};
@@ -15,7 +16,6 @@ use super::error::{CliError, check};
 use super::json;
 use super::options::{ClientOptions, usage};
 use super::table::{Table, print_line};
-use crate::{entropy, text};
 
 /// The largest file with a password.
 const PASSWORD_BYTES_MAX: u64 = 1024;

@@ -9,9 +9,8 @@ use highwater_core::client::Address;
 use highwater_core::ids::BrokerId;
 use highwater_security::{HIDDEN, Secret};
 use highwater_wire::InviteNodeResponse;
+use ring::digest::{SHA256, digest};
 use ring::rand::{SystemRandom, generate};
-
-use super::{Hash, hash};
 
 /// Names the format, and lets a scanner for secrets find a token.
 const PREFIX: &str = "hwjoin1_";
@@ -28,13 +27,14 @@ pub struct Token {
     /// Whether the cluster has an authorizer, so that the machine begins with what `--secure` sets.
     pub is_secure: bool,
     /// The key of the node at `address`.
-    pub(super) key_hash: Hash,
-    pub(super) secret: TokenSecret,
+    pub key_hash: [u8; 32],
+    /// The one-time secret that proves the invitation.
+    pub secret: TokenSecret,
 }
 
 /// The part of a token that lets a machine in.
 #[derive(Clone, PartialEq, Eq)]
-pub struct TokenSecret(pub(super) [u8; 16]);
+pub struct TokenSecret(pub [u8; 16]);
 
 /// Text that is no token.
 #[derive(Debug, thiserror::Error)]
@@ -100,7 +100,7 @@ impl TokenSecret {
 
     /// What the controller knows it by.
     pub fn hash(&self) -> Bytes {
-        Bytes::copy_from_slice(&hash(&self.0))
+        Bytes::copy_from_slice(digest(&SHA256, &self.0).as_ref())
     }
 }
 

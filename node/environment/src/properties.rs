@@ -3,7 +3,7 @@
 //! Source: the documentation of `java.util.Properties.load`.
 
 /// The keys and values of a file, in its order.
-pub(crate) fn parse(text: &str) -> Vec<(String, String)> {
+pub fn parse(text: &str) -> Vec<(String, String)> {
     let mut pairs = Vec::new();
     let mut lines = text.lines().map(str::trim_start);
     while let Some(line) = lines.next() {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use highwater_cli::error::CliError;
 use highwater_core::Disk;
 use highwater_core::config::KeySource;
 use highwater_core::controller::stored_data_keys;
@@ -13,7 +14,6 @@ use highwater_core::partition::directory;
 use highwater_core::sealing::PartitionKeys;
 use highwater_security::encryption::MasterKeys;
 
-use super::error::CliError;
 use crate::master_keys;
 
 /// Where a broker looks for master keys too.

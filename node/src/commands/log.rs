@@ -5,6 +5,10 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
+use highwater_cli::error::CliError;
+use highwater_cli::json::{self, RecordRow};
+use highwater_cli::progress::Progress;
+use highwater_cli::table::print_line;
 use highwater_core::Disk;
 use highwater_core::controller::METADATA_LOG;
 use highwater_core::disk::LogPath;
@@ -19,10 +23,6 @@ use highwater_wire::records::{ControlType, Marker, TimestampType, records};
 use serde::Serialize;
 
 use super::data_keys::{DataKeys, KeyArgs};
-use super::error::CliError;
-use super::json::{self, RecordRow};
-use super::progress::Progress;
-use super::table::print_line;
 use crate::disk::{DirectoryDisk, FileIds};
 
 /// The directory that tells a data directory from others.

@@ -2,9 +2,9 @@
 
 use std::io::{self, Write as _};
 
+use highwater_cli::error::CliError;
 use serde_json::{Value, json};
 
-use super::error::CliError;
 use crate::metrics::table::{Kind, METRICS, Metric};
 
 /// Panels of the dashboard in one row, and the size of each in Grafana's units.

@@ -1,8 +1,4 @@
-//! `quorum status|add|remove|recover|rejoin`.
-
-mod voters;
-
-pub use voters::count as voter_count;
+//! `quorum recover|rejoin`, which work on the data directory of a stopped node.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -11,6 +7,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
+use highwater_cli::error::CliError;
+use highwater_cli::table::print_line;
+use highwater_cli::{json, quorum, wait_for};
+use highwater_client::Clock;
 use highwater_core::controller::quorum::Member;
 use highwater_core::controller::{METADATA_LOG, RecoveredQuorum, forget_quorum, recover_quorum};
 use highwater_core::disk::LogPath;
@@ -18,38 +18,15 @@ use highwater_core::log::Dirty;
 use highwater_core::outbox::Halt;
 use serde::Serialize;
 
-use super::error::CliError;
-use super::json;
-use super::options::ClientOptions;
-use super::table::print_line;
 use crate::data_dir::DataDir;
 use crate::disk::{DirectoryDisk, FileIds};
-use highwater_client::Clock;
 
 /// Look at the quorum that keeps the metadata, say who votes, repair it.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Who votes, who only follows, and how far each of them is.
-    Status {
-        #[command(flatten)]
-        client: ClientOptions,
-    },
-    /// Give a node a vote that has none: one whose vote was taken, or one more than controller.quorum.voter.count.
-    Add {
-        /// The node's node.id.
-        node: i32,
-        #[command(flatten)]
-        client: ClientOptions,
-    },
-    /// Take a node's vote. It goes on as a learner, and gets no vote again until it is added.
-    ///
-    /// If there are fewer voters then than controller.quorum.voter.count says, other nodes get a vote.
-    Remove {
-        /// The node's node.id.
-        node: i32,
-        #[command(flatten)]
-        client: ClientOptions,
-    },
+    /// The subcommands for a running cluster.
+    #[command(flatten)]
+    Online(quorum::Command),
     /// On a stopped node: go on with it as the only voter, when most of the voters are gone for good.
     ///
     /// Decisions of the last moments may be lost: topics that were just created or deleted, configuration, and who was in
@@ -82,11 +59,9 @@ pub enum Command {
 }
 
 /// Runs a subcommand.
-pub async fn run(command: Command) -> Result<(), CliError> {
+pub fn run(command: Command) -> Result<(), CliError> {
     match command {
-        Command::Status { client } => voters::status(&client).await,
-        Command::Add { node, client } => voters::add(&client, node).await,
-        Command::Remove { node, client } => voters::remove(&client, node).await,
+        Command::Online(command) => wait_for(quorum::run(command)),
         Command::Recover { data, yes, json } => recover(&data, yes, json),
         Command::Rejoin { data, yes } => rejoin(&data, yes),
     }

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use super::{LoadError, Pair, properties};
-use crate::text;
+use highwater_environment::{properties, text};
+
+use super::{LoadError, Pair};
 
 /// The largest configuration file.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;

@@ -5,17 +5,16 @@
 //! environment, and `--set a.b.c=…` on the command line.
 
 mod file;
-pub(crate) mod properties;
 mod secure;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
 
 use highwater_core::config::{BrokerConfig, ConfigErrors};
+use highwater_environment::text::TextError;
 
 use self::secure::Securing;
 use crate::args::ServeArgs;
-use crate::text::TextError;
 use crate::tls::cluster::MalformedToken;
 
 /// What a broker's environment variables begin with.

@@ -14,11 +14,10 @@ use highwater_core::config::BrokerConfig;
 use highwater_core::ids::{BrokerId, Offset, PartitionId};
 use highwater_core::measure::Measures;
 use highwater_core::metadata::Image;
+use highwater_environment::entropy;
 use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-
-use crate::entropy;
 
 /// How long another broker may take to tell where its partitions end. Without that, their lag is left out.
 const LEADER_WAIT_MAX: Duration = Duration::from_millis(500);

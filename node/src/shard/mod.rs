@@ -17,6 +17,7 @@ mod sync_lane;
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use highwater_client::Clock;
 use highwater_core::event::Event;
 use highwater_core::ids::{JobId, ShardId};
 use highwater_core::measure::Measures;
@@ -36,7 +37,6 @@ use self::sync_lane::SyncLane;
 use crate::disk::{MakeDurable, OverwriteDurably, ShardStorage};
 use crate::repeats::Repeats;
 use crate::{events, planted};
-use highwater_client::Clock;
 
 /// Messages of other threads that one batch takes.
 const MESSAGES_PER_BATCH: usize = 1024;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use highwater_client::{Connector, Event, Link};
 use highwater_core::Input;
 use highwater_core::client::{Address, Effect};
 use highwater_core::ids::ConnectionId;
@@ -11,7 +12,6 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::repeats::Repeats;
-use highwater_client::{Connector, Event, Link};
 
 /// Events that wait for the machine: more make the sockets wait.
 const EVENTS_MAX: usize = 64;

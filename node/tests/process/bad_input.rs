@@ -3,9 +3,10 @@
 use std::fs;
 use std::net::Shutdown;
 
-use crate::broker::Broker;
 use highwater_tests::client::Client;
 use highwater_wire::api_versions::ApiVersionsRequest;
+
+use crate::broker::Broker;
 
 fn serves(client: &mut Client) -> bool {
     let request = ApiVersionsRequest { client_software_name: "t".into(), client_software_version: "1".into() };

@@ -6,8 +6,9 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::broker::{Broker, highwater};
 use serde_json::{Value, json};
+
+use crate::broker::{Broker, highwater};
 
 const OK: i32 = 0;
 const FAILED: i32 = 1;

@@ -5,9 +5,10 @@ use std::io::Write as _;
 use std::net::TcpListener;
 use std::process::{Command, Output, Stdio};
 
-use crate::broker::highwater;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde_json::{Value, json};
+
+use crate::broker::highwater;
 
 /// A cluster that ends with the test, however that ends.
 struct World {

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::thread;
 
-use crate::broker::{self, Broker};
 use bytes::Bytes;
 use highwater_tests::client::Client;
 use highwater_wire::Records;
@@ -14,6 +13,8 @@ use highwater_wire::create_topics::{CreatableTopic, CreateTopicsRequest};
 use highwater_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use highwater_wire::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use highwater_wire::records::{BatchBuilder, Batches, Compression, Record, records};
+
+use crate::broker::{self, Broker};
 
 const TOPIC: &str = "crash";
 const PARTITIONS: i32 = 3;

@@ -15,4 +15,5 @@ mod metrics;
 mod own_certificates;
 mod pki;
 mod serve;
+mod shell;
 mod tls;

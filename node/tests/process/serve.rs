@@ -4,10 +4,11 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
 
-use crate::broker::{self, Broker, Ended, highwater, refused};
 use highwater::data_dir::DataDir;
 use rustix::process::Signal;
 use serde_json::Value;
+
+use crate::broker::{self, Broker, Ended, highwater, refused};
 
 const OK: Option<i32> = Some(0);
 const FAILED: Option<i32> = Some(1);

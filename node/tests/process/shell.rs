@@ -1,7 +1,5 @@
 //! The shell around a machine that answers every frame with itself, or with bytes of a file.
 
-#![allow(clippy::unwrap_used)]
-
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::path::Path;
@@ -154,7 +152,7 @@ fn is_closed(stream: &mut TcpStream) -> bool {
     }
 }
 
-/// One test, because a signal reaches every broker of the process.
+/// A signal reaches every broker in the process, so this must stay the only test of this binary that runs one in-process.
 #[test]
 fn a_machine_is_served_over_sockets_until_a_signal_stops_it() {
     let root = tempfile::tempdir().unwrap();

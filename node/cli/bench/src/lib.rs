@@ -1,4 +1,6 @@
 //! `bench`: a load generator that costs less than the broker that it measures.
+//!
+//! It is a crate of its own because it must be optimised, and the rest of the command line need not be.
 
 mod inside;
 mod read;
@@ -7,7 +9,7 @@ mod write;
 
 use std::time::Duration;
 
-use super::error::CliError;
+use highwater_cli::error::CliError;
 
 /// Bytes of what is called MB here, as in Kafka's own tools.
 const MB: f64 = 1024.0 * 1024.0;

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use highwater_cli::error::CliError;
+use highwater_cli::options::ClientOptions;
+use highwater_cli::table::print_line;
+use highwater_cli::{json, topic};
 use highwater_core::client::{Command, Completion, Position, TopicPartition};
 use highwater_core::ids::PartitionIndex;
 
-use super::Throughput;
-use crate::cli::error::CliError;
-use crate::cli::options::ClientOptions;
-use crate::cli::table::print_line;
-use crate::cli::{json, topic};
+use crate::Throughput;
 
 /// Read a topic from its start to its end.
 #[derive(Debug, clap::Args)]

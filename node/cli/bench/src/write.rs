@@ -9,20 +9,20 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use clap::value_parser;
 use hdrhistogram::Histogram;
+use highwater_cli::error::CliError;
+use highwater_cli::options::ClientOptions;
+use highwater_cli::produce::Delivery;
+use highwater_cli::table::print_line;
+use highwater_cli::{json, topic};
 use highwater_client::Session;
 use highwater_core::client::{Command, Completion, NewRecord};
 use highwater_core::ids::{CommandId, PartitionIndex};
+use highwater_environment::entropy;
 use tokio::task::JoinSet;
 
-use super::Throughput;
-use super::inside::{self, Inside};
-use super::schedule::{self, Times};
-use crate::cli::error::CliError;
-use crate::cli::options::ClientOptions;
-use crate::cli::produce::Delivery;
-use crate::cli::table::print_line;
-use crate::cli::{json, topic};
-use crate::entropy;
+use crate::Throughput;
+use crate::inside::{self, Inside};
+use crate::schedule::{self, Times};
 
 /// Bytes that wait for acknowledgement, of all producers together, before no more are given: Java's `buffer.memory`.
 const WAITING_BYTES_MAX: usize = 32 * 1024 * 1024;

@@ -4,10 +4,10 @@ use highwater_core::client::Target;
 use highwater_wire::describe_cluster::{DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse};
 use serde::Serialize;
 
-use crate::cli::error::{CliError, error_of};
-use crate::cli::json;
-use crate::cli::options::ClientOptions;
-use crate::cli::table::{Table, print_line};
+use crate::error::{CliError, error_of};
+use crate::json;
+use crate::options::ClientOptions;
+use crate::table::{Table, print_line};
 
 #[derive(Serialize)]
 struct ClusterRow<'a> {

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use highwater_core::client::Target;
+use highwater_environment::join_token::{Token, TokenSecret};
 use highwater_wire::{ErrorCode, InviteNodeRequest, InviteNodeResponse};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use crate::cli::error::{CliError, error_of};
-use crate::cli::json;
-use crate::cli::options::ClientOptions;
-use crate::cli::table::print_line;
-use crate::tls::cluster::{Token, TokenSecret};
+use crate::error::{CliError, error_of};
+use crate::json;
+use crate::options::ClientOptions;
+use crate::table::print_line;
 
 /// How soon the controller is asked again while no node can let anybody in, as in a cluster's first moment.
 const ASK_AGAIN: Duration = Duration::from_millis(100);

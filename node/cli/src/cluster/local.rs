@@ -14,7 +14,7 @@ use rustix::rand::GetRandomFlags;
 use serde::{Deserialize, Serialize};
 
 use super::process;
-use crate::cli::error::CliError;
+use crate::error::CliError;
 
 /// Where brokers listen: clients are told the same.
 const HOST: &str = "127.0.0.1";

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use highwater_environment::signals::Signals;
 use tokio::process::Child;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -10,10 +11,9 @@ use super::Place;
 use super::local::LocalCluster;
 use super::status::{self, State};
 use super::{process, stop};
-use crate::cli::error::CliError;
-use crate::cli::options::usage;
-use crate::cli::table::print_line;
-use crate::host::Signals;
+use crate::error::CliError;
+use crate::options::usage;
+use crate::table::print_line;
 
 const NODES: usize = 3;
 const PORT: u16 = 9092;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use highwater_client::Session;
 use highwater_core::client::{ClientConfig, Target};
 use highwater_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use rustix::process::Pid;
@@ -9,11 +10,10 @@ use serde::Serialize;
 
 use super::Place;
 use super::local::LocalCluster;
-use crate::cli::error::CliError;
-use crate::cli::json;
-use crate::cli::quorum;
-use crate::cli::table::{Table, print_line};
-use highwater_client::Session;
+use crate::error::CliError;
+use crate::json;
+use crate::quorum;
+use crate::table::{Table, print_line};
 
 /// How long a broker that runs may take to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(1);

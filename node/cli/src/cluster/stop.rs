@@ -7,8 +7,8 @@ use tokio::time::{Instant, sleep};
 use super::Place;
 use super::local::LocalCluster;
 use super::process;
-use crate::cli::error::CliError;
-use crate::cli::table::print_line;
+use crate::error::CliError;
+use crate::table::print_line;
 
 /// How long brokers may take to stop: longer than they give themselves.
 const STOP_MAX: Duration = Duration::from_secs(40);

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_client::{Session, SessionError};
 use highwater_core::client::{CallError, Target};
 use highwater_wire::consumer_group_describe::{ConsumerGroupDescribeRequest, Member};
 use highwater_wire::describe_groups::{DescribeGroupsRequest, DescribedGroupMember, LastRebalance};
@@ -9,14 +10,13 @@ use highwater_wire::{ConsumerProtocolAssignment, ErrorCode};
 use serde::Serialize;
 
 use super::{committed, find_coordinator, partitions_of, refused};
-use crate::cli::configs::{self, Configured, Resource, configured};
-use crate::cli::error::{CliError, error_of};
-use crate::cli::json;
-use crate::cli::options::ClientOptions;
-use crate::cli::table::{Table, counted, print_line};
-use crate::cli::timestamp::format_timestamp;
-use crate::cli::topic::{LATEST, offsets};
-use highwater_client::{Session, SessionError};
+use crate::configs::{self, Configured, Resource, configured};
+use crate::error::{CliError, error_of};
+use crate::json;
+use crate::options::ClientOptions;
+use crate::table::{Table, counted, print_line};
+use crate::timestamp::format_timestamp;
+use crate::topic::{LATEST, offsets};
 
 /// The protocol type of groups of consumers, whose assignments can be read.
 const CONSUMER_PROTOCOL: &str = "consumer";

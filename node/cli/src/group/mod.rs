@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Subcommand;
+use highwater_client::Session;
 use highwater_core::client::{Position, Target};
 use highwater_core::ids::BrokerId;
 use highwater_wire::delete_groups::DeleteGroupsRequest;
@@ -26,7 +27,6 @@ use super::json;
 use super::options::{ClientOptions, usage};
 use super::table::{Table, print_line};
 use super::topic::metadata;
-use highwater_client::Session;
 
 /// Look at consumer groups, configure, move and delete them.
 #[derive(Debug, Subcommand)]

@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_client::Session;
 use highwater_core::client::{Position, Target};
 use highwater_wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use highwater_wire::{ErrorCode, Uuid};
 use serde::Serialize;
 
 use super::{committed, find_coordinator, partitions_of, refused};
-use crate::cli::error::{CliError, error_of};
-use crate::cli::json;
-use crate::cli::options::ClientOptions;
-use crate::cli::table::{Table, print_line};
-use crate::cli::topic::{EARLIEST, LATEST, offsets};
-use highwater_client::Session;
+use crate::error::{CliError, error_of};
+use crate::json;
+use crate::options::ClientOptions;
+use crate::table::{Table, print_line};
+use crate::topic::{EARLIEST, LATEST, offsets};
 
 /// A topic, or some of its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]

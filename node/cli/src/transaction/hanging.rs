@@ -16,12 +16,12 @@ use highwater_wire::{DescribeProducersRequest, ListTransactionsRequest, WriteTxn
 use serde::Serialize;
 
 use super::{described, listed, require};
-use crate::cli::error::CliError;
-use crate::cli::json;
-use crate::cli::options::ClientOptions;
-use crate::cli::table::{Table, counted, print_line};
-use crate::cli::timestamp::format_timestamp;
-use crate::cli::topic::metadata;
+use crate::error::CliError;
+use crate::json;
+use crate::options::ClientOptions;
+use crate::table::{Table, counted, print_line};
+use crate::timestamp::format_timestamp;
+use crate::topic::metadata;
 
 /// A transaction that is open in one partition.
 #[derive(Clone, PartialEq, Eq, Serialize)]

@@ -22,7 +22,6 @@ use super::json;
 use super::options::{ClientOptions, usage};
 use super::table::{self, Table, print_line};
 use super::timestamp::format_timestamp;
-
 pub use hanging::{OpenTransaction, open_transactions};
 
 /// Look at transactions, find those that hang, abort them.

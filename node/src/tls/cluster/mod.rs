@@ -24,12 +24,12 @@ mod files;
 mod identity;
 mod join;
 mod roster;
-mod token;
 
 use std::io;
 use std::path::PathBuf;
 
 use highwater_client::tls::{StoreError, TlsError};
+pub use highwater_environment::join_token::{MalformedToken, Token, TokenSecret};
 use rcgen::KeyPair;
 
 pub use self::admission::{Desk, NotAdmitted};
@@ -37,7 +37,6 @@ pub use self::authority::Authority;
 pub use self::door::{Door, Pass, Visitor};
 pub use self::files::Files;
 pub use self::join::{JoinError, join};
-pub use self::token::{MalformedToken, Token, TokenSecret};
 
 /// SHA-256 of a public key or a secret.
 type Hash = [u8; 32];
