@@ -13,14 +13,14 @@ use crate::exit;
 use crate::serve;
 use crate::tls::cluster::{MalformedToken, Token};
 
-/// A message broker that speaks Kafka's protocol.
+/// A Kafka-compatible message broker.
 #[derive(Debug, Parser)]
 #[command(name = "highwater", version, after_help = exit::HELP, args_conflicts_with_subcommands = true)]
 struct Args {
-    /// What to do; `serve` if nothing is named.
+    /// The subcommand; `serve` by default.
     #[command(subcommand)]
     command: Option<Command>,
-    /// The flags of `serve`, which may stand without its name.
+    /// The flags of `serve`, which also work without naming the subcommand.
     #[command(flatten)]
     serve: ServeArgs,
 }
@@ -28,21 +28,21 @@ struct Args {
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a broker (what `highwater` without a subcommand does).
+    /// Run a broker (the default without a subcommand).
     Serve(ServeArgs),
-    /// What clients and operators do.
+    /// The subcommands that are clients of a cluster.
     #[command(flatten)]
     Cli(cli::Command),
-    /// Look at the quorum that keeps the metadata, say who votes, repair it.
+    /// Inspect the metadata quorum, change its voters, or recover it.
     #[command(subcommand)]
     Quorum(quorum::Command),
-    /// Look into a data directory or a segment file, without a broker.
+    /// Dump or verify a data directory or a segment file, offline.
     #[command(subcommand)]
     Log(log::Command),
-    /// Measure how fast a cluster takes records and gives them back, Highwater or any other that speaks Kafka's protocol.
+    /// Benchmark the produce and consume performance of Highwater or any Kafka-compatible cluster.
     #[command(subcommand)]
     Bench(bench::Command),
-    /// Print what there is to know about the brokers' metrics: their list, a dashboard, rules for alerts.
+    /// Print the list of metrics, a Grafana dashboard or Prometheus alerting rules.
     #[command(subcommand)]
     Metrics(metrics::Command),
 }
@@ -53,23 +53,23 @@ pub struct ServeArgs {
     /// The data directory [default: ./highwater-data].
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
-    /// An address to listen on, may be given several times [default: 127.0.0.1:9092].
+    /// An address to listen on; repeatable [default: 127.0.0.1:9092].
     #[arg(long, value_name = "HOST:PORT")]
     pub listen: Vec<String>,
-    /// A file of configuration keys: TOML, or a Kafka broker's `server.properties`.
+    /// A configuration file: TOML, or a Kafka broker's `server.properties`.
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// A configuration key, stronger than the environment and the file; may be given several times.
+    /// Set a configuration key, which takes precedence over the environment and the file; repeatable.
     #[arg(long, value_name = "KEY=VALUE")]
     pub set: Vec<String>,
-    /// Encrypt and authenticate everything: SASL_SSL with ACLs for clients, on port 9092 of every address unless --listen says
-    /// otherwise, and SSL between nodes on the next port.
+    /// Encrypt and authenticate all connections: SASL_SSL with ACLs for clients, on port 9092 of all interfaces unless
+    /// --listen is given, and SSL between nodes on the next port.
     #[arg(long, help_heading = "Security")]
     pub secure: bool,
-    /// Encrypt and authenticate what nodes say to each other, and leave clients as they are.
+    /// Encrypt and authenticate inter-node traffic only; client listeners are unchanged.
     #[arg(long, conflicts_with = "secure", help_heading = "Security")]
     pub secure_nodes: bool,
-    /// Be a node of the cluster whose `highwater cluster invite` has printed this token. Keep the flag for later starts.
+    /// Join a cluster with a token from `highwater cluster invite`. Keep the flag on later starts.
     #[arg(long, value_name = "TOKEN", env = "HIGHWATER_JOIN", hide_env_values = true, help_heading = "Security")]
     pub join: Option<Secret>,
 }

@@ -18,14 +18,14 @@ use super::json;
 use super::options::{ClientOptions, usage};
 use super::table::{Table, print_line};
 
-/// Say who may do what, and find out why somebody may not.
+/// Manage ACLs, and find out why a request is denied.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Add a rule for each operation and resource that is named.
+    /// Add an ACL for each given operation and resource.
     ///
     /// A producer needs Write on its topic. A consumer needs Read on its topic and on its group. Both imply Describe.
     Create {
-        /// Whom the rules are about: NAME or User:NAME; * is everybody.
+        /// The principal: NAME or User:NAME; * matches every user.
         #[arg(long, value_parser = parse_principal)]
         principal: String,
         /// Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs, ... or All.
@@ -33,39 +33,40 @@ pub enum Command {
         operation: Vec<Operation>,
         #[command(flatten)]
         resources: Resources,
-        /// The names are prefixes.
+        /// Match resource names as prefixes.
         #[arg(long)]
         prefix: bool,
-        /// The rules hold only for clients at this address.
+        /// Apply the ACLs only to clients at this IP address.
         #[arg(long, value_name = "IP")]
         host: Option<IpAddr>,
-        /// The rules deny, whatever others allow.
+        /// Create Deny ACLs, which take precedence over Allow ACLs.
         #[arg(long)]
         deny: bool,
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// List rules. For a resource, those that are about it by a prefix or by * are listed too.
+    /// List ACLs. A resource filter also lists the prefixed and wildcard ACLs that match the resource.
     List(Filter),
-    /// Remove the rules that have exactly what is named, and list them.
+    /// Delete the ACLs that match the filters exactly, and list them.
     Delete {
         #[command(flatten)]
         filter: Filter,
-        /// Remove only the rules that take the name as a prefix; without it, only those that do not.
+        /// Delete only prefixed ACLs; without this flag, only literal ones.
         #[arg(long)]
         prefix: bool,
     },
-    /// Tell whether somebody may do something, and which rule decides that. Exits 0 if they may, else 1.
+    /// Check whether a principal may perform an operation, and show the ACL that decides it. Exits 0 if allowed, else
+    /// 1.
     Why {
-        /// Who: NAME or User:NAME.
+        /// The principal: NAME or User:NAME.
         #[arg(long, value_parser = parse_principal)]
         principal: String,
-        /// What.
+        /// The operation to check, such as Read or Write.
         #[arg(long)]
         operation: Operation,
         #[command(flatten)]
         resources: Resources,
-        /// From where.
+        /// The client's IP address.
         #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
         host: IpAddr,
         #[command(flatten)]
@@ -73,14 +74,14 @@ pub enum Command {
     },
 }
 
-/// What rules are about.
+/// The resources of ACLs.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Resources")]
 pub struct Resources {
-    /// A topic; * is every topic.
+    /// A topic; * matches every topic.
     #[arg(long)]
     topic: Vec<String>,
-    /// A group.
+    /// A consumer group.
     #[arg(long)]
     group: Vec<String>,
     /// A transactional id.
@@ -97,19 +98,19 @@ pub struct Resources {
     owner: Vec<String>,
 }
 
-/// Which rules are meant.
+/// Selects ACLs.
 #[derive(Debug, clap::Args)]
 pub struct Filter {
-    /// Those about this principal.
+    /// Only ACLs for this principal.
     #[arg(long, value_parser = parse_principal)]
     principal: Option<String>,
-    /// Those about this operation.
+    /// Only ACLs for this operation.
     #[arg(long)]
     operation: Option<Operation>,
-    /// Those about this address, or *.
+    /// Only ACLs for this host: an IP address or *.
     #[arg(long)]
     host: Option<String>,
-    /// Those that Allow, or those that Deny.
+    /// Only ACLs with this permission: Allow or Deny.
     #[arg(long)]
     permission: Option<Permission>,
     #[command(flatten)]

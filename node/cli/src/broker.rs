@@ -17,26 +17,26 @@ use super::table::print_line;
 /// Between two looks at how far a broker is drained.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
 
-/// Empty brokers and forget them.
+/// Drain and unregister brokers.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Move everything off a broker: its leadership at once, its replicas a few at a time.
+    /// Reassign all partitions away from a broker: leadership at once, replicas a few at a time.
     ///
-    /// Prints how much is left whenever that changes, until nothing is. What is moved stays moved if you interrupt it, and the
-    /// broker goes on being emptied. Replicas for which there is no other broker stay until there is one.
+    /// Prints progress until no replica is left. Interrupting the command does not stop or undo the drain. A replica
+    /// for which no other broker is available stays until one is.
     Drain {
         /// The broker's node.id.
         broker: i32,
-        /// Let it have replicas again. What was begun is finished; nothing comes back by itself.
+        /// End the drain and allow replicas on the broker again. Running reassignments finish; none is reversed.
         #[arg(long)]
         undo: bool,
-        /// Do not wait until it holds nothing.
+        /// Start the drain and return without waiting for it.
         #[arg(long, conflicts_with = "undo")]
         no_wait: bool,
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Forget a broker that was stopped for good. Replicas that it still has count as lost.
+    /// Unregister a broker that is permanently stopped. Its remaining replicas count as lost.
     Forget {
         /// The broker's node.id.
         broker: i32,

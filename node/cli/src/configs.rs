@@ -35,10 +35,10 @@ pub type Configured = BTreeMap<String, Option<String>>;
 /// How to change a configuration.
 #[derive(Clone, Debug, Args)]
 pub struct Changes {
-    /// Set a configuration key; may be given several times.
+    /// Set a configuration key; repeatable.
     #[arg(long, short, value_name = "KEY=VALUE", value_parser = parse_pair)]
     config: Vec<(String, String)>,
-    /// Delete a configuration key, so that the broker's default holds; may be given several times.
+    /// Delete a configuration key, so that the broker's default applies; repeatable.
     #[arg(long, value_name = "KEY")]
     delete_config: Vec<String>,
 }

@@ -20,20 +20,20 @@ use super::topic::metadata;
 
 const OUTPUT_BUFFER_BYTES: usize = 256 * 1024;
 
-/// Read records and print them.
+/// The flags of `consume`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = format::HELP)]
 pub struct Args {
-    /// Where to read.
+    /// The topic to consume.
     topic: String,
-    /// Which partitions; may be given several times [default: all].
+    /// Consume only these partitions; repeatable [default: all].
     #[arg(long, short, value_name = "N", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
     partition: Vec<i32>,
-    /// Share the partitions with the other members of this group, go on where it stopped, and commit what was printed.
+    /// Join this consumer group, resume from its committed offsets, and commit the offsets of printed records.
     #[arg(long, short, value_name = "GROUP", conflicts_with = "partition")]
     group: Option<String>,
-    /// Where to begin: `earliest`, `latest`, an offset, or `@` with a time, in milliseconds since 1970 or as in
-    /// 2026-01-31T12:00:00Z. With a group: where it has committed nothing.
+    /// Start position: `earliest`, `latest`, an offset, or `@` followed by a time, as milliseconds since 1970 or like
+    /// 2026-01-31T12:00:00Z. With --group, this applies only to partitions without a committed offset.
     #[arg(long, short, value_name = "WHERE", default_value = "earliest", value_parser = parse_position)]
     from: Position,
     /// Exit after this many records.
@@ -42,10 +42,10 @@ pub struct Args {
     /// Exit when the end of every partition is reached, instead of waiting for more.
     #[arg(long, short)]
     exit_at_end: bool,
-    /// How a record is printed; see below.
+    /// Output format of a record; see the directives below.
     #[arg(long, value_name = "FORMAT", default_value = "%v\\n", conflicts_with = "json", value_parser = Format::parse)]
     format: Format,
-    /// Leave out records of transactions that are open or were aborted.
+    /// Do not read records of open or aborted transactions (isolation.level=read_committed).
     #[arg(long)]
     read_committed: bool,
     #[command(flatten)]

@@ -42,40 +42,40 @@ use highwater_environment::exit::Exit;
 use self::error::CliError;
 pub use self::properties::spell_out_config;
 
-/// What clients and operators do.
+/// The subcommands that are clients of a cluster.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Tell whether a broker serves; exits 0 if it does, else 1.
+    /// Check whether a broker is ready. Exits 0 if it is, else 1.
     Status(status::StatusArgs),
-    /// Create, list, describe, change and delete topics.
+    /// Create, list, describe, alter and delete topics.
     #[command(subcommand)]
     Topic(topic::Command),
-    /// Write records: one for each line of standard input or of files.
+    /// Produce one record per line of standard input or of files.
     Produce(produce::Args),
-    /// Read records and print them.
+    /// Consume records and print them.
     Consume(consume::Args),
-    /// Look at consumer groups, configure, move and delete them.
+    /// List, describe, configure and delete consumer groups, and reset their offsets.
     #[command(subcommand)]
     Group(group::Command),
-    /// Look at transactions, find those that hang, abort them.
+    /// List, describe and abort transactions, and find hanging ones.
     #[command(subcommand)]
     Transaction(transaction::Command),
-    /// Make, list and delete the users who log in with a password.
+    /// Create, list and delete users for password authentication (SCRAM, PLAIN).
     #[command(subcommand)]
     User(user::Command),
-    /// Say who may do what, and find out why somebody may not.
+    /// Manage ACLs, and find out why a request is denied.
     #[command(subcommand)]
     Acl(acl::Command),
-    /// Make, renew and end delegation tokens.
+    /// Create, list, renew and expire delegation tokens.
     #[command(subcommand)]
     Token(token::Command),
-    /// Limit how much of each broker a user, a client id or an address may use.
+    /// Manage quotas for users, client ids and IP addresses.
     #[command(subcommand)]
     Quota(quota::Command),
-    /// Look at the brokers, invite one, or run a whole cluster on this machine.
+    /// Describe a cluster, invite a node, or run a local cluster.
     #[command(subcommand)]
     Cluster(cluster::Command),
-    /// Empty brokers and forget them.
+    /// Drain and unregister brokers.
     #[command(subcommand)]
     Broker(broker::Command),
 }

@@ -10,10 +10,10 @@ use super::properties::PropertiesOption;
 
 const DEFAULT_PORT: u16 = 9092;
 
-/// How to reach a cluster and how to print what it says.
+/// The connection and output flags of a client subcommand.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ClientOptions {
-    /// Brokers to ask first; one that answers is enough [default: those of --config, or localhost:9092].
+    /// Bootstrap servers; one reachable broker is enough [default: from --config, or localhost:9092].
     #[arg(
         long,
         short = 'b',
@@ -26,10 +26,10 @@ pub struct ClientOptions {
     bootstrap: Vec<Address>,
     #[command(flatten)]
     properties: PropertiesOption,
-    /// How long a broker may take to answer.
+    /// Request timeout.
     #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=86_400), help_heading = "Connection")]
     pub timeout: u64,
-    /// Print one JSON object a line.
+    /// Print one JSON object per line.
     #[arg(long, help_heading = "Output")]
     pub json: bool,
 }

@@ -32,29 +32,29 @@ const UTF16: &str = "it is UTF-16: convert it first (iconv -f UTF-16 -t UTF-8), 
 /// Failed records that are reported one by one.
 const ERRORS_SHOWN_MAX: u64 = 10;
 
-/// Write records: one for each line of standard input or of files, whichever way their lines end.
+/// The flags of `produce`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Every record is acknowledged before the command ends; it fails if one was not.\n\
     Example: printf 'k1:v1\\nk2:v2\\n' | highwater produce orders --key-separator :")]
 pub struct Args {
-    /// Where to write. A topic that does not exist is created if the broker allows it.
+    /// The topic to produce to. A missing topic is created if the broker allows it.
     topic: String,
-    /// Files to read instead of standard input, one after the other.
+    /// Files to read in order, instead of standard input. Lines may end in LF or CRLF.
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Each whole file is one record, not each of its lines.
+    /// Produce one record per file instead of one per line.
     #[arg(long, requires = "files")]
     whole_files: bool,
-    /// What stands between key and value; a line without it has no key. Escapes such as \t are understood.
+    /// Separator between key and value; a line without it has no key. Escapes such as \t are supported.
     #[arg(long, short = 'K', value_name = "TEXT", value_parser = parse_separator)]
     key_separator: Option<Separator>,
-    /// A header of every record; may be given several times.
+    /// Add this header to every record; repeatable.
     #[arg(long, short = 'H', value_name = "NAME=VALUE", value_parser = parse_pair)]
     header: Vec<(String, String)>,
-    /// The partition [default: by key, as Kafka's clients choose it; without a key in turns].
+    /// The partition to produce to [default: by key, as in Kafka's clients; round-robin without a key].
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
-    /// An empty value is null: a tombstone in a compacted topic.
+    /// Send an empty value as null, which is a tombstone in a compacted topic.
     #[arg(long, short = 'Z')]
     null_empty: bool,
     #[command(flatten)]
@@ -63,14 +63,14 @@ pub struct Args {
     client: ClientOptions,
 }
 
-/// How records travel.
+/// The compression and acknowledgement flags of a producer.
 #[derive(Debug, clap::Args)]
 pub struct Delivery {
-    /// How batches are compressed.
+    /// Compression codec for batches.
     #[arg(long, short = 'z', value_enum, value_name = "CODEC", default_value = "none")]
     compression: Codec,
-    /// When a record counts as written: once it is sent, once the leader has it, or once every in-sync replica has it.
-    /// Only with `all` can a retry neither duplicate nor reorder records.
+    /// Acknowledgements to wait for: none (0), the leader's (1), or those of all in-sync replicas. Only `all` enables
+    /// idempotence, so that retries cannot duplicate or reorder records.
     #[arg(long, value_enum, value_name = "ACKS", default_value = "all")]
     acks: AcksArg,
 }

@@ -32,7 +32,7 @@ pub struct ClientProperties {
 /// The flag that names such a file.
 #[derive(Clone, Debug, clap::Args)]
 pub struct PropertiesOption {
-    /// A `client.properties` in Kafka's format: where the brokers are, TLS, the login. `--config FILE` is the same.
+    /// A Kafka `client.properties` file with bootstrap servers, TLS and SASL settings. Same as `--config FILE`.
     #[arg(
         long,
         value_name = "FILE",

@@ -31,21 +31,21 @@ const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(100);
 /// The subcommands of `quorum` for a running cluster.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Who votes, who only follows, and how far each of them is.
+    /// Show the voters and learners of the quorum, and the lag of each.
     Status {
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Give a node a vote that has none: one whose vote was taken, or one more than controller.quorum.voter.count.
+    /// Make a node a voter: one that was removed, or one beyond controller.quorum.voter.count.
     Add {
         /// The node's node.id.
         node: i32,
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Take a node's vote. It goes on as a learner, and gets no vote again until it is added.
+    /// Demote a voter to a learner. It is not promoted again until you run `quorum add`.
     ///
-    /// If there are fewer voters then than controller.quorum.voter.count says, other nodes get a vote.
+    /// If this leaves fewer voters than controller.quorum.voter.count, other nodes are promoted.
     Remove {
         /// The node's node.id.
         node: i32,

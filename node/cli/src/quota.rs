@@ -16,12 +16,13 @@ use super::table::Table;
 /// What stands for a name where the default is meant.
 const DEFAULT: &str = "<default>";
 
-/// Limit how much of each broker a user, a client id or an address may use.
+/// Manage quotas for users, client ids and IP addresses.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Set quotas, each so much a second on each broker.
+    /// Set quotas. A quota is a rate, enforced per broker.
     Set {
-        /// producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate; for --ip connection_creation_rate.
+        /// producer_byte_rate, consumer_byte_rate, request_percentage or controller_mutation_rate; with --ip,
+        /// connection_creation_rate.
         #[arg(required = true, value_name = "QUOTA=NUMBER", value_parser = parse_quota)]
         quotas: Vec<(QuotaKind, f64)>,
         #[command(flatten)]
@@ -34,9 +35,9 @@ pub enum Command {
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Remove quotas.
+    /// Delete quotas.
     Delete {
-        /// Which; all if none is named.
+        /// The quotas to delete [default: all].
         #[arg(value_name = "QUOTA", value_parser = parse_kind)]
         quotas: Vec<QuotaKind>,
         #[command(flatten)]
@@ -46,17 +47,17 @@ pub enum Command {
     },
 }
 
-/// Whom quotas are for. The name `<default>` stands for each who has no quota of their own.
+/// The entity that quotas apply to. The name `<default>` matches every entity without a quota of its own.
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = true)]
 pub struct Whom {
     /// A user, or '<default>'.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// A client id, or '<default>'; with --user, only that user's.
+    /// A client id, or '<default>'; with --user, only that user's clients.
     #[arg(long, value_name = "ID")]
     client_id: Option<String>,
-    /// An address, or '<default>'.
+    /// An IP address, or '<default>'.
     #[arg(long, conflicts_with_all = ["user", "client_id"])]
     ip: Option<String>,
 }

@@ -16,10 +16,10 @@ use crate::properties::PropertiesOption;
 /// The flags of `status`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct StatusArgs {
-    /// The broker to ask [default: one of --config, or localhost:9092].
+    /// The broker to check [default: from --config, or localhost:9092].
     #[arg(long, value_name = "HOST:PORT", env = "HIGHWATER_BOOTSTRAP", value_delimiter = ',', value_parser = parse_address)]
     pub bootstrap: Vec<Address>,
-    /// How long it may take to answer, in milliseconds.
+    /// Timeout in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = 5000, value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
     pub timeout_ms: u64,
     /// Print one JSON object.

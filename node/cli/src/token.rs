@@ -19,39 +19,39 @@ use super::options::ClientOptions;
 use super::table::{Table, print_line};
 use super::timestamp::format_timestamp;
 
-/// Make delegation tokens, with which a job logs in for a user without the user's password.
+/// Manage delegation tokens, which let a job authenticate as a user without the user's password.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Make a token, and print the line for a client.properties that logs in with it by SCRAM.
+    /// Create a token, and print the client.properties line that authenticates with it over SCRAM.
     Create {
-        /// The user in whose name it acts [default: you].
+        /// The user that the token authenticates as [default: you].
         #[arg(long, value_name = "NAME")]
         owner: Option<String>,
-        /// Another user who may renew and end it.
+        /// Another user who may renew and expire the token.
         #[arg(long, value_name = "NAME")]
         renewer: Vec<String>,
-        /// For how long it may be renewed [default: delegation.token.max.lifetime.ms].
+        /// Maximum lifetime, including renewals [default: delegation.token.max.lifetime.ms].
         #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..))]
         lifetime: Option<u32>,
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// List the tokens that you may see, without their secrets.
+    /// List the tokens that are visible to you, without their secrets.
     List {
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Let a token live for another delegation.token.expiry.time.ms.
+    /// Renew a token for another delegation.token.expiry.time.ms.
     Renew {
-        /// Its id.
+        /// The token id.
         #[arg(allow_hyphen_values = true)]
         id: String,
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// End a token now.
+    /// Expire a token immediately.
     Expire {
-        /// Its id.
+        /// The token id.
         #[arg(allow_hyphen_values = true)]
         id: String,
         #[command(flatten)]

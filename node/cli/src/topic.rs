@@ -28,26 +28,26 @@ pub const EARLIEST: i64 = -2;
 /// The timestamp that stands for the offset after the last record that can be read.
 pub const LATEST: i64 = -1;
 
-/// Create, list, describe, change and delete topics.
+/// Create, list, describe, alter and delete topics.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Create a topic.
     Create {
-        /// The topic's name: letters, digits, `.`, `_` and `-`.
+        /// The topic name: letters, digits, `.`, `_` and `-`.
         topic: String,
-        /// How many partitions [default: the broker's num.partitions].
+        /// Number of partitions [default: the broker's num.partitions].
         #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
         partitions: Option<i32>,
-        /// How many brokers hold each partition [default: the broker's default.replication.factor].
+        /// Number of replicas of each partition [default: the broker's default.replication.factor].
         #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
         replication_factor: Option<i16>,
-        /// A topic configuration key, as in `retention.ms=86400000`; may be given several times.
+        /// Set a topic configuration key, such as `retention.ms=86400000`; repeatable.
         #[arg(long, short, value_name = "KEY=VALUE", value_parser = parse_pair)]
         config: Vec<(String, String)>,
-        /// Succeed if the topic exists already, whatever it looks like.
+        /// Succeed if the topic already exists, even with other settings.
         #[arg(long)]
         if_not_exists: bool,
-        /// Check the request, but create nothing.
+        /// Validate the request without creating the topic.
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
@@ -55,25 +55,25 @@ pub enum Command {
     },
     /// List topics.
     List {
-        /// List the cluster's own topics too.
+        /// Include internal topics.
         #[arg(long)]
         internal: bool,
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Show partitions, replicas, offsets and the configuration that was set.
+    /// Show partitions, replicas, offsets and configuration overrides.
     Describe {
-        /// Which topics [default: all but internal ones].
+        /// The topics to describe [default: all except internal topics].
         #[arg(value_name = "TOPIC")]
         topics: Vec<String>,
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Add partitions; set or delete configuration.
+    /// Add partitions, or set or delete topic configuration.
     Alter {
-        /// Which topic.
+        /// The topic to alter.
         topic: String,
-        /// The new number of partitions; it can only grow. Keys that were written before stay where they are.
+        /// The new number of partitions, which can only increase. Existing records are not repartitioned.
         #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
         partitions: Option<i32>,
         #[command(flatten)]
@@ -83,7 +83,7 @@ pub enum Command {
     },
     /// Delete topics and all their records.
     Delete {
-        /// Which topics.
+        /// The topics to delete.
         #[arg(required = true, value_name = "TOPIC")]
         topics: Vec<String>,
         /// Succeed if a topic does not exist.

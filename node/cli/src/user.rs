@@ -20,30 +20,31 @@ use super::table::{Table, print_line};
 /// The largest file with a password.
 const PASSWORD_BYTES_MAX: u64 = 1024;
 
-/// Make, list and delete the users who log in with a password.
+/// Create, list and delete users for password authentication (SCRAM, PLAIN).
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Give a user a password, for PLAIN and both SCRAM mechanisms. Without --password-file one is drawn, and printed once.
+    /// Create a user for PLAIN and both SCRAM mechanisms. Without --password-file, a random password is generated and
+    /// printed once.
     Create {
-        /// The user's name.
+        /// The user name.
         name: String,
-        /// A file whose first line is the password; - is standard input.
+        /// Read the password from the first line of this file; - is standard input.
         #[arg(long, value_name = "FILE")]
         password_file: Option<PathBuf>,
-        /// Replace the password of a user who has one.
+        /// Replace the password of an existing user.
         #[arg(long)]
         replace: bool,
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// List the users and their mechanisms.
+    /// List users and their SCRAM mechanisms.
     List {
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Take a user's passwords away. Connections that are open stay, and so do rules and delegation tokens.
+    /// Delete a user's credentials. Open connections, ACLs and delegation tokens are not affected.
     Delete {
-        /// The user's name.
+        /// The user name.
         name: String,
         #[command(flatten)]
         client: ClientOptions,

@@ -22,10 +22,11 @@ const VARIABLE: &str = "HIGHWATER_ENCRYPTION_MASTER_KEYS";
 /// Where the master keys are.
 #[derive(Debug, Args)]
 pub struct KeyArgs {
-    /// A file with the master keys of encrypted topics; or set HIGHWATER_ENCRYPTION_MASTER_KEYS to them.
+    /// A file with the master keys of encrypted topics. Alternatively, put the keys in
+    /// HIGHWATER_ENCRYPTION_MASTER_KEYS.
     #[arg(long, value_name = "FILE")]
     keys_file: Option<String>,
-    /// A command of the shell that prints them.
+    /// A shell command that prints the master keys.
     #[arg(long, value_name = "COMMAND", conflicts_with = "keys_file")]
     keys_command: Option<String>,
 }

@@ -28,34 +28,34 @@ use crate::disk::{DirectoryDisk, FileIds};
 /// The directory that tells a data directory from others.
 const RECOVERY_POINTS: &str = "recovery-points";
 
-/// Look into a data directory or a segment file, without a broker.
+/// Dump or verify a data directory or a segment file, offline.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Print the batches of logs, and their records if asked.
+    /// Print record batches, and optionally their records.
     Dump {
-        /// A data directory, the directory of one partition, or a segment file.
+        /// A data directory, a partition directory or a segment file.
         path: PathBuf,
-        /// Print records too.
+        /// Also print the records of each batch.
         #[arg(long)]
         records: bool,
-        /// Begin with the batch that holds this offset.
+        /// Start at the batch that contains this offset.
         #[arg(long, value_name = "OFFSET", default_value_t = 0)]
         from: i64,
-        /// Print one JSON object a line.
+        /// Print one JSON object per line.
         #[arg(long)]
         json: bool,
         #[command(flatten)]
         keys: KeyArgs,
     },
-    /// Read every batch and check it; exits 3 if something that was durable is damaged.
+    /// Verify every batch. Exits 3 if durable data is corrupt.
     ///
-    /// What a crash has torn off the end of a log is reported but is no damage: the next start cuts it off, and nothing
-    /// in it was acknowledged. Best used while no broker writes to the directory. Of an encrypted topic only
-    /// checksums are checked, unless its master key is given.
+    /// A torn write at the end of a log is reported but is not corruption: nothing in it was acknowledged, and the next
+    /// start truncates it. Run this while no broker writes to the directory if you can. For an encrypted topic, only
+    /// checksums are verified unless you supply its master key.
     Verify {
-        /// A data directory, the directory of one partition, or a segment file.
+        /// A data directory, a partition directory or a segment file.
         path: PathBuf,
-        /// Print one JSON object a line.
+        /// Print one JSON object per line.
         #[arg(long)]
         json: bool,
         #[command(flatten)]

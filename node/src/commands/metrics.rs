@@ -11,14 +11,14 @@ use crate::metrics::table::{Kind, METRICS, Metric};
 const COLUMNS: usize = 3;
 const PANEL_SIZE: usize = 8;
 
-/// What to print.
+/// The subcommands of `metrics`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Every metric and what it means, as a Markdown table.
+    /// Print every metric with its description, as a Markdown table.
     List,
-    /// A dashboard to import into Grafana, as JSON.
+    /// Print a Grafana dashboard as JSON.
     Dashboard,
-    /// A file of rules for Prometheus.
+    /// Print a Prometheus rule file with alerts.
     Alerts,
 }
 

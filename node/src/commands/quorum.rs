@@ -21,38 +21,38 @@ use serde::Serialize;
 use crate::data_dir::DataDir;
 use crate::disk::{DirectoryDisk, FileIds};
 
-/// Look at the quorum that keeps the metadata, say who votes, repair it.
+/// Inspect the metadata quorum, change its voters, or recover it.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// The subcommands for a running cluster.
     #[command(flatten)]
     Online(quorum::Command),
-    /// On a stopped node: go on with it as the only voter, when most of the voters are gone for good.
+    /// Make a stopped node the only voter, after a majority of the voters is permanently lost.
     ///
-    /// Decisions of the last moments may be lost: topics that were just created or deleted, configuration, and who was in
-    /// sync. Choose the survivor whose log reaches furthest (`highwater log dump DIR/cluster-metadata`). Every other node
-    /// that still exists must join anew, see `highwater quorum rejoin`. Never start a lost voter again before that: if a
-    /// majority of the old voters came together, there would be two clusters.
+    /// The latest metadata changes may be lost: topic creations and deletions, configuration and ISR changes. Choose
+    /// the surviving node with the longest metadata log (`highwater log dump DIR/cluster-metadata`). Then run
+    /// `highwater quorum rejoin` on every other remaining node. Never restart a former voter before that: a majority of
+    /// the old voters would form a second cluster (split brain).
     Recover {
         /// The node's data directory.
         #[arg(long, value_name = "DIR")]
         data: PathBuf,
-        /// Say that the other voters are gone for good.
+        /// Confirm that the other voters are permanently lost.
         #[arg(long)]
         yes: bool,
-        /// Print one JSON object a line.
+        /// Print one JSON object per line.
         #[arg(long)]
         json: bool,
     },
-    /// On a stopped node: give up its part of the metadata, so that it joins the quorum anew; its partitions stay.
+    /// Delete a stopped node's metadata log so that it rejoins the quorum. Its partitions are kept.
     ///
-    /// For the nodes that are left beside one that was made the only voter. Set controller.quorum.bootstrap.servers to that
-    /// one before this node starts.
+    /// Run this on the remaining nodes after `quorum recover`. Before starting the node, set
+    /// controller.quorum.bootstrap.servers to the recovered node.
     Rejoin {
         /// The node's data directory.
         #[arg(long, value_name = "DIR")]
         data: PathBuf,
-        /// Say that it is meant.
+        /// Confirm the deletion of the metadata log.
         #[arg(long)]
         yes: bool,
     },

@@ -14,12 +14,12 @@ use highwater_cli::error::CliError;
 /// Bytes of what is called MB here, as in Kafka's own tools.
 const MB: f64 = 1024.0 * 1024.0;
 
-/// What to measure.
+/// The subcommands of `bench`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Write random records to all partitions of a topic in turn; print how many were acknowledged, and how soon.
+    /// Produce random records round-robin to all partitions of a topic; print throughput and latency.
     Write(write::Args),
-    /// Read a topic from its start to its end; print how fast that was.
+    /// Consume a topic from start to end; print throughput.
     Read(read::Args),
 }
 

@@ -12,10 +12,10 @@ use highwater_core::ids::PartitionIndex;
 
 use crate::Throughput;
 
-/// Read a topic from its start to its end.
+/// The flags of `bench read`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// What to read.
+    /// The topic to consume.
     topic: String,
     #[command(flatten)]
     client: ClientOptions,

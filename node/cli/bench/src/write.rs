@@ -31,33 +31,33 @@ const GIVEN_BYTES_MAX: usize = 1024 * 1024;
 /// Values are cut from so many random bytes: more than a batch, so that compression finds no repetition.
 const NOISE_BYTES: usize = 4 * 1024 * 1024;
 
-/// Write random records to all partitions of a topic in turn.
+/// The flags of `bench write`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "The records stay in the topic, so give it one of its own.\n\
     Example: highwater topic create bench --partitions 60 && highwater bench write bench --rate 1000")]
 pub struct Args {
-    /// Where to write. It must exist.
+    /// The topic to produce to. It must exist.
     topic: String,
-    /// Records a second, of all producers together. A latency counts from when its record was meant to be sent [default: as many as
-    /// the cluster takes].
+    /// Records per second, across all producers. Latency is measured from each record's scheduled send time [default:
+    /// unlimited].
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=10_000_000))]
     rate: Option<u32>,
-    /// The bytes of each record's value: random letters.
+    /// Size of each record's value, which is filled with random letters.
     #[arg(long, value_name = "BYTES", default_value_t = 1024, value_parser = value_parser!(u32).range(1..=1_000_000))]
     record_bytes: u32,
-    /// How many producers write, each with connections of its own.
+    /// Number of producers, each with its own connections.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u16).range(1..=10_000))]
     producers: u16,
-    /// How long a batch waits for more records.
+    /// How long a batch waits for more records before it is sent.
     #[arg(long, value_name = "MS", default_value_t = 0, value_parser = value_parser!(u64).range(..=10_000))]
     linger_ms: u64,
-    /// The bytes from which on a batch is full. A request has one batch of each partition, and five requests are under way.
+    /// Size at which a batch is full. A request carries one batch per partition, with up to five requests in flight.
     #[arg(long, value_name = "BYTES", default_value_t = 65_536, value_parser = value_parser!(u32).range(1..=1_000_000))]
     batch_bytes: u32,
-    /// For how long it measures.
+    /// Duration of the measurement.
     #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = value_parser!(u64).range(1..=3_600))]
     seconds: u64,
-    /// For how long it writes before that.
+    /// Duration of the warm-up before the measurement.
     #[arg(long, value_name = "SECONDS", default_value_t = 2, value_parser = value_parser!(u64).range(..=3_600))]
     warm_up: u64,
     #[command(flatten)]

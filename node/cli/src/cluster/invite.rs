@@ -19,10 +19,11 @@ const ASK_AGAIN: Duration = Duration::from_millis(100);
 /// The flags of `cluster invite`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The machine's node.id: that of a node which has no key yet, has lost it, or is to get a new one [default: the next one].
+    /// The node.id to invite. Give an existing id for a node that has no key yet, lost its key or needs a new one
+    /// [default: the next id].
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
     node: Option<i32>,
-    /// For how long the token is good.
+    /// How long the token is valid.
     #[arg(long, value_name = "MINUTES", default_value_t = 15, value_parser = clap::value_parser!(i32).range(1..=1440))]
     minutes: i32,
     #[command(flatten)]

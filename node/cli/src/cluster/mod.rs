@@ -15,34 +15,35 @@ use clap::Subcommand;
 use super::error::CliError;
 use super::options::ClientOptions;
 
-/// Look at the brokers, invite one, or run a whole cluster on this machine.
+/// Describe a cluster, invite a node, or run a local cluster.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show the cluster's id, its controller and its brokers.
+    /// Show the cluster id, the controller and the brokers.
     Describe {
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Print a token with which one machine joins a secured cluster: `highwater serve --join TOKEN`.
+    /// Print a single-use token that adds a node to a secure cluster: `highwater serve --join TOKEN`.
     Invite(invite::Args),
-    /// Run a whole cluster on this machine, for development.
+    /// Run a local cluster for development.
     ///
-    /// Broker N listens on the N-th port from --port on and keeps all it has in DIR/N: its process id in `pid`, what it
-    /// logs in `broker.log`, its data in `data`. Where the cluster exists already, the brokers that are down are started.
+    /// Broker N listens on the N-th port counting from --port, and keeps its files in DIR/N: its process id in `pid`,
+    /// its log in `broker.log` and its data in `data`. If the cluster already exists, this starts the brokers that are
+    /// down.
     Start(start::Args),
-    /// Show which brokers of a local cluster run; exits 0 if all of them serve, else 1.
+    /// Show the state of each broker of a local cluster. Exits 0 if all are serving, else 1.
     Status {
         #[command(flatten)]
         place: Place,
-        /// Print one JSON object a line.
+        /// Print one JSON object per line.
         #[arg(long)]
         json: bool,
     },
-    /// Stop a local cluster. Its data stay.
+    /// Stop a local cluster and keep its data.
     Stop {
         #[command(flatten)]
         place: Place,
-        /// Stop only this broker; may be given several times.
+        /// Stop only this broker; repeatable.
         #[arg(long, value_name = "N")]
         only: Vec<usize>,
     },

@@ -25,24 +25,24 @@ const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// The flags of `cluster start`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// How many brokers the cluster has [default: 3, or as many as there are].
+    /// Number of brokers [default: 3, or the size of the existing cluster].
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=99))]
     nodes: Option<u16>,
     #[command(flatten)]
     place: Place,
-    /// The port of broker 1, before those of the others; 0 gives each broker any free one [default: 9092].
+    /// Port of broker 1; the other brokers use the following ports. 0 picks a free port for each [default: 9092].
     #[arg(long)]
     port: Option<u16>,
-    /// Start only this broker; may be given several times.
+    /// Start only this broker; repeatable.
     #[arg(long, value_name = "N")]
     only: Vec<usize>,
-    /// Return when the brokers serve, and leave them running.
+    /// Return once the brokers are serving, and leave them running.
     #[arg(long)]
     detach: bool,
-    /// A configuration key for the brokers that are started now; may be given several times.
+    /// Set a configuration key on the brokers that this command starts; repeatable.
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
-    /// How long the brokers may take until they serve.
+    /// How long to wait for the brokers to start serving.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
     timeout: u64,
 }

@@ -28,54 +28,54 @@ use super::options::{ClientOptions, usage};
 use super::table::{Table, print_line};
 use super::topic::metadata;
 
-/// Look at consumer groups, configure, move and delete them.
+/// List, describe, configure and delete consumer groups, and reset their offsets.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// List groups.
     List {
-        /// Only groups in these states, as in `Stable,Empty`.
+        /// Only groups in these states, such as `Stable,Empty`.
         #[arg(long, value_name = "STATE", value_delimiter = ',')]
         state: Vec<String>,
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Show a group's state and members, and how far each partition is behind.
+    /// Show a group's state, its members and the lag of each partition.
     Describe {
-        /// Which groups.
+        /// The groups to describe.
         #[arg(required = true, value_name = "GROUP")]
         groups: Vec<String>,
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Set or delete configuration. The group need not exist yet.
+    /// Set or delete group configuration. The group need not exist yet.
     Alter {
-        /// Which group.
+        /// The group to configure.
         group: String,
         #[command(flatten)]
         changes: Changes,
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Move where a group without members goes on to read.
+    /// Reset the committed offsets of a group that has no active members.
     ResetOffsets {
-        /// Which group. It need not exist yet.
+        /// The group to reset. It need not exist yet.
         group: String,
-        /// Which topics, or single partitions as in `orders:0,3`; may be given several times.
+        /// A topic, or some of its partitions as in `orders:0,3`; repeatable.
         #[arg(long, short, required = true, value_name = "TOPIC[:N,...]", value_parser = reset::parse_scope)]
         topic: Vec<reset::Scope>,
-        /// Where to: `earliest`, `latest`, an offset, or `@` with a time, in milliseconds since 1970 or as in
-        /// 2026-01-31T12:00:00Z. Offsets outside the log become its start or end.
+        /// New position: `earliest`, `latest`, an offset, or `@` followed by a time, as milliseconds since 1970 or like
+        /// 2026-01-31T12:00:00Z. An offset outside the log is clamped to its start or end.
         #[arg(long, value_name = "WHERE", value_parser = parse_position)]
         to: Position,
-        /// Show what would be committed, but commit nothing.
+        /// Show the new offsets without committing them.
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Delete groups without members, and their offsets.
+    /// Delete groups that have no active members, with their committed offsets.
     Delete {
-        /// Which groups.
+        /// The groups to delete.
         #[arg(required = true, value_name = "GROUP")]
         groups: Vec<String>,
         /// Succeed if a group does not exist.

@@ -24,37 +24,37 @@ use super::table::{self, Table, print_line};
 use super::timestamp::format_timestamp;
 pub use hanging::{OpenTransaction, open_transactions};
 
-/// Look at transactions, find those that hang, abort them.
+/// List, describe and abort transactions, and find hanging ones.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// List transactional ids.
     List {
-        /// Only those in these states, as in `Ongoing,PrepareCommit`.
+        /// Only transactions in these states, such as `Ongoing,PrepareCommit`.
         #[arg(long, value_name = "STATE", value_delimiter = ',')]
         state: Vec<String>,
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Show a transactional id's producer, and its last transaction.
+    /// Show the producer and the latest transaction of a transactional id.
     Describe {
-        /// Which transactional id.
+        /// The transactional id.
         id: String,
         #[command(flatten)]
         client: ClientOptions,
     },
     /// Abort the open transaction of a transactional id, and fence its producer.
     Abort {
-        /// Which transactional id.
+        /// The transactional id.
         id: String,
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Find transactions that are open in a partition while no coordinator will ever end them.
+    /// Find hanging transactions: those that are open in a partition but unknown to their coordinator.
     FindHanging {
-        /// In which topics [default: all].
+        /// The topics to search [default: all].
         #[arg(value_name = "TOPIC")]
         topics: Vec<String>,
-        /// Abort those that are found.
+        /// Abort the hanging transactions.
         #[arg(long)]
         abort: bool,
         #[command(flatten)]
