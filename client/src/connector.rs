@@ -53,7 +53,7 @@ pub enum LinkError {
     #[error("TLS fails: {0}")]
     Tls(String),
     /// The other end has answered a handshake as a listener without TLS does.
-    #[error("it has ended the connection instead of a TLS handshake: is its listener one without TLS?")]
+    #[error("the peer closed the connection during the TLS handshake: is its listener one without TLS?")]
     NoTls,
     /// The other end has answered a request with an alert of TLS.
     #[error("it speaks TLS: set security.protocol to SSL or SASL_SSL")]
@@ -105,7 +105,7 @@ async fn shake_hands(
     stream: TcpStream,
 ) -> Result<TlsStream, LinkError> {
     let name = ServerName::try_from(address.host.clone());
-    let name = name.map_err(|_| LinkError::Tls(format!("no certificate can name the host {:?}", address.host)))?;
+    let name = name.map_err(|_| LinkError::Tls(format!("{:?} is not a valid TLS server name", address.host)))?;
     let stream = BufReader::with_capacity(READ_BYTES, stream);
     let connector = TlsConnector::from(tls.read());
     let shaken = connector.connect_with(name, stream, |tls| tls.set_buffer_limit(Some(UNSENT_BYTES_MAX))).await;
@@ -123,7 +123,10 @@ async fn connect(address: &Address) -> io::Result<TcpStream> {
         match timeout(ADDRESS_TIMEOUT, TcpStream::connect(candidate)).await {
             Ok(Ok(stream)) => return stream.set_nodelay(true).map(|()| stream),
             Ok(Err(error)) => last = error,
-            Err(_) => last = io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {ADDRESS_TIMEOUT:?}")),
+            Err(_) => {
+                last =
+                    io::Error::new(io::ErrorKind::TimedOut, format!("connection timed out after {ADDRESS_TIMEOUT:?}"))
+            }
         }
     }
     Err(last)

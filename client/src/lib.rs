@@ -79,7 +79,7 @@ pub enum SessionError {
     #[error(transparent)]
     Call(#[from] CallError),
     /// The answer cannot be read.
-    #[error("the broker's answer makes no sense: {0}")]
+    #[error("cannot decode the broker's response: {0}")]
     Answer(#[from] DecodeError),
 }
 

@@ -80,7 +80,7 @@ impl Acceptor {
                     debug!(self.log, "connection lost"; "reason" => %error)
                 }
                 Err(error) => {
-                    self.refuse("no connection can be accepted", &error);
+                    self.refuse("cannot accept connections", &error);
                     tokio::time::sleep(BACK_OFF).await;
                 }
             }

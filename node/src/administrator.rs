@@ -35,7 +35,7 @@ pub fn prepare(config: &mut BrokerConfig, directory: &Path, authority: Option<&s
         let has_no_keystore = config.tls.get(&listener.name).is_some_and(|tls| tls.keystore.is_none());
         let trust = authority.filter(|_| has_no_keystore).map(trust).unwrap_or_default();
         write(directory, &(text(listener, mechanism, &nonces.draw().into()) + &trust))?;
-        info!(log, "the first administrator of a new cluster logs in with --config {}", path.display());
+        info!(log, "created the initial admin user; authenticate with --config {}", path.display());
     }
     // Once the cluster is founded, its operator may change the file or take it away.
     if let Some(Login { user, secret, .. }) = read(&path) {
@@ -59,7 +59,7 @@ fn text(listener: &Listener, mechanism: Mechanism, password: &Secret) -> String 
     let address = Address { host: listener.advertised_host.clone(), port: listener.advertised_port };
     let module = if mechanism == Mechanism::Plain { "plain.PlainLoginModule" } else { "scram.ScramLoginModule" };
     format!(
-        "# The cluster's first administrator, whom no rule binds. For `highwater ... --config FILE` and for Kafka's tools.\n\
+        "# The initial admin user, a super user. For `highwater ... --config FILE` and for Kafka's tools.\n\
          bootstrap.servers={address}\n\
          security.protocol={}\n\
          sasl.mechanism={mechanism}\n\

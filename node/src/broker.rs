@@ -280,11 +280,11 @@ impl Broker {
             biased;
             stopped = self.stop(setup.data_shards) => stopped,
             () = tokio::time::sleep(STOP_MAX) => {
-                error!(setup.log, "gave up stopping after {} s", STOP_MAX.as_secs());
+                error!(setup.log, "shutdown timed out after {} s", STOP_MAX.as_secs());
                 return Exit::Failed;
             }
             () = another(signals) => {
-                error!(setup.log, "stopped at once by a second signal");
+                error!(setup.log, "second signal received: exiting immediately");
                 return Exit::Failed;
             }
         };

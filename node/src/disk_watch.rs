@@ -58,8 +58,8 @@ impl DiskWatch {
     fn serve_or_not(&self, is_served: bool) {
         let was_served = !self.is_deaf.replace(!is_served);
         match (was_served, is_served) {
-            (true, false) => warn!(self.log, "the disk does not answer: clients are sent away until it does"),
-            (false, true) => info!(self.log, "the disk answers again: clients are served"),
+            (true, false) => warn!(self.log, "the disk does not answer: disconnecting clients until it recovers"),
+            (false, true) => info!(self.log, "the disk responds again: accepting clients"),
             (true, true) | (false, false) => {}
         }
         if !is_served {

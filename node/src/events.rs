@@ -14,35 +14,36 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
     match event {
         Event::Access(event) => log_access(log, event, repeats),
         Event::Ready => debug!(log, "shard ready"),
-        Event::Left => debug!(log, "other brokers have taken over"),
-        Event::ClusterFounded { cluster_id } => info!(log, "founded a new cluster"; "cluster" => cluster_id),
+        Event::Left => debug!(log, "leadership handed over to other brokers"),
+        Event::ClusterFounded { cluster_id } => info!(log, "bootstrapped a new cluster"; "cluster" => cluster_id),
         Event::KeysErased { offset } => info!(log, "retired keys are erased on this node"; "offset" => offset.0),
         Event::Roster(roster) => {
             let nodes: Vec<i32> = roster.nodes.iter().map(|key| key.node_id).collect();
             info!(log, "these nodes have keys of the cluster"; "nodes" => ?nodes);
         }
         Event::StrangerRefused { node, cluster_id } => {
-            warn!(log, "messages of a stranger refused"; "node" => node.0, "its_cluster" => cluster_id);
+            warn!(log, "rejected messages from a node of another cluster"; "node" => node.0, "its_cluster" => cluster_id);
         }
         Event::DiskHangs { has_others: true } => {
-            error!(log, "the disk does not answer: other brokers take over what they have copies of");
+            error!(log, "the disk does not answer: leadership fails over to the replicas on other brokers");
         }
         Event::DiskHangs { has_others: false } => {
             error!(
                 log,
-                "the disk does not answer, and there is no other broker: nothing is acknowledged until it does"
+                "the disk does not answer, and there is no other broker: no write is acknowledged until it \
+                 recovers"
             );
         }
-        Event::DiskAnswers => info!(log, "the disk answers again"),
+        Event::DiskAnswers => info!(log, "the disk responds again"),
         Event::PeerUnreachable { address, reason } => {
-            info!(log, "broker cannot be reached"; "address" => address, "reason" => reason);
+            info!(log, "broker is unreachable"; "address" => address, "reason" => reason);
         }
         Event::LogRecovered { partition, topic, bytes_read, bytes_truncated, log_end_offset } => {
             let fields = slog::o!("topic" => topic.clone(), "partition" => partition.index.0, "bytes_read" => *bytes_read,
                 "log_end_offset" => log_end_offset.0);
             match bytes_truncated {
                 0 => debug!(log, "log recovered"; fields),
-                _ => info!(log, "log recovered, torn tail cut off"; "bytes_truncated" => *bytes_truncated, fields),
+                _ => info!(log, "log recovered, torn tail truncated"; "bytes_truncated" => *bytes_truncated, fields),
             }
         }
         Event::BecameLeader { partition, topic, leader_epoch } => {
@@ -60,39 +61,40 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
             info!(log, "ISR changed"; "topic" => topic, "partition" => partition.index.0, "isr" => ?isr);
         }
         Event::ReplicaLost { partition, topic, has_others: true } => {
-            warn!(log, "log is missing that held records: the partition is copied anew from its other replicas";
+            warn!(log, "a log that held records is missing: replicating the partition again from its other replicas";
                 "topic" => topic, "partition" => partition.index.0);
         }
         Event::ReplicaLost { partition, topic, has_others: false } => {
-            error!(log, "log is missing that held records, and no other broker has a copy: the partition has no leader. \
-                Stop the broker and put its directory back from a copy if there is one; then, or to go on without the \
-                records, let an unclean election choose this broker (kafka-leader-election --election-type unclean)";
+            error!(log, "a log that held records is missing, and there is no other replica: the partition has \
+                 no leader. If you have a backup, stop the broker and restore the partition's \
+                 directory. Then, or to continue without the records, elect this broker with an \
+                 unclean election (kafka-leader-election --election-type unclean)";
                 "topic" => topic, "partition" => partition.index.0);
         }
         Event::DirectoryDoubted => {
             warn!(
                 log,
-                "nobody can tell whether the data directory has all that it had: \
-                its replicas are compared with others before they count"
+                "the data directory may have lost writes: its replicas are not trusted until they are compared \
+                 with the others"
             );
         }
         Event::MembershipLost => {
-            warn!(log, "metadata log is missing: this node joins its cluster anew");
+            warn!(log, "metadata log is missing: this node rejoins its cluster");
         }
         Event::TransactionTimedOut { id, producer, timeout_ms } => {
-            warn!(log, "transaction is aborted: its time is over"; "transactional_id" => id,
+            warn!(log, "transaction timed out and is aborted"; "transactional_id" => id,
                 "producer_id" => producer.0, "timeout_ms" => timeout_ms);
         }
         Event::TransactionHangs { partition, topic, producer, first_offset } => {
-            warn!(log, "transaction holds readers back: see `highwater transaction find-hanging`"; "topic" => topic,
+            warn!(log, "an open transaction blocks read_committed consumers: see `highwater transaction find-hanging`"; "topic" => topic,
                 "partition" => partition.index.0, "producer_id" => producer.0, "offset" => first_offset.0);
         }
         Event::ReplicaTruncated { partition, topic, from, to } => {
-            info!(log, "log cut back to where it agrees with the leader's"; "topic" => topic,
+            info!(log, "log truncated to match the leader's"; "topic" => topic,
                 "partition" => partition.index.0, "from" => from.0, "to" => to.0);
         }
         Event::ReplicaStartedOver { partition, topic, at } => {
-            warn!(log, "replica begins again where the leader's log starts"; "topic" => topic,
+            warn!(log, "log emptied; replication restarts at the leader's log start offset"; "topic" => topic,
                 "partition" => partition.index.0, "offset" => at.0);
         }
         Event::ReplicationFailed { partition, topic, reason } => {
@@ -116,22 +118,22 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
                 "partition" => partition.index.0, "reason" => reason);
         }
         Event::DiskFull { partition, reason } => {
-            error!(log, "produces are refused until there is room: {}", reason; "partition" => %partition);
+            error!(log, "disk is full; produce requests are rejected until space is freed: {}", reason; "partition" => %partition);
         }
-        Event::DiskHasRoom => info!(log, "disk has room again"),
+        Event::DiskHasRoom => info!(log, "disk has free space again"),
         Event::SlowRequest { api, client_id, took, parts } => {
             let Some(left_out) = repeats.count(Instant::now(), format!("slow {}", api.name())) else { return };
             let parts = parts.map_or_else(String::new, |parts| format!(": {parts}"));
-            warn!(log, "a {} took {:.1?}{}", api.name(), took, parts;
+            warn!(log, "a {} request took {:.1?}{}", api.name(), took, parts;
                 "client_id" => client_id.escape_debug().to_string(), "left_out" => left_out);
         }
-        Event::WritesAhead => debug!(log, "small batches are written ahead from now on"),
-        Event::Restored { bytes } => info!(log, "records restored from what was written ahead"; "bytes" => *bytes),
+        Event::WritesAhead => debug!(log, "WAL enabled for small batches"),
+        Event::Restored { bytes } => info!(log, "records restored from the WAL"; "bytes" => *bytes),
         Event::OldDirectoryRemoved { path } => {
-            info!(log, "directory removed: its partition has left this broker, or was deleted"; "path" => path);
+            info!(log, "directory removed: its partition was reassigned or deleted"; "path" => path);
         }
         Event::StrayDirectory { path } => {
-            warn!(log, "directory belongs to no known partition and is left alone"; "path" => path);
+            warn!(log, "ignoring a directory that belongs to no known partition"; "path" => path);
         }
         Event::CoordinatorLoaded { partition, log_end_offset, skipped } => {
             let fields = slog::o!("partition" => partition.index.0, "log_end_offset" => log_end_offset.0);
@@ -157,16 +159,16 @@ fn log_access(log: &Logger, event: &AccessEvent, repeats: &Repeats) {
     let quoted = |text: &dyn ToString| text.to_string().escape_debug().to_string();
     match event {
         AccessEvent::LoggedIn { principal, peer, mechanism } => {
-            debug!(log, "logged in"; "principal" => quoted(principal), "peer" => %peer, "mechanism" => %mechanism);
+            debug!(log, "authenticated"; "principal" => quoted(principal), "peer" => %peer, "mechanism" => %mechanism);
         }
         AccessEvent::KeptOut { listener, peer, reason } => {
             let Some(left_out) = left_out() else { return };
             let reason = reason.to_string().replace(char::is_control, " ");
-            warn!(log, "kept out"; "listener" => listener, "peer" => %peer, "reason" => reason, "left_out" => left_out);
+            warn!(log, "authentication failed"; "listener" => listener, "peer" => %peer, "reason" => reason, "left_out" => left_out);
         }
         AccessEvent::Refused { principal, peer, api, operation, resource_type, resource } => {
             let Some(left_out) = left_out() else { return };
-            info!(log, "not allowed"; "principal" => quoted(principal), "peer" => %peer, "api" => %api,
+            info!(log, "access denied"; "principal" => quoted(principal), "peer" => %peer, "api" => %api,
                 "operation" => %operation, "resource" => format!("{resource_type} {resource:?}"), "left_out" => left_out);
         }
     }
@@ -175,20 +177,20 @@ fn log_access(log: &Logger, event: &AccessEvent, repeats: &Repeats) {
 fn log_group(log: &Logger, event: &GroupEvent) {
     match event {
         GroupEvent::Rebalancing { group, generation, reason } => {
-            info!(log, "group rebalances"; "group" => &**group, "generation" => *generation, "reason" => &**reason);
+            info!(log, "group is rebalancing"; "group" => &**group, "generation" => *generation, "reason" => &**reason);
         }
         GroupEvent::Changed { group, standing } => {
-            debug!(log, "group has changed"; "group" => &**group, "protocol" => standing.protocol,
+            debug!(log, "group state changed"; "group" => &**group, "protocol" => standing.protocol,
                 "state" => standing.state, "generation" => standing.generation, "members" => standing.members);
         }
         GroupEvent::Committed { group, topic, partition, offset } => {
-            trace!(log, "group has got further"; "group" => &**group, "topic" => &**topic, "partition" => *partition,
+            trace!(log, "group committed an offset"; "group" => &**group, "topic" => &**topic, "partition" => *partition,
                 "offset" => *offset);
         }
         GroupEvent::MemberRemoved { group, member, reason } => {
-            info!(log, "member is gone"; "group" => &**group, "member" => &**member, "reason" => &**reason);
+            info!(log, "group member removed"; "group" => &**group, "member" => &**member, "reason" => &**reason);
         }
-        GroupEvent::Removed { group } => info!(log, "group is removed"; "group" => &**group),
+        GroupEvent::Removed { group } => info!(log, "group removed"; "group" => &**group),
     }
 }
 
@@ -198,12 +200,12 @@ fn log_controller(log: &Logger, event: &ControllerEvent) {
             info!(log, "broker registered"; "broker" => broker.0, "broker_epoch" => *broker_epoch);
         }
         ControllerEvent::BrokerUnfenced { broker } => {
-            info!(log, "broker unfenced: it may lead and be in sync"; "broker" => broker.0);
+            info!(log, "broker unfenced: eligible as leader and ISR member"; "broker" => broker.0);
         }
         ControllerEvent::BrokerFenced { broker } => {
-            warn!(log, "broker fenced: it has fallen silent"; "broker" => broker.0)
+            warn!(log, "broker fenced: its heartbeats stopped"; "broker" => broker.0)
         }
-        ControllerEvent::BrokerUnregistered { broker } => info!(log, "broker forgotten"; "broker" => broker.0),
+        ControllerEvent::BrokerUnregistered { broker } => info!(log, "broker unregistered"; "broker" => broker.0),
         ControllerEvent::UncleanLeaderElected { partition, topic, leader, leader_epoch } => {
             warn!(log, "unclean election: acknowledged records may be lost"; "topic" => topic,
                 "partition" => partition.index.0, "leader" => leader.0, "leader_epoch" => leader_epoch.0);
@@ -218,13 +220,13 @@ fn log_controller(log: &Logger, event: &ControllerEvent) {
             info!(log, "data keys wrapped anew"; "master_key" => %master_key, "offset" => offset.0);
         }
         ControllerEvent::RegistrationRefused { broker, reason } => {
-            warn!(log, "registration refused"; "broker" => broker.0, "reason" => reason.description());
+            warn!(log, "broker registration rejected"; "broker" => broker.0, "reason" => reason.description());
         }
         ControllerEvent::StaleBrokerRefused { broker, broker_epoch } => {
-            warn!(log, "heartbeat of an older start refused"; "broker" => broker.0, "broker_epoch" => *broker_epoch);
+            warn!(log, "rejected a heartbeat with a stale broker epoch"; "broker" => broker.0, "broker_epoch" => *broker_epoch);
         }
         ControllerEvent::JoinRefused { node, reason } => {
-            warn!(log, "node refused"; "node" => node.0, "reason" => reason);
+            warn!(log, "rejected a node's request to join"; "node" => node.0, "reason" => reason);
         }
     }
 }
@@ -242,16 +244,16 @@ fn log_quorum(log: &Logger, event: &QuorumEvent) {
                 Role::Learner => info!(log, "follows the metadata quorum"; "is_voter" => false, fields),
             }
         }
-        QuorumEvent::MemberAdded(member) => info!(log, "member of the metadata quorum"; named(member)),
+        QuorumEvent::MemberAdded(member) => info!(log, "member added to the metadata quorum"; named(member)),
         QuorumEvent::VoteChanged { member, is_voter } => {
-            info!(log, "vote in the metadata quorum has changed"; "is_voter" => *is_voter, named(member));
+            info!(log, "voter status in the metadata quorum changed"; "is_voter" => *is_voter, named(member));
         }
-        QuorumEvent::MemberRemoved(member) => info!(log, "member has left the metadata quorum"; named(member)),
+        QuorumEvent::MemberRemoved(member) => info!(log, "member removed from the metadata quorum"; named(member)),
         QuorumEvent::SnapshotInstalled { index } => {
-            info!(log, "took over a snapshot of the metadata"; "offset" => *index);
+            info!(log, "installed a metadata snapshot"; "offset" => *index);
         }
         QuorumEvent::MessageRefused { from, reason } => {
-            warn!(log, "message of a member of the metadata quorum refused"; "raft_id" => from.0, "reason" => %reason);
+            warn!(log, "rejected a message from a member of the metadata quorum"; "raft_id" => from.0, "reason" => %reason);
         }
     }
 }

@@ -21,29 +21,31 @@ const KEY: &str = "unsafe.allow.unauthenticated.nodes";
 pub enum Unsafe {
     /// It would found a cluster that is open to all.
     #[error(
-        "whoever reaches {0} would be taken for a node of the new cluster. Start it with --secure, or with --secure-nodes to leave \
-         clients as they are; on a network that is trusted, set {KEY}=true"
+        "the inter-node listener {0} is unauthenticated: any host that reaches it could act as a node of the new \
+         cluster. Start with --secure, or with --secure-nodes to leave client listeners unchanged; on a trusted \
+         network, set {KEY}=true"
     )]
     NewCluster(String),
     /// It has lost its flags.
     #[error(
-        "the data directory is that of a node with a key of its cluster, and would be served without it: start it with --secure, \
+        "the data directory has a node key, but the inter-node listener has no TLS: start with --secure, \
          --secure-nodes or --join as before"
     )]
     KeyUnused,
     /// It would make a key that nobody knows.
     #[error(
-        "a new node needs a token to get into a cluster with certificates of its own: start it with --join and what `highwater \
-         cluster invite` prints"
+        "a new node needs a token to join a cluster with cluster-managed certificates: run `highwater cluster \
+         invite` and pass its token to --join"
     )]
     NoToken,
     /// The token would replace the key of another node.
     #[error(
-        "the token of --join is for node {0} of cluster {1}, and the configuration or the data directory is another's"
+        "the --join token is for node {0} of cluster {1}, but the configuration or the data directory belongs to \
+         another node"
     )]
     OtherNode(i32, String),
     /// The token has nothing to be used for.
-    #[error("--join is for nodes with the cluster's own certificates, and the listener between nodes has a keystore")]
+    #[error("--join requires cluster-managed certificates, but the inter-node listener has a keystore")]
     TokenUnused,
 }
 
@@ -58,7 +60,7 @@ pub fn narrow(config: &mut BrokerConfig, log: &Logger) {
         listener.host.clone_from(&listener.advertised_host);
         info!(
             log,
-            "listener {} listens on {} only, as it is advertised: it asks nobody who they are",
+            "listener {} is unauthenticated, so it binds only to its advertised address {}",
             listener.name,
             listener.host
         );
@@ -83,15 +85,17 @@ pub fn check(config: &BrokerConfig, directory: &DataDir, bound: &[Bound], log: &
         (SecurityProtocol::Plaintext, false) if founds => return Err(Unsafe::NewCluster(address.to_string())),
         (SecurityProtocol::Ssl, true) => warn!(
             log,
-            "whoever reaches {} without TLS is still taken for a node. Once all nodes have TLS, restart each without {}",
+            "the inter-node listener {} still accepts unauthenticated connections without TLS. Once all nodes \
+             have TLS, restart each without {}",
             address,
             KEY
         ),
         (SecurityProtocol::Plaintext, _) => warn!(
             log,
-            "whoever reaches {} is taken for a node of this cluster. To end that, restart one node after the other: the first with \
-             `--secure-nodes --set {KEY}=true`, each other with `--join TOKEN --set {KEY}=true` and a token of `highwater cluster \
-             invite --node ID`; then each once more without that key",
+            "the inter-node listener {} is unauthenticated: any host that reaches it can act as a node of this \
+             cluster. To secure it, do a rolling restart: the first node with `--secure-nodes --set {KEY}=true`, \
+             every other node with `--join TOKEN --set {KEY}=true` and a token from `highwater cluster invite \
+             --node ID`. Then restart each node again without that key",
             address
         ),
     }

@@ -29,10 +29,10 @@ pub struct ConnectionPermit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     /// The broker has as many as it may have.
-    #[error("max.connections={0} are open")]
+    #[error("the limit max.connections={0} is reached")]
     TooMany(u32),
     /// The address has as many as it may have.
-    #[error("max.connections.per.ip={0} are open from this address")]
+    #[error("the limit max.connections.per.ip={0} is reached for this address")]
     TooManyFromAddress(u32),
 }
 

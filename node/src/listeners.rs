@@ -77,12 +77,13 @@ pub fn advertised_problem(listener: &Listener) -> Option<String> {
     let (host, port) = (&listener.advertised_host, listener.advertised_port);
     let addresses: Vec<SocketAddr> = match (host.as_str(), port).to_socket_addrs() {
         Ok(addresses) => addresses.collect(),
-        Err(error) => return Some(format!("clients are told {host}:{port}, which cannot be resolved: {error}")),
+        Err(error) => return Some(format!("the advertised address {host}:{port} cannot be resolved: {error}")),
     };
     let is_local = |listen: &str| listen == "localhost" || listen.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
     if addresses.iter().all(|address| address.ip().is_loopback()) && !is_local(&listener.host) {
         return Some(format!(
-            "clients are told {host}:{port}, which only clients on this machine can reach; set advertised.listeners"
+            "the advertised address {host}:{port} works only for clients on this machine; set \
+             advertised.listeners"
         ));
     }
     None
@@ -232,7 +233,7 @@ mod tests {
     fn an_address_that_no_client_can_reach_is_warned_about() {
         let mut told = listeners("0.0.0.0", 9092).remove(0);
         told.advertised_host = "127.0.0.1".to_owned();
-        assert!(advertised_problem(&told).unwrap().contains("only clients on this machine"));
+        assert!(advertised_problem(&told).unwrap().contains("only for clients on this machine"));
         told.advertised_host = "no such host".to_owned();
         assert!(advertised_problem(&told).unwrap().contains("cannot be resolved"));
         assert_eq!(advertised_problem(&listeners("127.0.0.1", 9092)[0]), None);

@@ -27,15 +27,15 @@ pub fn load(source: &KeySource) -> Result<MasterKeys, String> {
             let text = text::read(Path::new(path), BYTES_MAX).map_err(|error| match error {
                 TextError::Io(error) => format!("cannot read master keys from {path}: {error}"),
                 TextError::OtherEncoding { .. } | TextError::BrokenUtf16 => {
-                    format!("{path} is no text in UTF-8 or UTF-16; `base64` makes a key of 32 raw bytes")
+                    format!("{path} is not UTF-8 or UTF-16 text; encode a key of 32 raw bytes with `base64`")
                 }
             })?;
             MasterKeys::parse(&text).map_err(|reason| format!("{path} {reason}"))
         }
         KeySource::Command(command) => {
             let printed = output_of(command.expose(), COMMAND_TIME_MAX)
-                .map_err(|reason| format!("the command that prints the master keys {reason}"))?;
-            MasterKeys::parse(&printed).map_err(|reason| format!("what the command for master keys prints {reason}"))
+                .map_err(|reason| format!("the master key command {reason}"))?;
+            MasterKeys::parse(&printed).map_err(|reason| format!("the output of the master key command {reason}"))
         }
     }
 }
@@ -53,14 +53,14 @@ fn output_of(command: &str, time_max: Duration) -> Result<String, String> {
         ended.send(read.and_then(|_| shell.wait()).map(|status| (status, printed)))
     });
     match end.recv_timeout(time_max) {
-        Ok(Ok((_, printed))) if printed.len() as u64 > BYTES_MAX => Err(format!("prints more than {BYTES_MAX} bytes")),
+        Ok(Ok((_, printed))) if printed.len() as u64 > BYTES_MAX => Err(format!("printed more than {BYTES_MAX} bytes")),
         Ok(Ok((status, printed))) if status.success() => Ok(String::from_utf8_lossy(&printed).into_owned()),
-        Ok(Ok((status, _))) => Err(format!("has failed ({status})")),
-        Ok(Err(error)) => Err(format!("cannot be read: {error}")),
+        Ok(Ok((status, _))) => Err(format!("failed ({status})")),
+        Ok(Err(error)) => Err(format!("has unreadable output: {error}")),
         Err(_) => {
             // It may have ended this very moment.
             let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
-            Err(format!("has not ended within {time_max:?}"))
+            Err(format!("timed out after {time_max:?}"))
         }
     }
 }
@@ -91,6 +91,6 @@ mod tests {
             let error = load(&KeySource::Command(command.into())).unwrap_err();
             assert!(error.contains(reason) && !error.contains("hunter2"), "{error}");
         }
-        assert_eq!(output_of("exec sleep 600", Duration::from_millis(1)), Err("has not ended within 1ms".to_owned()));
+        assert_eq!(output_of("exec sleep 600", Duration::from_millis(1)), Err("timed out after 1ms".to_owned()));
     }
 }

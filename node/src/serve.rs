@@ -43,7 +43,7 @@ pub fn run(args: &ServeArgs) -> Exit {
     let (log, _flushed_when_dropped) = logging::logger(config.log_format, config.log_level);
     let without_effect: Vec<_> = config.without_effect().collect();
     if !without_effect.is_empty() {
-        info!(log, "these configuration keys are Kafka's and have no effect here: {}", without_effect.join(", "));
+        info!(log, "these Kafka configuration keys are accepted but have no effect: {}", without_effect.join(", "));
     }
     match prepare(config, args, &log) {
         Ok((setup, _locked)) => start(setup),
@@ -146,8 +146,10 @@ fn raise_descriptor_limit(log: &Logger) {
         return;
     }
     match setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }) {
-        Ok(()) => debug!(log, "descriptor limit raised"; "limit" => limit.maximum),
-        Err(error) => warn!(log, "the descriptor limit stays low"; "limit" => limit.current, "reason" => %error),
+        Ok(()) => debug!(log, "file descriptor limit raised"; "limit" => limit.maximum),
+        Err(error) => {
+            warn!(log, "cannot raise the file descriptor limit"; "limit" => limit.current, "reason" => %error)
+        }
     }
 }
 

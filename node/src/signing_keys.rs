@@ -43,7 +43,7 @@ fn run(listener: &str, bearer: &BearerConfig, shards: &[InboxSender], log: &Logg
         let state = format!("{keys:?}");
         match &keys {
             _ if state == told => {}
-            Ok(keys) => info!(log, "read the keys that sign bearer tokens"; "keys" => ?keys),
+            Ok(keys) => info!(log, "loaded the signing keys for bearer tokens"; "keys" => ?keys),
             Err(error) => warn!(log, "cannot read sasl.oauthbearer.jwks.endpoint.url"; "reason" => %error),
         }
         told = state;

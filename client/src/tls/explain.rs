@@ -16,9 +16,9 @@ pub fn error_in(error: &io::Error) -> Option<&Error> {
 pub fn explain(error: &Error) -> String {
     match error {
         Error::InvalidCertificate(error) => explain_certificate(error),
-        Error::NoCertificatesPresented => "it has shown no certificate".to_owned(),
+        Error::NoCertificatesPresented => "the peer presented no certificate".to_owned(),
         Error::InvalidMessage(InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion) => {
-            "it does not speak TLS: its security.protocol may be PLAINTEXT or SASL_PLAINTEXT".to_owned()
+            "the peer does not speak TLS: its security.protocol may be PLAINTEXT or SASL_PLAINTEXT".to_owned()
         }
         Error::PeerIncompatible(
             PeerIncompatible::Tls12NotOffered
@@ -27,13 +27,13 @@ pub fn explain(error: &Error) -> String {
             | PeerIncompatible::SignatureAlgorithmsExtensionRequired,
         )
         | Error::AlertReceived(AlertDescription::ProtocolVersion) => {
-            "it has no version of TLS that is enabled here (ssl.enabled.protocols; none below TLSv1.2)".to_owned()
+            "no TLS version in common with the peer (ssl.enabled.protocols; none below TLSv1.2 is supported)".to_owned()
         }
         Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {
-            "it has no cipher suite that is enabled here (ssl.cipher.suites)".to_owned()
+            "no cipher suite in common with the peer (ssl.cipher.suites)".to_owned()
         }
         Error::AlertReceived(AlertDescription::CertificateRequired) => {
-            "it asks for a certificate, and was shown none (ssl.keystore.location)".to_owned()
+            "the peer requires a client certificate, and none is configured (ssl.keystore.location)".to_owned()
         }
         Error::AlertReceived(
             alert @ (AlertDescription::BadCertificate
@@ -41,8 +41,8 @@ pub fn explain(error: &Error) -> String {
             | AlertDescription::CertificateUnknown
             | AlertDescription::UnknownCA
             | AlertDescription::UnsupportedCertificate),
-        ) => format!("it does not trust the certificate that it was shown ({alert:?})"),
-        Error::AlertReceived(alert) => format!("it has ended the handshake ({alert:?})"),
+        ) => format!("the peer does not trust the certificate presented to it ({alert:?})"),
+        Error::AlertReceived(alert) => format!("the peer aborted the handshake ({alert:?})"),
         other => other.to_string(),
     }
 }
@@ -51,27 +51,29 @@ pub(super) fn explain_certificate(error: &CertificateError) -> String {
     let shown = |time: &UnixTime| date(i64::try_from(time.as_secs()).unwrap_or(i64::MAX));
     match error {
         CertificateError::UnknownIssuer => {
-            "its certificate is signed by nobody who is trusted here (ssl.truststore.location)".to_owned()
+            "the peer's certificate is not signed by a trusted CA (ssl.truststore.location)".to_owned()
         }
-        CertificateError::BadSignature => "its certificate has a signature that is not its issuer's".to_owned(),
-        CertificateError::Expired => "its certificate has expired".to_owned(),
+        CertificateError::BadSignature => "the peer's certificate has an invalid signature".to_owned(),
+        CertificateError::Expired => "the peer's certificate has expired".to_owned(),
         CertificateError::ExpiredContext { not_after, .. } => {
-            format!("its certificate has expired on {}", shown(not_after))
+            format!("the peer's certificate expired on {}", shown(not_after))
         }
-        CertificateError::NotValidYet => "its certificate is not valid yet".to_owned(),
+        CertificateError::NotValidYet => "the peer's certificate is not valid yet".to_owned(),
         CertificateError::NotValidYetContext { not_before, .. } => {
-            format!("its certificate is not valid before {}: are both clocks right?", shown(not_before))
+            format!("the peer's certificate is not valid before {}: check both clocks", shown(not_before))
         }
         CertificateError::NotValidForNameContext { expected, presented } => format!(
-            "its certificate is not for {}, but has the alternative names [{}]",
+            "the peer's certificate is not valid for {}; its subject alternative names are [{}]",
             expected.to_str(),
             presented.join(", ")
         ),
         CertificateError::Other(other) => match other.to_string().as_str() {
-            "UnsupportedCertVersion" => "its certificate is not X.509 of version 3".to_owned(),
-            "CaUsedAsEndEntity" => "its certificate is an authority's, and not in the truststore".to_owned(),
+            "UnsupportedCertVersion" => "the peer's certificate is not X.509 version 3".to_owned(),
+            "CaUsedAsEndEntity" => {
+                "the peer's certificate is a CA certificate that is not in the truststore".to_owned()
+            }
             reason => reason.to_owned(),
         },
-        other => format!("its certificate is refused: {other}"),
+        other => format!("the peer's certificate was rejected: {other}"),
     }
 }

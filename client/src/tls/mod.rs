@@ -40,13 +40,13 @@ pub enum TlsError {
         error: StoreError,
     },
     /// Certificates of clients are asked for, and nobody has said whose.
-    #[error("nothing says whose certificates are trusted: set ssl.truststore.location")]
+    #[error("no truststore is configured to verify client certificates: set ssl.truststore.location")]
     NoTruststore,
     /// Nobody has said whom to trust, and the operating system does not either.
-    #[error("this machine has no certificates of authorities: set ssl.truststore.location")]
+    #[error("no system CA certificates were found: set ssl.truststore.location")]
     NoSystemTrust,
     /// No cipher suite is left.
-    #[error("ssl.cipher.suites names no suite that Highwater has for ssl.enabled.protocols; there are {0}")]
+    #[error("ssl.cipher.suites names no suite that is supported with ssl.enabled.protocols; supported suites: {0}")]
     NoSuite(String),
 }
 

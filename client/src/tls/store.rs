@@ -29,18 +29,18 @@ pub enum StoreError {
     Io(#[from] io::Error),
     /// It is in Java's old format.
     #[error(
-        "is in Java's old format JKS; convert it: keytool -importkeystore -srckeystore {0} -destkeystore {0}.p12 \
-         -deststoretype PKCS12"
+        "is in the unsupported JKS format; convert it: keytool -importkeystore -srckeystore {0} -destkeystore \
+         {0}.p12 -deststoretype PKCS12"
     )]
     Jks(String),
     /// It is in no format that is known.
     #[error("is neither PEM nor PKCS12")]
     Unknown,
     /// A block of PEM does not end, or is no base64.
-    #[error("has a block of PEM that is cut off or damaged")]
+    #[error("has a truncated or corrupt PEM block")]
     BrokenPem,
     /// The check of a PKCS#12 file fails.
-    #[error("does not open with the password that is set for it (ssl.keystore.password, ssl.truststore.password)")]
+    #[error("cannot be opened with the configured password (ssl.keystore.password, ssl.truststore.password)")]
     WrongStorePassword,
     /// It begins as PKCS#12 and does not go on so.
     #[error("cannot be read as PKCS12: {0}")]
@@ -49,26 +49,25 @@ pub enum StoreError {
     #[error("has an encrypted key: set ssl.key.password")]
     NoKeyPassword,
     /// The key does not decrypt.
-    #[error("has a key that does not open with ssl.key.password")]
+    #[error("has a key that cannot be decrypted with ssl.key.password")]
     WrongKeyPassword,
     /// The key is encrypted by a scheme from before PBES2.
     #[error(
-        "has a key that is encrypted in an old way; convert it: openssl pkcs8 -topk8 -v2 aes-256-cbc -in OLD -out NEW"
+        "has a key with an unsupported legacy encryption; convert it: openssl pkcs8 -topk8 -v2 aes-256-cbc -in \
+         OLD -out NEW"
     )]
     OldEncryption,
     /// A keystore has no key.
     #[error("holds no private key")]
     NoKey,
     /// The key is of a kind or size that is not used.
-    #[error(
-        "has a key that cannot be used: there are RSA of 2048 to 4096 bits, ECDSA with P-256 or P-384, and Ed25519"
-    )]
+    #[error("has an unsupported key: use RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519")]
     UnusableKey,
     /// It has no certificate.
     #[error("holds no certificate")]
     NoCertificate,
     /// A certificate is malformed or too old a kind.
-    #[error("has a certificate that cannot be used: it must be X.509 of version 3")]
+    #[error("has an unusable certificate: it must be X.509 version 3")]
     UnusableCertificate,
     /// Key and certificate do not belong together.
     #[error("has no certificate for the private key")]
@@ -145,7 +144,7 @@ fn read_file(path: &str, password: Option<&Secret>, key_password: Option<&Secret
     let mut bytes = Vec::new();
     File::open(path)?.take(STORE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > STORE_BYTES_MAX {
-        return Err(io::Error::other(format!("it has more than {STORE_BYTES_MAX} bytes")).into());
+        return Err(io::Error::other(format!("the file is larger than {STORE_BYTES_MAX} bytes")).into());
     }
     if JAVA_MARKS.iter().any(|mark| bytes.starts_with(mark)) {
         return Err(StoreError::Jks(path.to_owned()));

@@ -136,7 +136,7 @@ pub async fn run(command: Command) -> Result<(), CliError> {
         Command::Delete { filter, prefix } => delete(&filter, pattern_type(prefix)).await,
         Command::Why { principal, operation, resources, host, client } => {
             let [resource] = resources.named()[..] else {
-                return Err(usage("name one resource, such as --topic NAME"));
+                return Err(usage("specify exactly one resource, such as --topic NAME"));
             };
             let request = ExplainAccessRequest {
                 principal,
@@ -162,11 +162,11 @@ async fn create(
     };
     if let Some(idle) = operations.iter().find(|operation| !resources.iter().any(|resource| fits(operation, resource)))
     {
-        return Err(usage(format!("name a resource that {idle} can be done to, such as --topic NAME")));
+        return Err(usage(format!("specify a resource that {idle} applies to, such as --topic NAME")));
     }
     if let Some(idle) = resources.iter().find(|resource| !operations.iter().any(|operation| fits(operation, resource)))
     {
-        return Err(usage(format!("none of the operations can be done to a {}", idle.kind)));
+        return Err(usage(format!("none of the operations applies to a {}", idle.kind)));
     }
     let creations = resources.iter().flat_map(|resource| {
         operations.iter().filter(|operation| fits(operation, resource)).map(|operation| AclCreation {
@@ -177,7 +177,7 @@ async fn create(
         })
     });
     let response = options.session().call(Target::Any, CreateAclsRequest { creations: creations.collect() }).await?;
-    response.results.iter().try_for_each(|result| check("create the rule", result.error_code, &result.error_message))
+    response.results.iter().try_for_each(|result| check("create the ACL", result.error_code, &result.error_message))
 }
 
 async fn list(filter: &Filter) -> Result<(), CliError> {
@@ -193,7 +193,7 @@ async fn list(filter: &Filter) -> Result<(), CliError> {
             permission_type: wanted.permission_type,
         };
         let response = session.call(Target::Any, request).await?;
-        check("list the rules", response.error_code, &response.error_message)?;
+        check("list the ACLs", response.error_code, &response.error_message)?;
         for resource in response.resources {
             rules.extend(resource.acls.into_iter().map(|acl| DeleteAclsMatchingAcl {
                 resource_type: resource.resource_type,
@@ -213,26 +213,24 @@ async fn list(filter: &Filter) -> Result<(), CliError> {
 async fn delete(filter: &Filter, pattern_type: PatternType) -> Result<(), CliError> {
     let name_match = match filter.resources.named()[..] {
         [] if filter.principal.is_none() => {
-            return Err(usage("name a principal or a resource: this would remove every rule"));
+            return Err(usage("specify a principal or a resource: this would delete every ACL"));
         }
         [] if pattern_type == PatternType::Literal => NameMatch::Equal,
         _ => NameMatch::EqualAs(pattern_type),
     };
     let request = DeleteAclsRequest { filters: filter.on_wire(name_match) };
     let results = filter.client.session().call(Target::Any, request).await?.filter_results;
-    results.iter().try_for_each(|result| check("delete the rules", result.error_code, &result.error_message))?;
+    results.iter().try_for_each(|result| check("delete the ACLs", result.error_code, &result.error_message))?;
     let rules: Vec<_> = results.into_iter().flat_map(|result| result.matching_acls).collect();
     if rules.is_empty() {
-        return Err(CliError::NotFound(
-            "no rule has exactly that; `highwater acl list` shows those there are".to_owned(),
-        ));
+        return Err(CliError::NotFound("no ACL matches exactly; see `highwater acl list`".to_owned()));
     }
     show(&filter.client, &rules)
 }
 
 async fn why(options: &ClientOptions, request: ExplainAccessRequest) -> Result<(), CliError> {
     let response = options.session().call(Target::Any, request).await?;
-    check("explain that", response.error_code, &response.error_message)?;
+    check("check the permission", response.error_code, &response.error_message)?;
     let reason = response.reason.unwrap_or_default();
     match options.json {
         true => json::print(&json!({ "allowed": response.is_allowed, "reason": reason }))?,

@@ -108,10 +108,11 @@ fn show(options: &ClientOptions, left: Left) -> Result<(), CliError> {
     }
     let Left { broker, replicas, leaders, stuck } = left;
     let text = match (replicas, stuck) {
-        (0, _) => format!("Broker {broker} holds nothing any more."),
+        (0, _) => format!("Broker {broker} has no replicas left."),
         (_, 0) => format!("Broker {broker}: {replicas} replicas left, {leaders} of them leaders"),
         _ => format!(
-            "Broker {broker}: {replicas} replicas left, {leaders} of them leaders; {stuck} wait for another broker to run"
+            "Broker {broker}: {replicas} replicas left, {leaders} of them leaders; {stuck} cannot be reassigned \
+             until another broker is available"
         ),
     };
     print_line(&text)?;
@@ -124,7 +125,7 @@ async fn forget(options: &ClientOptions, broker: i32) -> Result<(), CliError> {
     match error_of(response.error_code) {
         None => Ok(()),
         Some(code) => {
-            Err(CliError::refused(&format!("forget broker {broker}"), code, response.error_message.as_deref()))
+            Err(CliError::refused(&format!("unregister broker {broker}"), code, response.error_message.as_deref()))
         }
     }
 }

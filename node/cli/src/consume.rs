@@ -195,7 +195,7 @@ impl Consuming<'_> {
             | Completion::Timed(_)
             | Completion::Answered { .. }
             | Completion::Transacted(_) => {
-                unreachable!("nothing else was asked for")
+                unreachable!("no other command was issued")
             }
         }
         Ok(())

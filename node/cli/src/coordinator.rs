@@ -21,7 +21,7 @@ pub async fn find(session: &mut Session, options: &ClientOptions, key_type: i8, 
     })
     .await?;
     let Some(found) = response.coordinators.first() else {
-        return Err(CliError::Failed(format!("the broker says nothing about the coordinator of {key}")));
+        return Err(CliError::Failed(format!("the broker's response omits the coordinator of {key}")));
     };
     let kind = if key_type == FindCoordinatorRequest::GROUPS { "group" } else { "transactional id" };
     match error_of(found.error_code) {

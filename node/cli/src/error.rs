@@ -44,7 +44,7 @@ impl CliError {
     /// A broker's refusal to do `what`, with its own words if it has any.
     pub fn refused(what: &str, code: ErrorCode, message: Option<&str>) -> Self {
         if let ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId = code {
-            let hint = "`highwater topic list` shows those there are";
+            let hint = "see `highwater topic list`";
             return Self::NotFound(format!("cannot {what}: there is no such topic ({}); {hint}", code.name()));
         }
         let why = match message.filter(|message| !message.is_empty()) {
@@ -69,7 +69,7 @@ impl CliError {
         match error {
             ConsumeError::Refused(code) => Self::refused(&format!("read {what}"), *code, None),
             ConsumeError::OutOfRange(_) => Self::NotFound(format!(
-                "cannot read {what}: {error}; `--from earliest` begins with the first record that is there"
+                "cannot read {what}: {error}; use `--from earliest` to start at the first available record"
             )),
             ConsumeError::Damaged { .. } => Self::Damaged(format!("cannot read {what}: {error}")),
             ConsumeError::Unsupported(_) => Self::Failed(format!("cannot read {what}: {error}")),
@@ -90,16 +90,14 @@ impl From<SessionError> for CliError {
         match error {
             SessionError::Call(CallError::NoTarget(code)) => Self::refused("find the partition's leader", code, None),
             SessionError::NoBroker(_) => {
-                let hint = "is a broker running there? (--bootstrap HOST:PORT names another one)";
+                let hint = "is a broker running there? (use --bootstrap HOST:PORT for another address)";
                 Self::Failed(format!("{error}; {hint}"))
             }
-            SessionError::Refused(_) => Self::Failed(format!("{error}; --config FILE says how to connect")),
+            SessionError::Refused(_) => Self::Failed(format!("{error}; pass TLS and SASL settings with --config FILE")),
             SessionError::Call(CallError::NotSent(ref reason) | CallError::Unanswered(ref reason))
                 if reason.ends_with(HUNG_UP) =>
             {
-                Self::Failed(format!(
-                    "{error}; a listener with SASL does that to a client without a login (--config FILE)"
-                ))
+                Self::Failed(format!("{error}; the listener may require SASL authentication (--config FILE)"))
             }
             error => Self::Failed(error.to_string()),
         }

@@ -82,8 +82,8 @@ impl Piece {
             Some('v' | 's') => Self::Value,
             Some('V' | 'S') => Self::ValueLength,
             Some('h') => Self::Headers,
-            Some(other) => return Err(format!("unknown directive %{other}; a percent sign itself is %%")),
-            None => return Err("a format cannot end with a single %; a percent sign itself is %%".to_owned()),
+            Some(other) => return Err(format!("unknown directive %{other}; write %% for a literal percent sign")),
+            None => return Err("a format cannot end with a single %; write %% for a literal percent sign".to_owned()),
         })
     }
 }

@@ -37,12 +37,13 @@ pub fn of_properties(properties: &Configs) -> Result<Option<Login>, String> {
             .filter_map(|(option, keys)| Some((option.to_owned(), first(properties, keys)?.into()))),
     );
     if mechanism != Mechanism::OAuthBearer {
-        let missing = "sasl.jaas.config has no username and password, and neither have sasl.username and sasl.password";
+        let missing =
+            "no credentials: set username and password in sasl.jaas.config, or sasl.username and sasl.password";
         return Ok(Some(Login::of_options(mechanism, &options).ok_or(missing)?));
     }
     const URL: &str = "sasl.oauthbearer.token.endpoint.url";
     let url = properties.get(URL).ok_or(format!("OAUTHBEARER needs {URL}"))?.trim();
-    let secret = bearer_token(url, &options).map_err(|reason| format!("no token from {URL}: {reason}"))?;
+    let secret = bearer_token(url, &options).map_err(|reason| format!("cannot get a token from {URL}: {reason}"))?;
     Ok(Some(Login { mechanism, user: String::new(), secret, is_token: false }))
 }
 
@@ -56,13 +57,14 @@ fn bearer_token(url: &str, options: &BTreeMap<String, Secret>) -> Result<Secret,
         return Ok(http::get(url)?.trim().into());
     }
     let option = |name: &str| options.get(name).map(Secret::expose);
-    let (id, secret) = option("clientId").zip(option("clientSecret")).ok_or("the client's id or secret is missing")?;
+    let (id, secret) =
+        option("clientId").zip(option("clientSecret")).ok_or("the client id or client secret is missing")?;
     let authorization = format!("Basic {}", BASE64.encode(format!("{id}:{secret}"))).into();
     let form: Vec<_> = [("grant_type", "client_credentials")]
         .into_iter()
         .chain(option("scope").map(|scope| ("scope", scope)))
         .collect();
     let answer: Value =
-        serde_json::from_str(&http::post(url, &authorization, &form)?).map_err(|_| "the answer is no JSON")?;
-    Ok(answer["access_token"].as_str().ok_or("the answer has no access_token")?.into())
+        serde_json::from_str(&http::post(url, &authorization, &form)?).map_err(|_| "the response is not JSON")?;
+    Ok(answer["access_token"].as_str().ok_or("the response has no access_token")?.into())
 }

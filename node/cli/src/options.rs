@@ -111,7 +111,7 @@ pub fn parse_escapes(text: &str) -> Result<Vec<u8>, String> {
                 let digits = escape.get(1..3).and_then(|digits| u8::from_str_radix(digits, 16).ok());
                 (digits.ok_or("expected two hexadecimal digits after \\x")?, 3)
             }
-            _ => return Err(format!("unknown escape {:?}; there are \\n \\t \\r \\0 \\\\ \\xHH", &rest[at..])),
+            _ => return Err(format!("unknown escape {:?}; valid escapes: \\n \\t \\r \\0 \\\\ \\xHH", &rest[at..])),
         };
         bytes.push(byte);
         rest = &escape[len..];

@@ -28,13 +28,14 @@ const CHUNK_BYTES: usize = 256 * 1024;
 /// Chunks between the thread that reads and the session.
 const CHUNKS_MAX: usize = 4;
 /// What to do about text whose lines cannot be told apart.
-const UTF16: &str = "it is UTF-16: convert it first (iconv -f UTF-16 -t UTF-8), or send it as it is with --whole-files";
+const UTF16: &str =
+    "the input is UTF-16: convert it first (iconv -f UTF-16 -t UTF-8), or send it unchanged with --whole-files";
 /// Failed records that are reported one by one.
 const ERRORS_SHOWN_MAX: u64 = 10;
 
 /// The flags of `produce`.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Every record is acknowledged before the command ends; it fails if one was not.\n\
+#[command(after_help = "The command waits until every record is acknowledged, and fails if one is not.\n\
     Example: printf 'k1:v1\\nk2:v2\\n' | highwater produce orders --key-separator :")]
 pub struct Args {
     /// The topic to produce to. A missing topic is created if the broker allows it.
@@ -189,7 +190,7 @@ impl Producing<'_> {
             | Completion::Timed(_)
             | Completion::Left { .. }
             | Completion::Transacted(_)
-            | Completion::Answered { .. } => unreachable!("nothing else was asked for"),
+            | Completion::Answered { .. } => unreachable!("no other command was issued"),
         }
         Ok(())
     }
@@ -208,7 +209,7 @@ impl Producing<'_> {
             eprintln!("highwater: {}", CliError::produce(&self.args.topic, error));
         }
         if self.failed == ERRORS_SHOWN_MAX {
-            eprintln!("highwater: further records that fail are only counted");
+            eprintln!("highwater: further failed records are counted but not printed");
         }
     }
 }
@@ -353,7 +354,7 @@ fn read_line(input: &mut impl BufRead) -> io::Result<Option<Bytes>> {
 fn too_large() -> io::Error {
     io::Error::new(
         io::ErrorKind::FileTooLarge,
-        format!("a record of more than {REQUEST_BYTES_MAX} bytes fits into no request"),
+        format!("a record exceeds the maximum request size of {REQUEST_BYTES_MAX} bytes"),
     )
 }
 

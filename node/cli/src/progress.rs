@@ -72,7 +72,7 @@ impl Warnings {
     /// An attempt has failed, or a connection was lost; the client goes on by itself.
     pub fn unreachable(&mut self, address: &Address, reason: String) {
         if self.last.get(address) != Some(&reason) {
-            eprintln!("highwater: {address}: {reason}; trying again");
+            eprintln!("highwater: {address}: {reason}; retrying");
             self.last.insert(address.clone(), reason);
         }
     }
@@ -80,5 +80,5 @@ impl Warnings {
 
 /// A count with the rate at which it was reached.
 pub fn rate(count: u64, noun: &str, elapsed: Duration) -> String {
-    format!("{count} {noun}, {:.0} a second", count as f64 / elapsed.as_secs_f64().max(0.001))
+    format!("{count} {noun}, {:.0}/s", count as f64 / elapsed.as_secs_f64().max(0.001))
 }

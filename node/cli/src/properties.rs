@@ -48,13 +48,12 @@ impl PropertiesOption {
     /// broker on this machine.
     pub fn config(&self, bootstrap: &[Address]) -> ClientConfig {
         let file = self.command_config.clone().unwrap_or_default();
-        let local = [parse_address("localhost").expect("it is a host")];
+        let local = [parse_address("localhost").expect("localhost is a valid address")];
         let named = [bootstrap, &file.bootstrap].into_iter().find(|addresses| !addresses.is_empty());
         let mut config = ClientConfig::new(named.unwrap_or(&local).to_vec());
         config.client_id = file.client_id.unwrap_or_else(|| "highwater-cli".to_owned());
         config.login = file.login;
-        config.seed =
-            u64::from_le_bytes(entropy::seed().expect("a kernel that has run this process gives random bytes"));
+        config.seed = u64::from_le_bytes(entropy::seed().expect("getrandom works once the kernel runs processes"));
         config
     }
 
@@ -67,7 +66,8 @@ impl PropertiesOption {
 impl ClientProperties {
     /// Reads the file, and the stores that it names.
     fn read(path: &str) -> Result<Self, String> {
-        let text = text::read(Path::new(path), FILE_BYTES_MAX).map_err(|error| format!("cannot read it: {error}"))?;
+        let text =
+            text::read(Path::new(path), FILE_BYTES_MAX).map_err(|error| format!("cannot read the file: {error}"))?;
         Self::from_properties(&properties::parse(&text).into_iter().collect())
     }
 

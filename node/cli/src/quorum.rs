@@ -125,7 +125,7 @@ async fn add(options: &ClientOptions, node: i32) -> Result<(), CliError> {
         listeners: names.take(1).map(listener).collect(),
         ..Default::default()
     };
-    let what = format!("give node {node} a vote");
+    let what = format!("add node {node} as a voter");
     decide(&mut session, &what, request, |response| (response.error_code, response.error_message)).await
 }
 
@@ -134,7 +134,7 @@ async fn remove(options: &ClientOptions, node: i32) -> Result<(), CliError> {
     let mut session = options.session();
     let voter_directory_id = directory(&describe(&mut session).await?, node)?;
     let request = RemoveRaftVoterRequest { voter_id: node, voter_directory_id, ..Default::default() };
-    let what = format!("take the vote of node {node}");
+    let what = format!("remove node {node} as a voter");
     decide(&mut session, &what, request, |response| (response.error_code, response.error_message)).await
 }
 
@@ -195,7 +195,8 @@ fn directory(described: &DescribeQuorumResponse, node: i32) -> Result<Uuid, CliE
     let voters = partitions().flat_map(|quorum| &quorum.current_voters);
     let members = voters.chain(partitions().flat_map(|quorum| &quorum.observers));
     let found = members.into_iter().find(|member| member.replica_id == node);
-    let missing = || CliError::NotFound(format!("node {node} is no member of the quorum; it joins when it is started"));
+    let missing =
+        || CliError::NotFound(format!("node {node} is not a member of the quorum; it joins when it is started"));
     found.map(|member| member.replica_directory_id).ok_or_else(missing)
 }
 

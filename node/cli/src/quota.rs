@@ -120,11 +120,11 @@ async fn list(options: &ClientOptions) -> Result<(), CliError> {
 }
 
 fn parse_kind(name: &str) -> Result<QuotaKind, String> {
-    QuotaKind::named(name).ok_or_else(|| format!("the quotas are {}", QuotaKind::ALL.map(QuotaKind::name).join(", ")))
+    QuotaKind::named(name).ok_or_else(|| format!("valid quotas: {}", QuotaKind::ALL.map(QuotaKind::name).join(", ")))
 }
 
 fn parse_quota(text: &str) -> Result<(QuotaKind, f64), String> {
     let (name, rate) = parse_pair(text)?;
-    let not_a_number = |_| format!("{rate:?} is no number; rates have no unit here: 1 MB a second is 1000000");
+    let not_a_number = |_| format!("{rate:?} is not a number; rates take no unit: 1 MB/s is 1000000");
     Ok((parse_kind(&name)?, rate.parse().map_err(not_a_number)?))
 }

@@ -36,11 +36,11 @@ enum NotReady {
     NoRuntime(std::io::Error),
     #[error("no connection to {0}")]
     Unreachable(String),
-    #[error("no answer from {0} in time: {1}")]
+    #[error("timed out waiting for a response from {0}: {1}")]
     Silent(String, String),
-    #[error("what {0} answers is of no use: {1}")]
+    #[error("unusable response from {0}: {1}")]
     Strange(String, SessionError),
-    #[error("{0} answers, but has no brokers or no controller yet")]
+    #[error("{0} responds, but reports no brokers or no controller yet")]
     Leaderless(String),
 }
 

@@ -5,7 +5,7 @@ const DAY_MS: i64 = 86_400_000;
 /// Milliseconds since 1970, as a number or as an RFC 3339 date and time.
 pub fn parse_timestamp(text: &str) -> Result<i64, String> {
     if let Ok(ms) = text.parse() {
-        return if ms >= 0 { Ok(ms) } else { Err("a time before 1970".to_owned()) };
+        return if ms >= 0 { Ok(ms) } else { Err("times before 1970 are not supported".to_owned()) };
     }
     rfc3339(text).ok_or_else(|| {
         format!("{text:?} is not a time: expected milliseconds or YYYY-MM-DDTHH:MM:SS[.fraction](Z|+HH:MM)")

@@ -88,7 +88,7 @@ pub async fn run(command: Command) -> Result<(), CliError> {
             let mut session = client.session();
             let hmac = find(&mut session, &id).await?.hmac;
             let request = ExpireDelegationTokenRequest { hmac, expiry_time_period_ms: -1, ..Default::default() };
-            check("end the token", session.call(Target::Any, request).await?.error_code, &None)
+            check("expire the token", session.call(Target::Any, request).await?.error_code, &None)
         }
     }
 }
@@ -124,14 +124,12 @@ async fn list(options: &ClientOptions) -> Result<(), CliError> {
 async fn find(session: &mut Session, id: &str) -> Result<DescribedDelegationToken, CliError> {
     let found = visible(session).await?.into_iter().find(|token| token.token_id == id);
     found.ok_or_else(|| {
-        CliError::NotFound(format!(
-            "there is no token {id:?} that you may see; `highwater token list` shows those there are"
-        ))
+        CliError::NotFound(format!("token {id:?} does not exist or is not visible to you; see `highwater token list`"))
     })
 }
 
 async fn visible(session: &mut Session) -> Result<Vec<DescribedDelegationToken>, CliError> {
     let response = session.call(Target::Any, DescribeDelegationTokenRequest { owners: None }).await?;
-    check("look at the tokens", response.error_code, &None)?;
+    check("describe the tokens", response.error_code, &None)?;
     Ok(response.tokens)
 }

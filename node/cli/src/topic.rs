@@ -158,7 +158,7 @@ async fn create(
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: options.timeout_ms(), validate_only: dry_run };
     let response = options.session().call(Target::Controller, request).await?;
     let result =
-        response.topics.first().ok_or_else(|| CliError::Failed(format!("the broker says nothing about {name}")))?;
+        response.topics.first().ok_or_else(|| CliError::Failed(format!("the broker's response omits topic {name}")))?;
     let exists = match error_of(result.error_code) {
         None => false,
         Some(ErrorCode::TopicAlreadyExists) if if_not_exists => true,
@@ -175,7 +175,7 @@ async fn create(
     }
     let with = partitions.map(|count| format!(" with {}", counted(count as usize, "partition"))).unwrap_or_default();
     print_line(&match (exists, dry_run) {
-        (true, _) => format!("Topic {name} exists already"),
+        (true, _) => format!("Topic {name} already exists"),
         (false, true) => format!("Topic {name} can be created{with}"),
         (false, false) => format!("Created topic {name}{with}"),
     })?;

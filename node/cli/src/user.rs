@@ -63,11 +63,11 @@ pub async fn run(command: Command) -> Result<(), CliError> {
 }
 
 async fn create(options: &ClientOptions, name: &str, file: Option<&Path>, may_replace: bool) -> Result<(), CliError> {
-    let seed = entropy::seed::<32>().map_err(|error| CliError::Failed(format!("cannot draw a salt: {error}")))?;
+    let seed = entropy::seed::<32>().map_err(|error| CliError::Failed(format!("cannot generate a salt: {error}")))?;
     let mut nonces = Nonces::new(&seed);
     let password = file.map_or_else(|| Ok(nonces.draw().into()), read_password)?;
     if !may_replace && !users(options, Some(name)).await?.is_empty() {
-        return Err(CliError::Failed(format!("the user {name:?} exists; --replace gives it another password")));
+        return Err(CliError::Failed(format!("user {name:?} already exists; use --replace to change the password")));
     }
     let upsertions = Hash::ALL.map(|hash| {
         let (salt, iterations) = (nonces.draw(), *Credential::ITERATIONS.start());
@@ -97,8 +97,8 @@ fn read_password(file: &Path) -> Result<Secret, CliError> {
     let password = text.lines().next().filter(|line| !line.is_empty()).ok_or_else(|| usage("the password is empty"))?;
     if !stringprep::saslprep(password).is_ok_and(|prepared| prepared == password) {
         eprintln!(
-            "highwater: warning: the password counts byte by byte as it stands there. SASLprep would change it, so clients that apply \
-             that, and keyboards that compose letters otherwise, cannot log in"
+            "highwater: warning: the password is used byte for byte, but SASLprep would change it. Authentication \
+             will fail for clients that apply SASLprep or use another Unicode normalization"
         );
     }
     Ok(password.into())
@@ -118,8 +118,7 @@ async fn list(options: &ClientOptions) -> Result<(), CliError> {
 }
 
 async fn delete(options: &ClientOptions, name: &str) -> Result<(), CliError> {
-    let missing =
-        || CliError::NotFound(format!("there is no user {name:?}; `highwater user list` shows those there are"));
+    let missing = || CliError::NotFound(format!("there is no user {name:?}; see `highwater user list`"));
     let credentials = users(options, Some(name)).await?.pop().ok_or_else(missing)?.credential_infos;
     let deletions =
         credentials.iter().map(|it| ScramCredentialDeletion { name: name.to_owned(), mechanism: it.mechanism });
@@ -134,7 +133,7 @@ async fn users(
 ) -> Result<Vec<DescribeUserScramCredentialsResult>, CliError> {
     let users = name.map(|name| vec![UserName { name: name.to_owned() }]);
     let mut response = options.session().call(Target::Any, DescribeUserScramCredentialsRequest { users }).await?;
-    check("look at the users", response.error_code, &response.error_message)?;
+    check("describe the users", response.error_code, &response.error_message)?;
     response.results.retain(|user| user.error_code != ErrorCode::ResourceNotFound.code());
     Ok(response.results)
 }

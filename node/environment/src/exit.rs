@@ -19,7 +19,7 @@ pub enum Exit {
 
 /// The table of exit codes, for `--help`.
 pub const HELP: &str =
-    "Exit codes: 0 done, 1 failed, 2 wrong usage or configuration, 3 damaged data,\n4 what was named does not exist";
+    "Exit codes: 0 success, 1 failure, 2 invalid usage or configuration, 3 corrupt data, 4 not found";
 
 impl From<Exit> for ExitCode {
     fn from(exit: Exit) -> Self {

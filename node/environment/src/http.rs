@@ -23,7 +23,7 @@ const BODY_BYTES_MAX: u64 = 1024 * 1024;
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
     /// It is of a kind that is not fetched.
-    #[error("it must be a file: or https: URL, or an http: URL of this machine")]
+    #[error("the URL must use file: or https:, or http: with a loopback host")]
     Unsafe,
     /// The file cannot be read.
     #[error(transparent)]

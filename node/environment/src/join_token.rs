@@ -38,7 +38,7 @@ pub struct TokenSecret(pub [u8; 16]);
 
 /// Text that is no token.
 #[derive(Debug, thiserror::Error)]
-#[error("--join is not a whole token as `highwater cluster invite` prints it")]
+#[error("--join needs the complete token that `highwater cluster invite` printed")]
 pub struct MalformedToken;
 
 impl Token {

@@ -24,7 +24,7 @@ pub enum TextError {
         line: usize,
     },
     /// The mark says UTF-16, and the bytes are something else.
-    #[error("it begins as UTF-16 and does not go on so: save the file as UTF-8")]
+    #[error("the file has a UTF-16 byte-order mark but is not valid UTF-16: save the file as UTF-8")]
     BrokenUtf16,
 }
 
@@ -36,7 +36,9 @@ pub fn read(path: &Path, bytes_max: u64) -> Result<String, TextError> {
     let mut bytes = Vec::new();
     std::fs::File::open(path)?.take(bytes_max + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > bytes_max {
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("it has more than {bytes_max} bytes")).into());
+        return Err(
+            io::Error::new(io::ErrorKind::FileTooLarge, format!("the file is larger than {bytes_max} bytes")).into()
+        );
     }
     decode(&bytes)
 }
@@ -91,6 +93,6 @@ mod tests {
             b"# one\n# gr\xF6\xDFe\n",
             "line 2 is not UTF-8: save the file as UTF-8 (it may be in a Windows code page)",
         );
-        check(b"\xFF\xFEa", "it begins as UTF-16 and does not go on so: save the file as UTF-8");
+        check(b"\xFF\xFEa", "the file has a UTF-16 byte-order mark but is not valid UTF-16: save the file as UTF-8");
     }
 }

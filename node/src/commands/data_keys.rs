@@ -52,9 +52,7 @@ impl DataKeys {
     /// Unwraps what the metadata log holds.
     pub fn read(disk: &mut impl Disk, masters: &MasterKeys) -> Result<Self, CliError> {
         let stored = stored_data_keys(disk).map_err(|error| {
-            CliError::Failed(format!(
-                "cannot read the keys of topics, which lie in a data directory's metadata: {error}"
-            ))
+            CliError::Failed(format!("cannot read the data keys from the data directory's metadata log: {error}"))
         })?;
         let mut topics = BTreeMap::<TopicId, TopicKeys>::new();
         for record in &stored {

@@ -149,7 +149,7 @@ fn log_path(root: &Path, path: &Path) -> Option<LogPath> {
 }
 
 fn not_utf8(path: &Path) -> CliError {
-    CliError::Usage(format!("{} is not a name that a broker gives", path.display()))
+    CliError::Usage(format!("{} is not valid UTF-8, so no broker created it", path.display()))
 }
 
 /// A log, or the logs of a data directory.
@@ -279,7 +279,8 @@ impl<W: Write> Dump<W> {
             return Ok(());
         }
         if is_sealed(&batch.header) {
-            let reason = "its records take the master key (--keys-file), and metadata that still have its topic";
+            let reason = "reading its records requires the master key (--keys-file) and a metadata log that \
+                 still has its topic";
             return Err(CliError::Usage(format!("{path} is encrypted: {reason}")));
         }
         let damaged = |error| CliError::Damaged(format!("{path} at byte {}: {error}", batch.position));
@@ -376,7 +377,7 @@ fn verify(source: &mut Source, json: bool) -> Result<(), CliError> {
     match damaged {
         0 => Ok(()),
         _ => Err(CliError::Damaged(format!(
-            "{damaged} of {} logs damaged; restore from a replica or a copy before a broker starts on them",
+            "{damaged} of {} logs damaged; restore them from a replica or a backup before starting a broker",
             logs.len()
         ))),
     }
@@ -438,6 +439,6 @@ impl<'a> FindingRow<'a> {
 
 fn describe(finding: &Finding) -> String {
     let Finding { file, position, offset, bytes, reason, torn } = finding;
-    let what = if *torn { "ends torn" } else { "is damaged" };
+    let what = if *torn { "has a torn write" } else { "is damaged" };
     format!("{file} {what} at byte {position}, offset {offset}, {bytes} bytes before its end: {reason}")
 }

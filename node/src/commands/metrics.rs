@@ -37,7 +37,7 @@ fn list() -> String {
     let row = |Metric { name, kind, labels, help, .. }: &Metric| {
         format!("| `{name}` | {} | {} | {help} |\n", kind.name(), labels.join(", "))
     };
-    "| metric | type | labels | what it is |\n|---|---|---|---|\n".to_owned()
+    "| metric | type | labels | description |\n|---|---|---|---|\n".to_owned()
         + &METRICS.iter().map(row).collect::<String>()
 }
 
@@ -69,7 +69,7 @@ fn panel((place, metric): (usize, &Metric)) -> Value {
     let (name, by) = (metric.name, labels.join(", "));
     let (expr, shown) = match metric.kind {
         Kind::Gauge => (format!("sum by ({by}) ({name})"), ""),
-        Kind::Counter => (format!("sum by ({by}) (rate({name}[1m]))"), ", a second"),
+        Kind::Counter => (format!("sum by ({by}) (rate({name}[1m]))"), ", per second"),
         Kind::Histogram => (format!("histogram_quantile(0.99, sum by (le, {by}) (rate({name}_bucket[1m])))"), ", p99"),
     };
     let legend: Vec<_> = labels.iter().map(|label| format!("{{{{{label}}}}}")).collect();

@@ -84,8 +84,8 @@ struct MemberRow {
 
 fn recover(data: &Path, yes: bool, json: bool) -> Result<(), CliError> {
     if !yes {
-        let message = "recovering may lose the newest decisions about the cluster, and makes a second cluster if the other \
-                       voters come back; add --yes if they are gone for good";
+        let message = "recovery may lose the latest metadata changes, and causes a split brain if the other \
+             voters come back; add --yes if they are permanently lost";
         return Err(CliError::Usage(message.into()));
     }
     let (_locked, mut files) = open(data)?;
@@ -98,8 +98,7 @@ fn recover(data: &Path, yes: bool, json: bool) -> Result<(), CliError> {
 
 fn rejoin(data: &Path, yes: bool) -> Result<(), CliError> {
     if !yes {
-        let message =
-            "rejoining gives up this node's part of the metadata, which others must have; add --yes if they do";
+        let message = "rejoining deletes this node's metadata log; add --yes if other nodes have the metadata";
         return Err(CliError::Usage(message.into()));
     }
     let (directory, mut files) = open(data)?;
@@ -152,15 +151,18 @@ fn print_json(recovered: &RecoveredQuorum) -> Result<(), CliError> {
 
 fn print_text(recovered: &RecoveredQuorum) -> Result<(), CliError> {
     let RecoveredQuorum { node, cluster_id, lost, uncertain_entries, .. } = recovered;
-    print_line(&format!("Node {node} is the only voter of cluster {cluster_id} from its next start on."))?;
+    print_line(&format!("Node {node} will be the only voter of cluster {cluster_id} after its next start."))?;
     for member in lost {
-        print_line(&format!("Given up: node {} at {}:{}", member.node_id, member.host, member.port))?;
+        print_line(&format!("Removed from the quorum: node {} at {}:{}", member.node_id, member.host, member.port))?;
     }
     match uncertain_entries {
-        0 => print_line("Its log held nothing that was not known to be decided; what only the others knew is lost.")?,
+        0 => print_line(
+            "All entries of its log were known to be committed. Entries that only the other voters \
+             had are lost.",
+        )?,
         count => print_line(&format!(
-            "The last {count} entries of its log may never have been decided; they count now. What only the others knew is \
-             lost."
+            "The last {count} entries of its log may have been uncommitted, and now count as committed. Entries \
+             that only the other voters had are lost."
         ))?,
     }
     Ok(())

@@ -42,7 +42,7 @@ pub enum LoadError {
         error: toml::de::Error,
     },
     /// The file gives a key something that is not a value.
-    #[error("{key} in the configuration file {} has a {kind} for a value", path.display())]
+    #[error("{key} in the configuration file {} has an unsupported value: a {kind}", path.display())]
     NotAValue {
         /// The file.
         path: PathBuf,
@@ -61,7 +61,7 @@ pub enum LoadError {
     #[error(transparent)]
     Token(#[from] MalformedToken),
     /// A key takes back what `--secure` promises.
-    #[error("--secure is given, but {0}; --secure-nodes secures only what nodes say to each other")]
+    #[error("--secure is given, but {0}; use --secure-nodes to secure only inter-node traffic")]
     NotSecure(String),
     /// Keys or values are refused.
     #[error(transparent)]

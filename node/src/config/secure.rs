@@ -68,9 +68,13 @@ impl Securing {
 /// Refuses a configuration that takes back what `--secure` promises.
 pub(super) fn check_promise(config: &BrokerConfig) -> Result<(), LoadError> {
     if let Some(open) = config.listeners.iter().find(|listener| !listener.protocol.is_encrypted()) {
-        return Err(LoadError::NotSecure(format!("listener {} speaks {}", open.name, open.protocol.name())));
+        return Err(LoadError::NotSecure(format!("listener {} uses {}", open.name, open.protocol.name())));
     }
-    if config.access.policy.is_some() { Ok(()) } else { Err(LoadError::NotSecure("there is no authorizer".to_owned())) }
+    if config.access.policy.is_some() {
+        Ok(())
+    } else {
+        Err(LoadError::NotSecure("no authorizer is configured".to_owned()))
+    }
 }
 
 /// What counts for a key; empty if nothing does.
@@ -119,7 +123,7 @@ mod tests {
         assert_eq!(secure(&[]).unwrap(), "SASL_SSL :9092, SSL :9093");
         assert_eq!(secure(&["[::1]:7"]).unwrap(), "SASL_SSL ::1:7, SSL ::1:8");
         assert_eq!(secure(&["SSL://a:1", "INTERNAL://b:5"]).unwrap(), "SSL a:1, SSL b:5");
-        assert!(secure(&["PLAINTEXT://a:1"]).unwrap_err().contains("listener PLAINTEXT speaks PLAINTEXT"));
+        assert!(secure(&["PLAINTEXT://a:1"]).unwrap_err().contains("listener PLAINTEXT uses PLAINTEXT"));
     }
 
     #[test]

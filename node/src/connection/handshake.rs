@@ -57,13 +57,13 @@ pub struct Greeted {
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
     /// It has sent nothing at all, as a probe of the port does.
-    #[error("it has sent nothing")]
+    #[error("the peer sent nothing")]
     Silent,
     /// It has stopped halfway.
-    #[error("it has not finished within ssl.handshake.timeout.ms={}", .0.as_millis())]
+    #[error("the handshake did not finish within ssl.handshake.timeout.ms={}", .0.as_millis())]
     TimedOut(Duration),
     /// It has left halfway.
-    #[error("it has left before the end: it may not trust this listener's certificate")]
+    #[error("the peer disconnected during the handshake: it may not trust this listener's certificate")]
     Left,
     /// One of the two does not accept the other.
     #[error("{0}")]
@@ -105,14 +105,16 @@ fn identify(stream: Box<TlsStream>, listener: &ListenerTls) -> Result<Shaken, Ha
         Some((desk, Some(Visitor::Applicant(public_key)))) => {
             return Ok(Shaken::Applicant { stream, public_key, desk: Arc::clone(desk) });
         }
-        Some((_, None)) => return Err(HandshakeError::Refused("it was forgotten just now".to_owned())),
+        Some((_, None)) => {
+            return Err(HandshakeError::Refused("the node was unregistered during the handshake".to_owned()));
+        }
     };
     Ok(Shaken::Served(Greeted { stream: Stream::Tls(stream), first: BytesMut::new(), certificate, pass }))
 }
 
 fn subject(stream: &TlsStream) -> Result<Option<String>, HandshakeError> {
     let Some([own, ..]) = stream.get_ref().1.peer_certificates() else { return Ok(None) };
-    let unreadable = || HandshakeError::Refused("the subject of its certificate cannot be read".to_owned());
+    let unreadable = || HandshakeError::Refused("cannot read the subject of the peer's certificate".to_owned());
     Summary::of(own).map(|summary| Some(summary.subject)).ok_or_else(unreadable)
 }
 

@@ -38,10 +38,10 @@ pub enum Closing {
     #[error("idle for longer than connections.max.idle.ms")]
     Idle,
     /// Others wait for the room that its unfinished request holds.
-    #[error("a large request arrives too slowly while others wait for its memory")]
+    #[error("a large request is arriving too slowly while other requests wait for memory")]
     Slow,
     /// It is that of a node whose key has left the roster.
-    #[error("the node was forgotten")]
+    #[error("the node was unregistered")]
     Revoked,
 }
 

@@ -42,7 +42,7 @@ impl SocketTimes {
         if slow_after.is_some_and(|limit| took > limit)
             && let Some(left_out) = self.repeats.count(tokio::time::Instant::now(), api.name().to_owned())
         {
-            warn!(self.log, "the answer to a {} took {:.1?} to send", api.name(), took; "left_out" => left_out);
+            warn!(self.log, "the response to a {} request took {:.1?} to send", api.name(), took; "left_out" => left_out);
         }
     }
 }
@@ -75,6 +75,6 @@ mod tests {
         for (api, limit_s) in asked.repeat(2) {
             times.note_sent(Answered { api, at, slow_after: limit_s.map(Duration::from_secs) });
         }
-        assert_eq!(lines.try_iter().collect::<Vec<_>>(), ["the answer to a Metadata took 2.0s to send"]);
+        assert_eq!(lines.try_iter().collect::<Vec<_>>(), ["the response to a Metadata request took 2.0s to send"]);
     }
 }

@@ -49,7 +49,7 @@ struct Cut {
 
 impl fmt::Debug for Cut {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} bytes cut off at {}", self.tail.len(), self.at)
+        write!(f, "{} bytes truncated at {}", self.tail.len(), self.at)
     }
 }
 
@@ -264,7 +264,7 @@ impl Descriptors {
 
     /// What is said where none is left.
     pub(super) fn exhausted(self) -> io::Error {
-        let message = format!("too many files and connections are open for the limit of {} (ulimit -n)", self.max);
+        let message = format!("too many open files and connections for the limit of {} (ulimit -n)", self.max);
         io::Error::new(io::ErrorKind::QuotaExceeded, message)
     }
 

@@ -42,7 +42,7 @@ impl SideBySide {
             for (helper, file) in self.helpers.iter().zip(theirs.iter().cloned()) {
                 helper.syncs.send(Box::new(move || sync(&file))).expect("a helper lives as long as its sender");
             }
-            let outcome = |helper: &Helper| helper.outcomes.recv().expect("a helper answers for every file");
+            let outcome = |helper: &Helper| helper.outcomes.recv().expect("a helper returns a result for every file");
             self.helpers[..theirs.len()].iter().map(outcome).fold(sync(own), Result::and)
         })
     }

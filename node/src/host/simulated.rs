@@ -58,7 +58,7 @@ impl Signals {
 
     /// Waits for the next one.
     pub async fn next(&mut self) {
-        tokio::signal::ctrl_c().await.expect("madsim always hears it");
+        tokio::signal::ctrl_c().await.expect("madsim's Ctrl-C handler never fails");
     }
 }
 

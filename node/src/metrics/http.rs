@@ -49,7 +49,7 @@ pub(super) async fn serve<F: Future<Output = Response>>(
 ) {
     let listener = match TcpListener::from_std(listener) {
         Ok(listener) => listener,
-        Err(failure) => return error!(log, "no metrics are served: {}", failure),
+        Err(failure) => return error!(log, "cannot serve metrics: {}", failure),
     };
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     while let Ok(place) = Arc::clone(&places).acquire_owned().await {
@@ -93,9 +93,9 @@ async fn read_target(stream: &mut TcpStream) -> io::Result<Result<String, Respon
         return Ok(match request.parse(&bytes[..len]) {
             Ok(httparse::Status::Partial) => continue,
             Ok(_) if request.method == Some("GET") => Ok(request.path.unwrap_or_default().to_owned()),
-            Ok(_) => Err(Response::refusal("501 Not Implemented", "only GET is served")),
-            Err(error) => Err(Response::refusal("400 Bad Request", &format!("this is no HTTP request: {error}"))),
+            Ok(_) => Err(Response::refusal("501 Not Implemented", "only GET is supported")),
+            Err(error) => Err(Response::refusal("400 Bad Request", &format!("malformed HTTP request: {error}"))),
         });
     }
-    Ok(Err(Response::refusal("431 Request Header Fields Too Large", "a request has at most 16 KiB")))
+    Ok(Err(Response::refusal("431 Request Header Fields Too Large", "the request exceeds 16 KiB")))
 }

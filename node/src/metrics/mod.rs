@@ -42,7 +42,7 @@ pub fn bind(config: &BrokerConfig, log: &Logger) -> Result<Option<TcpListener>, 
     match TcpListener::bind(address) {
         Ok(listener) => Ok(Some(listener)),
         Err(error) if config.metrics_listener == BrokerConfig::default().metrics_listener => {
-            info!(log, "no metrics are served at {}: {}; metrics.listener names another address", address, error);
+            info!(log, "cannot serve metrics at {}: {}; set metrics.listener to another address", address, error);
             Ok(None)
         }
         Err(error) => Err(format!("cannot listen on {address} (metrics.listener): {error}")),
@@ -83,7 +83,7 @@ impl Observed {
             "/health" => Ok("alive\n".to_owned()),
             "/ready" => self.readiness().await.map(|()| "ready\n".to_owned()),
             "/metrics" => self.scrape(query.split('&').any(|pair| pair == "partitions=true")).await,
-            _ => return Response::refusal(http::NOT_FOUND, "there are /metrics, /ready and /health"),
+            _ => return Response::refusal(http::NOT_FOUND, "valid paths: /metrics, /ready and /health"),
         };
         answer.map_or_else(|reason| Response::refusal(http::UNAVAILABLE, reason), Response::ok)
     }
@@ -117,7 +117,9 @@ async fn measure(shards: &[InboxSender]) -> Result<Measures, &'static str> {
     let mut sum = Measures::default();
     for answer in shards.iter().map(ask).collect::<Vec<_>>() {
         let answer = tokio::time::timeout_at(deadline, answer).await;
-        sum.add(answer.ok().and_then(Result::ok).ok_or("a shard does not answer: it recovers, or its disk hangs")?);
+        sum.add(
+            answer.ok().and_then(Result::ok).ok_or("a shard is not responding: it is recovering, or its disk hangs")?,
+        );
     }
     Ok(sum)
 }

@@ -40,7 +40,7 @@ impl Series<'_> {
             self.text.push('"');
         }
         let end = if separator == "{" { "" } else { "}" };
-        writeln!(self.text, "{end} {sample}").expect("a string takes everything");
+        writeln!(self.text, "{end} {sample}").expect("writing to a String cannot fail");
     }
 }
 

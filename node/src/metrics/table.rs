@@ -61,44 +61,49 @@ pub const METRICS: &[Metric] = &[
     counter(
         "kafka_server_brokertopicmetrics_messagesin_total",
         &["topic"],
-        "Records that producers wrote.",
+        "Records written by producers.",
         |it, out| {
             it.traffic(out, |traffic| traffic.records_in);
         },
     ),
-    counter("kafka_server_brokertopicmetrics_bytesin_total", &["topic"], "Bytes of their batches.", |it, out| {
-        it.traffic(out, |traffic| traffic.bytes_in);
-    }),
-    counter("kafka_server_brokertopicmetrics_bytesout_total", &["topic"], "Bytes that consumers read.", |it, out| {
+    counter(
+        "kafka_server_brokertopicmetrics_bytesin_total",
+        &["topic"],
+        "Bytes of record batches written by producers.",
+        |it, out| {
+            it.traffic(out, |traffic| traffic.bytes_in);
+        },
+    ),
+    counter("kafka_server_brokertopicmetrics_bytesout_total", &["topic"], "Bytes read by consumers.", |it, out| {
         it.traffic(out, |traffic| traffic.bytes_out);
     }),
     counter(
         "kafka_server_brokertopicmetrics_failedproducerequests_total",
         &["topic"],
-        "Batches that their leader refused: invalid ones, too few replicas, a full disk.",
+        "Batches rejected by the leader: invalid batch, too few in-sync replicas, or disk full.",
         |it, out| it.traffic(out, |traffic| traffic.refused),
     )
     .alerts("BatchesRefused", "rate($[5m]) > 0", "10m"),
-    counter("kafka_network_requestmetrics_requests_total", &["request"], "Requests that were answered.", |it, out| {
+    counter("kafka_network_requestmetrics_requests_total", &["request"], "Requests completed.", |it, out| {
         let by_api = it.measures.requests.by_api.iter();
         by_api.for_each(|(api, times)| out.put(&[api.name()], times.counts.iter().sum::<u64>()));
     }),
     times(
         "highwater_request_seconds",
         &["request"],
-        "From a request's first byte until the broker has the answer. A fetch's wait for records counts.",
+        "Time from the first byte of a request until its response is ready, including a fetch's wait for records.",
         |it, out| it.measures.requests.by_api.iter().for_each(|(api, times)| out.put_times(&[api.name()], times)),
     ),
     times(
         "highwater_request_send_seconds",
         &["request"],
-        "From then until the socket has taken the answer's last byte.",
+        "Time from when a response is ready until its last byte is written to the socket.",
         |it, out| it.measures.requests.sends.iter().for_each(|(api, times)| out.put_times(&[api.name()], times)),
     ),
     times(
         "highwater_produce_part_seconds",
         &["part"],
-        "Where the time of a produce went: read, queue, log, sync or replication.",
+        "Produce latency by stage: read, queue, log, sync or replication.",
         |it, out| {
             let parts = Parts::NAMES.iter().zip(&it.measures.requests.produce_parts);
             parts.for_each(|(part, times)| out.put_times(&[part], times));
@@ -107,77 +112,92 @@ pub const METRICS: &[Metric] = &[
     times(
         "highwater_sync_seconds",
         &["of"],
-        "Waits for the disk: of a round that is written ahead, of the files of partitions.",
+        "Disk latency of WAL writes (`round`) and of fsyncs of partition files (`files`).",
         |it, out| {
             out.put_times(&["round"], &it.measures.rounds);
             out.put_times(&["files"], &it.measures.syncs);
         },
     )
     .alerts("DiskIsSlow", "histogram_quantile(0.99, rate($_bucket{of=\"round\"}[5m])) > 0.25", "10m"),
-    gauge("highwater_connections", &[], "Open connections of clients and other brokers.", |it, out| {
+    gauge("highwater_connections", &[], "Open connections from clients and other brokers.", |it, out| {
         it.gauge(out, Gauge::Connections);
     }),
-    gauge("highwater_requests_in_progress_bytes", &[], "Bytes of requests that are not answered yet.", |it, out| {
-        it.gauge(out, Gauge::RequestBytesInProgress);
-    }),
-    gauge("kafka_server_replicamanager_partitioncount", &[], "Partitions that are led or followed.", |it, out| {
-        it.gauge(out, Gauge::Replicas);
-    }),
-    gauge("kafka_server_replicamanager_leadercount", &[], "Partitions that are led.", |it, out| {
+    gauge(
+        "highwater_requests_in_progress_bytes",
+        &[],
+        "Bytes of requests that are waiting for their response.",
+        |it, out| {
+            it.gauge(out, Gauge::RequestBytesInProgress);
+        },
+    ),
+    gauge(
+        "kafka_server_replicamanager_partitioncount",
+        &[],
+        "Partition replicas on this broker, leaders and followers.",
+        |it, out| {
+            it.gauge(out, Gauge::Replicas);
+        },
+    ),
+    gauge("kafka_server_replicamanager_leadercount", &[], "Partitions that this broker leads.", |it, out| {
         it.gauge(out, Gauge::Leaders);
     }),
     gauge(
         "kafka_server_replicamanager_underreplicatedpartitions",
         &[],
-        "Partitions that are led and have a replica that is not in sync.",
+        "Under-replicated partitions that this broker leads: a replica is not in the ISR.",
         |it, out| it.gauge(out, Gauge::UnderReplicated),
     )
     .alerts("ReplicasOutOfSync", "$ > 0", "10m"),
     gauge(
         "kafka_server_replicamanager_underminisrpartitioncount",
         &[],
-        "Partitions that are led and have too few replicas in sync for acks=all.",
+        "Partitions that this broker leads with too few in-sync replicas for acks=all.",
         |it, out| it.gauge(out, Gauge::UnderMinIsr),
     )
     .alerts("PartitionsRefuseWrites", "$ > 0", "1m"),
     gauge(
         "kafka_controller_kafkacontroller_activecontrollercount",
         &[],
-        "1 on the node that decides about the metadata.",
+        "1 on the active controller, 0 on other nodes.",
         |it, out| it.gauge(out, Gauge::ActiveController),
     )
     .alerts("NotOneController", "sum by (job) ($) != 1", "1m"),
     gauge(
         "kafka_controller_kafkacontroller_offlinepartitionscount",
         &[],
-        "Partitions without a leader. The active controller tells; others say 0.",
+        "Partitions without a leader. Reported by the active controller; 0 on other nodes.",
         |it, out| it.of_cluster(out, |image| image.partitions().filter(|(.., row)| row.leader.is_none()).count()),
     )
     .alerts("PartitionsWithoutLeader", "$ > 0", "1m"),
     gauge(
         "kafka_controller_kafkacontroller_fencedbrokercount",
         &[],
-        "Brokers that are down, or not ready. The active controller tells; others say 0.",
+        "Fenced brokers: down or not ready. Reported by the active controller; 0 on other nodes.",
         |it, out| it.of_cluster(out, |image| image.brokers().filter(|broker| broker.is_fenced).count()),
     )
     .alerts("BrokersDown", "$ > 0", "5m"),
     gauge(
         "kafka_controller_kafkacontroller_globaltopiccount",
         &[],
-        "Topics. The active controller tells; others say 0.",
+        "Topics in the cluster. Reported by the active controller; 0 on other nodes.",
         |it, out| it.of_cluster(out, |image| image.topics().count()),
     ),
     gauge(
         "kafka_controller_kafkacontroller_globalpartitioncount",
         &[],
-        "Their partitions. The active controller tells; others say 0.",
+        "Partitions in the cluster. Reported by the active controller; 0 on other nodes.",
         |it, out| it.of_cluster(out, Image::partition_count),
     ),
-    gauge("highwater_topic_size_bytes", &["topic"], "Bytes of a topic's replicas on this broker.", |it, out| {
-        let mut sizes: BTreeMap<TopicId, u64> = BTreeMap::new();
-        it.measures.logs.iter().for_each(|log| *sizes.entry(log.partition.topic).or_default() += log.bytes);
-        sizes.into_iter().for_each(|(topic, bytes)| it.of_topic(out, &[], topic, bytes));
-    }),
+    gauge(
+        "highwater_topic_size_bytes",
+        &["topic"],
+        "Size of a topic's replicas on this broker, in bytes.",
+        |it, out| {
+            let mut sizes: BTreeMap<TopicId, u64> = BTreeMap::new();
+            it.measures.logs.iter().for_each(|log| *sizes.entry(log.partition.topic).or_default() += log.bytes);
+            sizes.into_iter().for_each(|(topic, bytes)| it.of_topic(out, &[], topic, bytes));
+        },
+    ),
     gauge(
         "highwater_group_members",
         &["group", "state"],
@@ -190,7 +210,7 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "highwater_group_lag_records",
         &["group", "topic"],
-        "Offsets that a group has not committed, in all partitions of which it has committed any.",
+        "Consumer lag in records, summed over the partitions for which the group has committed an offset.",
         |it, out| {
             it.lag_by_topic().for_each(|((group, topic), (records, _))| it.of_topic(out, &[group], topic, records))
         },
@@ -198,7 +218,7 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "highwater_group_lag_seconds",
         &["group", "topic"],
-        "For how long the oldest record that a group has not committed could have been read.",
+        "Consumer lag in seconds: how long the group's oldest uncommitted record has been readable.",
         |it, out| {
             it.lag_by_topic()
                 .for_each(|((group, topic), (_, time))| it.of_topic(out, &[group], topic, time.as_secs_f64()));
@@ -208,7 +228,7 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "highwater_group_partition_lag_records",
         GROUP_AND_PARTITION,
-        "The lag in records, by partition.",
+        "Consumer lag in records, by partition.",
         |it, out| {
             it.lags.iter().for_each(|lag| it.of_partition(out, &[&lag.group], lag.partition, lag.records));
         },
@@ -216,16 +236,23 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "highwater_group_partition_lag_seconds",
         GROUP_AND_PARTITION,
-        "The lag in seconds, by partition.",
+        "Consumer lag in seconds, by partition.",
         |it, out| {
             it.lags.iter().for_each(|lag| it.of_partition(out, &[&lag.group], lag.partition, lag.time.as_secs_f64()));
         },
     ),
-    gauge("kafka_log_log_size", PARTITION, "Bytes of a replica.", |it, out| it.logs(out, |log| log.bytes)),
-    gauge("kafka_log_log_logstartoffset", PARTITION, "Its first offset.", |it, out| it.logs(out, |log| log.start)),
-    gauge("kafka_log_log_logendoffset", PARTITION, "The offset of its next record.", |it, out| {
-        it.logs(out, |log| log.end)
+    gauge("kafka_log_log_size", PARTITION, "Size of a replica's log, in bytes.", |it, out| {
+        it.logs(out, |log| log.bytes)
     }),
+    gauge("kafka_log_log_logstartoffset", PARTITION, "Log start offset of a replica.", |it, out| {
+        it.logs(out, |log| log.start)
+    }),
+    gauge(
+        "kafka_log_log_logendoffset",
+        PARTITION,
+        "Log end offset of a replica: the offset of its next record.",
+        |it, out| it.logs(out, |log| log.end),
+    ),
 ];
 
 const PARTITION: &[&str] = &["topic", "partition"];

@@ -161,7 +161,7 @@ impl Connections {
         match connection::shake_hands(socket, &tls).await {
             Ok(Shaken::Served(greeted)) => self.serve(arrival, greeted),
             Ok(Shaken::Applicant { stream, public_key, desk }) => match desk.hear(stream, &public_key).await {
-                Ok(node) => info!(arrival.log, "machine let in by its token"; "node" => node.0),
+                Ok(node) => info!(arrival.log, "node joined with its token"; "node" => node.0),
                 Err(error) => self.report(&arrival, failed, &error),
             },
             Err(error @ HandshakeError::Silent) => debug!(arrival.log, "connection ended"; "reason" => %error),
@@ -192,7 +192,7 @@ impl Connections {
     /// A log that could not be read for an answer: the broker must stop.
     pub fn take_failure(&self) -> Option<Halt> {
         let error = self.open.failure.borrow_mut().take()?;
-        Some(Halt::Io { action: "cannot read for a client from", path: "a log".to_owned(), error })
+        Some(Halt::Io { action: "cannot serve a fetch from", path: "a log".to_owned(), error })
     }
 
     /// Waits until every connection has sent what is queued, or for `at_most`.
@@ -215,7 +215,7 @@ fn explain(error: FrameError) -> String {
         FrameError::TooLarge { len, .. } | FrameError::TooEarly(len)
             if len.to_be_bytes().starts_with(&HANDSHAKE_MARK) =>
         {
-            "the client speaks TLS, and this listener does not".to_owned()
+            "the client uses TLS, but this listener does not".to_owned()
         }
         FrameError::TooLarge { .. } | FrameError::TooEarly(_) | FrameError::Negative(_) => error.to_string(),
     }

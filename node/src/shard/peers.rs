@@ -84,7 +84,7 @@ impl PeerConnections {
 
     fn report(&self, address: &Address, reason: &str) {
         if let Some(left_out) = self.refusals.count(Instant::now(), format!("{address} {reason}")) {
-            warn!(self.log, "no connection to the node at {}", address; "reason" => reason, "left_out" => left_out);
+            warn!(self.log, "cannot connect to the node at {}", address; "reason" => reason, "left_out" => left_out);
         }
     }
 }

@@ -50,7 +50,7 @@ pub struct ListenerTls {
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// It has nothing to show.
-    #[error("it has no certificate: set ssl.keystore.location, or give the cluster its own by --secure-nodes")]
+    #[error("no certificate: set ssl.keystore.location, or enable cluster-managed certificates with --secure-nodes")]
     NoKeystore,
     /// Its keys or files are of no use.
     #[error(transparent)]

@@ -117,13 +117,13 @@ impl Source {
     }
 
     fn reload(&mut self) {
-        const KEPT: &str = "new certificates are not used, the old ones stay";
+        const KEPT: &str = "cannot use the new certificates; keeping the old ones";
         let Loaded { server, client, shown } = match self.recipe.load() {
             Ok(loaded) => loaded,
             Err(reason) => return error!(self.log, "{}", KEPT; "reason" => %reason),
         };
         if shown.not_after < now() && self.shown.not_after >= now() {
-            return error!(self.log, "{}", KEPT; "reason" => format!("the new one has expired on {}", shown.valid_until()));
+            return error!(self.log, "{}", KEPT; "reason" => format!("the new certificate expired on {}", shown.valid_until()));
         }
         self.server.replace(server);
         if let Some((current, client)) = self.client.as_ref().zip(client) {

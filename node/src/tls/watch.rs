@@ -75,7 +75,7 @@ impl SavedRoster {
         let written = self.door.save(&self.files);
         match &written {
             Ok(()) => self.saved = version,
-            Err(reason) if !self.has_failed => error!(log, "the roster is not written down yet"; "reason" => %reason),
+            Err(reason) if !self.has_failed => error!(log, "cannot save the roster; retrying"; "reason" => %reason),
             Err(_) => {}
         }
         self.has_failed = written.is_err();

@@ -81,7 +81,7 @@ fn the_founder_s_administrator_makes_users_and_rules_that_outlive_a_crash() {
     world.add_user("alice");
     world.ok("admin", "topic create shop.orders");
     world.refused("alice", "produce shop.orders", "TOPIC_AUTHORIZATION_FAILED");
-    let refusal = world.broker.wait_for_log("not allowed");
+    let refusal = world.broker.wait_for_log("access denied");
     assert_eq!((&refusal["principal"], &refusal["resource"]), (&json!("User:alice"), &json!("Topic \"shop.orders\"")));
     world.ok("admin", "acl create --principal alice --operation write,read --topic shop. --prefix");
     world.ok("alice", "produce shop.orders");
@@ -111,7 +111,7 @@ fn a_password_counts_as_it_was_typed_whatever_saved_its_file() {
         world.login("bob", mechanism, "sasl.jaas.config=m required username=bob password=\"caf\u{e9}\";");
         world.refused("bob", "topic list", "Authentication failed");
     }
-    let line = world.broker.wait_for_log("kept out").to_string();
+    let line = world.broker.wait_for_log("authentication failed").to_string();
     assert!(line.contains("is wrong") && !line.contains("caf"), "{line}");
     world.login("bob", "SCRAM-SHA-256", "sasl.username=bob\nsasl.password=x");
     world.refused("bob", "topic list", "the listener's mechanisms are PLAIN, SCRAM-SHA-512");
@@ -172,7 +172,11 @@ fn a_bearer_token_is_checked_against_the_keys_at_the_issuer_s_url() {
     assert!((0..50).any(|_| world.run("carol", "topic create t", "").code == 0), "the keys are never read");
     log_in_with(json!({"iss": "issuer", "aud": "brokers", "sub": "carol"}));
     world.refused("carol", "topic list", "Authentication failed");
-    while !world.broker.wait_for_log("kept out")["reason"].as_str().unwrap().contains("it has no claim \"exp\"") {}
+    while !world.broker.wait_for_log("authentication failed")["reason"]
+        .as_str()
+        .unwrap()
+        .contains("it has no claim \"exp\"")
+    {}
 }
 
 #[test]

@@ -264,8 +264,8 @@ fn the_members_of_a_group_share_a_topic_and_cannot_be_moved() {
     let share = |member: &Value| member["assignment"]["orders"].as_array().unwrap().len();
     assert_eq!(shares.as_array().unwrap().iter().map(share).collect::<Vec<_>>(), [2, 2]);
     let moved = world.run(&["group", "reset-offsets", "billing", "-t", "orders", "--to", "earliest"]);
-    assert_fails(&moved, FAILED, "it has members");
-    assert_fails(&world.run(&["group", "delete", "billing"]), FAILED, "it has members");
+    assert_fails(&moved, FAILED, "the group has active members");
+    assert_fails(&world.run(&["group", "delete", "billing"]), FAILED, "the group has active members");
     for member in &mut members {
         member.kill().unwrap();
         member.wait().unwrap();

@@ -180,5 +180,5 @@ fn ports_that_were_taken_may_be_chosen_anew_until_a_broker_has_served() {
     assert_eq!(code, 0, "{said}");
     let (code, said) = start(1);
     assert_eq!(code, 2, "{said}");
-    assert!(said.contains("has its ports from"), "{said}");
+    assert!(said.contains("already uses ports starting at"), "{said}");
 }

@@ -138,6 +138,6 @@ fn a_copy_of_a_deleted_topic_is_of_no_use_even_with_the_master_key() {
 
     let data = world.kill();
     copy(&backup.path().join("log"), &log);
-    assert_fails(&log_command("dump", &log, &flags), USAGE, "metadata that still have its topic");
+    assert_fails(&log_command("dump", &log, &flags), USAGE, "a metadata log that still has its topic");
     assert_eq!(read(&start(data, &[OLD]), "stays"), ["k a secret "]);
 }

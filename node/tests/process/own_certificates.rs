@@ -90,7 +90,7 @@ fn a_token_lets_in_one_machine_and_forget_locks_it_out() {
     let mut machines = Machines::new();
     machines.start(1, &["--secure-nodes"]);
     let token = machines.invite(1, &[]);
-    machines.assert_refuses(2, &["--join", &token[..token.len() - 3]], "is not a whole token");
+    machines.assert_refuses(2, &["--join", &token[..token.len() - 3]], "needs the complete token");
     machines.assert_refuses(2, &["--join", &token, "--set", "node.id=7"], "is for node 2");
     machines.start(2, &["--join", &token]);
     let key = fs::metadata(machines.data(2).join("tls/node.pem")).unwrap();
@@ -108,12 +108,12 @@ fn a_token_lets_in_one_machine_and_forget_locks_it_out() {
     // A process that stands still keeps its connections.
     machines.running[&2].signal(Signal::STOP);
     machines.insist(1, &["broker", "forget", "2"]);
-    assert_eq!(machines.running[&1].wait_for_log("connection closed")["reason"], "the node was forgotten");
+    assert_eq!(machines.running[&1].wait_for_log("connection closed")["reason"], "the node was unregistered");
     machines.running.remove(&2);
-    machines.assert_refuses(2, &["--set", "node.id=2"], "would be served without it");
+    machines.assert_refuses(2, &["--set", "node.id=2"], "has a node key, but the inter-node listener has no TLS");
     let forgotten = Broker::launch(machines.serve(2, &["--join", &token]));
-    machines.assert_logs_refusal(1, "it was not invited, or was forgotten");
-    forgotten.wait_for_log("no connection to the node at");
+    machines.assert_logs_refusal(1, "it was never invited, or was unregistered");
+    forgotten.wait_for_log("cannot connect to the node at");
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn a_cluster_without_tls_moves_over_node_by_node_while_it_serves() {
     }
     assert_eq!(machines.ask(1, &["consume", "t", "--exit-at-end"], "").stdout, "x\n".repeat(6));
     let _stranger = Broker::launch(machines.serve(4, &settings(4).iter().map(String::as_str).collect::<Vec<_>>()));
-    machines.assert_logs_refusal(1, "it does not speak TLS");
+    machines.assert_logs_refusal(1, "does not speak TLS");
 }
 
 #[test]
@@ -200,7 +200,11 @@ fn an_open_listener_between_nodes_founds_no_cluster_but_stops_none_that_exists()
     assert!(ended.code == Some(1) && ended.stderr.contains("unsafe.allow.unauthenticated.nodes=true"), "{ended:?}");
     Broker::start_with(data.path(), &[&open[..], &UNSAFE].concat()).terminate();
     let broker = Broker::launch(serve(data.path(), &open));
-    assert!(broker.wait_for_log("whoever reaches")["msg"].to_string().contains("highwater cluster invite --node ID"));
+    assert!(
+        broker.wait_for_log("the inter-node listener")["msg"]
+            .to_string()
+            .contains("highwater cluster invite --node ID")
+    );
     broker.wait_for_log("serving on");
 }
 

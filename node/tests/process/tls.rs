@@ -98,12 +98,12 @@ fn a_client_believes_only_the_certificates_that_it_should() {
     let pki = Pki::new("authority");
     let keystore = pki.sign(&params("broker", &["broker.example"])).pem();
     let world = World::with_keystore(pki, keystore, &[]);
-    assert_fails(&world.status(""), "its certificate is not for 127.0.0.1");
+    assert_fails(&world.status(""), "certificate is not valid for 127.0.0.1");
     let any_name = "ssl.endpoint.identification.algorithm=\n";
     assert_ok(&world.status(any_name));
     let other = Pki::new("other");
     let lines = format!("{any_name}ssl.truststore.location={}", other.truststore());
-    assert_fails(&world.status(&lines), "signed by nobody who is trusted here");
+    assert_fails(&world.status(&lines), "not signed by a trusted CA");
 }
 
 #[test]
@@ -111,12 +111,12 @@ fn a_listener_that_requires_certificates_says_in_its_log_what_was_wrong_with_one
     let world = World::new(&["ssl.client.auth=required"]);
     let showing = |pem: String| world.status(&format!("ssl.keystore.location={}", world.pki.write("client.pem", pem)));
     assert_ok(&showing(world.pki.issue("alice").pem()));
-    assert_fails(&world.status(""), "it asks for a certificate");
-    world.assert_logs("it has shown no certificate");
+    assert_fails(&world.status(""), "requires a client certificate");
+    world.assert_logs("presented no certificate");
     assert_fails(&showing(world.pki.issue_expired("bob").pem()), "(CertificateUnknown)");
-    world.assert_logs(r#"has expired on Feb  3 00:00:00 2001 +00:00 (subject \"CN=bob\""#);
+    world.assert_logs(r#"expired on Feb  3 00:00:00 2001 +00:00 (subject \"CN=bob\""#);
     assert_fails(&showing(Pki::new("other").issue("eve").pem()), "(CertificateUnknown)");
-    world.assert_logs("signed by nobody who is trusted here");
+    world.assert_logs("not signed by a trusted CA");
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn a_listener_that_requests_certificates_takes_none_but_no_bad_one() {
     let world = World::new(&["listener.name.ssl.ssl.client.auth=requested"]);
     assert_ok(&world.status(""));
     let foreign = world.pki.write("client.pem", Pki::new("other").issue("eve").pem());
-    assert_fails(&world.status(&format!("ssl.keystore.location={foreign}")), "it does not trust the certificate");
+    assert_fails(&world.status(&format!("ssl.keystore.location={foreign}")), "does not trust the certificate");
 }
 
 #[test]
@@ -142,11 +142,11 @@ fn a_certificate_that_is_in_the_truststore_itself_is_believed() {
 fn a_client_of_the_wrong_protocol_gets_a_hint() {
     let world = World::new(&[]);
     assert_fails(&world.status("security.protocol=PLAINTEXT"), "it speaks TLS: set security.protocol");
-    world.assert_logs("it does not speak TLS");
+    world.assert_logs("does not speak TLS");
     let plain = Broker::start(&world.pki.path("plain"));
     let done = finish(world.command("", &["topic", "list", "-b", &plain.address().to_string()]), "");
     assert_fails(&done, "is its listener one without TLS?");
-    assert_eq!(plain.wait_for_log("connection closed")["reason"], "the client speaks TLS, and this listener does not");
+    assert_eq!(plain.wait_for_log("connection closed")["reason"], "the client uses TLS, but this listener does not");
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn a_handshake_that_stops_halfway_is_ended_and_delays_nobody() {
     let mut stopped = TcpStream::connect(world.broker.address()).unwrap();
     stopped.write_all(&[0x16, 3, 1, 2, 0, 1, 0]).unwrap();
     assert_ok(&world.status(""));
-    world.assert_logs("it has not finished within ssl.handshake.timeout.ms=2000");
+    world.assert_logs("did not finish within ssl.handshake.timeout.ms=2000");
     assert_eq!(stopped.read(&mut [0; 16]).unwrap(), 0);
 }
 
@@ -191,19 +191,19 @@ fn new_certificates_count_for_new_connections_and_bad_ones_for_none() {
 
     let check_kept = |keystore: &str, expected: &str| {
         world.pki.write("keystore", keystore);
-        let reason = world.broker.wait_for_log("new certificates are not used")["reason"].to_string();
+        let reason = world.broker.wait_for_log("cannot use the new certificates")["reason"].to_string();
         assert!(reason.contains(expected), "{reason}");
         assert_ok(&world.status(""));
     };
-    check_kept(&new.pem()[..new.pem().len() - 100], "cut off or damaged");
+    check_kept(&new.pem()[..new.pem().len() - 100], "truncated or corrupt");
     check_kept(&(other.issue("broker").key + &new.certificate), "has no certificate for the private key");
-    check_kept(&other.issue_expired("broker").pem(), "has expired");
+    check_kept(&other.issue_expired("broker").pem(), "the new certificate expired");
 
     world.pki.write("keystore", new.pem());
     world.broker.wait_for_log("new certificates are in use");
-    assert_fails(&world.status(""), "signed by nobody who is trusted here");
+    assert_fails(&world.status(""), "not signed by a trusted CA");
     assert_ok(&finish(world.command(&trusts_other, &["produce", "t"]), "after\n"));
-    // The reader could not connect again: it does not trust the new certificate.
+    // The reader could not connect again: does not trust the new certificate.
     assert_eq!(read.next().unwrap(), "after");
     assert!(reader.wait().unwrap().success());
 }
@@ -227,7 +227,10 @@ fn stores_are_read_as_editors_and_openssl_write_them() {
     tool(pki, "openssl pkcs8 -topk8 -in key -out key.hidden -passout pass:hush");
     assert_ok(&with_key(&format!("{key}.hidden"), "ssl.key.password=hush"));
     assert_fails(&with_key(&format!("{key}.hidden"), ""), "has an encrypted key: set ssl.key.password");
-    assert_fails(&with_key(&format!("{key}.hidden"), "ssl.key.password=x"), "does not open with ssl.key.password");
+    assert_fails(
+        &with_key(&format!("{key}.hidden"), "ssl.key.password=x"),
+        "cannot be decrypted with ssl.key.password",
+    );
     tool(pki, "openssl ec -in key -out key.old -aes128 -passout pass:hush");
     assert_fails(&with_key(&format!("{key}.old"), "ssl.key.password=hush"), "convert it: openssl pkcs8");
 
@@ -235,7 +238,7 @@ fn stores_are_read_as_editors_and_openssl_write_them() {
     let with_password =
         |password| world.status(&format!("ssl.keystore.location={key}.p12\nssl.keystore.password={password}"));
     assert_ok(&with_password("hush"));
-    assert_fails(&with_password("x"), "does not open with the password");
+    assert_fails(&with_password("x"), "cannot be opened with the configured password");
 }
 
 #[test]
@@ -253,7 +256,11 @@ fn a_keystore_that_is_of_no_use_keeps_the_broker_from_starting() {
     check(own.certificate.as_bytes(), &[], "holds no private key");
     check(own.key.as_bytes(), &[], "holds no certificate");
     check(own.pem().as_bytes(), &["ssl.cipher.suites=TLS_RSA_WITH_RC4_128_MD5"], "names no suite");
-    check(own.pem().as_bytes(), &["ssl.client.auth=required", "ssl.truststore.location="], "whose certificates");
+    check(
+        own.pem().as_bytes(),
+        &["ssl.client.auth=required", "ssl.truststore.location="],
+        "no truststore is configured",
+    );
 }
 
 #[test]
@@ -283,5 +290,5 @@ fn nodes_show_each_other_certificates_whatever_is_asked_of_clients() {
     let run = |args: &[&str], input| finish(world.command("security.protocol=PLAINTEXT", args), input);
     assert_ok(&run(&["topic", "create", "t", "--replication-factor", "2", "-c", "min.insync.replicas=2"], ""));
     assert_ok(&run(&["produce", "t"], "on both\n"));
-    assert_fails(&world.status(&format!("bootstrap.servers=127.0.0.1:{}", ports[0])), "it asks for a certificate");
+    assert_fails(&world.status(&format!("bootstrap.servers=127.0.0.1:{}", ports[0])), "requires a client certificate");
 }

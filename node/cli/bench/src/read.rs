@@ -57,7 +57,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
         }
     }
     if records_in_all == 0 {
-        return Err(CliError::Failed(format!("{} has no records; `highwater bench write` writes some", args.topic)));
+        return Err(CliError::Failed(format!("{} has no records; fill it with `highwater bench write`", args.topic)));
     }
     let throughput = Throughput::of(records_in_all, bytes_in_all, last_record - began);
     match args.client.json {

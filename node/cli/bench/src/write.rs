@@ -33,7 +33,7 @@ const NOISE_BYTES: usize = 4 * 1024 * 1024;
 
 /// The flags of `bench write`.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "The records stay in the topic, so give it one of its own.\n\
+#[command(after_help = "The records stay in the topic, so use a dedicated one.\n\
     Example: highwater topic create bench --partitions 60 && highwater bench write bench --rate 1000")]
 pub struct Args {
     /// The topic to produce to. It must exist.
@@ -263,7 +263,7 @@ fn noise() -> Result<Bytes, CliError> {
     let mut letters = Vec::with_capacity(NOISE_BYTES);
     while letters.len() < NOISE_BYTES {
         let bytes: [u8; 256] =
-            entropy::seed().map_err(|error| CliError::Failed(format!("no random bytes: {error}")))?;
+            entropy::seed().map_err(|error| CliError::Failed(format!("cannot read random bytes: {error}")))?;
         letters.extend(bytes.map(|byte| b'A' + byte % 26));
     }
     Ok(letters.into())

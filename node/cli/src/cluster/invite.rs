@@ -39,18 +39,16 @@ struct TokenRow<'a> {
 
 /// Prints the token alone on standard output, so that a script can take it.
 pub async fn run(args: &Args) -> Result<(), CliError> {
-    let secret = TokenSecret::draw().ok_or_else(|| CliError::Failed("this machine has no random bytes".to_owned()))?;
+    let secret = TokenSecret::draw().ok_or_else(|| CliError::Failed("cannot read random bytes".to_owned()))?;
     let (node_id, minutes) = (args.node.unwrap_or(-1), args.minutes);
     let request = InviteNodeRequest { node_id, secret_hash: secret.hash(), valid_ms: minutes * 60_000 };
     let token = Token::new(secret, ask(&args.client, &request).await?);
-    let token = token.ok_or_else(|| CliError::Failed("the broker's answer makes no token".to_owned()))?;
+    let token = token.ok_or_else(|| CliError::Failed("cannot create a token from the broker's response".to_owned()))?;
     let (text, node_id) = (token.to_text(), token.node_id.0);
     if args.client.json {
         return Ok(json::print(&TokenRow { token: text.expose(), node_id, minutes })?);
     }
-    eprintln!(
-        "Within {minutes} minutes, one machine becomes node {node_id} by `highwater serve --join` with this token:"
-    );
+    eprintln!("Pass this single-use token to `highwater serve --join` within {minutes} minutes to add node {node_id}:");
     Ok(print_line(text.expose())?)
 }
 

@@ -66,7 +66,9 @@ impl LocalCluster {
     pub fn open(dir: &Path) -> Result<Self, CliError> {
         let missing = || {
             let dir = dir.display();
-            CliError::NotFound(format!("there is no cluster in {dir}; `highwater cluster start --dir {dir}` makes one"))
+            CliError::NotFound(format!(
+                "there is no cluster in {dir}; create one with `highwater cluster start --dir {dir}`"
+            ))
         };
         Self::find(dir)?.ok_or_else(missing)
     }

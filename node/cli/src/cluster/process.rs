@@ -59,7 +59,7 @@ pub fn terminate(pid: Pid) {
 pub fn last_words(dir: &Path) -> String {
     let log = fs::read(dir.join(LOG_FILE)).unwrap_or_default();
     let tail = String::from_utf8_lossy(&log[log.len().saturating_sub(LOG_TAIL_BYTES)..]);
-    tail.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("it has said nothing").trim().to_owned()
+    tail.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("(the log is empty)").trim().to_owned()
 }
 
 fn is_broker_over(command_line: &[u8], data: &Path) -> bool {

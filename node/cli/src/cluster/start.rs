@@ -80,7 +80,7 @@ fn plan(args: &Args) -> Result<LocalCluster, CliError> {
             let count = cluster.brokers().count();
             let nodes = args.nodes.map_or(count, usize::from);
             if nodes < count {
-                return Err(usage(format!("the cluster in {} has {count} brokers already", cluster.dir().display())));
+                return Err(usage(format!("the cluster in {} already has {count} brokers", cluster.dir().display())));
             }
             let first = cluster.address(1).port;
             match args.port {
@@ -90,7 +90,7 @@ fn plan(args: &Args) -> Result<LocalCluster, CliError> {
                 Some(_) if !has_begun(&cluster) => (LocalCluster::new(&args.place.dir)?, nodes),
                 Some(_) => {
                     let dir = cluster.dir().display();
-                    return Err(usage(format!("the cluster in {dir} has its ports from {first} on")));
+                    return Err(usage(format!("the cluster in {dir} already uses ports starting at {first}")));
                 }
             }
         }
@@ -101,7 +101,7 @@ fn plan(args: &Args) -> Result<LocalCluster, CliError> {
         let port = match (first, args.port) {
             (0, _) | (_, Some(0)) => 0,
             (first, _) => u16::try_from(usize::from(first) + number)
-                .map_err(|_| usage(format!("there are no {nodes} ports from {first} on")))?,
+                .map_err(|_| usage(format!("{nodes} consecutive ports starting at {first} exceed the port range")))?,
         };
         cluster.add_broker(port)?;
     }
@@ -137,7 +137,7 @@ impl Started {
                 self.spawn(cluster, broker, founds, set)?;
                 if founds {
                     // Others have nobody to ask before.
-                    self.wait_until(cluster, "found the cluster", broker, || cluster.is_member(broker)).await?;
+                    self.wait_until(cluster, "bootstrap the cluster", broker, || cluster.is_member(broker)).await?;
                 }
             }
         }
@@ -191,7 +191,7 @@ impl Started {
     /// Waits until the founder does not decide alone any more: before, the cluster would be lost with it.
     async fn await_voters(&mut self, cluster: &LocalCluster, broker: usize) -> Result<(), CliError> {
         while status::voters(cluster, broker).await.is_none_or(|voters| voters < VOTERS) {
-            self.look_again(cluster, "get others to vote with it", broker).await?;
+            self.look_again(cluster, "add the other voters to the quorum", broker).await?;
         }
         Ok(())
     }
@@ -201,12 +201,12 @@ impl Started {
         for (broker, child) in &mut self.children {
             if let Ok(Some(status)) = child.try_wait() {
                 let last = process::last_words(&cluster.broker_dir(*broker));
-                return Err(CliError::Failed(format!("broker {broker} has ended ({status}): {last}")));
+                return Err(CliError::Failed(format!("broker {broker} exited ({status}): {last}")));
             }
         }
         if Instant::now() > self.deadline {
             let last = process::last_words(&cluster.broker_dir(broker));
-            return Err(CliError::Failed(format!("broker {broker} did not {achieve} in time; its last words: {last}")));
+            return Err(CliError::Failed(format!("broker {broker} did not {achieve} in time; last log line: {last}")));
         }
         sleep(LOOK_AGAIN).await;
         Ok(())
@@ -218,7 +218,7 @@ async fn report(cluster: &LocalCluster, took: Duration) -> Result<(), CliError> 
     status::print(cluster, &standings, false)?;
     let serving = standings.iter().filter(|standing| standing.state == State::Serving).count();
     print_line(&format!("{serving} of {} serving after {:.1} s", standings.len(), took.as_secs_f64()))?;
-    print_line(&format!("clients begin with --bootstrap {}", cluster.bootstrap()))?;
+    print_line(&format!("connect with --bootstrap {}", cluster.bootstrap()))?;
     Ok(())
 }
 
@@ -229,7 +229,7 @@ async fn attend(cluster: &LocalCluster, children: Vec<(usize, Child)>) -> Result
     while let Some(ended) = waiting.join_next().await {
         let Ok((broker, Ok(status))) = ended else { continue };
         let again = format!("`highwater cluster start --dir {} --only {broker}`", cluster.dir().display());
-        print_line(&format!("broker {broker} has ended ({status}); {again} starts it again"))?;
+        print_line(&format!("broker {broker} exited ({status}); restart it with {again}"))?;
     }
     std::future::pending().await
 }

@@ -153,5 +153,5 @@ fn print_text(cluster: &LocalCluster, standings: &[Standing], controller: Option
 }
 
 fn id_of(broker: usize) -> i32 {
-    i32::try_from(broker).expect("a broker has ports of its own, of which there are fewer")
+    i32::try_from(broker).expect("there are fewer brokers than ports")
 }

@@ -31,7 +31,8 @@ pub async fn stop(cluster: &LocalCluster, brokers: &[usize]) -> Result<bool, Cli
     for (broker, pid) in &running {
         while cluster.pid(*broker) == Some(*pid) {
             if Instant::now() > deadline {
-                let stubborn = format!("broker {broker} (process {pid}) does not stop; `kill -9 {pid}` would end it");
+                let stubborn =
+                    format!("broker {broker} (process {pid}) did not stop in time; force it with `kill -9 {pid}`");
                 return Err(CliError::Failed(stubborn));
             }
             sleep(LOOK_AGAIN).await;

@@ -120,7 +120,7 @@ async fn describe(session: &mut Session, coordinator: &Target, group: &str) -> R
 async fn describe_classic(session: &mut Session, coordinator: &Target, group: &str) -> Result<Described, CliError> {
     let request = DescribeGroupsRequest { groups: vec![group.to_owned()], ..Default::default() };
     let row = session.call(coordinator.clone(), request).await?.groups.into_iter().next();
-    let row = row.ok_or_else(|| CliError::Failed(format!("the broker says nothing about group {group}")))?;
+    let row = row.ok_or_else(|| CliError::Failed(format!("the broker's response omits group {group}")))?;
     let code = error_of(row.error_code);
     // Before version 6 a group that does not exist is one that is dead.
     if let Some(code) = code.or((row.group_state == "Dead").then_some(ErrorCode::GroupIdNotFound)) {

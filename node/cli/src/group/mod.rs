@@ -206,7 +206,7 @@ async fn committed(
         let request = OffsetFetchRequest { groups: vec![asked], ..OffsetFetchRequest::default() };
         let response = session.call(coordinator.clone(), request).await?;
         let row = response.groups.into_iter().next();
-        let row = row.ok_or_else(|| CliError::Failed(format!("the broker says nothing about group {group}")))?;
+        let row = row.ok_or_else(|| CliError::Failed(format!("the broker's response omits group {group}")))?;
         match error_of(row.error_code) {
             None => break row,
             Some(code) if code.retriable() && tokio::time::Instant::now() < deadline => {
@@ -246,12 +246,13 @@ async fn partitions_of(
 /// A refusal in the words of groups.
 fn refused(what: &str, code: ErrorCode) -> CliError {
     match code {
-        ErrorCode::GroupIdNotFound => CliError::NotFound(format!(
-            "cannot {what}: there is no such group; `highwater group list` shows those there are"
-        )),
+        ErrorCode::GroupIdNotFound => {
+            CliError::NotFound(format!("cannot {what}: there is no such group; see `highwater group list`"))
+        }
         ErrorCode::NonEmptyGroup | ErrorCode::UnknownMemberId | ErrorCode::StaleMemberEpoch => {
             CliError::Failed(format!(
-                "cannot {what}: it has members ({}); stop its consumers first, `highwater group describe` shows them",
+                "cannot {what}: the group has active members ({}); stop its consumers first, see `highwater group \
+                 describe`",
                 code.name()
             ))
         }

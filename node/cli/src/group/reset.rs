@@ -27,11 +27,11 @@ pub struct Scope {
 pub fn parse_scope(text: &str) -> Result<Scope, String> {
     let (topic, partitions) = text.split_once(':').map_or((text, None), |(topic, rest)| (topic, Some(rest)));
     if topic.is_empty() {
-        return Err("the topic's name is missing: expected `TOPIC` or `TOPIC:N,...`".to_owned());
+        return Err("the topic name is missing: expected `TOPIC` or `TOPIC:N,...`".to_owned());
     }
     let index = |text: &str| match text.parse() {
         Ok(index) if index >= 0 => Ok(index),
-        _ => Err(format!("{text:?} is not a partition's number")),
+        _ => Err(format!("{text:?} is not a partition number")),
     };
     let partitions = partitions.map(|rest| rest.split(',').map(index).collect()).transpose()?.unwrap_or_default();
     Ok(Scope { topic: topic.to_owned(), partitions })
@@ -96,7 +96,7 @@ async fn targets(
         for row in partitions.iter().filter(|row| wanted.is_empty() || wanted.contains(&row.partition_index)) {
             let index = row.partition_index;
             let (Some(&start), Some(&end)) = (starts.get(&index), ends.get(&index)) else {
-                return Err(CliError::Failed(format!("partition {index} of topic {topic} does not answer")));
+                return Err(CliError::Failed(format!("cannot list the offsets of partition {index} of topic {topic}")));
             };
             let offset = match to {
                 Position::Earliest => start,
@@ -127,7 +127,7 @@ async fn commit(
     let response = session.call(coordinator.clone(), request).await?;
     let mut rows = response.topics.iter().flat_map(|topic| &topic.partitions);
     match rows.find_map(|row| error_of(row.error_code)) {
-        Some(code) => Err(refused(&format!("move group {group}"), code)),
+        Some(code) => Err(refused(&format!("reset the offsets of group {group}"), code)),
         None => Ok(()),
     }
 }
@@ -154,7 +154,10 @@ fn print(options: &ClientOptions, group: &str, rows: &[ResetRow], dry_run: bool)
     if options.json {
         return Ok(rows.iter().try_for_each(json::print)?);
     }
-    print_line(&format!("{} {group}", if dry_run { "Would move group" } else { "Moved group" }))?;
+    print_line(&format!(
+        "{} {group}",
+        if dry_run { "Would reset the offsets of group" } else { "Reset the offsets of group" }
+    ))?;
     let mut table = Table::new(&["TOPIC", "PARTITION", "FROM", "TO"]);
     for row in rows {
         table.row(vec![

@@ -52,7 +52,7 @@ pub(super) async fn run(options: &ClientOptions, names: Vec<String>, aborts: boo
         return Ok(hanging.iter().try_for_each(json::print)?);
     }
     if hanging.is_empty() {
-        return Ok(print_line("No transaction hangs")?);
+        return Ok(print_line("No hanging transactions")?);
     }
     let mut table = Table::new(&["TOPIC", "PARTITION", "OFFSET", "PRODUCER", "LAST-RECORD"]);
     for row in &hanging {
@@ -129,7 +129,7 @@ async fn find(
     // Otherwise the one coordinator that knows a transaction may not have been asked.
     if coordinators.contains(&None) || coordinators != coordinator_epochs(session).await? {
         return Err(CliError::Failed(
-            "cannot tell which transactions hang while a coordinator is down or moves".to_owned(),
+            "cannot find hanging transactions while a coordinator is unavailable or failing over".to_owned(),
         ));
     }
     Ok(hanging)

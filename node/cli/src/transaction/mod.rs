@@ -112,7 +112,7 @@ async fn listed(
         require("list transactions", response.error_code)?;
         if let Some(unknown) = response.unknown_state_filters.first() {
             return Err(usage(format!(
-                "there is no state {unknown}; there are {}",
+                "unknown state {unknown}; valid states: {}",
                 Status::ALL.map(Status::name).join(", ")
             )));
         }
@@ -153,7 +153,7 @@ async fn describe(options: &ClientOptions, id: &str) -> Result<(), CliError> {
         return Ok(json::print(&row)?);
     }
     print_line(&format!(
-        "Transactional id {id} (producer {}, epoch {}, time-out {} ms)",
+        "Transactional id {id} (producer {}, epoch {}, timeout {} ms)",
         row.producer_id, row.producer_epoch, row.timeout_ms
     ))?;
     let began = row.began_ms.map(|ms| format!(", began {}", format_timestamp(ms))).unwrap_or_default();
@@ -181,9 +181,7 @@ async fn described(
         .pop()
         .filter(|state| error_of(state.error_code) != Some(ErrorCode::TransactionalIdNotFound))
     else {
-        return Err(CliError::NotFound(format!(
-            "there is no transactional id {id}; `highwater transaction list` shows those there are"
-        )));
+        return Err(CliError::NotFound(format!("there is no transactional id {id}; see `highwater transaction list`")));
     };
     require(&format!("describe {id}"), state.error_code)?;
     Ok((coordinator, state))
@@ -211,7 +209,7 @@ async fn abort(options: &ClientOptions, id: &str) -> Result<(), CliError> {
     }
     match fenced {
         _ if options.json => Ok(json::print(&FencedRow { transactional_id: id, fenced })?),
-        true => Ok(print_line(&format!("Fenced the producer of {id}, and aborted what it had not committed"))?),
+        true => Ok(print_line(&format!("Fenced the producer of {id} and aborted its open transaction"))?),
         false => Ok(print_line(&format!("{id} has no open transaction"))?),
     }
 }

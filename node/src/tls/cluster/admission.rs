@@ -64,10 +64,10 @@ pub enum NotAdmitted {
     #[error("{0}")]
     Refused(String),
     /// Nothing could be decided.
-    #[error("{0}; it may ask again")]
+    #[error("{0}; the node may retry")]
     Undecided(String),
     /// It has stopped halfway.
-    #[error("it has not shown a token in time")]
+    #[error("the peer did not present a token in time")]
     NoToken,
 }
 
@@ -97,9 +97,9 @@ impl Desk {
             Err(error @ NotAdmitted::Refused(_)) => (Answer::Refused, Err(error)),
             Err(error @ (NotAdmitted::Undecided(_) | NotAdmitted::NoToken)) => (Answer::Later, Err(error)),
         };
-        let answer = serde_json::to_vec(&answer).expect("an answer is made of texts");
+        let answer = serde_json::to_vec(&answer).expect("a response contains only strings");
         let answering = async {
-            stream.write_u32(u32::try_from(answer.len()).expect("an answer is short")).await?;
+            stream.write_u32(u32::try_from(answer.len()).expect("a response is shorter than 4 GiB")).await?;
             stream.write_all(&answer).await?;
             stream.shutdown().await
         };
@@ -116,11 +116,16 @@ impl Desk {
         for attempt in 1_u32.. {
             match self.ask(self.node, &self.door.identity.key_hash(), Bytes::new()).await {
                 Ok(_) => {
-                    return info!(log, "this node is the first with a key; `highwater cluster invite` lets in others");
+                    return info!(
+                        log,
+                        "this is the first node with a node key; add others with `highwater cluster invite`"
+                    );
                 }
                 Err(NotAdmitted::Refused(reason)) => {
-                    let remedy =
-                        format!("start it with --join and a token of `highwater cluster invite --node {}`", self.node);
+                    let remedy = format!(
+                        "start the node with --join and a token from `highwater cluster invite --node {}`",
+                        self.node
+                    );
                     return error!(log, "the cluster does not know this node's key: {}", remedy; "reason" => reason);
                 }
                 Err(reason) if attempt % QUIET_RETRIES == 0 => {
@@ -134,7 +139,10 @@ impl Desk {
 
     async fn admit(&self, node: BrokerId, public_key: &[u8], secret: &TokenSecret) -> Result<Answer, NotAdmitted> {
         let undecided = |error: OwnError| NotAdmitted::Undecided(error.to_string());
-        let _turn = self.turns.try_acquire().map_err(|_| NotAdmitted::Undecided("too many ask at once".to_owned()))?;
+        let _turn = self
+            .turns
+            .try_acquire()
+            .map_err(|_| NotAdmitted::Undecided("too many concurrent join requests".to_owned()))?;
         let roster = self.ask(node, &hash(public_key), secret.hash()).await?;
         let vouchers = self.door.identity.vouch(node, public_key, roster.version);
         let files = self.files.clone();
@@ -153,7 +161,7 @@ impl Desk {
         let request = AdmitNodeRequest { node_id: node.0, key_hash, secret_hash, is_passed_on: false };
         let answer = Session::with_connector(&config, connector).call(Target::Any, request).await;
         let answer =
-            answer.map_err(|error| NotAdmitted::Undecided(format!("the controller cannot be asked: {error}")))?;
+            answer.map_err(|error| NotAdmitted::Undecided(format!("the request to the controller failed: {error}")))?;
         let reason = answer.error_message.unwrap_or_default();
         match ErrorCode::try_from(answer.error_code) {
             Ok(ErrorCode::None) => Ok(Roster::new(answer.roster_version, &answer.key_hashes)),

@@ -35,15 +35,15 @@ const ANSWER_BYTES_MAX: u32 = 1024 * 1024;
 pub enum JoinError {
     /// The cluster does not take the token.
     #[error(
-        "the token of --join is used, expired or unknown; `highwater cluster invite` prints a new one, with --node {0} for a \
-         machine that was this node before"
+        "the --join token is used, expired or unknown; create a new one with `highwater cluster invite`, and add \
+         --node {0} if this machine was that node before"
     )]
     Refused(BrokerId),
     /// Somebody else answers at the token's address.
-    #[error("what answers at {0} is not the node that the token names, and was not shown its secret: {1}")]
+    #[error("the peer at {0} is not the node that the token names, so the token's secret was not sent: {1}")]
     Stranger(Address, String),
     /// Nothing was decided in time.
-    #[error("the node at {0} has not let this one in within {patience} s: {1}", patience = PATIENCE.as_secs())]
+    #[error("the node at {0} did not admit this node within {patience} s: {1}", patience = PATIENCE.as_secs())]
     Undecided(Address, String),
     /// Its own files fail.
     #[error(transparent)]
@@ -64,12 +64,12 @@ pub async fn join(token: &Token, files: &Files, config: &TlsConfig, log: &Logger
         // The metadata that it is about to copy hold the users' credentials.
         files.close_data_directory()?;
     }
-    info!(log, "asking the node at {} to let this one in", token.address; "node" => token.node_id.0);
+    info!(log, "joining the cluster through the node at {}", token.address; "node" => token.node_id.0);
     // No certificate is newer than this roster: only the key itself is trusted.
     let door = Door::new(applicant(files)?, Roster { version: u64::MAX, keys: [token.key_hash].into() });
     let connector = Connector::with(Current::new(door.client_config(config).map_err(OwnError::from)?));
     let begun = Instant::now();
-    let mut reason = "it does not answer".to_owned();
+    let mut reason = "no response".to_owned();
     while let Ok(answer) = timeout(PATIENCE.saturating_sub(begun.elapsed()), ask(&connector, token)).await {
         reason = match answer {
             Ok(Answer::Admitted { vouchers, roster, authority, authority_key }) => {
@@ -84,7 +84,7 @@ pub async fn join(token: &Token, files: &Files, config: &TlsConfig, log: &Logger
             }
             Ok(Answer::Refused) => return Err(JoinError::Refused(token.node_id)),
             Err(LinkError::Tls(reason)) => return Err(JoinError::Stranger(token.address.clone(), reason)),
-            Ok(Answer::Later) => "its log says why".to_owned(),
+            Ok(Answer::Later) => "see that node's log for the reason".to_owned(),
             Err(error) => error.to_string(),
         };
         if begun.elapsed() + RETRY >= PATIENCE {
@@ -113,7 +113,7 @@ async fn ask(connector: &Connector, token: &Token) -> Result<Answer, LinkError> 
     let mut answer = Vec::new();
     stream.take(len.min(ANSWER_BYTES_MAX).into()).read_to_end(&mut answer).await?;
     // The parser's error would quote the answer.
-    Ok(serde_json::from_slice(&answer).map_err(|_| std::io::Error::other("its answer cannot be read"))?)
+    Ok(serde_json::from_slice(&answer).map_err(|_| std::io::Error::other("malformed response"))?)
 }
 
 fn settle(files: &Files, door: &Arc<Door>, vouchers: &str, others: [(&str, String); 3]) -> Result<(), OwnError> {

@@ -66,7 +66,7 @@ pub enum OwnError {
     #[error("{} is missing or damaged: copy it from another node of the cluster", .0.display())]
     Lost(PathBuf),
     /// A key or certificate cannot be made.
-    #[error("cannot make a certificate: {0}")]
+    #[error("cannot create a certificate: {0}")]
     Signing(#[from] rcgen::Error),
     /// The listener's keys leave nothing to speak.
     #[error(transparent)]

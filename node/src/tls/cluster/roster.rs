@@ -22,9 +22,9 @@ pub(super) struct Roster {
 /// Why certificates are not those of a node. "It" has shown them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Stranger {
-    #[error("it is no node of this cluster: it was not invited, or was forgotten")]
+    #[error("the peer is not a node of this cluster: it was never invited, or was unregistered")]
     Unknown,
-    #[error("its certificate is malformed")]
+    #[error("the peer's certificate is malformed")]
     Malformed,
 }
 
