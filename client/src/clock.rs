@@ -1,11 +1,11 @@
-//! Both clocks, read for core.
+//! The monotonic clock and the wall clock, as the sans-IO machines take them.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use highwater_core::Now;
 use highwater_core::time::{Instant, WallMs};
 
-/// The machine's clocks, with one origin for all shards of a process.
+/// The system clocks, with one origin for all shards of a process.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     origin: tokio::time::Instant,
@@ -27,7 +27,7 @@ impl Clock {
         Instant(0) + self.origin.elapsed()
     }
 
-    /// A point of core's clock on the executor's.
+    /// Converts a machine's instant to a Tokio deadline.
     pub fn deadline(&self, at: Instant) -> tokio::time::Instant {
         self.origin.checked_add(Duration::from_nanos(at.0)).unwrap_or(self.origin + FAR_AWAY)
     }

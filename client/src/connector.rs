@@ -1,4 +1,4 @@
-//! How a connection to a broker is made: TCP, and TLS over it where that is asked for.
+//! Opens connections to brokers: TCP, optionally with TLS.
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,10 +15,10 @@ use tokio_rustls::TlsConnector;
 
 use crate::tls::{self, Current, TlsError};
 
-/// How long one of several addresses of a host may take to answer.
+/// Connect timeout for each address of a host.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Encrypted bytes that are read at once. rustls itself would ask the kernel for 4 KiB at a time.
+/// Size of the read buffer below TLS. rustls alone would read 4 KiB per system call.
 const READ_BYTES: usize = 128 * 1024;
 
 /// Encrypted bytes that may wait to be written.
@@ -27,62 +27,63 @@ const UNSENT_BYTES_MAX: usize = 256 * 1024;
 /// A connection with TLS.
 pub type TlsStream = tokio_rustls::client::TlsStream<BufReader<TcpStream>>;
 
-/// Makes connections. The default makes them without TLS.
+/// Opens connections. The default uses no TLS.
 #[derive(Clone, Debug, Default)]
 pub struct Connector {
     tls: Option<Current<ClientConfig>>,
     falls_back: bool,
 }
 
-/// A connection that is open.
+/// An open connection.
 #[derive(Debug)]
 pub enum Stream {
     /// Without TLS.
     Plain(TcpStream),
-    /// With it, after the handshake.
+    /// With TLS, after the handshake.
     Tls(Box<TlsStream>),
 }
 
-/// Why there is no connection, or none any more.
+/// Why a connection failed or was lost.
 #[derive(Debug, thiserror::Error)]
 pub enum LinkError {
-    /// The network failed, or nobody listens.
+    /// A network error, such as a refused connection.
     #[error(transparent)]
     Network(io::Error),
-    /// The other end answers, and one of the two does not accept the other's certificate or version.
+    /// One side rejected the other's certificate or TLS version.
     #[error("TLS fails: {0}")]
     Tls(String),
-    /// The other end has answered a handshake as a listener without TLS does.
+    /// The peer closed the connection during the handshake, as a plaintext listener does.
     #[error("the peer closed the connection during the TLS handshake: is its listener one without TLS?")]
     NoTls,
-    /// The other end has answered a request with an alert of TLS.
+    /// The peer responded to a plaintext request with a TLS alert.
     #[error("it speaks TLS: set security.protocol to SSL or SASL_SSL")]
     OnlyTls,
 }
 
 impl Connector {
-    /// Connects with TLS, as `config` says. Its files are read now.
+    /// A connector that uses TLS as configured. Reads the keystore and truststore now.
     ///
     /// # Errors
-    /// A store is of no use, or no cipher suite is left.
+    /// A store is invalid, or no cipher suite is enabled.
     pub fn tls(config: &TlsConfig) -> Result<Self, TlsError> {
         Ok(Self::with(Current::new(tls::client_config(config)?)))
     }
 
-    /// Connects with TLS, each time by the newest value of `tls`.
+    /// A connector that uses the latest value of `tls` for each connection.
     pub fn with(tls: Current<ClientConfig>) -> Self {
         Self { tls: Some(tls), falls_back: false }
     }
 
-    /// The same, but connects again without TLS to whoever does not speak it. Whoever can cut a connection can read the next one.
+    /// Falls back to plaintext if the peer does not support TLS. An attacker who can reset a connection can force this
+    /// downgrade.
     pub fn or_unencrypted(self) -> Self {
         Self { falls_back: true, ..self }
     }
 
-    /// Connects. A handshake takes as long as the other end wants: the caller sets the limit.
+    /// Connects. The TLS handshake has no timeout: the caller must set one.
     ///
     /// # Errors
-    /// Nobody answers, or the handshake fails.
+    /// The connection or the handshake fails.
     pub async fn connect(&self, address: &Address) -> Result<Stream, LinkError> {
         let stream = connect(address).await?;
         let Some(tls) = &self.tls else { return Ok(Stream::Plain(stream)) };

@@ -1,6 +1,6 @@
-//! The halves of a connection, so that it is read and written at the same time, and what is on its way.
+//! Splits a connection for concurrent reads and writes, and reports the size of its send queue.
 //!
-//! On `madsim`'s machine nobody can tell what is on its way.
+//! Under `madsim` the send queue always appears empty.
 
 use std::io;
 
@@ -14,7 +14,7 @@ pub fn split(stream: TcpStream) -> (impl AsyncRead + Unpin, impl AsyncWrite + Un
     stream.into_split()
 }
 
-/// The kernel's queue of what was written to a socket. To be asked only while the socket is open.
+/// The kernel's send queue of a socket. Valid only while the socket is open.
 #[derive(Clone, Copy, Debug)]
 pub struct SendQueue(#[cfg(not(madsim))] std::os::fd::RawFd);
 
@@ -24,7 +24,7 @@ impl SendQueue {
         Self(std::os::fd::AsRawFd::as_raw_fd(stream))
     }
 
-    /// Bytes that were written and that the other end has not acknowledged yet.
+    /// Bytes that were written and that the peer has not acknowledged yet.
     pub fn bytes_under_way(self) -> io::Result<usize> {
         let mut bytes: libc::c_int = 0;
         // SAFETY: the call writes one integer and changes nothing else, whatever the descriptor is.

@@ -42,7 +42,7 @@ pub use self::clock::Clock;
 pub use self::connector::{Connector, LinkError, Stream, TlsStream};
 pub use self::socket::{Event, HUNG_UP, Link};
 
-/// Events of connections that wait for the machine: more make the sockets wait.
+/// Capacity of the queue of connection events; when it is full, sockets are not read.
 const EVENTS_MAX: usize = 16;
 
 /// A client of a cluster.
@@ -59,37 +59,37 @@ pub struct Session {
     next_command: u64,
     /// Bootstrap addresses that have failed, until one connection succeeds.
     failed_bootstrap: Option<BTreeMap<Address, String>>,
-    /// Whether a broker has ever answered.
+    /// Whether any broker has responded yet.
     is_answered: bool,
-    /// Whether a connection was refused before that.
+    /// Whether a connection was rejected before the first response.
     is_refused: bool,
     bootstrap: Vec<Address>,
 }
 
-/// Why a session has no answer.
+/// Why a session has no result.
 #[derive(Debug, thiserror::Error)]
 pub enum SessionError {
     /// No bootstrap address accepts connections.
     #[error("cannot connect to {0}")]
     NoBroker(String),
-    /// A bootstrap address accepts connections, but not with this session's TLS, and no other accepts any; or a broker refuses its login.
+    /// A bootstrap address rejects this session's TLS and no other accepts connections, or authentication failed.
     #[error("cannot connect to {0}")]
     Refused(String),
     /// The call failed.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// The answer cannot be read.
+    /// The response cannot be decoded.
     #[error("cannot decode the broker's response: {0}")]
     Answer(#[from] DecodeError),
 }
 
 impl Session {
-    /// A session that connects, without TLS, when it is given something to do. Needs a Tokio runtime.
+    /// A session without TLS that connects on its first command. Needs a Tokio runtime.
     pub fn new(config: &ClientConfig) -> Self {
         Self::with_connector(config, Connector::default())
     }
 
-    /// The same with the connections that `connector` makes.
+    /// Like [`new`](Self::new), with connections opened by `connector`.
     pub fn with_connector(config: &ClientConfig, connector: Connector) -> Self {
         let (events_sender, events) = mpsc::channel(EVENTS_MAX);
         Self {
@@ -115,12 +115,12 @@ impl Session {
         CommandId(self.next_command)
     }
 
-    /// Gives a command to the client.
+    /// Submits a command.
     pub fn command(&mut self, command: Command) {
         self.handle(Input::Command(command));
     }
 
-    /// Gives many commands, for less than each by itself would cost.
+    /// Submits many commands, at less cost than one by one.
     pub fn commands(&mut self, commands: impl IntoIterator<Item = Command>) {
         self.client.handle_commands(self.clock.now(), commands, &mut self.out);
         self.deliver();
@@ -136,10 +136,10 @@ impl Session {
         self.completions.pop_front()
     }
 
-    /// Waits for the next completion. Dropping the future loses nothing.
+    /// Waits for the next completion. Cancel-safe.
     ///
     /// # Errors
-    /// No bootstrap address has ever accepted a connection, and each has failed by now; or a broker refuses the login.
+    /// Every bootstrap address has failed before any connection succeeded, or authentication failed.
     pub async fn next(&mut self) -> Result<Completion, SessionError> {
         loop {
             if let Some(completion) = self.completions.pop_front() {
@@ -159,10 +159,10 @@ impl Session {
         }
     }
 
-    /// Sends a request and waits for its answer. Completions of other commands are kept.
+    /// Sends a request and waits for its response. Completions of other commands are kept.
     ///
     /// # Errors
-    /// There is no answer, or it makes no sense.
+    /// No response arrives, or it cannot be decoded.
     pub async fn call<R>(&mut self, target: Target, request: R) -> Result<R::Response, SessionError>
     where
         R: RequestMessage + Into<AnyRequest>,
@@ -199,7 +199,7 @@ impl Session {
                 Input::Disconnected(connection, reason)
             }
             Event::Refused(reason) => {
-                // A refusal may come after the connection has seemed to be open.
+                // A TLS rejection can arrive after the connection appeared to be open.
                 if !self.is_answered {
                     self.failed_bootstrap.get_or_insert_default();
                     self.is_refused = true;
@@ -238,14 +238,14 @@ impl Session {
         }
     }
 
-    /// A connection that is gone says so by an event of its own, so nothing is lost by sending into it.
+    /// A closed connection reports itself with an event, so the frame can be dropped.
     fn send(&self, connection: ConnectionId, frame: Bytes) {
         if let Some(link) = self.links.get(&connection) {
             link.send(frame);
         }
     }
 
-    /// Gives up where nobody has ever been reached and every address has been tried: waiting would not help.
+    /// Fails once every bootstrap address has failed without any broker ever being reached: retrying would not help.
     fn watch_bootstrap(&mut self, completion: &Completion) -> Result<(), SessionError> {
         let Completion::Unreachable { address, reason, is_kept_out } = completion else { return Ok(()) };
         if *is_kept_out {

@@ -1,4 +1,4 @@
-//! One connection to a broker that this process has made, as a client or as another broker.
+//! An outgoing connection to a broker, from a client or another broker.
 
 use std::io;
 use std::pin::pin;
@@ -17,36 +17,36 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::connector::{Connector, LinkError, Stream};
 use crate::halves::{self, SendQueue};
 
-/// How long a connection that cannot be written any more is still read.
+/// How long to keep reading after a write fails, to receive a TLS alert.
 const ALERT_WAIT: Duration = Duration::from_millis(100);
 
-/// How an alert of TLS begins, where a frame has its length.
+/// The first bytes of a TLS alert, in the position of a frame's length.
 const ALERT_MARK: [u8; 2] = [0x15, 0x03];
 
 /// Bytes that are read at once between large frames.
 const READ_BYTES: usize = 64 * 1024;
 
-/// Bytes that are written at once of a large frame.
+/// Bytes per write of a large frame.
 const PIECE_BYTES: usize = 256 * 1024;
 
-/// How often at most it is told that a part of a frame has moved.
+/// Minimum interval between two [`Event::Progress`].
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Why a connection has ended that the other end has closed in good order.
+/// The reason given when the peer closes a connection cleanly.
 pub const HUNG_UP: &str = "the broker closed the connection";
 
 /// What happens on a connection.
 #[derive(Debug)]
 pub enum Event {
-    /// It is open.
+    /// The connection is open.
     Connected,
     /// A whole response, without its length prefix.
     Frame(Bytes),
     /// Part of a large frame has been sent or received.
     Progress,
-    /// It is gone, or could not be made.
+    /// The connection was lost, or could not be opened.
     Closed(String),
-    /// The same, because the two ends do not agree about TLS. Another attempt will fare no better until somebody changes something.
+    /// The connection failed because of a TLS mismatch. Retrying cannot succeed until a configuration changes.
     Refused(String),
 }
 
@@ -67,7 +67,7 @@ impl Link {
         let task = tokio::spawn(async move {
             let ended = async { run(connection, connector.connect(&address).await?, outgoing, &events).await }.await;
             let event = last_event(ended);
-            // Nobody listens once the session is gone.
+            // The receiver is gone once the session is dropped.
             let _ = events.send((connection, event)).await;
         });
         Self { frames, task: task.abort_handle() }
@@ -91,7 +91,7 @@ fn last_event(ended: Result<(), LinkError>) -> Event {
         Err(LinkError::Network(error)) if error.kind() != io::ErrorKind::UnexpectedEof => {
             Event::Closed(error.to_string())
         }
-        // Few brokers say goodbye in TLS. Frames have lengths, so nothing can be cut off unnoticed.
+        // Few brokers send close_notify. Frames are length-prefixed, so truncation cannot go unnoticed.
         Ok(()) | Err(LinkError::Network(_)) => Event::Closed(HUNG_UP.to_owned()),
         Err(error @ (LinkError::Tls(_) | LinkError::NoTls | LinkError::OnlyTls)) => Event::Refused(error.to_string()),
     }
@@ -132,7 +132,8 @@ async fn carry(
             Err(error) => error,
         },
     };
-    // In TLS 1.3 a server refuses a certificate after the client's handshake has ended: its alert says more than a broken pipe.
+    // In TLS 1.3 a server rejects a client certificate after the client's handshake has finished. Its alert is more
+    // useful than a broken pipe.
     match timeout(ALERT_WAIT, reading).await {
         Ok(Err(refusal @ LinkError::Tls(_))) => Err(refusal),
         _ => Err(failed.into()),
@@ -217,7 +218,7 @@ async fn write_frames(
     }
 }
 
-/// Tells now and then that a frame moves which takes its time.
+/// Reports progress on a slow frame, at a limited rate.
 struct Progress<'a> {
     connection: ConnectionId,
     events: &'a Events,

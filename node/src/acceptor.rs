@@ -1,4 +1,4 @@
-//! Accepts connections and hands them to the data shards, one after the other.
+//! Accepts connections and distributes them round-robin over the data shards.
 
 use std::cell::Cell;
 use std::io;
@@ -15,9 +15,9 @@ use crate::host::{OpenSockets, Reserved};
 use crate::limits::ConnectionLimits;
 use crate::shard::{Accepted, InboxSender, Message};
 
-/// How long nothing is accepted after the machine had no descriptor or memory left for a connection.
+/// The pause after `accept` fails for lack of descriptors or memory.
 const BACK_OFF: Duration = Duration::from_millis(100);
-/// How often at most a refusal is written to the log.
+/// Minimum interval between two log lines about rejected connections.
 const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An address that a broker listens on.
@@ -37,14 +37,14 @@ pub struct Acceptor {
     shards: Vec<InboxSender>,
     limits: ConnectionLimits,
     sockets: OpenSockets,
-    /// Whether whoever comes is sent away.
+    /// Whether new connections are closed immediately.
     is_deaf: Rc<Cell<bool>>,
     accepted: Cell<u64>,
     refusals: Refusals,
     log: Logger,
 }
 
-/// Refusals come in floods: one line a second says how many there were.
+/// Rejections come in floods: one line per second reports their count.
 #[derive(Debug, Default)]
 struct Refusals {
     unreported: Cell<u64>,
@@ -66,7 +66,7 @@ impl Acceptor {
         })
     }
 
-    /// What says whether whoever comes is sent away.
+    /// The flag that makes the acceptor close new connections immediately.
     pub fn deafness(&self) -> Rc<Cell<bool>> {
         Rc::clone(&self.is_deaf)
     }

@@ -1,7 +1,7 @@
-//! The first administrator of a cluster whose clients log in with passwords: somebody must be able to make the other users.
+//! The initial admin user of a cluster with password authentication, who creates the other users.
 //!
-//! The founder writes the login into its data directory, as a `client.properties`, *before* it founds the cluster with it. A start
-//! that is interrupted in between finds the file, and founds the cluster with the same password.
+//! The first node writes the credentials to its data directory, as a `client.properties`, *before* it bootstraps the
+//! cluster with them. If startup is interrupted in between, the next start finds the file and uses the same password.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
@@ -22,8 +22,8 @@ pub const FILE: &str = "admin.properties";
 
 const USER: &str = "admin";
 
-/// Gives the configuration of a node that may found a cluster its administrator, and writes the file if the directory is new.
-/// `authority` is the certificate of the cluster's own authority, as PEM.
+/// Adds the admin user to the configuration of a node that may bootstrap a cluster, and writes the file if the
+/// directory is new. `authority` is the cluster's CA certificate as PEM.
 ///
 /// # Errors
 /// The file cannot be written.
@@ -37,7 +37,7 @@ pub fn prepare(config: &mut BrokerConfig, directory: &Path, authority: Option<&s
         write(directory, &(text(listener, mechanism, &nonces.draw().into()) + &trust))?;
         info!(log, "created the initial admin user; authenticate with --config {}", path.display());
     }
-    // Once the cluster is founded, its operator may change the file or take it away.
+    // After bootstrap, the operator may change or remove the file.
     if let Some(Login { user, secret, .. }) = read(&path) {
         let credentials = Hash::ALL.map(|hash| Credential::of_password(hash, &secret, nonces.draw().into()));
         config.access.administrator = Some((user, credentials.into()));
@@ -45,7 +45,7 @@ pub fn prepare(config: &mut BrokerConfig, directory: &Path, authority: Option<&s
     Ok(())
 }
 
-/// The safest way for a client to log in with a password.
+/// The most secure client listener and mechanism for password authentication.
 fn entrance(config: &BrokerConfig) -> Option<(&Listener, Mechanism)> {
     let for_clients = config.listeners.iter().enumerate().filter(|(index, _)| !config.is_internal(*index));
     let ways = for_clients.flat_map(|(_, listener)| {
@@ -69,13 +69,14 @@ fn text(listener: &Listener, mechanism: Mechanism, password: &Secret) -> String 
     )
 }
 
-/// The certificate stands in the file itself, so that a copy of the file works on any machine.
+/// The certificate is inlined, so that a copy of the file works on any machine.
 fn trust(authority: &str) -> String {
     let continued = authority.lines().collect::<Vec<_>>().join("\\n\\\n  ");
     format!("ssl.truststore.type=PEM\nssl.truststore.certificates={continued}\n")
 }
 
-/// Writes all of the file or nothing, for its owner alone. The same goes for the directory, whose metadata will hold credentials.
+/// Writes the file atomically, readable only by its owner. Also restricts the directory, whose metadata will hold
+/// credentials.
 fn write(directory: &Path, text: &str) -> io::Result<()> {
     fs::set_permissions(directory, Permissions::from_mode(0o700))?;
     let unfinished = directory.join(crate::disk::SCRATCH_DIRECTORY).join(FILE);

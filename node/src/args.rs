@@ -75,10 +75,10 @@ pub struct ServeArgs {
 }
 
 impl ServeArgs {
-    /// What `--join` says. The parser of flags would quote a token that it refuses.
+    /// The token of `--join`. It is parsed here because clap would print a rejected token in its error.
     ///
     /// # Errors
-    /// It is no token.
+    /// The token is malformed.
     pub fn token(&self) -> Result<Option<Token>, MalformedToken> {
         self.join.as_ref().map(Token::parse).transpose()
     }

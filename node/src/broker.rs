@@ -1,10 +1,10 @@
-//! A whole broker: its shards' threads, its listeners, and the order in which they start and stop.
+//! A whole broker: its shard threads, its listeners, and their startup and shutdown order.
 //!
-//! * The controller opens first. Other brokers are accepted once every shard is open, since a cluster needs them to
-//!   agree on anything; clients once every shard has recovered.
-//! * To stop, other brokers take over what this one leads, the listeners close, the data shards finish and sync, and the controller goes last, since they may need
-//!   it until then.
-//! * Any other end of a shard ends the process at once: what is not synced does not count, and recovery sorts it out.
+//! * The controller opens first. The inter-node listener accepts once every shard is open, since the quorum needs it to
+//!   make progress; client listeners accept once every shard has recovered.
+//! * At shutdown, leadership moves to other brokers, the listeners close, and the data shards finish and fsync. The
+//!   controller stops last, since they may need it until then.
+//! * If a shard halts for any other reason, the process exits at once, and recovery deals with unsynced data.
 
 use std::io;
 use std::net::TcpListener;
@@ -35,8 +35,8 @@ use crate::tls::Tls;
 /// How long a broker may take to stop.
 const STOP_MAX: Duration = Duration::from_secs(30);
 
-/// How soon after a signal another one is the same wish to stop: `timeout` and some supervisors signal the process and then its
-/// group.
+/// A second signal within this time counts as a duplicate: `timeout` and some supervisors signal the process and then
+/// its group.
 const ECHO_MAX: Duration = Duration::from_millis(500);
 
 /// What a broker needs besides its machines and their disks.
@@ -44,7 +44,7 @@ const ECHO_MAX: Duration = Duration::from_millis(500);
 pub struct Setup {
     /// Its configuration, with the ports that are bound.
     pub config: Arc<BrokerConfig>,
-    /// Where people find its data.
+    /// The data directory, for log messages.
     pub root: PathBuf,
     /// How many shards own partitions.
     pub data_shards: u16,
@@ -64,10 +64,11 @@ pub struct Setup {
 pub trait Open<M, D>: FnOnce(D) -> Result<M, Halt> + Send + 'static {}
 impl<M, D, F: FnOnce(D) -> Result<M, Halt> + Send + 'static> Open<M, D> for F {}
 
-/// Runs a broker until it halts or a signal asks it to stop. A second signal, unless it follows at once, ends it immediately.
+/// Runs a broker until it halts or receives a shutdown signal. A second signal ends it immediately, unless it is a
+/// duplicate of the first.
 ///
 /// # Errors
-/// The process cannot hear signals, or start a thread.
+/// A signal handler or a thread cannot be set up.
 pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open<S, T::Disk>>(
     mut setup: Setup,
     storage: T,
@@ -112,14 +113,14 @@ struct Progress {
     has_left: bool,
 }
 
-/// Why a broker ended although nobody asked it to.
+/// Why a broker stopped without being asked to.
 enum Failure {
     Halted(ShardId, Halt),
     Io(io::Error),
 }
 
 impl Failure {
-    /// Says on the log what happened.
+    /// Logs the failure and returns its exit code.
     fn exit(self, log: &Logger) -> Exit {
         match self {
             Self::Halted(shard, halt) => {
@@ -215,7 +216,7 @@ impl Broker {
         host::start_thread(&format!("shard-{id}"), move || shard::run(open, storage, context)).map_err(Failure::Io)
     }
 
-    /// Waits until the shards have reported so much, or one of them has halted.
+    /// Waits until the shards' reports satisfy `is_reached`, or a shard halts.
     async fn reach(&mut self, is_reached: impl Fn(&Progress) -> bool) -> Result<(), Failure> {
         while !is_reached(&self.progress) {
             if let Some((shard, halt)) = self.hear().await {
@@ -265,7 +266,7 @@ impl Broker {
         }
     }
 
-    /// Accepts connections on those of the addresses on which nobody does yet.
+    /// Starts accepting on the wanted addresses that are not accepting yet.
     fn accept(&mut self, setup: &mut Setup, wanted: impl Fn(&Bound) -> bool) -> io::Result<()> {
         for bound in setup.bound.extract_if(.., |bound| wanted(bound)) {
             let accepting = Rc::clone(&self.acceptor).run(host::listen(bound.socket)?, bound.listener);
@@ -318,7 +319,7 @@ impl Broker {
     }
 }
 
-/// Waits for a signal that is not the last one's echo.
+/// Waits for a signal that is not a duplicate of the previous one.
 async fn another(signals: &mut Signals) {
     let echoes = async {
         loop {

@@ -1,6 +1,6 @@
-//! The data directory's owner: one process at a time.
+//! Locks the data directory for one process.
 //!
-//! The lock is the kernel's (`flock`), so it ends with the process, however that ends; the file only tells who holds it.
+//! The lock is an `flock`, so it is released however the process ends. The file only records the owner's pid.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _};
@@ -24,14 +24,14 @@ pub struct DataDir {
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
-    /// It cannot be made, read or written.
+    /// It cannot be created, read or written.
     #[error("data directory {}: cannot {action}: {error}", path.display())]
     Io {
         /// The directory.
         path: PathBuf,
         /// What was tried.
         action: &'static str,
-        /// What the operating system said.
+        /// The operating system's error.
         error: io::Error,
     },
     /// Another process has it.
@@ -39,23 +39,23 @@ pub enum DataDirError {
     Locked {
         /// The directory.
         path: PathBuf,
-        /// The other process, as far as it can be told.
+        /// The other process, if it can be identified.
         owner: String,
     },
 }
 
 impl DataDir {
-    /// Makes the directory if there is none, takes its lock, and removes what an earlier process left unfinished.
+    /// Creates the directory if needed, locks it, and removes an earlier process's scratch files.
     ///
     /// # Errors
-    /// Another process holds it, or the operating system refuses.
+    /// Another process holds the lock, or a system call fails.
     pub fn open(path: &Path) -> Result<Self, DataDirError> {
         let failed = |action| move |error| DataDirError::Io { path: path.to_owned(), action, error };
         fs::create_dir_all(path).map_err(failed("create it"))?;
         let path = path.canonicalize().map_err(failed("resolve its path"))?;
         let lock = lock(&path)?;
         let scratch = path.join(SCRATCH_DIRECTORY);
-        // The directory itself stays: a full disk may have no room for another one.
+        // Keep the directory itself: on a full disk it could not be created again.
         fs::create_dir_all(&scratch).map_err(failed("write to it"))?;
         clear(&scratch).map_err(failed("clear its scratch files"))?;
         Ok(Self { path, _lock: lock })
@@ -90,7 +90,7 @@ fn lock(directory: &Path) -> Result<File, DataDirError> {
         }
         Err(TryLockError::Error(error)) => return Err(failed("lock it")(error)),
     }
-    // The note is written over the last one, whose room it needs where there is no other.
+    // Overwrite the old pid in place, which needs no free space.
     let note = std::process::id().to_string();
     let noted = file.write_all_at(note.as_bytes(), 0).and_then(|()| file.set_len(note.len() as u64));
     match noted {
@@ -100,7 +100,7 @@ fn lock(directory: &Path) -> Result<File, DataDirError> {
     Ok(file)
 }
 
-/// Who holds the lock: the process notes its id only after it has the lock, so the note may be missing for a moment.
+/// The lock's owner. A process writes its pid only after it has the lock, so the pid may be missing briefly.
 fn owner(file: &mut File) -> String {
     let mut note = String::new();
     let read = file.take(20).read_to_string(&mut note);

@@ -1,16 +1,18 @@
-//! The operating system's files behind core's [`Disk`].
+//! The core's [`Disk`] on the operating system's files.
 //!
-//! Bytes go through the page cache. Nothing in core may assume that, so that a `Disk` which keeps the unsynced tail in
-//! aligned buffers of its own and writes it with `O_DIRECT` can take this one's place: [`OpenFile`] is the only type
-//! that knows where a file's bytes are.
+//! I/O goes through the page cache. The core must not assume that, so that a `Disk` which keeps the unsynced tail in
+//! its own aligned buffers and writes it with `O_DIRECT` could replace this one: [`OpenFile`] is the only type that
+//! knows where a file's bytes are.
 //!
 //! Invariants:
-//! * The bytes that a shared [`OpenFile`] shows never change: appends go behind them, and
-//!   [`Disk::truncate`] keeps what it cuts off for the shares that exist.
-//! * Names that begin with a dot at the root belong to this module and to [`crate::data_dir`]; core never sees them.
-//! * Only a [`Syncer`], an [`Overwriter`] and the thread of `removal` wait for the medium. The exceptions are a read of what is not in
-//!   the page cache, which `cache` makes rare; a removal while descriptors are scarce; and a large cut, whose room is freed at once.
-//!   After a cut of more than `CUT_KEPT_BYTES_MAX`, a file that is being read goes on as a copy.
+//! * The bytes visible through a pinned [`OpenFile`] never change: appends go after them, and [`Disk::truncate`]
+//!   preserves the truncated bytes for existing pins.
+//! * Names in the root that start with a dot belong to this module and to [`crate::data_dir`]; the core never sees
+//!   them.
+//! * Only a [`Syncer`], an [`Overwriter`] and the thread of `removal` block on the device. The exceptions are a read
+//!   that misses the page cache, which `cache` makes rare; a removal while descriptors are scarce; and a large
+//!   truncation, which frees its blocks synchronously. If more than `TRUNCATED_KEPT_BYTES_MAX` is truncated from a
+//!   pinned file, the file is replaced by a copy.
 
 mod cache;
 mod names;
@@ -46,17 +48,17 @@ pub use self::storage::{DataDirectory, MakeDurable, OverwriteDurably, ShardStora
 pub use self::syncer::Syncer;
 pub use self::waits::{DiskWaits, Thread, Waited, Waiter};
 
-/// The directory below the data directory in which files grow before they take another's place.
+/// The subdirectory in which files are written before they replace others.
 pub(crate) const SCRATCH_DIRECTORY: &str = ".scratch";
 
-/// The length from which on a file is given room ahead.
+/// The file length at which preallocation starts.
 const RESERVE_FROM_BYTES: u64 = 4 * 1024 * 1024;
 
-/// How much room ahead a file is given, at most; before that a quarter of what it has.
+/// Maximum preallocation; below that, a quarter of the file's length.
 const RESERVE_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
-/// How much of a file that is being read may be cut off and kept in memory. A deposed leader cuts off what was not committed, which is less
-/// as a rule; an unclean election may give up whole segments.
+/// Maximum truncated bytes of a pinned file that are kept in memory. A deposed leader truncates its uncommitted
+/// records, which is usually less; an unclean election may discard whole segments.
 const CUT_KEPT_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// Parts of one vectored write: the kernel takes at most 1024 (`IOV_MAX`).
@@ -71,25 +73,25 @@ pub struct DirectoryDisk {
     nodes: BTreeMap<Inode, Node>,
     /// The nodes by their paths.
     names: Names,
-    /// Nodes that nobody has open any more, but that were pinned then: who opens such a file again must know.
+    /// Nodes that were still pinned when their last handle was closed. Reopening such a file must reuse its node.
     lingering: BTreeSet<Inode>,
-    /// Files that do not have their names yet.
+    /// Replaced files that are not yet renamed into place.
     replacements: Replacements,
     ids: FileIds,
     descriptors: Descriptors,
-    /// How many files were opened since it was last looked for some to close.
+    /// Files opened since idle descriptors were last closed.
     opened: AtomicUsize,
     waiter: Waiter,
 }
 
-/// The file system's own name of a file. No other file can have it for as long as this one is open, or has a name.
+/// A file's device and inode number, which are unique while the file is open or linked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Inode {
     device: u64,
     number: u64,
 }
 
-/// Gives out file ids: every disk of a broker draws from the same source.
+/// Allocates file ids; shared by all disks of a broker.
 #[derive(Clone, Debug, Default)]
 pub struct FileIds(Arc<AtomicU64>);
 
@@ -99,39 +101,39 @@ impl FileIds {
     }
 }
 
-/// A file that a disk has open, once or several times. Room ahead of it, which no length shows, goes with it.
+/// A file that is open once or several times. Its preallocated space is released on drop.
 #[derive(Debug)]
 struct Node {
     bytes: Arc<OpenFile>,
     /// Where it is now, `None` once it was removed or another file took its name.
     path: Option<LogPath>,
     len: u64,
-    /// Up to where the file system has given it room.
+    /// The end of the preallocated space.
     reserved: u64,
     handles: usize,
 }
 
 impl Node {
-    /// Asks for room ahead of a file that grows fast, so that the file system need not look for some at every sync.
+    /// Preallocates space for a growing file, so that the file system need not allocate blocks at every fsync.
     fn reserve(&mut self, additional: u64) {
         let end = self.len + additional;
         if end <= self.reserved || end < RESERVE_FROM_BYTES {
             return;
         }
         self.reserved = end + (end / 4).min(RESERVE_BYTES_MAX);
-        // Where that fails the write itself will tell whether there is room.
+        // If this fails, the write itself reports a full disk.
         let Ok(file) = self.bytes.file() else { return };
         let _ = rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::KEEP_SIZE, self.len, self.reserved - self.len);
     }
 
-    /// Cuts the file to its length and gives room behind it back.
+    /// Truncates the file to its length, which releases the preallocated space.
     fn release_reserve(&mut self) -> io::Result<()> {
         self.bytes.file_to_write()?.set_len(self.len)?;
         self.reserved = self.len;
         Ok(())
     }
 
-    /// Nothing more will be appended. What is not given back now is given back with the file.
+    /// Releases preallocated space after the last append. On failure, the space is freed with the file.
     fn stop_growing(&mut self) {
         if self.reserved > self.len {
             let _ = self.release_reserve();
@@ -163,13 +165,13 @@ impl DirectoryDisk {
         }
     }
 
-    /// Lets somebody watch how long whoever calls this disk waits for it.
+    /// Reports to `waiter` how long calls to this disk block.
     #[must_use]
     pub fn watched_by(self, waiter: Waiter) -> Self {
         Self { waiter, ..self }
     }
 
-    /// What makes durable what this disk is told.
+    /// A syncer for the files written through this disk.
     pub fn syncer(&self) -> Syncer {
         Syncer::new(self.root.clone(), self.replacements.clone())
     }
@@ -203,8 +205,8 @@ impl DirectoryDisk {
         Ok((path, file))
     }
 
-    /// Puts a copy of a shared file's first `len` bytes in its place, durable at once: what was durable before the
-    /// truncation stays so, and later syncs of the copy alone keep what is appended to it.
+    /// Durably replaces a pinned file with a copy of its first `len` bytes. What was durable before the truncation
+    /// stays so, and later appends need only an fsync of the copy.
     fn continue_as_copy(&mut self, file: FileId, len: u64) -> io::Result<()> {
         let (scratch, copy) = self.scratch()?;
         let node = self.node(file);
@@ -227,7 +229,7 @@ impl DirectoryDisk {
         self.exchange(file, copy, len)
     }
 
-    /// Lets everybody who has `file` open go on with `copy`.
+    /// Redirects all handles of `file` to `copy`.
     fn exchange(&mut self, file: FileId, copy: File, len: u64) -> io::Result<()> {
         let (old, new) = (self.inode(file), inode_of(&copy.metadata()?));
         let mut node = self.nodes.remove(&old).expect("an open file has a node");
@@ -241,7 +243,7 @@ impl DirectoryDisk {
         Ok(())
     }
 
-    /// Opens a file, and tells where it can be opened again: what does not have its name yet cannot.
+    /// Opens a file, and returns the path at which it can be reopened; `None` for a pending replacement.
     fn open_file(&self, path: &LogPath, mode: OpenMode) -> io::Result<(File, Option<PathBuf>)> {
         let mut options = File::options();
         options.read(true).write(true).create_new(mode == OpenMode::New);
@@ -254,7 +256,7 @@ impl DirectoryDisk {
         self.with_descriptor(|| options.open(&found)).map(|file| (file, again))
     }
 
-    /// Opens something, if need be in place of files that nobody uses.
+    /// Calls `open`. If descriptors have run out, closes idle files and retries once.
     fn with_descriptor<T>(&self, open: impl Fn() -> io::Result<T>) -> io::Result<T> {
         let opened = match open() {
             Err(error) if open_file::is_out_of_descriptors(&error) => {
@@ -276,7 +278,7 @@ impl DirectoryDisk {
             return Ok(file);
         }
         self.close_idle();
-        // Of what was closed, the copy gets the lowest number.
+        // The duplicate gets the lowest descriptor number that was just freed.
         let file = file.try_clone()?;
         self.descriptors.admit_file(&file).map(|()| file)
     }
@@ -291,7 +293,7 @@ impl DirectoryDisk {
         Ok(file)
     }
 
-    /// Takes note that a file was opened, and closes others where descriptors are scarce.
+    /// Counts an opened file, and closes idle ones if descriptors are scarce.
     fn note_opened(&self, file: &File) {
         let opened = self.opened.fetch_add(1, Ordering::Relaxed);
         if self.descriptors.are_scarce(file) && opened > self.nodes.len() / 8 {
@@ -299,18 +301,18 @@ impl DirectoryDisk {
         }
     }
 
-    /// Closes the descriptors of files that nobody uses now.
+    /// Closes the descriptors of idle files.
     fn close_idle(&self) {
         self.opened.store(0, Ordering::Relaxed);
         self.nodes.values().for_each(|node| node.bytes.close_if_idle());
     }
 
-    /// Keeps those files open that have their names in `path`, or are it, before these lead elsewhere.
+    /// Keeps the files at or below `path` open, before their paths become invalid.
     fn keep_open(&self, path: &LogPath) -> io::Result<()> {
         self.names.within(path).iter().try_for_each(|(_, inode)| self.nodes[inode].bytes.keep())
     }
 
-    /// Closes what nobody has open or pinned any more.
+    /// Closes files that are no longer open or pinned.
     fn forget_unpinned(&mut self) {
         let Self { nodes, names, lingering, .. } = self;
         lingering.retain(|inode| {
@@ -330,7 +332,7 @@ impl DirectoryDisk {
         self.names.within(from).into_iter().for_each(|(path, inode)| self.set_path(inode, rebased(&path, from, to)));
     }
 
-    /// Whether a file can have contents at `path`: its directory is there, and it is none itself.
+    /// Checks that a file can be written at `path`: its directory exists, and it is not itself a directory.
     fn check_place(&self, path: &LogPath) -> io::Result<()> {
         match fs::symlink_metadata(self.absolute(path)) {
             Ok(found) if found.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
@@ -475,7 +477,7 @@ impl Disk for DirectoryDisk {
         let mut entries: BTreeSet<DirEntry> = waiting.entries(dir).collect();
         for entry in fs::read_dir(self.absolute(dir))? {
             let entry = entry?;
-            // Core makes only names that are UTF-8: another one is a stranger's.
+            // The core creates only UTF-8 names, so any other file is not ours.
             let Ok(name) = entry.file_name().into_string() else { continue };
             if at_root && name.starts_with('.') {
                 continue;
@@ -489,7 +491,7 @@ impl Disk for DirectoryDisk {
         let _waits = self.waiter.wait();
         {
             let mut waiting = self.replacements.lock();
-            // The operating system can only look at names that it knows.
+            // The kernel must see pending replacements before the rename.
             let matters = |path: &LogPath| path == from || rebased(path, to, to).is_some();
             waiting.settle_now(&self.root, matters)?;
             if from != to {
@@ -551,8 +553,8 @@ impl Disk for DirectoryDisk {
     }
 }
 
-/// Begins to write what of a file is not on the medium yet, without waiting for it: whoever syncs several files lets them be
-/// written together. It makes nothing durable.
+/// Starts writeback of a file's dirty pages without waiting, so that several files are written concurrently before
+/// their fsyncs. It makes nothing durable.
 fn begin_writeback(file: &File) -> io::Result<()> {
     // SAFETY: the call takes a descriptor, which is open for as long as `file` lives, and no memory.
     let result = unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
@@ -615,7 +617,7 @@ fn discard(scratch: &Path) {
     let _ = fs::remove_file(scratch);
 }
 
-/// A quota is room that is missing, too.
+/// Treats an exceeded disk quota as a full disk.
 fn storage_full_or(error: io::Error) -> io::Error {
     match error.kind() {
         io::ErrorKind::QuotaExceeded => io::Error::new(io::ErrorKind::StorageFull, error),
@@ -694,8 +696,8 @@ mod tests {
         pin.read_exact_at(pos, &mut bytes).map(|()| String::from_utf8(bytes).unwrap())
     }
 
-    /// A deposed leader cuts its log while answers to its former followers wait in their sockets. Its shard copied the whole segment and
-    /// synced the copy, and the broker halted where the disk had no room for that.
+    /// A deposed leader truncates its log while responses to its former followers are still queued. Its shard copied
+    /// and fsynced the whole segment, and the broker halted if the disk had no space for that.
     #[test]
     fn a_file_that_is_being_read_is_cut_in_place() {
         let root = tempfile::tempdir().unwrap();
@@ -733,7 +735,7 @@ mod tests {
         assert_eq!(read_pinned(&pin, CUT_KEPT_BYTES_MAX, 3).unwrap(), "end");
     }
 
-    /// Every checkpoint of a log was a wait for the medium, in which the shard served nobody.
+    /// Every checkpoint of a log blocked the shard on an fsync.
     #[test]
     fn new_contents_get_their_name_with_the_next_sync_of_the_directory() {
         let root = tempfile::tempdir().unwrap();

@@ -1,7 +1,7 @@
-//! Notices that the disk does not answer, and sees to it that nobody waits for this broker then.
+//! Detects a hung disk, and keeps clients from waiting on this broker.
 //!
-//! The core decides what a broker gives up whose disk hangs. But a shard that stands still in a call answers nobody, not even
-//! that somebody else leads: its clients are sent away from here.
+//! The core decides which roles a broker with a hung disk gives up. But a shard that is blocked in a system call cannot
+//! even respond that leadership has moved, so this watchdog disconnects its clients.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -15,26 +15,26 @@ use crate::disk::{DiskWaits, Waited};
 use crate::host::OpenSockets;
 use crate::shard::{InboxSender, Message};
 
-/// How often it is looked.
+/// The polling interval.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// From when on the controller's shard is told: most disks take longer than usual now and then.
+/// The shortest wait that is reported to the controller shard: most disks have occasional slow calls.
 const TOLD_FROM: Duration = Duration::from_millis(500);
 
-/// Watches over the disk of one broker, on a thread that never uses it.
+/// The watchdog of a broker's disk. It runs on a thread that never uses the disk.
 #[derive(Debug)]
 pub struct DiskWatch {
-    /// Who says that it waits.
+    /// The threads' wait markers.
     pub waits: Arc<DiskWaits>,
     /// The controller's shard.
     pub controller: InboxSender,
-    /// How long clients wait for a shard that stands still.
+    /// How long a shard may be blocked before its clients are disconnected.
     pub patience: Duration,
-    /// The connections that end then.
+    /// The connections to close then.
     pub sockets: OpenSockets,
-    /// Whether new ones are refused.
+    /// Whether the acceptor closes new connections.
     pub is_deaf: Rc<Cell<bool>>,
-    /// Where it is written down.
+    /// The broker's log.
     pub log: Logger,
 }
 

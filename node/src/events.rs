@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::repeats::Repeats;
 
-/// Writes one event to the log. Of those that any client can cause at will, `repeats` leaves some out.
+/// Logs one event. `repeats` rate-limits the events that any client can trigger at will.
 pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
     match event {
         Event::Access(event) => log_access(log, event, repeats),
@@ -153,7 +153,7 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
     }
 }
 
-/// What clients have chosen is quoted, so that no name can forge a line.
+/// Client-supplied names are escaped, so that they cannot forge a log line.
 fn log_access(log: &Logger, event: &AccessEvent, repeats: &Repeats) {
     let left_out = || repeats.count(Instant::now(), format!("{event:?}"));
     let quoted = |text: &dyn ToString| text.to_string().escape_debug().to_string();

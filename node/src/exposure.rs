@@ -1,8 +1,9 @@
-//! What a broker does about a listener between nodes that lets in whoever reaches it.
+//! Guards against exposing an unauthenticated inter-node listener.
 //!
-//! * Beyond loopback, such a listener founds no new cluster, unless `unsafe.allow.unauthenticated.nodes` is set.
-//! * A node of a cluster that exists starts all the same, and warns: an upgrade must not stop it.
-//! * A node that has had a key of its cluster does not go back to such a listener by a forgotten flag.
+//! * A node with such a listener beyond loopback does not bootstrap a new cluster, unless
+//!   `unsafe.allow.unauthenticated.nodes` is set.
+//! * A node of an existing cluster starts anyway, with a warning: an upgrade must not stop it.
+//! * A node that has a node key does not fall back to such a listener because a flag was left out.
 
 use std::net::IpAddr;
 
@@ -16,23 +17,23 @@ use crate::tls::cluster::{Files, Token};
 /// The key that allows it.
 const KEY: &str = "unsafe.allow.unauthenticated.nodes";
 
-/// Why a broker does not start as it is told to.
+/// Why a broker refuses to start.
 #[derive(Debug, thiserror::Error)]
 pub enum Unsafe {
-    /// It would found a cluster that is open to all.
+    /// It would bootstrap a cluster that any host can join.
     #[error(
         "the inter-node listener {0} is unauthenticated: any host that reaches it could act as a node of the new \
          cluster. Start with --secure, or with --secure-nodes to leave client listeners unchanged; on a trusted \
          network, set {KEY}=true"
     )]
     NewCluster(String),
-    /// It has lost its flags.
+    /// It has a node key, but was started without its security flags.
     #[error(
         "the data directory has a node key, but the inter-node listener has no TLS: start with --secure, \
          --secure-nodes or --join as before"
     )]
     KeyUnused,
-    /// It would make a key that nobody knows.
+    /// It would create a node key that the cluster does not know.
     #[error(
         "a new node needs a token to join a cluster with cluster-managed certificates: run `highwater cluster \
          invite` and pass its token to --join"
@@ -44,13 +45,13 @@ pub enum Unsafe {
          another node"
     )]
     OtherNode(i32, String),
-    /// The token has nothing to be used for.
+    /// The token cannot be used with this configuration.
     #[error("--join requires cluster-managed certificates, but the inter-node listener has a keystore")]
     TokenUnused,
 }
 
-/// Has a listener between nodes without TLS listen on loopback alone, if other nodes are told nothing else. Kafka's own
-/// `server.properties` has one.
+/// Restricts a plaintext inter-node listener to loopback if it advertises only loopback. Kafka's default
+/// `server.properties` has such a listener.
 pub fn narrow(config: &mut BrokerConfig, log: &Logger) {
     let is_open = config.internal_listener().is_some_and(|listener| listener.protocol == SecurityProtocol::Plaintext);
     let at = (0..config.listeners.len()).find(|at| config.is_internal(*at));
@@ -67,7 +68,7 @@ pub fn narrow(config: &mut BrokerConfig, log: &Logger) {
     }
 }
 
-/// Refuses or warns, as the module's head says.
+/// Applies the rules of this module: fails or warns.
 ///
 /// # Errors
 /// The broker must not start.
@@ -102,7 +103,7 @@ pub fn check(config: &BrokerConfig, directory: &DataDir, bound: &[Bound], log: &
     Ok(())
 }
 
-/// Refuses a start that has a token where none is of use, or none where one is needed.
+/// Rejects a token that cannot be used, and a missing token that is needed.
 ///
 /// # Errors
 /// The broker must not start.

@@ -1,8 +1,8 @@
-//! The machine below the shell, but for its disk: threads, sockets, and the wish to stop.
+//! The platform below the broker, except for the disk: threads, sockets and shutdown signals.
 //!
-//! There are two, whose items have the same names, so that the rest of the shell does not know where it runs. People use the
-//! operating system. A build with `--cfg madsim` has a simulated machine in its place, on which `tests/madsim` runs whole brokers
-//! with their clients in one thread: it has neither threads nor descriptors.
+//! Two implementations export the same names, so that the rest of the crate does not know where it runs. Normal builds
+//! use the operating system. A build with `--cfg madsim` uses a simulated host without threads or descriptors, on which
+//! `tests/madsim` runs whole brokers and their clients in one thread.
 
 use std::io;
 
@@ -16,7 +16,7 @@ pub use self::simulated::*;
 #[cfg(not(madsim))]
 pub use self::system::*;
 
-/// Why an answer cannot be sent.
+/// Why a response cannot be sent.
 #[derive(Debug, thiserror::Error)]
 pub enum SendError {
     /// The connection is broken.

@@ -1,12 +1,13 @@
-//! The shell around `highwater-core`: sockets, files, threads, configuration and the command line.
+//! The driver of `highwater-core` in a real process: sockets, files, threads and configuration.
 //!
-//! Nothing is decided here. A shard's thread takes inputs from the operating system, lets the core's machine handle
-//! them, and carries the outbox out.
+//! Nothing is decided here. A shard's thread takes inputs from the operating system, passes them to the core's machine,
+//! and performs the actions in its outbox.
 //!
-//! Every `select!` is `biased`: it draws from no source of chance, so a run on a simulated machine repeats.
+//! Every `select!` is `biased`, so that it uses no randomness and a run under `madsim` is reproducible.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
-// `madsim` runs jobs that wait for the disk among all others, and calls `spawn_blocking` deprecated for that; its disk never waits.
+// `madsim` deprecates `spawn_blocking` because it runs such jobs on its only thread. That is harmless here: its disk
+// never blocks.
 #![cfg_attr(madsim, allow(deprecated))]
 
 pub mod acceptor;

@@ -1,4 +1,4 @@
-//! How many connections there may be: in all, and from one address.
+//! Connection limits: in total, and per IP address.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -18,7 +18,7 @@ struct Counts {
     per_address: HashMap<IpAddr, u32>,
 }
 
-/// One admitted connection's place, given back when dropped.
+/// An admitted connection's slot, released on drop.
 #[derive(Debug)]
 pub struct ConnectionPermit {
     limits: ConnectionLimits,
@@ -28,10 +28,10 @@ pub struct ConnectionPermit {
 /// Why a connection is not admitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// The broker has as many as it may have.
+    /// `max.connections` is reached.
     #[error("the limit max.connections={0} is reached")]
     TooMany(u32),
-    /// The address has as many as it may have.
+    /// `max.connections.per.ip` is reached.
     #[error("the limit max.connections.per.ip={0} is reached for this address")]
     TooManyFromAddress(u32),
 }

@@ -1,9 +1,9 @@
-//! The addresses a broker listens on, and what it tells clients about them.
+//! Binds a broker's listeners, and determines their advertised addresses.
 //!
-//! * A host name is listened on at every address that it resolves to.
-//! * `127.0.0.1` is listened on at `::1` too, where the machine has it: clients that are told `localhost` try that first.
-//! * A wildcard (`0.0.0.0`, `::` or nothing) advertises the address from which this machine reaches others, unless
-//!   `advertised.listeners` says better.
+//! * A host name is bound at every address that it resolves to.
+//! * `127.0.0.1` is also bound at `::1` if available, because clients try that first for `localhost`.
+//! * A wildcard (`0.0.0.0`, `::` or empty) advertises this machine's outbound address, unless `advertised.listeners` is
+//!   set.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs as _, UdpSocket};
@@ -15,9 +15,9 @@ use crate::acceptor::Bound;
 
 /// Connections that may wait to be accepted: as many as the kernel allows.
 const BACKLOG: i32 = 4096;
-/// How often a free port is looked for that several addresses of one listener can share.
+/// Maximum attempts to find a port that is free on all addresses of a listener.
 const FREE_PORT_ATTEMPTS_MAX: usize = 16;
-/// Addresses that belong to nobody (RFC 5737, RFC 3849): asking the kernel for a route to them sends nothing.
+/// Documentation addresses (RFC 5737, RFC 3849). Looking up a route to them sends no packet.
 const SOMEWHERE_ELSE: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1))];
 
@@ -32,17 +32,17 @@ pub enum BindError {
     /// The host name has no address.
     #[error("cannot listen on {address}: the host name cannot be resolved: {error}")]
     Unresolved {
-        /// What was asked for.
+        /// The configured address.
         address: String,
-        /// What the resolver said.
+        /// The resolver's error.
         error: io::Error,
     },
-    /// The operating system refuses for another reason.
+    /// Any other error.
     #[error("cannot listen on {address}: {error}")]
     Io {
-        /// What was asked for.
+        /// The configured address.
         address: String,
-        /// What the operating system said.
+        /// The operating system's error.
         error: io::Error,
     },
 }
@@ -65,14 +65,14 @@ pub fn bind(listeners: &mut [Listener]) -> Result<Vec<Bound>, BindError> {
         }
         bound.extend(sockets.into_iter().map(|(socket, address)| Bound { listener: index, socket, address }));
     }
-    // After all that was asked for, so that a companion takes nobody's place.
+    // Last, so that a companion address cannot take the place of a configured one.
     for at in 0..bound.len() {
         bound.extend(companion(&bound[at]));
     }
     Ok(bound)
 }
 
-/// What is wrong with the address that a listener advertises, if clients may not reach it. May ask a name server.
+/// Why clients may be unable to reach a listener's advertised address. May block on DNS.
 pub fn advertised_problem(listener: &Listener) -> Option<String> {
     let (host, port) = (&listener.advertised_host, listener.advertised_port);
     let addresses: Vec<SocketAddr> = match (host.as_str(), port).to_socket_addrs() {
@@ -169,7 +169,7 @@ fn is_lacking(error: &io::Error) -> bool {
     error.raw_os_error().is_some_and(|code| lacking.iter().any(|errno| errno.raw_os_error() == code))
 }
 
-/// The address from which this machine reaches others; loopback if it reaches nobody.
+/// This machine's outbound address; loopback if it has no route.
 fn own_address() -> IpAddr {
     let address_towards = |elsewhere: IpAddr| {
         let any = if elsewhere.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { IpAddr::V6(Ipv6Addr::UNSPECIFIED) };

@@ -1,7 +1,7 @@
-//! The process's own log: lines on standard error, for people or as JSON.
+//! The process's log on standard error, as text or JSON.
 //!
-//! Writing happens on a thread of its own. What it cannot keep up with is dropped and counted, so that a full pipe
-//! never stops a broker.
+//! A dedicated thread writes it. Lines that it cannot keep up with are dropped and counted, so that a full pipe never
+//! blocks a broker.
 
 use std::io;
 

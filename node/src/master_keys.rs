@@ -1,4 +1,4 @@
-//! Master keys that are kept outside the configuration: in a file, or wherever a command gets them from.
+//! Loads master keys from a file, or from the output of a command.
 
 use std::io::Read as _;
 use std::path::Path;
@@ -17,10 +17,10 @@ const BYTES_MAX: u64 = 64 * 1024;
 /// How long a start waits for that command.
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// Gets the keys.
+/// Loads the keys.
 ///
 /// # Errors
-/// What went wrong, with no word of the keys or of the command, which may hold a secret of its own.
+/// The message contains neither the keys nor the command, which may hold a secret itself.
 pub fn load(source: &KeySource) -> Result<MasterKeys, String> {
     match source {
         KeySource::File(path) => {
@@ -40,7 +40,7 @@ pub fn load(source: &KeySource) -> Result<MasterKeys, String> {
     }
 }
 
-/// What a command prints, if it ends well and in time. Its complaints go where ours do.
+/// The standard output of a command that succeeds in time. Its standard error is inherited.
 fn output_of(command: &str, time_max: Duration) -> Result<String, String> {
     let shell = Command::new("/bin/sh").args(["-c", command]).stdin(Stdio::null()).stdout(Stdio::piped()).spawn();
     let mut shell = shell.map_err(|error| format!("cannot be started: {error}"))?;

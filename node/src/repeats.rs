@@ -1,4 +1,4 @@
-//! Keeps what happens again and again from filling the log.
+//! Rate-limits repeated log lines.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

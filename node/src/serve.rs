@@ -31,7 +31,7 @@ use crate::metrics;
 use crate::tls::Tls;
 use crate::tls::cluster::{self, Files, Token};
 
-/// Runs a broker until it is asked to stop or must.
+/// Runs a broker until it receives a shutdown signal or halts.
 pub fn run(args: &ServeArgs) -> Exit {
     let config = match config::load(args, std::env::vars_os()) {
         Ok(config) => config,
@@ -94,7 +94,7 @@ fn prepare(
     Ok((setup, directory))
 }
 
-/// Comes after all else that may refuse the start: it uses the token up.
+/// Runs after every other check that can fail the start, because it consumes the join token.
 fn open_tls(
     config: &BrokerConfig,
     directory: &DataDir,
@@ -128,7 +128,7 @@ fn start(setup: Setup) -> Exit {
     })
 }
 
-/// Which boot of the machine this is, as Linux tells, to containers too.
+/// The kernel's boot id, which containers see too.
 fn boot_id() -> Option<BootId> {
     let text = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     u128::from_str_radix(&text.trim().replace('-', ""), 16).ok().map(BootId)
@@ -153,7 +153,7 @@ fn raise_descriptor_limit(log: &Logger) {
     }
 }
 
-/// Looks at what clients are told, on a thread of its own: a name server may take its time.
+/// Checks the advertised addresses on a separate thread, because DNS may be slow.
 fn warn_of_unreachable(listeners: Vec<Listener>, log: Logger) {
     let look = move || {
         for problem in listeners.iter().filter_map(listeners::advertised_problem) {

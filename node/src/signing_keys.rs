@@ -1,6 +1,6 @@
-//! Reads the keys that sign bearer tokens, again and again, and hands them to the shards.
+//! Periodically fetches the signing keys of bearer tokens (JWKS), and passes them to the shards.
 //!
-//! An issuer that is down keeps no broker from starting, and locks out nobody whose token the last keys have signed.
+//! If the issuer is down, brokers still start, and tokens signed by the last known keys still authenticate.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use crate::shard::{InboxSender, Message};
 /// How soon the keys are asked for again after a failure.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// Starts a thread for each listener that takes bearer tokens. They end with the process.
+/// Starts a thread for each listener that accepts bearer tokens. They end with the process.
 ///
 /// # Errors
-/// There is no thread to be had.
+/// A thread cannot be spawned.
 pub fn follow(config: &BrokerConfig, shards: &[InboxSender], log: &Logger) -> io::Result<()> {
     for (listener, login) in &config.access.logins {
         let Some(bearer) = login.bearer.clone() else { continue };

@@ -1,6 +1,7 @@
-//! What a certificate says of itself.
+//! Reads the fields of an X.509 certificate.
 //!
-//! Source: RFC 2253, as Java's `X500Principal.getName` writes it. Rules and ACLs that were made for Kafka expect that text.
+//! Source: RFC 2253, as Java's `X500Principal.getName` formats it. Principal mapping rules and ACLs written for Kafka
+//! expect that format.
 
 use std::fmt::Write as _;
 
@@ -8,7 +9,7 @@ use x509_parser::asn1_rs::{Any, Tag, ToDer as _};
 use x509_parser::time::ASN1Time;
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
-/// The attributes that RFC 2253 has words for.
+/// The attribute keywords of RFC 2253.
 const KEYWORDS: [(&str, &str); 9] = [
     ("2.5.4.3", "CN"),
     ("2.5.4.6", "C"),
@@ -24,13 +25,13 @@ const KEYWORDS: [(&str, &str); 9] = [
 /// The parts of a certificate that matter here. Nothing in it is verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Summary {
-    /// Whose it is.
+    /// The subject's distinguished name.
     pub subject: String,
-    /// Who has signed it.
+    /// The issuer's distinguished name.
     pub issuer: String,
-    /// Its first second, since 1970.
+    /// Start of validity, in seconds since 1970.
     pub not_before: i64,
-    /// Its last second.
+    /// End of validity, in seconds since 1970.
     pub not_after: i64,
     /// Its `SubjectPublicKeyInfo`.
     pub public_key: Vec<u8>,
@@ -49,13 +50,13 @@ impl Summary {
         })
     }
 
-    /// Its last second, for people.
+    /// The end of validity, formatted for display.
     pub fn valid_until(&self) -> String {
         date(self.not_after)
     }
 }
 
-/// Seconds since 1970, for people.
+/// Formats seconds since 1970 for display.
 pub(super) fn date(seconds: i64) -> String {
     ASN1Time::from_timestamp(seconds).map_or_else(|_| seconds.to_string(), |time| time.to_string())
 }
@@ -95,7 +96,7 @@ fn text(value: &Any<'_>) -> Option<String> {
     }
 }
 
-/// A value in which nothing can be taken for the beginning of another.
+/// Escapes a value so that no part of it can be parsed as another attribute.
 fn escaped(text: &str) -> String {
     const BLANKS: [char; 2] = [' ', '\r'];
     let inner = text.len() - text.trim_start_matches(BLANKS).len()..text.trim_end_matches(BLANKS).len();

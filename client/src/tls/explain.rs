@@ -1,4 +1,4 @@
-//! What went wrong in a handshake, in words. "It" is the other end.
+//! Turns TLS handshake errors into actionable messages.
 
 use std::io;
 
@@ -7,12 +7,12 @@ use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerInco
 
 use super::certificate::date;
 
-/// The error of TLS that a stream has failed with, if it was one.
+/// The TLS error inside an I/O error, if any.
 pub fn error_in(error: &io::Error) -> Option<&Error> {
     error.get_ref()?.downcast_ref()
 }
 
-/// What an error says about the other end.
+/// Describes an error in terms of what the peer did.
 pub fn explain(error: &Error) -> String {
     match error {
         Error::InvalidCertificate(error) => explain_certificate(error),

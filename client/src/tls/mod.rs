@@ -1,11 +1,11 @@
-//! TLS by rustls, from Kafka's `ssl.*` keys: for clients, and for the listeners of a broker.
+//! Builds rustls configurations from Kafka's `ssl.*` keys, for clients and for a broker's listeners.
 //!
 //! Invariants:
-//! * Only TLS 1.2 and 1.3 are spoken, with forward secrecy and authenticated ciphers: rustls has nothing else.
-//! * No error holds a password or a byte of a key.
+//! * Only TLS 1.2 and 1.3 are supported, with forward secrecy and authenticated ciphers: rustls has nothing else.
+//! * No error contains a password or key material.
 //!
-//! Deliberately absent: resumed sessions (every connection has its certificates checked against what is trusted now), lists of
-//! revoked certificates (Kafka has no key for them).
+//! Deliberately absent: session resumption (every connection is verified against the current truststore), certificate
+//! revocation lists (Kafka has no configuration key for them).
 
 mod certificate;
 mod explain;
@@ -28,10 +28,10 @@ pub use self::explain::{error_in, explain};
 pub use self::store::{Contents, StoreError, certified_key};
 use self::trust::Trust;
 
-/// Why the `ssl.*` keys make no configuration.
+/// Why the `ssl.*` keys do not give a valid configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// A keystore or truststore is of no use.
+    /// A keystore or truststore is invalid.
     #[error("{store}: {error}")]
     Store {
         /// The file, or the key whose value it is.
@@ -39,18 +39,19 @@ pub enum TlsError {
         /// What is wrong with it.
         error: StoreError,
     },
-    /// Certificates of clients are asked for, and nobody has said whose.
+    /// Client certificates are requested, but no truststore is configured.
     #[error("no truststore is configured to verify client certificates: set ssl.truststore.location")]
     NoTruststore,
-    /// Nobody has said whom to trust, and the operating system does not either.
+    /// No truststore is configured, and the system has no CA certificates.
     #[error("no system CA certificates were found: set ssl.truststore.location")]
     NoSystemTrust,
-    /// No cipher suite is left.
+    /// No cipher suite is enabled.
     #[error("ssl.cipher.suites names no suite that is supported with ssl.enabled.protocols; supported suites: {0}")]
     NoSuite(String),
 }
 
-/// A value that many threads read and one replaces now and then, as certificates are. Who has read it keeps what was read.
+/// A value that many threads read and one occasionally replaces, such as a certificate. Readers keep the version that
+/// they read.
 #[derive(Debug)]
 pub struct Current<T>(Arc<RwLock<Arc<T>>>);
 
@@ -77,19 +78,19 @@ impl<T> Clone for Current<T> {
     }
 }
 
-/// What a client connects with. Without a truststore it trusts the authorities that the operating system does.
+/// The TLS configuration of a client. Without a truststore it trusts the system's CA certificates.
 ///
 /// # Errors
-/// A store is of no use, or no cipher suite is left.
+/// A store is invalid, or no cipher suite is enabled.
 pub fn client_config(config: &TlsConfig) -> Result<ClientConfig, TlsError> {
     let own = config.keystore.as_ref().map(certified_key).transpose()?;
     client_config_with(config, own, server_verifier(config)?)
 }
 
-/// The same with a certificate and a judge of servers that are not those of `config`.
+/// Like [`client_config`], with the given certificate and server verifier.
 ///
 /// # Errors
-/// No cipher suite is left.
+/// No cipher suite is enabled.
 pub fn client_config_with(
     config: &TlsConfig,
     own: Option<CertifiedKey>,
@@ -105,10 +106,10 @@ pub fn client_config_with(
     Ok(client)
 }
 
-/// What a listener accepts with.
+/// The TLS configuration of a listener.
 ///
 /// # Errors
-/// No cipher suite is left.
+/// No cipher suite is enabled.
 pub fn server_config(
     config: &TlsConfig,
     own: CertifiedKey,
@@ -123,29 +124,29 @@ pub fn server_config(
     Ok(server)
 }
 
-/// The judge of servers that `config` asks for.
+/// The server certificate verifier for `config`.
 ///
 /// # Errors
-/// The truststore is of no use.
+/// The truststore is invalid.
 pub fn server_verifier(config: &TlsConfig) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
     let trust = config.truststore.as_ref().map_or_else(Trust::of_system, Trust::of_store)?;
     Ok(Arc::new(trust.servers(config.checks_names)))
 }
 
-/// The judge of clients that `config` asks for.
+/// The client certificate verifier for `config`.
 ///
 /// # Errors
-/// The truststore is missing or of no use.
+/// The truststore is missing or invalid.
 pub fn client_verifier(config: &TlsConfig) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
     if config.client_auth == ClientAuth::None {
         return Ok(Arc::new(rustls::server::NoClientAuth));
     }
-    // Java would take the public authorities, which give a certificate to everybody.
+    // Java would fall back to the public CAs, which issue certificates to anyone.
     let trust = Trust::of_store(config.truststore.as_ref().ok_or(TlsError::NoTruststore)?)?;
     Ok(Arc::new(trust.clients(config.client_auth == ClientAuth::Required)))
 }
 
-/// The ciphers and signatures that there are: those of `ring`.
+/// The cryptography provider: `ring`.
 #[allow(deprecated, reason = "ring has no post-quantum key exchange; aws-lc, which has, takes minutes to build")]
 pub fn cryptography() -> CryptoProvider {
     rustls::crypto::ring::default_provider()
@@ -169,7 +170,7 @@ fn versions(config: &TlsConfig) -> Vec<&'static SupportedProtocolVersion> {
     all.into_iter().filter(|(name, _)| config.versions.iter().any(|it| it == name)).map(|(_, it)| it).collect()
 }
 
-/// A suite's name in IANA's list, which Java goes by.
+/// A suite's IANA name, which Java uses.
 fn name_of(suite: &SupportedCipherSuite) -> String {
     CipherSuite::as_str(&suite.suite()).unwrap_or_default().replace("TLS13_", "TLS_")
 }

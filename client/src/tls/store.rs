@@ -1,4 +1,4 @@
-//! Keystores and truststores, in PEM or PKCS#12. What a store holds decides how it is read.
+//! Keystores and truststores in PEM or PKCS#12. The format is detected from the contents.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -13,18 +13,18 @@ use rustls::sign::CertifiedKey;
 use super::TlsError;
 use super::certificate::Summary;
 
-/// The largest store. The authorities of a whole operating system take a quarter of a megabyte.
+/// Maximum size of a store. A system CA bundle is about a quarter of a megabyte.
 const STORE_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
 const PEM_BEGIN: &[u8] = b"-----BEGIN ";
-/// How the two formats begin that Java had before PKCS#12: JKS and JCEKS.
+/// Magic numbers of Java's legacy formats, JKS and JCEKS.
 const JAVA_MARKS: [[u8; 4]; 2] = [[0xFE, 0xED, 0xFE, 0xED], [0xCE; 4]];
 const DER_SEQUENCE: u8 = 0x30;
 
 /// What is wrong with a store, as the end of a sentence that begins with its name.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The operating system refuses, or it is too large.
+    /// The file cannot be read, or is too large.
     #[error("cannot be read: {0}")]
     Io(#[from] io::Error),
     /// It is in Java's old format.
@@ -33,16 +33,16 @@ pub enum StoreError {
          {0}.p12 -deststoretype PKCS12"
     )]
     Jks(String),
-    /// It is in no format that is known.
+    /// The format is unknown.
     #[error("is neither PEM nor PKCS12")]
     Unknown,
-    /// A block of PEM does not end, or is no base64.
+    /// A PEM block is unterminated or is not base64.
     #[error("has a truncated or corrupt PEM block")]
     BrokenPem,
-    /// The check of a PKCS#12 file fails.
+    /// The MAC check of a PKCS#12 file fails.
     #[error("cannot be opened with the configured password (ssl.keystore.password, ssl.truststore.password)")]
     WrongStorePassword,
-    /// It begins as PKCS#12 and does not go on so.
+    /// The file starts as PKCS#12 but is malformed.
     #[error("cannot be read as PKCS12: {0}")]
     BrokenPkcs12(String),
     /// The key is encrypted.
@@ -60,7 +60,7 @@ pub enum StoreError {
     /// A keystore has no key.
     #[error("holds no private key")]
     NoKey,
-    /// The key is of a kind or size that is not used.
+    /// The key's type or size is not supported.
     #[error("has an unsupported key: use RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519")]
     UnusableKey,
     /// It has no certificate.
@@ -127,7 +127,7 @@ impl Contents {
     pub(super) fn read(store: &Store, key_password: Option<&Secret>) -> Result<Self, TlsError> {
         let contents = match store {
             Store::File { path, password } => read_file(path, password.as_ref(), key_password),
-            // A variable of the environment often has the two characters where a line ends.
+            // Environment variables often contain a literal `\n` in place of a newline.
             Store::Inline { pem, .. } => parse_pem(pem.expose().replace("\\n", "\n").as_bytes(), key_password),
         };
         contents.map_err(|error| error.of(store))
@@ -164,7 +164,7 @@ fn parse_pem(bytes: &[u8], key_password: Option<&Secret>) -> Result<Contents, St
     if begun == 0 {
         return Err(StoreError::Unknown);
     }
-    // The library passes over a block without an end, and its errors quote what it has read.
+    // The library skips an unterminated block, and its errors quote the input, which may be a key.
     let blocks = pem::parse_many(bytes).ok().filter(|blocks| blocks.len() == begun).ok_or(StoreError::BrokenPem)?;
     let mut contents = Contents::default();
     for block in blocks {

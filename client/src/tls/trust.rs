@@ -1,7 +1,8 @@
-//! Whose certificates are believed: those that an authority of the truststore has signed, and those that are in it themselves.
+//! Certificate verifiers. A certificate is trusted if a CA in the truststore signed it, or if it is itself in the
+//! truststore.
 //!
-//! Java believes the second kind, and `keytool` and `openssl req -x509` make it. rustls alone would refuse such a certificate where it
-//! is marked as an authority's.
+//! Java trusts the second kind, which `keytool` and `openssl req -x509` create. rustls alone would reject such a
+//! certificate if it is marked as a CA.
 
 use std::sync::Arc;
 
@@ -28,7 +29,7 @@ pub(super) struct Trust {
     certificates: Vec<CertificateDer<'static>>,
 }
 
-/// Judges the certificates of servers.
+/// Verifies server certificates.
 #[derive(Debug)]
 pub(super) struct Servers {
     trust: Trust,
@@ -36,7 +37,7 @@ pub(super) struct Servers {
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-/// Judges the certificates of clients.
+/// Verifies client certificates.
 #[derive(Debug)]
 pub(super) struct Clients {
     trust: Trust,
@@ -44,7 +45,7 @@ pub(super) struct Clients {
     chains: Arc<dyn ClientCertVerifier>,
 }
 
-/// Why a client is refused, with whose certificate it has shown: the log has nothing else to know it by.
+/// Why a client was rejected, with its certificate's names: the log has nothing else to identify it by.
 #[derive(Debug, thiserror::Error)]
 #[error("{reason} (subject {subject:?}, issuer {issuer:?})")]
 pub(super) struct Named {
@@ -177,7 +178,7 @@ impl ClientCertVerifier for Clients {
     }
 }
 
-/// The same error for the log. The client gets one alert for all of them, which does not say what was wrong.
+/// Adds the certificate's names to an error, for the log. The client gets one generic alert for all such errors.
 fn named(error: Error, certificate: &CertificateDer<'_>) -> Error {
     let (Error::InvalidCertificate(wrong), Some(Summary { subject, issuer, .. })) = (&error, Summary::of(certificate))
     else {

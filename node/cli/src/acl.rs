@@ -150,7 +150,7 @@ pub async fn run(command: Command) -> Result<(), CliError> {
     }
 }
 
-/// Makes `rule` for each resource, with each of the operations that can be done to it.
+/// Creates an ACL like `rule` for each resource and each operation that applies to it.
 async fn create(
     options: &ClientOptions,
     rule: &AclCreation,

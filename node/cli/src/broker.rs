@@ -14,7 +14,7 @@ use super::json;
 use super::options::ClientOptions;
 use super::table::print_line;
 
-/// Between two looks at how far a broker is drained.
+/// Interval between two checks of a drain's progress.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
 
 /// Drain and unregister brokers.
@@ -53,13 +53,13 @@ pub async fn run(command: Command) -> Result<(), CliError> {
     }
 }
 
-/// What a broker still has.
+/// The replicas that remain on a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 struct Left {
     broker: i32,
     replicas: usize,
     leaders: usize,
-    /// Replicas that have nowhere to go.
+    /// Replicas for which no other broker is available.
     stuck: usize,
 }
 

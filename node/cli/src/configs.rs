@@ -1,4 +1,4 @@
-//! What was set on a topic or group, and setting it.
+//! Reads and changes the configuration overrides of topics and groups.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -29,7 +29,7 @@ pub enum Resource<'a> {
     Group(&'a str),
 }
 
-/// Keys and values that were set, as far as they may be shown.
+/// Configuration overrides; a sensitive value is `None`.
 pub type Configured = BTreeMap<String, Option<String>>;
 
 /// How to change a configuration.
@@ -43,7 +43,7 @@ pub struct Changes {
     delete_config: Vec<String>,
 }
 
-/// What has changed, for programs.
+/// The JSON form of the changes.
 #[derive(Serialize)]
 pub struct ChangedRow<'a> {
     config_set: BTreeMap<&'a str, &'a str>,
@@ -59,7 +59,7 @@ impl Resource<'_> {
         }
     }
 
-    /// The code that tells values which were set on it from the broker's.
+    /// The config source that marks a value as an override on this resource.
     fn source(self) -> i8 {
         match self {
             Self::Topic(_) => 1,
@@ -113,7 +113,7 @@ impl Changes {
         Ok(())
     }
 
-    /// What has changed, for programs.
+    /// The JSON form of the changes.
     pub fn row(&self) -> ChangedRow<'_> {
         ChangedRow {
             config_set: self.config.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect(),
@@ -122,7 +122,7 @@ impl Changes {
     }
 }
 
-/// What was set on a topic or group itself.
+/// The configuration overrides of a topic or group.
 pub async fn configured(session: &mut Session, resource: Resource<'_>) -> Result<Configured, CliError> {
     let described = DescribeConfigsResource {
         resource_type: resource.code(),
@@ -135,7 +135,7 @@ pub async fn configured(session: &mut Session, resource: Resource<'_>) -> Result
     for result in response.results {
         match (error_of(result.error_code), resource) {
             (None, _) => {}
-            // A broker that is older than the configuration of groups.
+            // A broker that predates group configuration.
             (Some(ErrorCode::InvalidRequest), Resource::Group(_)) => continue,
             (Some(code), _) => {
                 let action = format!("describe {resource}");
@@ -148,7 +148,7 @@ pub async fn configured(session: &mut Session, resource: Resource<'_>) -> Result
     Ok(config)
 }
 
-/// Prints what was set, one key a line.
+/// Prints overrides, one key per line.
 pub fn print(config: &Configured) -> Result<(), CliError> {
     for (key, value) in config {
         print_line(&format!("  {key}={}", value.as_deref().unwrap_or("(hidden)")))?;

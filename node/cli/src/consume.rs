@@ -58,7 +58,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     if args.read_committed {
         config.consumer.isolation = Isolation::ReadCommitted;
     }
-    // An offset that was asked for by its number is the one that is meant.
+    // An explicit offset must not be reset silently.
     if let Position::Offset(_) = args.from {
         config.consumer.out_of_range = OutOfRange::Fail;
     }
@@ -105,10 +105,10 @@ async fn find_partitions(session: &mut Session, args: &Args) -> Result<BTreeSet<
 struct Consuming<'a> {
     session: Session,
     args: &'a Args,
-    /// The partitions whose end was not reached yet; none while the group has not said which ones are read here.
+    /// The partitions whose end was not reached yet; `None` while the group has not assigned any.
     unfinished: Option<BTreeSet<TopicPartition>>,
     printed: u64,
-    /// How far each partition of a group is printed, where the group has not been told.
+    /// The next offset of each partition, for printed records that the group member does not know of yet.
     done: BTreeMap<TopicPartition, Offset>,
     out: BufWriter<Stdout>,
     warnings: Warnings,
@@ -122,7 +122,7 @@ impl Consuming<'_> {
             let completion = match self.session.take_completion() {
                 Some(completion) => completion,
                 None => {
-                    // Whoever reads our output should see what there is before we wait for more.
+                    // Make the output visible before blocking.
                     self.flush()?;
                     tokio::select! {
                         next = self.session.next() => next?,
@@ -143,7 +143,7 @@ impl Consuming<'_> {
         }
     }
 
-    /// Lets the reader of our output see all that there is. Only what has left this process may be committed.
+    /// Flushes the output, then marks it as consumed. Only records that have left this process may be committed.
     fn flush(&mut self) -> Result<(), CliError> {
         self.out.flush()?;
         for (partition, next) in std::mem::take(&mut self.done) {
@@ -209,7 +209,7 @@ impl Consuming<'_> {
     }
 }
 
-/// Leaves the group, which hears first what was printed last.
+/// Commits the last printed offsets and leaves the group.
 async fn leave(session: &mut Session, group: &str) -> Result<(), CliError> {
     session.command(Command::Leave);
     loop {

@@ -1,4 +1,4 @@
-//! Finding coordinators, and waiting for those that are about to be there.
+//! Finds coordinators, and retries while they are loading or being elected.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use highwater_wire::{AnyRequest, ErrorCode, FindCoordinatorRequest, RequestMessa
 use super::error::{CliError, error_of};
 use super::options::ClientOptions;
 
-/// Time between two questions to a coordinator that is about to be there.
+/// Retry interval while a coordinator is not available.
 pub const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 /// The broker that coordinates a group or a transactional id, once there is one.
@@ -34,7 +34,7 @@ pub async fn find(session: &mut Session, options: &ClientOptions, key_type: i8, 
     }
 }
 
-/// Asks until the answer's error is none that passes, or the time is over.
+/// Repeats a request until its error is not retriable or the timeout expires.
 pub async fn ask_patiently<R: RequestMessage + Into<AnyRequest> + Clone>(
     session: &mut Session,
     options: &ClientOptions,

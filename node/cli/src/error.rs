@@ -10,16 +10,16 @@ use highwater_wire::ErrorCode;
 /// Why a subcommand fails.
 #[derive(Debug, thiserror::Error)]
 pub enum CliError {
-    /// The command line is wrong in a way that only running it shows.
+    /// The command line is invalid in a way that the parser cannot detect.
     #[error("{0}")]
     Usage(String),
-    /// What was named does not exist.
+    /// The named resource does not exist.
     #[error("{0}")]
     NotFound(String),
-    /// Stored bytes are not what they were.
+    /// Stored data is corrupt.
     #[error("{0}")]
     Damaged(String),
-    /// The answer to a question is no, and has been printed.
+    /// A check had a negative result, which has already been printed.
     #[error("no")]
     No,
     /// Anything else.
@@ -41,7 +41,7 @@ impl CliError {
         }
     }
 
-    /// A broker's refusal to do `what`, with its own words if it has any.
+    /// A broker's rejection of `what`, with the broker's message if it sent one.
     pub fn refused(what: &str, code: ErrorCode, message: Option<&str>) -> Self {
         if let ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId = code {
             let hint = "see `highwater topic list`";
@@ -104,17 +104,17 @@ impl From<SessionError> for CliError {
     }
 }
 
-/// What an error code on the wire says, if it is one.
+/// The error that a wire code stands for; `None` for success.
 pub fn error_of(code: i16) -> Option<ErrorCode> {
     (code != 0).then(|| ErrorCode::try_from(code).unwrap_or(ErrorCode::UnknownServerError))
 }
 
-/// Fails where a broker has refused to do `what`.
+/// Fails if the broker rejected `what`.
 pub fn check(what: &str, code: i16, message: &Option<String>) -> Result<(), CliError> {
     error_of(code).map_or(Ok(()), |code| Err(CliError::refused(what, code, message.as_deref())))
 }
 
-/// A code by what it means, and by its name for those who look it up.
+/// An error code's description, followed by its name.
 pub fn explain(code: ErrorCode) -> String {
     format!("{} ({})", code.description(), code.name())
 }

@@ -1,10 +1,10 @@
 //! The subcommands of `highwater` that are clients of a cluster.
 //!
-//! This crate does not depend on the broker's process, and is compiled at a low `opt-level`. The load generator, which
-//! must be fast, is `highwater-cli-bench`.
+//! This crate does not depend on the broker, and is compiled at a low `opt-level`. The load generator, which must be
+//! fast, is `highwater-cli-bench`.
 //!
-//! Results go to standard output, as text for people or with `--json` as one object a line; everything else goes to
-//! standard error. What a command has written when it fails is true.
+//! Results go to standard output, as text or with `--json` as one object per line; everything else goes to standard
+//! error. Output that a command printed before failing is still valid.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -103,7 +103,7 @@ pub fn run(command: Command) -> Exit {
 pub fn report(result: Result<(), CliError>) -> Exit {
     match result {
         Ok(()) => Exit::Ok,
-        // Whoever reads our output has seen enough.
+        // The reader closed the pipe, as `head` does.
         Err(CliError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Exit::Ok,
         Err(CliError::No) => Exit::Failed,
         Err(error) => {

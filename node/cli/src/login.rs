@@ -10,10 +10,10 @@ use highwater_security::Secret;
 use highwater_security::sasl::{Login, Mechanism, jaas_options};
 use serde_json::Value;
 
-/// What a client logs in with; none if its protocol has no SASL. A bearer token is fetched now, once.
+/// A client's SASL credentials; `None` if its protocol has no SASL. A bearer token is fetched now, once.
 ///
 /// # Errors
-/// What is missing or wrong, without any secret.
+/// A setting is missing or invalid. The message contains no secret.
 pub fn of_properties(properties: &Configs) -> Result<Option<Login>, String> {
     let protocol = properties.get("security.protocol").and_then(|name| SecurityProtocol::named(name.trim()));
     if !protocol.is_some_and(SecurityProtocol::has_sasl) {

@@ -35,7 +35,7 @@ pub struct ClientOptions {
 }
 
 impl ClientOptions {
-    /// The configuration that these flags and the defaults make.
+    /// The client configuration for these flags.
     pub fn config(&self) -> ClientConfig {
         let timeout = Duration::from_secs(self.timeout);
         let mut config = self.properties.config(&self.bootstrap);
@@ -53,12 +53,12 @@ impl ClientOptions {
         self.session_with(&self.config())
     }
 
-    /// A session with what a subcommand has made of [`config`](Self::config).
+    /// A session with a modified [`config`](Self::config).
     pub fn session_with(&self, config: &ClientConfig) -> Session {
         Session::with_connector(config, self.properties.connector())
     }
 
-    /// The time limit as requests carry it.
+    /// The timeout in the form that requests carry.
     pub fn timeout_ms(&self) -> i32 {
         i32::try_from(self.timeout * 1000).unwrap_or(i32::MAX)
     }
@@ -120,7 +120,7 @@ pub fn parse_escapes(text: &str) -> Result<Vec<u8>, String> {
     Ok(bytes)
 }
 
-/// Makes an argument's parser complain as a wrong usage.
+/// A usage error.
 pub fn usage(message: impl Into<String>) -> CliError {
     CliError::Usage(message.into())
 }

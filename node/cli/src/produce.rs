@@ -27,7 +27,7 @@ const UNACKNOWLEDGED_BYTES_MAX: usize = 32 * 1024 * 1024;
 const CHUNK_BYTES: usize = 256 * 1024;
 /// Chunks between the thread that reads and the session.
 const CHUNKS_MAX: usize = 4;
-/// What to do about text whose lines cannot be told apart.
+/// The error for UTF-16 input, which cannot be split into lines bytewise.
 const UTF16: &str =
     "the input is UTF-16: convert it first (iconv -f UTF-16 -t UTF-8), or send it unchanged with --whole-files";
 /// Failed records that are reported one by one.
@@ -77,7 +77,7 @@ pub struct Delivery {
 }
 
 impl Delivery {
-    /// Has a producer go by these flags.
+    /// Applies these flags to a producer's configuration.
     pub fn apply(&self, producer: &mut ProducerConfig) {
         producer.compression = self.compression.into();
         producer.acks = self.acks.into();
@@ -85,7 +85,7 @@ impl Delivery {
     }
 }
 
-/// What stands between key and value.
+/// The separator between key and value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Separator(Vec<u8>);
 

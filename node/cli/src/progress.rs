@@ -1,4 +1,4 @@
-//! What standard error tells about long work: how far it has got, if somebody is looking, and what is in its way.
+//! Progress and warnings on standard error, for long-running commands.
 
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write};
@@ -33,7 +33,7 @@ impl Progress {
         Self { visible, started: Instant::now(), shown_at: None }
     }
 
-    /// Shows a new state, unless the last one is too fresh.
+    /// Shows a new state, at most once per [`INTERVAL`].
     pub fn show(&mut self, state: impl FnOnce(Duration) -> String) {
         let now = Instant::now();
         if !self.visible || self.shown_at.is_some_and(|at| now - at < INTERVAL) || now - self.started < INTERVAL {
@@ -43,7 +43,7 @@ impl Progress {
         self.write(&state(now - self.started));
     }
 
-    /// Takes the line away.
+    /// Erases the line.
     pub fn clear(&mut self) {
         if self.shown_at.take().is_some() {
             self.write("");
@@ -51,7 +51,7 @@ impl Progress {
     }
 
     fn write(&self, text: &str) {
-        // What cannot be shown is not worth failing for.
+        // Progress output is not worth failing for.
         let _ = write!(std::io::stderr(), "\r\x1b[K{text}");
     }
 }
@@ -62,14 +62,14 @@ impl Drop for Progress {
     }
 }
 
-/// Tells of brokers that cannot be reached, once for each new reason.
+/// Reports unreachable brokers, once per distinct reason.
 #[derive(Debug, Default)]
 pub struct Warnings {
     last: BTreeMap<Address, String>,
 }
 
 impl Warnings {
-    /// An attempt has failed, or a connection was lost; the client goes on by itself.
+    /// Reports a failed or lost connection, which the client retries by itself.
     pub fn unreachable(&mut self, address: &Address, reason: String) {
         if self.last.get(address) != Some(&reason) {
             eprintln!("highwater: {address}: {reason}; retrying");

@@ -1,6 +1,6 @@
-//! A client's `client.properties`, as Kafka's tools and librdkafka read it.
+//! Reads a `client.properties` as Kafka's tools and librdkafka do.
 //!
-//! Keys that tune producers and consumers are passed over, so that one file serves all programs.
+//! Producer and consumer tuning keys are ignored, so that one file serves all programs.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -18,7 +18,7 @@ use super::options::parse_address;
 /// The largest file.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
-/// What a file says about how to reach a cluster. The default is what holds without one.
+/// The connection settings in a file. The default applies without one.
 #[derive(Clone, Default)]
 pub struct ClientProperties {
     /// `bootstrap.servers`.
@@ -44,8 +44,8 @@ pub struct PropertiesOption {
 }
 
 impl PropertiesOption {
-    /// The configuration of a client that begins with `bootstrap`, or if that is empty with what the file says, or else with the
-    /// broker on this machine.
+    /// The client configuration. Bootstrap servers come from `bootstrap`, else from the file, else default to
+    /// localhost.
     pub fn config(&self, bootstrap: &[Address]) -> ClientConfig {
         let file = self.command_config.clone().unwrap_or_default();
         let local = [parse_address("localhost").expect("localhost is a valid address")];
@@ -57,7 +57,7 @@ impl PropertiesOption {
         config
     }
 
-    /// What makes that client's connections.
+    /// The connector for that client.
     pub fn connector(&self) -> Connector {
         self.command_config.as_ref().map(|file| file.connector.clone()).unwrap_or_default()
     }
@@ -89,15 +89,15 @@ impl fmt::Debug for ClientProperties {
     }
 }
 
-/// Both of Kafka's clients allow a protocol in front of an address, and go by `security.protocol` all the same.
+/// Both of Kafka's clients accept a protocol prefix on an address, and use `security.protocol` regardless.
 fn bootstrap_servers(properties: &Configs) -> Result<Vec<Address>, String> {
     let servers = properties.get("bootstrap.servers").map_or("", String::as_str);
     let servers = servers.split(',').map(str::trim).filter(|server| !server.is_empty());
     servers.map(|server| parse_address(server.split_once("://").map_or(server, |(_, address)| address))).collect()
 }
 
-/// Writes a client's `--config FILE` as `--command-config FILE`. One flag cannot have two meanings for the parser, and `topic` and
-/// `group` have `--config KEY=VALUE`.
+/// Rewrites a client's `--config FILE` as `--command-config FILE`. The parser allows a flag only one meaning, and
+/// `topic` and `group` have `--config KEY=VALUE`.
 pub fn spell_out_config(mut args: Vec<OsString>) -> Vec<OsString> {
     let subcommand = args.get(1).and_then(|arg| arg.to_str()).unwrap_or("serve").to_owned();
     if subcommand == "serve" || subcommand.starts_with('-') {

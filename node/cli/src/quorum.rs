@@ -1,4 +1,4 @@
-//! `quorum status|add|remove`: who votes, in a cluster that runs.
+//! `quorum status|add|remove`: the voters of a running cluster.
 
 use std::time::Duration;
 
@@ -19,13 +19,13 @@ use crate::options::ClientOptions;
 use crate::table::Table;
 use crate::timestamp::format_timestamp;
 
-/// How long a node may take to get its vote, in milliseconds.
+/// How long a node may take to become a voter, in milliseconds.
 const ADD_MAX_MS: i32 = 10_000;
 
-/// How often is asked for another one, while nobody is the controller.
+/// Maximum attempts while there is no active controller.
 const ATTEMPTS_MAX: u32 = 50;
 
-/// Between two of them.
+/// The pause between two attempts.
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(100);
 
 /// The subcommands of `quorum` for a running cluster.
@@ -63,15 +63,15 @@ pub async fn run(command: Command) -> Result<(), CliError> {
     }
 }
 
-/// What a node is in the quorum.
+/// A node's role in the quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Role {
-    /// It votes, and decides.
+    /// The active controller.
     Leader,
-    /// It votes.
+    /// A follower that votes.
     Voter,
-    /// It follows without a vote.
+    /// A follower that does not vote.
     Learner,
 }
 
@@ -80,9 +80,9 @@ struct Row {
     node: i32,
     role: Role,
     directory: String,
-    /// How many decisions it lacks; none if it was not heard of since the leader leads.
+    /// How many entries it is behind; `None` if it has not contacted the current leader.
     lag: Option<i64>,
-    /// When it last had all that the leader had.
+    /// When it was last caught up with the leader.
     caught_up_ms: Option<i64>,
 }
 
@@ -111,11 +111,11 @@ async fn status(options: &ClientOptions) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Gives a node a vote.
+/// Makes a node a voter.
 async fn add(options: &ClientOptions, node: i32) -> Result<(), CliError> {
     let mut session = options.session();
     let described = describe(&mut session).await?;
-    // The node has said itself where it can be reached; the name is that of the listener that all of them have.
+    // The node has registered its own address. The listener name is the one that all nodes share.
     let names = described.nodes.iter().flat_map(|node| &node.listeners).map(|listener| listener.name.clone());
     let listener = |name| add_raft_voter::Listener { name, ..Default::default() };
     let request = AddRaftVoterRequest {
@@ -129,7 +129,7 @@ async fn add(options: &ClientOptions, node: i32) -> Result<(), CliError> {
     decide(&mut session, &what, request, |response| (response.error_code, response.error_message)).await
 }
 
-/// Takes a node's vote.
+/// Demotes a voter to a learner.
 async fn remove(options: &ClientOptions, node: i32) -> Result<(), CliError> {
     let mut session = options.session();
     let voter_directory_id = directory(&describe(&mut session).await?, node)?;
@@ -138,7 +138,7 @@ async fn remove(options: &ClientOptions, node: i32) -> Result<(), CliError> {
     decide(&mut session, &what, request, |response| (response.error_code, response.error_message)).await
 }
 
-/// Asks again while nobody is the controller: one that is to lose its vote hands over first.
+/// Retries while there is no active controller: a controller that is being removed transfers leadership first.
 async fn decide<R: RequestMessage + Clone + Into<AnyRequest>>(
     session: &mut Session,
     what: &str,
@@ -156,7 +156,7 @@ async fn decide<R: RequestMessage + Clone + Into<AnyRequest>>(
     Err(CliError::Failed(format!("cannot {what}: there is no active controller")))
 }
 
-/// How many vote, as far as whoever is asked can find out.
+/// The number of voters, according to the session's broker.
 pub(crate) async fn voter_count(session: &mut Session) -> Result<usize, CliError> {
     Ok(rows(&describe(session).await?).iter().filter(|row| row.role != Role::Learner).count())
 }
@@ -189,7 +189,7 @@ fn rows(described: &DescribeQuorumResponse) -> Vec<Row> {
     quorum.current_voters.iter().map(voter).chain(learners).collect()
 }
 
-/// A member's directory; a voter's, if a node that has lost its directory is two members for a while.
+/// A member's directory id. A node that lost its directory is briefly two members; the voter is preferred.
 fn directory(described: &DescribeQuorumResponse, node: i32) -> Result<Uuid, CliError> {
     let partitions = || described.topics.iter().flat_map(|topic| &topic.partitions);
     let voters = partitions().flat_map(|quorum| &quorum.current_voters);

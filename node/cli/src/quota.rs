@@ -13,7 +13,7 @@ use super::json;
 use super::options::{ClientOptions, parse_pair};
 use super::table::Table;
 
-/// What stands for a name where the default is meant.
+/// The name of the default entity.
 const DEFAULT: &str = "<default>";
 
 /// Manage quotas for users, client ids and IP addresses.

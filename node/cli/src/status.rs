@@ -1,4 +1,4 @@
-//! `highwater status`: whether a broker serves, for people, scripts and readiness probes.
+//! `highwater status`: a readiness check for operators, scripts and probes.
 
 use std::time::Duration;
 
@@ -44,7 +44,7 @@ enum NotReady {
     Leaderless(String),
 }
 
-/// Asks a broker whether it serves and prints one line about it.
+/// Checks whether a broker is ready and prints one line about it.
 pub fn run(args: &StatusArgs) -> Exit {
     let config = client_config(args);
     let outcome = block_on(ask(args, &config)).map_err(NotReady::NoRuntime).flatten();

@@ -1,4 +1,4 @@
-//! Columns for people.
+//! Aligned text output.
 
 use std::io::{self, Write};
 
@@ -17,7 +17,7 @@ impl Table {
     /// Adds a row, with as many cells as the head has.
     pub fn row(&mut self, cells: Vec<String>) {
         assert_eq!(cells.len(), self.rows[0].len(), "a row has a cell for each column");
-        // Names are other people's text: none may move the cursor of a terminal.
+        // Names are untrusted: they must not inject terminal control sequences.
         self.rows.push(cells.iter().map(|cell| cell.replace(char::is_control, "\u{fffd}")).collect());
     }
 
@@ -42,7 +42,7 @@ impl Table {
     }
 }
 
-/// Prints one line. Unlike `println!` it says when that fails: a closed pipe must not be a panic.
+/// Prints one line. Unlike `println!` it returns an error, so that a closed pipe is not a panic.
 pub fn print_line(line: &str) -> io::Result<()> {
     writeln!(io::stdout().lock(), "{line}")
 }

@@ -271,7 +271,7 @@ async fn describe(options: &ClientOptions, names: Vec<String>) -> Result<(), Cli
     Ok(())
 }
 
-/// The offsets that a timestamp stands for, where the leaders say them.
+/// Resolves a timestamp to an offset in each partition whose leader responds without an error.
 pub async fn offsets(
     session: &mut Session,
     topic: &str,
@@ -345,7 +345,7 @@ async fn alter(
         return Err(usage("nothing to change: give --partitions, --config or --delete-config"));
     }
     let mut session = options.session();
-    // Configuration first: it can be wrong in more ways, and partitions cannot be taken away again.
+    // Configuration first: it is more likely to be rejected, and added partitions cannot be removed.
     if !changes.is_empty() {
         changes.apply(&mut session, Resource::Topic(topic)).await?;
     }

@@ -2,10 +2,10 @@
 
 use rustix::rand::{GetRandomFlags, getrandom};
 
-/// A seed that nobody else knows.
+/// A secret random seed.
 ///
 /// # Errors
-/// The kernel gives none.
+/// `getrandom` fails.
 pub fn seed<const BYTES: usize>() -> std::io::Result<[u8; BYTES]> {
     let mut seed = [0; BYTES];
     let filled = getrandom(&mut seed, GetRandomFlags::empty())?;

@@ -5,15 +5,15 @@ use std::process::ExitCode;
 /// How the process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// Done what was asked.
+    /// Success.
     Ok = 0,
-    /// It could not be done: the cause is on standard error.
+    /// Failure; the cause is on standard error.
     Failed = 1,
     /// The command line or the configuration is wrong; nothing was tried.
     Usage = 2,
-    /// Stored data are damaged.
+    /// Stored data is corrupt.
     Damaged = 3,
-    /// What was named does not exist.
+    /// The named resource does not exist.
     NotFound = 4,
 }
 

@@ -1,6 +1,7 @@
-//! What the binary itself fetches by URL: the keys that sign bearer tokens, and such tokens.
+//! Fetches bearer tokens and their signing keys by URL.
 //!
-//! Whoever can change those on their way can log in, so plain `http:` goes to this machine only, and no redirect is followed.
+//! An attacker who can alter these in transit can authenticate, so plain `http:` is allowed only to loopback, and
+//! redirects are not followed.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -16,19 +17,19 @@ use crate::text::{self, TextError};
 
 /// How long a request may take in all.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The largest answer.
+/// Maximum size of a response.
 const BODY_BYTES_MAX: u64 = 1024 * 1024;
 
-/// Why a URL gives no text.
+/// Why a URL cannot be fetched.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
-    /// It is of a kind that is not fetched.
+    /// The URL's scheme or host is not allowed.
     #[error("the URL must use file: or https:, or http: with a loopback host")]
     Unsafe,
     /// The file cannot be read.
     #[error(transparent)]
     File(#[from] TextError),
-    /// The server does not answer, or refuses.
+    /// The request fails, or the server returns an error.
     #[error(transparent)]
     Server(#[from] ureq::Error),
 }
@@ -41,7 +42,7 @@ pub fn path_of(url: &str) -> Option<&Path> {
 /// The text at a URL.
 ///
 /// # Errors
-/// It cannot be had.
+/// It cannot be fetched.
 pub fn get(url: &str) -> Result<String, FetchError> {
     match path_of(url) {
         Some(path) => Ok(text::read(path, BODY_BYTES_MAX)?),
@@ -49,10 +50,10 @@ pub fn get(url: &str) -> Result<String, FetchError> {
     }
 }
 
-/// The answer to a form.
+/// Posts a form and returns the response.
 ///
 /// # Errors
-/// There is none, or it is a refusal.
+/// The request fails, or the server returns an error.
 pub fn post(url: &str, authorization: &Secret, form: &[(&str, &str)]) -> Result<String, FetchError> {
     text_of(agent(url)?.post(url).header("Authorization", authorization.expose()).send_form(form.iter().copied())?)
 }
@@ -70,7 +71,7 @@ fn agent(url: &str) -> Result<Agent, FetchError> {
     }
 }
 
-/// Trusts what the machine trusts, or `SSL_CERT_FILE`.
+/// Trusts the system's CA certificates, or `SSL_CERT_FILE`.
 fn tls() -> TlsConfig {
     let roots = rustls_native_certs::load_native_certs().certs;
     let roots = roots.iter().map(|root| Certificate::from_der(root).to_owned());

@@ -1,4 +1,4 @@
-//! What `cluster invite` prints and `serve --join` takes: where to go, whom to trust there, and a secret to show.
+//! The token that `cluster invite` prints and `serve --join` takes: a node's address, its key hash, and a secret.
 
 use std::fmt;
 
@@ -12,37 +12,37 @@ use highwater_wire::InviteNodeResponse;
 use ring::digest::{SHA256, digest};
 use ring::rand::{SystemRandom, generate};
 
-/// Names the format, and lets a scanner for secrets find a token.
+/// Identifies the format, and lets secret scanners find a token.
 const PREFIX: &str = "hwjoin1_";
 
-/// An invitation, as the machine that is invited has it.
+/// An invitation to join a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Token {
     /// The cluster.
     pub cluster_id: String,
-    /// The `node.id` that the machine is to have.
+    /// The `node.id` of the joining node.
     pub node_id: BrokerId,
-    /// The internal listener of the node that lets it in.
+    /// The inter-node listener of the node that admits it.
     pub address: Address,
-    /// Whether the cluster has an authorizer, so that the machine begins with what `--secure` sets.
+    /// Whether the cluster has an authorizer, in which case the node starts with the settings of `--secure`.
     pub is_secure: bool,
-    /// The key of the node at `address`.
+    /// SHA-256 of the public key of the node at `address`.
     pub key_hash: [u8; 32],
     /// The one-time secret that proves the invitation.
     pub secret: TokenSecret,
 }
 
-/// The part of a token that lets a machine in.
+/// The secret part of a token.
 #[derive(Clone, PartialEq, Eq)]
 pub struct TokenSecret(pub [u8; 16]);
 
-/// Text that is no token.
+/// Text that is not a token.
 #[derive(Debug, thiserror::Error)]
 #[error("--join needs the complete token that `highwater cluster invite` printed")]
 pub struct MalformedToken;
 
 impl Token {
-    /// The token for what the controller has answered; none if that makes no sense.
+    /// Builds a token from the controller's response; `None` if the response is invalid.
     pub fn new(secret: TokenSecret, answer: InviteNodeResponse) -> Option<Self> {
         let fits = |text: &str| u8::try_from(text.len()).is_ok();
         (fits(&answer.cluster_id) && fits(&answer.host)).then_some(Self {
@@ -55,10 +55,10 @@ impl Token {
         })
     }
 
-    /// Reads what [`to_text`](Self::to_text) has written.
+    /// Parses the output of [`to_text`](Self::to_text).
     ///
     /// # Errors
-    /// It is anything else.
+    /// The text is not a complete token.
     pub fn parse(text: &Secret) -> Result<Self, MalformedToken> {
         let encoded = text.expose().trim().strip_prefix(PREFIX).ok_or(MalformedToken)?;
         Self::decode(&URL_SAFE_NO_PAD.decode(encoded).map_err(|_| MalformedToken)?).ok_or(MalformedToken)
@@ -93,12 +93,12 @@ impl Token {
 }
 
 impl TokenSecret {
-    /// A new one; none if the operating system has no random bytes.
+    /// Generates a secret; `None` if the operating system has no random bytes.
     pub fn draw() -> Option<Self> {
         Some(Self(generate(&SystemRandom::new()).ok()?.expose()))
     }
 
-    /// What the controller knows it by.
+    /// The hash that the controller stores.
     pub fn hash(&self) -> Bytes {
         Bytes::copy_from_slice(digest(&SHA256, &self.0).as_ref())
     }

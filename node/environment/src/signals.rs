@@ -1,10 +1,10 @@
-//! The signals that ask a process to stop.
+//! The shutdown signals, SIGTERM and SIGINT.
 
 use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Hears them, so that they do not end the process.
+/// Handlers for the shutdown signals.
 #[derive(Debug)]
 pub struct Signals {
     terminate: Signal,
@@ -12,10 +12,10 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// Keeps them from ending the process from now on. Needs a Tokio runtime.
+    /// Installs the handlers, so that the signals no longer terminate the process. Needs a Tokio runtime.
     ///
     /// # Errors
-    /// The operating system refuses.
+    /// A system call fails.
     pub fn listen() -> io::Result<Self> {
         Ok(Self { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }

@@ -1,12 +1,12 @@
-//! Text files as people save them: with a byte-order mark, in UTF-16, with the line ends of Windows.
+//! Reads text files as editors save them: with a byte-order mark, in UTF-16, with CRLF line endings.
 //!
-//! What a file marks is decoded; what it does not mark and is not UTF-8 is refused with the line and the remedy, since a code
-//! page can only be guessed.
+//! A file with a byte-order mark is decoded accordingly. Any other file must be UTF-8, since a code page could only be
+//! guessed; the error names the line and the remedy.
 
 use std::io::{self, Read as _};
 use std::path::Path;
 
-/// The mark that some editors put in front of UTF-8.
+/// The UTF-8 byte-order mark.
 pub const UTF8_MARK: &[u8] = b"\xEF\xBB\xBF";
 const UTF16_LITTLE_MARK: &[u8] = b"\xFF\xFE";
 const UTF16_BIG_MARK: &[u8] = b"\xFE\xFF";
@@ -17,13 +17,13 @@ pub enum TextError {
     /// The operating system failed, or the file is too large.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// A line holds bytes that are no UTF-8.
+    /// A line is not valid UTF-8.
     #[error("line {line} is not UTF-8: save the file as UTF-8 (it may be in a Windows code page)")]
     OtherEncoding {
-        /// Which, from 1.
+        /// The line number, from 1.
         line: usize,
     },
-    /// The mark says UTF-16, and the bytes are something else.
+    /// The file has a UTF-16 byte-order mark but is not valid UTF-16.
     #[error("the file has a UTF-16 byte-order mark but is not valid UTF-16: save the file as UTF-8")]
     BrokenUtf16,
 }
@@ -31,7 +31,7 @@ pub enum TextError {
 /// Reads a file of at most `bytes_max` bytes.
 ///
 /// # Errors
-/// It is larger, cannot be read, or is in an encoding that only a guess could tell.
+/// The file is larger, unreadable, or in an unknown encoding.
 pub fn read(path: &Path, bytes_max: u64) -> Result<String, TextError> {
     let mut bytes = Vec::new();
     std::fs::File::open(path)?.take(bytes_max + 1).read_to_end(&mut bytes)?;

@@ -1,4 +1,5 @@
-//! The keys with which `log dump|verify` look into encrypted topics: the operator's master keys unwrap what the data directory holds.
+//! The keys with which `log dump|verify` read encrypted topics: the operator's master keys unwrap the data keys in the
+//! data directory.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ use highwater_security::encryption::MasterKeys;
 
 use crate::master_keys;
 
-/// Where a broker looks for master keys too.
+/// The environment variable from which a broker also reads master keys.
 const VARIABLE: &str = "HIGHWATER_ENCRYPTION_MASTER_KEYS";
 
 /// Where the master keys are.
@@ -61,7 +62,7 @@ impl DataKeys {
         Ok(Self(topics))
     }
 
-    /// Those of the log in a directory; none if its topic has none, or has none any more.
+    /// The keys of the log in a directory; `None` if its topic has no keys, or they were erased.
     pub fn of_log(&self, log: &LogPath) -> Result<Option<PartitionKeys>, CliError> {
         let found = directory::parse(log.name()).and_then(|id| Some((self.0.get(&id.topic)?, id.index)));
         let Some((keys, index)) = found else { return Ok(None) };

@@ -1,4 +1,4 @@
-//! `log dump|verify`: looks into files without a broker, through core's own reading code.
+//! `log dump|verify`: reads files offline, with the broker's own storage code.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
@@ -25,7 +25,7 @@ use serde::Serialize;
 use super::data_keys::{DataKeys, KeyArgs};
 use crate::disk::{DirectoryDisk, FileIds};
 
-/// The directory that tells a data directory from others.
+/// The subdirectory that identifies a data directory.
 const RECOVERY_POINTS: &str = "recovery-points";
 
 /// Dump or verify a data directory or a segment file, offline.
@@ -87,7 +87,7 @@ struct Source {
     logs: Vec<LogPath>,
     /// Only this file of the log.
     segment: Option<LogPath>,
-    /// Up to where logs were synced.
+    /// The offset up to which each log was fsynced.
     recovery_points: BTreeMap<PartitionId, Offset>,
     keys: DataKeys,
 }
@@ -383,7 +383,7 @@ fn verify(source: &mut Source, json: bool) -> Result<(), CliError> {
     }
 }
 
-/// One file tells nothing of how far it was synced, so whatever is wrong in it counts as damage.
+/// A single file has no recovery point, so every finding in it counts as corruption.
 fn verify_segment(
     disk: &mut DirectoryDisk,
     path: &LogPath,

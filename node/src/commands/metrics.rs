@@ -1,4 +1,4 @@
-//! `metrics`: what is made from the table of metrics.
+//! `metrics`: output generated from the table of metrics.
 
 use std::io::{self, Write as _};
 

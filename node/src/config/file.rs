@@ -43,8 +43,9 @@ fn bare_text(line: &str) -> Option<&str> {
     (is_key(key.trim()) && is_bare && !matches!(value, "true" | "false")).then_some(value)
 }
 
-/// Reads TOML in which one key may be the beginning of another, as Kafka's `max.connections` is of `max.connections.per.ip`.
-/// To TOML a dot makes a table, which has no value beside its entries; where that fails, each name counts as a whole.
+/// Parses TOML in which one key may be a prefix of another, like Kafka's `max.connections` and
+/// `max.connections.per.ip`. In TOML a dot creates a table, which cannot also have a value; if parsing fails, each
+/// dotted name is treated as one key.
 fn parse_toml(text: &str) -> Result<toml::Table, toml::de::Error> {
     text.parse().or_else(|_| with_whole_names(text).parse())
 }

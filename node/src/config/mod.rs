@@ -1,8 +1,8 @@
-//! Where a broker's configuration comes from: a file, then the environment, then flags, each stronger than the one
-//! before. What the keys mean is core's affair.
+//! Loads a broker's configuration. Flags take precedence over the environment, and the environment over the file. The
+//! core interprets the keys.
 //!
-//! A key `a.b.c` is `a.b.c = …` or a table `[a.b]` in a TOML file, `a.b.c=…` in a file of Kafka's, `HIGHWATER_A_B_C` in the
-//! environment, and `--set a.b.c=…` on the command line.
+//! A key `a.b.c` is `a.b.c = …` or a table `[a.b]` in a TOML file, `a.b.c=…` in a properties file, `HIGHWATER_A_B_C` in
+//! the environment, and `--set a.b.c=…` on the command line.
 
 mod file;
 mod secure;
@@ -22,7 +22,7 @@ const PREFIX: &str = "HIGHWATER_";
 /// Variables with the prefix that are not configuration of a broker.
 const FOREIGN: &[&str] = &["HIGHWATER_BOOTSTRAP", "HIGHWATER_CLIENT_CONFIG", "HIGHWATER_JOIN"];
 
-/// Why there is no configuration to start with.
+/// Why the configuration cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// The file cannot be read.
@@ -57,18 +57,18 @@ pub enum LoadError {
     /// A path or value that is not text.
     #[error("{0} is not valid UTF-8")]
     NotText(String),
-    /// `--join` has no token.
+    /// The value of `--join` is not a token.
     #[error(transparent)]
     Token(#[from] MalformedToken),
-    /// A key takes back what `--secure` promises.
+    /// A key contradicts `--secure`.
     #[error("--secure is given, but {0}; use --secure-nodes to secure only inter-node traffic")]
     NotSecure(String),
-    /// Keys or values are refused.
+    /// Keys or values are invalid.
     #[error(transparent)]
     Refused(#[from] ConfigErrors),
 }
 
-/// One key with its value and who set it.
+/// One key with its value and its source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Pair {
     key: String,
@@ -76,10 +76,10 @@ struct Pair {
     source: String,
 }
 
-/// Reads the configuration that these flags and environment variables make.
+/// Loads the configuration from these flags and environment variables.
 ///
 /// # Errors
-/// Something cannot be read or is refused; the message names it and who set it.
+/// A source is unreadable or a setting is invalid; the message names the setting and its source.
 pub fn load(
     args: &ServeArgs,
     environment: impl Iterator<Item = (OsString, OsString)>,
@@ -103,7 +103,7 @@ pub fn load(
     Ok(config)
 }
 
-/// A value without the quotes that stay around it where a format knows none: in Kafka's files, in `--env-file` of containers.
+/// Strips the quotes that remain where a format has no quoting: properties files and a container's `--env-file`.
 fn unquoted(value: &str) -> &str {
     value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value)
 }
@@ -145,7 +145,7 @@ fn environment_pairs(variables: impl Iterator<Item = (OsString, OsString)>) -> R
     Ok(pairs)
 }
 
-/// Kubernetes tells every container of a namespace about a service called `highwater` by variables that look like ours.
+/// For a service called `highwater`, Kubernetes sets variables with our prefix in every container of the namespace.
 fn is_service_link(name: &str, value: &str) -> bool {
     name.contains("_SERVICE_HOST") || name.contains("_SERVICE_PORT") || {
         let is_port = name.ends_with("_PORT") || name.contains("_PORT_");

@@ -1,7 +1,7 @@
-//! What `--secure`, `--secure-nodes` and `--join` mean, as configuration keys.
+//! Expands `--secure`, `--secure-nodes` and `--join` into configuration keys.
 //!
-//! Their keys are weaker than all that the operator sets, but for two things that they always see to: there is a listener between
-//! nodes, and it speaks SSL.
+//! The operator's settings take precedence, with two exceptions: there is always an inter-node listener, and it always
+//! uses SSL.
 
 use highwater_core::config::{BrokerConfig, broker_key};
 
@@ -17,7 +17,7 @@ pub(super) struct Securing {
     token: Option<Token>,
     /// The flag, for error messages.
     flag: &'static str,
-    /// Whether clients are meant too.
+    /// Whether client listeners are secured too.
     pub has_logins: bool,
 }
 
@@ -30,7 +30,7 @@ impl Securing {
         Ok(flags.into_iter().find(|(is_given, _)| *is_given).map(|(_, flag)| Self { token, flag, has_logins }))
     }
 
-    /// The operator's pairs, between those that they may replace and those that they may not.
+    /// The operator's pairs, after the defaults that they may override and before the settings that they may not.
     pub fn surround(&self, own: Vec<Pair>) -> Vec<Pair> {
         let names = ["controller.listener.names", "inter.broker.listener.name"];
         let internal = names.into_iter().map(|key| value(&own, key)).find(|name| !name.is_empty());
@@ -65,7 +65,7 @@ impl Securing {
     }
 }
 
-/// Refuses a configuration that takes back what `--secure` promises.
+/// Rejects a configuration that contradicts `--secure`.
 pub(super) fn check_promise(config: &BrokerConfig) -> Result<(), LoadError> {
     if let Some(open) = config.listeners.iter().find(|listener| !listener.protocol.is_encrypted()) {
         return Err(LoadError::NotSecure(format!("listener {} uses {}", open.name, open.protocol.name())));
@@ -77,7 +77,7 @@ pub(super) fn check_promise(config: &BrokerConfig) -> Result<(), LoadError> {
     }
 }
 
-/// What counts for a key; empty if nothing does.
+/// The effective value of a key; empty if it has none.
 fn value<'a>(pairs: &'a [Pair], key: &str) -> &'a str {
     let set = pairs.iter().rfind(|pair| pair.key == key).map(|pair| unquoted(&pair.value));
     set.or_else(|| broker_key(key)?.default).unwrap_or_default().trim()

@@ -1,7 +1,8 @@
-//! Reads ahead for clients that are far behind, and leaves a share of the disk to those who write.
+//! Read-ahead for lagging consumers, throttled to leave disk time for writes.
 //!
-//! While a sync waits for the disk, a shard's reads take turns, and each is followed by a pause. With a share of 25 %, a read of
-//! 2 ms is followed by a pause of 6 ms. A follower never waits so: until it has caught up, its partition has one copy less.
+//! While an fsync is in progress, a shard's reads run one at a time, each followed by a pause. With a share of 25 %, a
+//! read of 2 ms is followed by a pause of 6 ms. Followers are never throttled: until one has caught up, its partition
+//! is under-replicated.
 
 use std::io;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::disk::{DiskWaits, bring_in};
 
-/// One read that has met a stall of the disk does not keep readers waiting for several times as long.
+/// Caps the pause, so that one read that hit a disk stall does not delay readers for several times as long.
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// The reads of one shard's connections that the page cache cannot serve.
@@ -26,7 +27,7 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    /// `waits` tells when syncs wait.
+    /// `waits` reports when an fsync is in progress.
     pub fn new(waits: Arc<DiskWaits>, percent: u32) -> Self {
         Self { waits, percent, turn: Mutex::new(()) }
     }

@@ -1,23 +1,23 @@
-//! Room for large requests that are still arriving, shared by the connections of a shard.
+//! The memory budget for large requests that are still arriving, shared by the connections of a shard.
 //!
-//! A small frame needs no room of its own. A large one takes room for all of it before more of it is read, so that
-//! whoever has begun can finish: without that, many half-read frames could wait for each other.
+//! A small frame needs no reservation. A large one reserves its full length before more of it is read, so that every
+//! started frame can finish. Otherwise many half-read frames could deadlock.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::task::Waker;
 
-/// Frames up to this length need no room.
+/// Frames up to this length need no reservation.
 pub const SMALL_FRAME_BYTES: usize = 64 * 1024;
 
-/// The room of one shard.
+/// The budget of one shard.
 #[derive(Debug)]
 pub struct FrameBudget {
     free: Cell<usize>,
     waiting: RefCell<Vec<Waker>>,
 }
 
-/// Room for one frame, given back when dropped.
+/// Memory for one frame, released on drop.
 #[derive(Debug)]
 pub struct Reservation {
     budget: Rc<FrameBudget>,
@@ -25,12 +25,12 @@ pub struct Reservation {
 }
 
 impl FrameBudget {
-    /// Room for `bytes` bytes of frames.
+    /// A budget of `bytes` bytes.
     pub fn new(bytes: usize) -> Rc<Self> {
         Rc::new(Self { free: Cell::new(bytes), waiting: RefCell::default() })
     }
 
-    /// Room for a frame of `len` bytes; if there is none, `waker` is woken when some is given back.
+    /// Reserves `len` bytes. If they are not available, `waker` is woken when memory is released.
     pub fn reserve_or_wake(self: &Rc<Self>, len: usize, waker: &Waker) -> Option<Reservation> {
         let Some(left) = self.free.get().checked_sub(len) else {
             let mut waiting = self.waiting.borrow_mut();
@@ -43,7 +43,7 @@ impl FrameBudget {
         Some(Reservation { budget: Rc::clone(self), len })
     }
 
-    /// Whether somebody waits for room.
+    /// Whether any connection is waiting for memory.
     pub fn is_contended(&self) -> bool {
         !self.waiting.borrow().is_empty()
     }

@@ -1,6 +1,6 @@
-//! The beginning of a connection to a listener with TLS. The core hears of the connection only when this has gone well.
+//! The server side of a TLS handshake. The core learns of a connection only after the handshake succeeds.
 //!
-//! A handshake has a time limit, and rustls holds at most 64 KiB of it.
+//! A handshake has a timeout, and rustls buffers at most 64 KiB of it.
 
 use std::future::poll_fn;
 use std::io;
@@ -18,24 +18,24 @@ use crate::host::Socket;
 use crate::tls::ListenerTls;
 use crate::tls::cluster::{Desk, Pass, Visitor};
 
-/// Encrypted bytes that may wait for room in the socket: as many as one read of a file brings.
+/// Encrypted bytes that may wait for the socket: as many as one file read returns.
 const UNSENT_BYTES_MAX: usize = 256 * 1024;
 
-/// The first byte of TLS. A frame that began so would have 352 MiB.
+/// The first byte of a TLS handshake. A frame that started with it would be 352 MiB long.
 const HANDSHAKE_RECORD: u8 = 0x16;
 
-/// What a handshake has brought.
+/// The result of a successful handshake.
 #[derive(Debug)]
 pub enum Shaken {
     /// A client or a node.
     Served(Greeted),
-    /// A machine that wants to become a node.
+    /// A node that wants to join the cluster.
     Applicant {
         /// Its connection.
         stream: Box<TlsStream>,
-        /// The key that it has proved to have.
+        /// Its public key, proven by the handshake.
         public_key: Vec<u8>,
-        /// Who hears it.
+        /// The handler of its request.
         desk: Arc<Desk>,
     },
 }
@@ -45,27 +45,27 @@ pub enum Shaken {
 pub struct Greeted {
     /// Its bytes.
     pub stream: Stream,
-    /// Those that were taken from the stream already.
+    /// Bytes that were already read from the stream.
     pub first: BytesMut,
-    /// The subject of the certificate that the other end has proved to be its own.
+    /// The subject of the peer's verified certificate.
     pub certificate: Option<String>,
-    /// What it has come in by, if it is a node with a key of the cluster.
+    /// The peer's certificate chain, if it authenticated with a node key.
     pub pass: Option<Pass>,
 }
 
-/// Why a connection is not served. "It" is the other end.
+/// Why a handshake failed.
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
-    /// It has sent nothing at all, as a probe of the port does.
+    /// The peer sent nothing, as a port probe does.
     #[error("the peer sent nothing")]
     Silent,
-    /// It has stopped halfway.
+    /// The peer stalled.
     #[error("the handshake did not finish within ssl.handshake.timeout.ms={}", .0.as_millis())]
     TimedOut(Duration),
-    /// It has left halfway.
+    /// The peer disconnected.
     #[error("the peer disconnected during the handshake: it may not trust this listener's certificate")]
     Left,
-    /// One of the two does not accept the other.
+    /// One side rejected the other.
     #[error("{0}")]
     Refused(String),
 }
@@ -77,7 +77,7 @@ impl Greeted {
     }
 }
 
-/// Answers the handshake of whoever has connected.
+/// Accepts the TLS handshake of a new connection.
 ///
 /// # Errors
 /// It fails or takes too long.
@@ -96,7 +96,7 @@ pub async fn shake_hands(socket: Socket, listener: &ListenerTls) -> Result<Shake
     identify(Box::new(accepted.map_err(|_| HandshakeError::TimedOut(limit))?.map_err(failed)?), listener)
 }
 
-/// A node that has a key of the cluster is no principal of its own: the core hears of no certificate.
+/// A node that authenticates with its node key has no principal, so the core is given no certificate.
 fn identify(stream: Box<TlsStream>, listener: &ListenerTls) -> Result<Shaken, HandshakeError> {
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let (certificate, pass) = match listener.desk.as_ref().map(|desk| (desk, desk.door.visitor(chain))) {

@@ -16,31 +16,31 @@ use crate::tls::cluster::Pass;
 pub struct Link {
     pub(super) writer: RefCell<Writer>,
     pub(super) paused: Cell<bool>,
-    /// Whether its client has logged in, or need not.
+    /// Whether the client has authenticated, or need not.
     pub(super) is_in: Cell<bool>,
     pub(super) closing: RefCell<Option<Closing>>,
     /// When a byte last came or went.
     pub(super) active_at: Cell<Instant>,
-    /// Since when a large frame in progress has had room reserved.
+    /// When the large frame in progress reserved its memory.
     pub(super) large_frame_since: Cell<Option<Instant>>,
     task: RefCell<Option<Waker>>,
-    /// What a node with a key of the cluster has come in by.
+    /// The certificate chain of a peer that authenticated with a node key.
     pass: Option<Pass>,
 }
 
-/// Why a connection ends although its client did not end it.
+/// Why the broker closes a connection.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Closing {
-    /// The core wants it, once what is queued has been sent.
+    /// The core requested it; queued responses are sent first.
     #[error("{0}")]
     Core(CloseReason),
     /// Nothing has moved for `connections.max.idle.ms`.
     #[error("idle for longer than connections.max.idle.ms")]
     Idle,
-    /// Others wait for the room that its unfinished request holds.
+    /// Other connections are waiting for the memory that its unfinished request holds.
     #[error("a large request is arriving too slowly while other requests wait for memory")]
     Slow,
-    /// It is that of a node whose key has left the roster.
+    /// The peer's node key was removed from the roster.
     #[error("the node was unregistered")]
     Revoked,
 }
@@ -60,7 +60,7 @@ impl Link {
         }
     }
 
-    /// Queues an answer.
+    /// Queues a response.
     pub fn reply(&self, reply: Reply) {
         self.writer.borrow_mut().push(reply);
         self.wake();
@@ -86,14 +86,14 @@ impl Link {
         }
     }
 
-    /// Closes the connection if it has held room for a large frame since `limit`.
+    /// Closes the connection if it has held a reservation for a large frame since `limit`.
     pub fn close_if_slow_since(&self, limit: Instant) {
         if self.large_frame_since.get().is_some_and(|since| since < limit) {
             self.close_now(Closing::Slow);
         }
     }
 
-    /// Closes the connection if it is that of a node which is none any more.
+    /// Closes the connection if the peer's node key was revoked.
     pub fn close_if_revoked(&self) {
         if self.pass.as_ref().is_some_and(|pass| !pass.is_valid()) {
             self.close_now(Closing::Revoked);

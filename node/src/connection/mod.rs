@@ -1,12 +1,12 @@
-//! One client's connection: bytes in, frames to the shard's machine, answers out.
+//! One client connection: reads frames for the shard's machine, and writes responses.
 //!
-//! A connection is one task of its shard's thread. It decides nothing about requests; it only stops reading when the
-//! core says so, when its client does not take its answers, or when the shard has frames enough to work on.
+//! A connection is one task on its shard's thread. It makes no decisions about requests. It only stops reading when the
+//! core pauses it, when the client does not read its responses, or when the shard's frame queue is full.
 //!
 //! Invariants:
-//! * A connection between frames holds no buffer: all connections of a shard read into one. With TLS, rustls keeps 4 KiB.
+//! * A connection between frames holds no buffer: all connections of a shard share one. With TLS, rustls keeps 4 KiB.
 //! * One turn of the task reads at most `BYTES_PER_TURN`.
-//! * The machine hears `Opened` first, `Closed` last, each exactly once.
+//! * The machine receives `Opened` first and `Closed` last, each exactly once.
 
 mod backlog;
 mod budget;
@@ -42,7 +42,7 @@ use crate::shard::FrameQueue;
 
 /// Bytes that one connection may read before others have their turn.
 const BYTES_PER_TURN: usize = 1024 * 1024;
-/// Unsent answers beyond which a connection is not read: its client must take some first.
+/// Unsent response bytes beyond which a connection is not read (backpressure).
 const UNSENT_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// Bodies that lack at least this much are read into their own buffer.
 const DIRECT_BYTES_MIN: usize = 32 * 1024;
@@ -72,7 +72,7 @@ pub enum Ended {
     /// The network failed.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// An answer could not be sent.
+    /// A response could not be sent.
     #[error(transparent)]
     Send(#[from] SendError),
 }
@@ -92,20 +92,20 @@ pub struct Connection {
     pub frames: Rc<FrameQueue>,
     /// What it reads into.
     pub scratch: Scratch,
-    /// Its place among all connections.
+    /// Its slot under the connection limits.
     pub permit: ConnectionPermit,
-    /// Where room for large frames comes from.
+    /// The memory budget for large frames.
     pub budget: Rc<FrameBudget>,
-    /// Room for the frame in progress, if that is a large one.
+    /// The reservation for the frame in progress, if that is a large one.
     pub reservation: Option<Reservation>,
     /// When the first byte of the frame in progress was read.
     pub frame_since: Option<highwater_core::time::Instant>,
-    /// What times its frames.
+    /// The clock and the send latency histograms.
     pub times: Rc<SocketTimes>,
 }
 
 impl Connection {
-    /// Serves the connection, of which `first` was read already, until it ends, and says how.
+    /// Serves the connection until it ends, and returns why. `first` holds the bytes that were already read.
     pub async fn run(mut self, first: BytesMut) -> Ended {
         let taken = self.take(&first);
         drop(first);
@@ -172,7 +172,7 @@ impl Connection {
             && self.has_room_for_frame(cx)
     }
 
-    /// Whether the frame in progress may grow: a large one needs room for all of it first.
+    /// Whether more of the frame in progress may be read: a large one must reserve its full length first.
     fn has_room_for_frame(&mut self, cx: &Context<'_>) -> bool {
         let len = self.reader.frame_len();
         if len <= SMALL_FRAME_BYTES {

@@ -13,17 +13,17 @@ use crate::host::Socket;
 /// A connection with TLS.
 pub type TlsStream = tokio_rustls::server::TlsStream<Wire>;
 
-/// The bytes of requests and answers. Its verbs are those of a [`Socket`].
+/// The byte stream of a connection. Its methods mirror those of [`Socket`].
 #[derive(Debug)]
 pub enum Stream {
     /// Without TLS.
     Plain(Socket),
-    /// With it, after the handshake.
+    /// With TLS, after the handshake.
     Tls(Box<TlsStream>),
 }
 
 impl Stream {
-    /// Reads some of what is there into `buffer`; 0 means that the other end sends nothing more.
+    /// Reads some of what is there into `buffer`; 0 means that the peer sends nothing more.
     pub fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         match self {
             Self::Plain(socket) => socket.poll_read(cx, buffer),
@@ -58,7 +58,7 @@ impl Stream {
         }
     }
 
-    /// Sends what was taken and encrypted, but found no room in the socket.
+    /// Sends encrypted bytes that did not fit into the socket earlier.
     pub fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
             Self::Plain(_) => Poll::Ready(Ok(())),
@@ -66,7 +66,7 @@ impl Stream {
         }
     }
 
-    /// The socket, if the bytes of files may go to it as they are.
+    /// The socket, if `sendfile` can be used on it.
     pub fn socket_for_files(&self) -> Option<&Socket> {
         match self {
             Self::Plain(socket) => Some(socket),
@@ -74,7 +74,7 @@ impl Stream {
         }
     }
 
-    /// Says that nothing more comes, if the socket has room for that. OpenSSL reports an end without it as an error.
+    /// Sends a TLS close_notify if that does not block. OpenSSL reports a close without it as an error.
     pub fn say_goodbye(&mut self, cx: &mut Context<'_>) {
         match self {
             Self::Plain(_) => {}
@@ -91,7 +91,7 @@ fn poll_take(
     take: impl FnOnce(&[u8]),
 ) -> Poll<io::Result<usize>> {
     let bytes = match ready!(Pin::new(&mut *tls).poll_fill_buf(cx)) {
-        // Many clients leave without a goodbye. Frames have lengths, so nothing can be cut off unnoticed.
+        // Many clients send no close_notify. Frames are length-prefixed, so truncation cannot go unnoticed.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => &[],
         other => other?,
     };

@@ -1,4 +1,4 @@
-//! The times that the core cannot know: when a request began to arrive, and when its answer had left.
+//! The timings that the core cannot see: when a request began to arrive, and when its response was sent.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use slog::{Logger, warn};
 
 use crate::repeats::Repeats;
 
-/// The clock of a shard's connections, and how long their answers have taken to leave.
+/// The clock of a shard's connections, and the send latency of their responses.
 #[derive(Debug)]
 pub struct SocketTimes {
     clock: Clock,
@@ -26,7 +26,7 @@ impl SocketTimes {
         Self { clock, sends: RefCell::default(), log, repeats: Repeats::default() }
     }
 
-    /// How long answers have taken to leave, by their kind.
+    /// Send latency by API.
     pub fn sends(&self) -> BTreeMap<ApiKey, Histogram> {
         self.sends.borrow().clone()
     }
@@ -35,7 +35,7 @@ impl SocketTimes {
         self.clock.mono()
     }
 
-    /// Counts an answer whose last byte the socket has just taken, and reports it if that was slow.
+    /// Records a response whose last byte was just written to the socket, and logs it if it was slow.
     pub(super) fn note_sent(&self, Answered { api, at, slow_after }: Answered) {
         let took = self.now() - at;
         self.sends.borrow_mut().entry(api).or_default().note(took);

@@ -1,6 +1,6 @@
-//! A socket as TLS wants it: a stream of encrypted bytes.
+//! Adapts a socket to the stream that rustls reads and writes.
 //!
-//! rustls takes 4 KiB at a time, so the bytes are read ahead. The buffer for that is there only while it holds something.
+//! rustls reads 4 KiB at a time, so this reads ahead. The buffer is allocated only while it holds data.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;

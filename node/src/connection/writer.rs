@@ -1,9 +1,9 @@
-//! The answers of one connection, on their way out in order.
+//! Sends the responses of one connection, in order.
 //!
 //! Invariants:
-//! * A slow client delays nobody: what its socket does not take at once waits here.
-//! * A shard's thread does not wait for a disk: file bytes outside the page cache are read on another thread, and so are those
-//!   that the client will ask for next.
+//! * A slow client delays no other client: bytes that its socket does not accept are queued here.
+//! * A shard's thread does not block on the disk: file bytes outside the page cache are read on another thread, and so
+//!   are those that the client will fetch next.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -35,11 +35,11 @@ pub struct Writer {
     parts: VecDeque<Part>,
     /// The sum of the parts' lengths.
     queued: u64,
-    /// Bytes that have left.
+    /// Bytes sent so far.
     sent: u64,
-    /// The answers that are timed, each with what `sent` is when it has left.
+    /// The timed responses, each with the value of `sent` at which it is complete.
     timed: VecDeque<(u64, Answered)>,
-    /// What `sent` is when the last file part has left whose sequel was looked for in the page cache.
+    /// The value of `sent` at the end of the last file part whose read-ahead range was checked.
     looked_ahead_until: u64,
     reading: Option<Reading>,
     backlog: Rc<Backlog>,
@@ -65,7 +65,7 @@ impl Writer {
         Self { parts, queued: 0, sent: 0, timed, looked_ahead_until: 0, reading: None, backlog, is_for_replica: false }
     }
 
-    /// Queues a whole answer.
+    /// Queues a whole response.
     pub fn push(&mut self, reply: Reply) {
         self.is_for_replica = reply.is_for_replica;
         for part in reply.parts {
@@ -77,7 +77,7 @@ impl Writer {
         self.timed.extend(reply.answered.map(|answered| (self.sent + self.queued, answered)));
     }
 
-    /// An answer that has left.
+    /// The next timed response that has been sent completely.
     pub fn take_sent(&mut self) -> Option<Answered> {
         self.timed.pop_front_if(|(end, _)| *end <= self.sent).map(|(_, answered)| answered)
     }
@@ -96,7 +96,7 @@ impl Writer {
         sent: &mut bool,
     ) -> Poll<Result<(), SendError>> {
         let taken = self.poll_hand_over(cx, stream, sent)?;
-        // Also while a part waits for the disk: the answers before it need not.
+        // Flush even while a part waits for the disk: the responses before it need not wait.
         ready!(stream.poll_flush(cx)).map_err(SendError::Socket)?;
         taken.map(Ok)
     }
@@ -132,8 +132,8 @@ impl Writer {
         }
     }
 
-    /// The read that the first part must wait for, if its `front` or its sequel is not in memory. The kernel reads far enough ahead
-    /// of a small part by itself.
+    /// The disk read that the first part must wait for, if its `front` or its read-ahead range is not cached. For a
+    /// small part, the kernel's own read-ahead is enough.
     fn needed_read(&mut self, slice: &FileSlice, front: &FileSlice) -> io::Result<Option<Reading>> {
         let mut missing = None;
         if self.sent >= self.looked_ahead_until && slice.len > COPIED_BYTES_MAX {

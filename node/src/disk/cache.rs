@@ -1,7 +1,8 @@
-//! What the page cache has of a slice, and how it gets what a reader will ask for next.
+//! Checks whether a slice is in the page cache, and reads ahead of lagging consumers.
 //!
-//! A shard finds the end of a fetch by reading batch headers there, and would wait for the medium wherever a reader is far behind.
-//! So whoever sends a slice of old records has as many bytes behind it read first, on another thread: the next fetch finds them.
+//! A shard finds the end of a fetch by reading batch headers, and would block on the disk for a lagging consumer. So
+//! before a slice of old records is sent, as many bytes after it are read on another thread, and the next fetch finds
+//! them cached.
 
 use std::fs::File;
 use std::io::{self, IoSliceMut};
@@ -12,25 +13,25 @@ use rustix::io::{Errno, ReadWriteFlags};
 
 use super::{OpenFile, Source};
 
-/// Bytes behind a slice that are read ahead, at most.
+/// Maximum read-ahead after a slice.
 const SEQUEL_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
 /// Bytes of them that one call reads.
 const PIECE_BYTES: usize = 128 * 1024;
 
-/// Whether a slice's ends are in memory, which says enough about what lies between: read-ahead and eviction work on longer runs than
-/// one call sends. What lies behind the end of the file counts as there.
+/// Whether the first and last byte of a slice are cached. That is enough, because read-ahead and eviction work on
+/// longer runs than one call sends. Bytes past the end of the file count as cached.
 ///
 /// # Errors
 /// The file cannot be read.
 pub fn is_cached(slice: &FileSlice) -> io::Result<bool> {
-    // A simulated file never is anywhere else.
+    // A simulated file is always in memory.
     let Some(bytes) = slice.bytes.as_any().downcast_ref::<OpenFile>() else { return Ok(true) };
     let file = bytes.file()?;
     Ok(is_byte_cached(&file, slice.pos)? && is_byte_cached(&file, slice.pos + slice.len - 1)?)
 }
 
-/// The bytes behind a slice, as many as it has. The file may end before they do.
+/// The range after a slice, of the same length. It may extend past the end of the file.
 pub fn sequel_of(slice: &FileSlice) -> FileSlice {
     let FileSlice { bytes, pos, len, .. } = slice.stored(u64::MAX);
     FileSlice::new(bytes, pos + len, len.min(SEQUEL_BYTES_MAX))
@@ -55,7 +56,7 @@ fn is_byte_cached(file: &File, pos: u64) -> io::Result<bool> {
     match rustix::io::preadv2(file, &mut [IoSliceMut::new(&mut byte)], pos, ReadWriteFlags::NOWAIT) {
         Ok(_) => Ok(true),
         Err(Errno::AGAIN) => Ok(false),
-        // A file system that cannot tell: it is read like any other.
+        // The file system does not support the check, so read directly.
         Err(Errno::OPNOTSUPP) => Ok(true),
         Err(errno) => Err(errno.into()),
     }

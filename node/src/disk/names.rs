@@ -1,6 +1,6 @@
-//! Which open files have their names where.
+//! An index of open files by path.
 //!
-//! Every checkpoint replaces a file. To look through all open files each time would cost the square of the partitions.
+//! Every checkpoint replaces a file. Scanning all open files each time would be quadratic in the number of partitions.
 
 use std::collections::BTreeSet;
 

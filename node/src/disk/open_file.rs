@@ -1,12 +1,12 @@
-//! A file's bytes, whose descriptor need not be open all the time.
+//! A file whose descriptor can be closed and reopened on demand.
 //!
-//! A broker may have more files than a process may have descriptors, and clients take some too. So a file that nobody uses, and in
-//! which nothing waits to be synced, can be closed for a while: whoever needs it opens it again by its path.
+//! A broker may have more files than its descriptor limit, and connections need descriptors too. So an idle file with
+//! no unsynced writes can be closed, and is reopened by its path when needed.
 //!
 //! Invariants:
-//! * A file that may lose its name or get another is [kept open](OpenFile::keep) from then on, for whoever has a share in it.
-//! * What was written is synced before the descriptor is closed: the error of a late write could be lost with that.
-//! * A share that is older than a [cut](OpenFile::cut) reads the bytes that the file had before it.
+//! * A file that may be unlinked or renamed is [kept open](OpenFile::keep) from then on, for its pins.
+//! * Writes are fsynced before the descriptor is closed: otherwise a writeback error could be lost.
+//! * A pin that is older than a [truncation](OpenFile::truncate) reads the bytes that the file had before it.
 
 use std::any::Any;
 use std::fmt;
@@ -22,28 +22,28 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use highwater_core::disk::{FileBytes, Pin};
 use rustix::process::{Resource, getrlimit};
 
-/// Of the last descriptors, so many at most are for files alone.
+/// Maximum number of descriptors reserved for files.
 const FOR_FILES_MAX: u64 = 500;
 
-/// Of those, so many at most are for what is open for a moment only.
+/// Maximum number of those that are reserved for short-lived opens.
 const FOR_MOMENTS_MAX: u64 = 100;
 
-/// The bytes of one file, shared between a disk and whoever reads or syncs slices of it.
+/// The bytes of one file, shared between a disk and the threads that read or fsync it.
 #[derive(Debug)]
 pub struct OpenFile {
     descriptor: Mutex<Descriptor>,
     /// Whether something was written that no sync has begun to cover.
     is_written: AtomicBool,
-    /// Readers hold this lock while they read, so that the file is not cut under them.
+    /// Readers hold this lock while they read, so that the file is not truncated under them.
     cut: RwLock<Option<Cut>>,
 }
 
-/// What the older shares in a file read after it was cut.
+/// What older pins read after the file was truncated.
 struct Cut {
     at: u64,
-    /// The file as it goes on, which has the bytes before `at`.
+    /// The live file, which has the bytes before `at`.
     head: Arc<OpenFile>,
-    /// The bytes that were cut off.
+    /// The truncated bytes.
     tail: Vec<u8>,
 }
 
@@ -56,13 +56,13 @@ impl fmt::Debug for Cut {
 /// Where a run of bytes begins.
 #[derive(Debug)]
 pub enum Source<'a> {
-    /// In this file, which has so many of them.
+    /// In this file, which has this many of them.
     File(&'a File, usize),
     /// In memory; empty behind the end.
     Memory(&'a [u8]),
 }
 
-/// A file that is being written to. A sync that runs meanwhile may cover the write or not, so one that begins later counts.
+/// A write in progress. A concurrent fsync may or may not cover it, so the file is marked dirty when the write ends.
 #[derive(Debug)]
 pub(super) struct Writing<'a> {
     file: Arc<File>,
@@ -105,7 +105,7 @@ impl OpenFile {
         pin.as_any().downcast_ref().expect("every pin of this process is an open file")
     }
 
-    /// Shows `read` where the first of `len` bytes from `pos` on are. They stay there until it returns.
+    /// Calls `read` with the location of the first of `len` bytes at `pos`. The location is valid until it returns.
     ///
     /// # Errors
     /// The file was closed, and cannot be opened again.
@@ -121,7 +121,8 @@ impl OpenFile {
         }
     }
 
-    /// Keeps the last `len` bytes, from `at` on, in memory for the shares that exist. Returns the file as it goes on: that one may be cut.
+    /// Keeps the last `len` bytes, from `at` on, in memory for existing pins. Returns the live file, which may then be
+    /// truncated.
     pub(super) fn cut(&self, at: u64, len: usize) -> io::Result<Arc<Self>> {
         let file = self.file()?;
         let mut tail = vec![0; len];
@@ -159,7 +160,7 @@ impl OpenFile {
     pub(super) fn sync(&self) -> io::Result<()> {
         let file = {
             let descriptor = self.lock();
-            // Not sooner: somebody could close the file before it is synced.
+            // Only under the lock: otherwise the file could be closed before the fsync.
             self.is_written.store(false, Ordering::Release);
             descriptor.file.clone().map_or_else(|| descriptor.open_again().map(Arc::new), Ok)?
         };
@@ -171,14 +172,14 @@ impl OpenFile {
         self.lock().file.is_some()
     }
 
-    /// Keeps the file open from now on: its name may lead to another one, or nowhere.
+    /// Keeps the file open from now on, because its path may become invalid.
     pub(super) fn keep(&self) -> io::Result<()> {
         self.file()?;
         self.lock().path = None;
         Ok(())
     }
 
-    /// Closes the file until it is needed, if nobody uses it now.
+    /// Closes the file until it is needed again, if it is idle.
     pub(super) fn close_if_idle(&self) {
         let mut descriptor = self.lock();
         let is_used = descriptor.file.as_ref().is_some_and(|file| Arc::strong_count(file) > 1);
@@ -226,8 +227,8 @@ impl FileBytes for OpenFile {
     }
 }
 
-/// How many descriptors the process may have, and who may take the last ones. The system gives out the lowest number that is free,
-/// so a new descriptor's number says how many are taken.
+/// The descriptor limit, and the reserves below it. The kernel allocates the lowest free number, so a new descriptor's
+/// number shows how many are in use.
 #[derive(Clone, Copy, Debug)]
 pub struct Descriptors {
     max: u64,
@@ -244,25 +245,25 @@ impl Descriptors {
         Self { max }
     }
 
-    /// Refuses a connection that has got one of those that are kept for files.
+    /// Rejects a connection whose descriptor is in the range reserved for files.
     ///
     /// # Errors
-    /// It has; the message names the limit.
+    /// The descriptor is reserved; the message names the limit.
     pub fn admit_connection(self, socket: &impl AsRawFd) -> io::Result<()> {
         self.refuse_from(self.max - (self.max / 4).min(FOR_FILES_MAX), socket)
     }
 
-    /// Refuses to open another log where only those are left that everything else needs.
+    /// Rejects another log file if only the descriptors for short-lived opens are left.
     pub(super) fn admit_file(self, file: &File) -> io::Result<()> {
         self.refuse_from(self.max - (self.max / 16).min(FOR_MOMENTS_MAX), file)
     }
 
-    /// Whether files that nobody uses are to be closed, now that this one is open.
+    /// Whether idle files should be closed, now that this one is open.
     pub(super) fn are_scarce(self, file: &File) -> bool {
         number(file) >= self.max - (self.max / 2).min(2 * FOR_FILES_MAX)
     }
 
-    /// What is said where none is left.
+    /// The error for a reached limit.
     pub(super) fn exhausted(self) -> io::Error {
         let message = format!("too many open files and connections for the limit of {} (ulimit -n)", self.max);
         io::Error::new(io::ErrorKind::QuotaExceeded, message)

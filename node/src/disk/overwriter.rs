@@ -1,4 +1,4 @@
-//! Writes over a file's bytes past the page cache, and returns when they are on the medium.
+//! Writes the WAL: overwrites blocks in place with `O_DIRECT` and `O_DSYNC`.
 
 use std::fs::File;
 use std::io;
@@ -33,7 +33,7 @@ impl Overwriter {
     /// What [`OverwriteDurably`](super::OverwriteDurably) promises.
     ///
     /// # Errors
-    /// An I/O error; the state on the medium is unknown then.
+    /// An I/O error; the state on disk is then unknown.
     pub fn write(&mut self, write: &Overwrite) -> io::Result<()> {
         let _waits = self.waiter.wait();
         let (_, file) = match &mut self.open {
@@ -62,7 +62,8 @@ fn open_direct(path: &Path) -> io::Result<File> {
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => open(0),
         opened => opened,
     }?;
-    // The zeros that it was filled with would take memory, and each write would have to drop some.
+    // The zeros that the file was filled with would occupy the page cache, and each write would have to invalidate
+    // some.
     let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
     Ok(file)
 }

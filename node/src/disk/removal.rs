@@ -1,12 +1,12 @@
-//! Lets a large file go without a shard waiting for that.
+//! Deletes large files without blocking a shard.
 //!
-//! A file system frees a file's pages and blocks when it has neither a name nor a descriptor, in the call that takes the last of them.
-//! That can be a second for each GB. So the name goes first, and a thread of its own closes the descriptor.
+//! A file system frees a file's pages and blocks in the call that drops its last link or descriptor, which can take a
+//! second per GB. So the file is unlinked while open, and a dedicated thread closes the descriptor.
 //!
 //! Invariants:
-//! * A name is gone when [`remove_file`] returns; only the room comes later.
-//! * The room of a small file comes at once: the reserve of a full disk relies on that.
-//! * No file waits to be closed while descriptors are scarce, which bounds how many do.
+//! * The name is gone when [`remove_file`] returns; only the space is freed later.
+//! * A small file's space is freed at once: the reserve for a full disk relies on that.
+//! * No file is queued for closing while descriptors are scarce, which bounds the queue.
 
 use std::fs::{self, File, Metadata};
 use std::io;
@@ -20,19 +20,19 @@ use highwater_core::limits::RESERVE_FILE_BYTES;
 
 use super::Descriptors;
 
-/// The length from which on a file takes milliseconds to free.
+/// The length at which freeing a file takes milliseconds.
 const LARGE_BYTES: u64 = 8 * 1024 * 1024;
 const _: () =
     assert!((RESERVE_FILE_BYTES as u64) < LARGE_BYTES, "a write is tried again right after such a file is removed");
 
-/// Where the operating system gives no thread, nobody receives, and a file is closed by whoever sends it.
+/// If the thread cannot be spawned, sending fails and the sender closes the file itself.
 static CLOSER: LazyLock<Sender<File>> = LazyLock::new(|| {
     let (closer, files) = mpsc::channel();
     let _ = thread::Builder::new().name("closer".to_owned()).spawn(move || files.iter().for_each(drop));
     closer
 });
 
-/// Takes a file's name away.
+/// Unlinks a file.
 pub(super) fn remove_file(path: &Path) -> io::Result<()> {
     let held = fs::metadata(path).ok().filter(is_large).and_then(|_| File::open(path).ok());
     fs::remove_file(path)?;

@@ -1,14 +1,14 @@
-//! Small files whose contents were replaced, while their names still lead to what they were.
+//! Atomic replacement of small files, with the fsync and rename deferred.
 //!
-//! New contents must be durable before they take the place of the old ones, or a loss of power could leave neither. No shard
-//! waits for that: it goes on with the new contents, which lie in the scratch directory. The next sync that names the file's
-//! directory makes them durable and moves them into place. Whoever looks before that, as the next process after a crash, finds the
-//! old contents.
+//! New contents must be durable before they replace the old ones, or a power loss could leave neither. A shard does not
+//! wait for that: it continues with the new contents, which are in the scratch directory. The next sync of the file's
+//! directory fsyncs them and renames them into place. After a crash before that, the next process finds the old
+//! contents.
 //!
 //! Invariants:
-//! * A file in the scratch directory gets its name only once its bytes are durable.
-//! * What is in here is newer than what has the same name in the directory.
-//! * When a sync ends, every file has the contents that it had when that was asked for, or newer ones.
+//! * A scratch file is renamed into place only once its bytes are durable.
+//! * A pending replacement is newer than the file of the same name in the directory.
+//! * When a sync ends, every file has the contents that it had when the sync was requested, or newer ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -25,20 +25,20 @@ use super::{absolute, begin_writeback, discard, rebased};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Replacements(Arc<Mutex<Waiting>>);
 
-/// Replaced files by the names that they are to have.
+/// Pending replacements, by target path.
 #[derive(Debug, Default)]
 pub(super) struct Waiting(BTreeMap<LogPath, Replacement>);
 
 #[derive(Debug)]
 struct Replacement {
     newest: Contents,
-    /// Older ones that are being synced: whoever waits for that sync relies on them.
+    /// Older contents that are being fsynced: the requester of that sync relies on them.
     settling: Option<Contents>,
 }
 
 #[derive(Clone, Debug)]
 struct Contents {
-    /// Where they lie; no other file ever has this path.
+    /// The scratch file's path, which is never reused.
     scratch: PathBuf,
     /// None where descriptors are scarce.
     file: Option<Arc<File>>,
@@ -46,12 +46,12 @@ struct Contents {
 }
 
 impl Replacements {
-    /// What waits now. Nothing gets its name while somebody holds this.
+    /// Locks the pending replacements. Nothing is renamed while the guard is held.
     pub fn lock(&self) -> MutexGuard<'_, Waiting> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes those durable that belong into one of `directories`, and gives them their names.
+    /// Fsyncs the replacements that belong in one of `directories`, and renames them into place.
     ///
     /// # Errors
     /// An I/O error.
@@ -65,12 +65,12 @@ impl Replacements {
 }
 
 impl Waiting {
-    /// Where the contents lie that a file is to have.
+    /// The scratch file with a path's pending contents.
     pub fn contents_of(&self, path: &LogPath) -> Option<&Path> {
         self.0.get(path).map(|replacement| &*replacement.newest.scratch)
     }
 
-    /// A file is to have the contents of the one that lies at `scratch`, and that may be open.
+    /// Registers the file at `scratch`, which may still be open, as the new contents of `path`.
     pub fn insert(&mut self, path: &LogPath, scratch: PathBuf, file: Option<File>) {
         let newest = Contents { scratch, file: file.map(Arc::new), is_settling: false };
         let settling = match self.0.remove(path) {
@@ -87,7 +87,7 @@ impl Waiting {
         self.0.insert(path.clone(), Replacement { newest, settling });
     }
 
-    /// The file is gone, or got other contents. Tells whether it was in here.
+    /// Drops the pending replacement of a file that was removed or overwritten. Returns whether there was one.
     pub fn forget(&mut self, path: &LogPath) -> bool {
         let forgotten = self.0.remove(path);
         let Some(Replacement { newest, settling }) = forgotten else { return false };
@@ -95,13 +95,13 @@ impl Waiting {
         true
     }
 
-    /// The entries of a directory that are in here.
+    /// The pending entries of a directory.
     pub fn entries(&self, directory: &LogPath) -> impl Iterator<Item = DirEntry> {
         let inside = self.0.keys().filter(|path| path.parent().as_ref() == Some(directory));
         inside.map(|path| DirEntry { name: path.name().to_owned(), is_dir: false })
     }
 
-    /// Everything below the directory `from` lies below `to` now.
+    /// Updates the paths below a directory that was renamed from `from` to `to`.
     pub fn note_rename(&mut self, from: &LogPath, to: &LogPath) {
         let moved: Vec<_> = self.0.keys().filter_map(|path| Some((path.clone(), rebased(path, from, to)?))).collect();
         for (before, after) in moved {
@@ -110,7 +110,7 @@ impl Waiting {
         }
     }
 
-    /// Gives those their names at once that `is_meant`: their caller waits for the disk.
+    /// Fsyncs and renames the replacements that match `is_meant` now, blocking the caller.
     ///
     /// # Errors
     /// An I/O error.
@@ -130,7 +130,7 @@ impl Waiting {
         chosen.map(begin).collect()
     }
 
-    /// Moves durable contents to where they belong by now.
+    /// Renames durable contents to their current target paths.
     fn place(&mut self, root: &Path, synced: &BTreeSet<PathBuf>) -> io::Result<()> {
         for (path, replacement) in &mut self.0 {
             if let Some(older) = replacement.settling.take_if(|older| synced.contains(&older.scratch)) {
@@ -159,13 +159,13 @@ impl Contents {
         }
     }
 
-    /// Nobody wants them any more.
+    /// Deletes the scratch file.
     fn discard(&self) {
         discard(&self.scratch);
     }
 }
 
-/// Makes contents durable, all of them together; tells where they lie.
+/// Fsyncs contents together, and returns their scratch paths.
 fn sync(
     contents: Vec<Contents>,
     sync_each: impl FnOnce(&[Contents]) -> io::Result<()>,

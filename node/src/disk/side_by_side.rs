@@ -1,7 +1,7 @@
-//! Syncs a few files at once, each on a thread.
+//! Fsyncs a few files in parallel, each on its own thread.
 //!
-//! The sync of a file ends with a flush of the medium's cache. The kernel serves all flushes that wait with one, so four files
-//! that are synced side by side take little longer than one.
+//! An fsync ends with a flush of the device's cache. The kernel merges concurrent flushes, so four parallel fsyncs take
+//! little longer than one.
 
 use std::io;
 use std::sync::mpsc::{self, Receiver, Sender};
@@ -16,7 +16,7 @@ const AT_ONCE: usize = 4;
 #[derive(Debug, Default)]
 pub(super) struct SideBySide {
     helpers: Vec<Helper>,
-    /// Says that the disk is waited for, anew for each few files: ten thousand syncs take long on a disk that is well.
+    /// Reports a separate wait for each group of files: ten thousand fsyncs take long even on a healthy disk.
     pub(super) waiter: Waiter,
 }
 
@@ -34,7 +34,7 @@ impl SideBySide {
         sync: fn(&F) -> io::Result<()>,
     ) -> io::Result<()> {
         let wanted = files.len().min(AT_ONCE).saturating_sub(1);
-        // Where the operating system gives no thread, fewer files are synced at once.
+        // If a thread cannot be spawned, fewer files are fsynced at once.
         self.helpers.extend((self.helpers.len()..wanted).map_while(|_| Helper::start().ok()));
         files.chunks(self.helpers.len() + 1).try_for_each(|files| {
             let _waits = self.waiter.wait();

@@ -1,4 +1,4 @@
-//! Where the disks of a broker's shards come from.
+//! The storage interface of a broker, which the real disk and `tests/madsim` implement.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -10,46 +10,45 @@ use highwater_core::outbox::Overwrite;
 
 use super::{DirectoryDisk, DiskWaits, FileIds, Overwriter, Syncer, Thread};
 
-/// What all shards of a broker store in.
+/// The storage that all shards of a broker share.
 pub trait Storage {
     /// What one shard sees of it.
     type Disk: Disk + Send + 'static;
-    /// What makes durable what such a disk is told.
+    /// Fsyncs the files of such a disk.
     type Syncer: MakeDurable;
-    /// What writes ahead for it.
+    /// Writes its WAL.
     type Overwriter: OverwriteDurably;
 
-    /// One shard's part. Whoever uses the disk, or waits for the medium, says so to `waits`.
+    /// One shard's storage, which reports blocking calls to `waits`.
     fn of_shard(&self, waits: &DiskWaits) -> ShardStorage<Self::Disk, Self::Syncer, Self::Overwriter>;
 }
 
-/// What a shard and its two lanes store with.
+/// The storage handles of a shard and its two worker threads.
 #[derive(Debug)]
 pub struct ShardStorage<D, S, O> {
     /// For the shard's own thread.
     pub disk: D,
-    /// For its syncs.
+    /// For its fsync thread.
     pub syncer: S,
-    /// For what it writes ahead.
+    /// For its WAL thread.
     pub overwriter: O,
 }
 
-/// Waits for the medium, on a thread of its own.
+/// Fsyncs files and directories; runs on a dedicated thread.
 pub trait MakeDurable: Send + 'static {
-    /// Makes the bytes of files durable, then the names in directories: a name that survives without its bytes would look like
-    /// damage.
+    /// Fsyncs files, then directories: a name that survived a crash without its bytes would look like corruption.
     ///
     /// # Errors
-    /// An I/O error; the state on the medium is unknown then.
+    /// An I/O error; the state on disk is then unknown.
     fn make_durable(&self, files: &[Pin], directories: &BTreeSet<LogPath>) -> impl Future<Output = io::Result<()>>;
 }
 
-/// Waits for the medium too, on another thread.
+/// Writes the WAL synchronously; runs on a dedicated thread.
 pub trait OverwriteDurably: Send + 'static {
     /// Returns when the bytes are durable.
     ///
     /// # Errors
-    /// An I/O error; the state on the medium is unknown then.
+    /// An I/O error; the state on disk is then unknown.
     fn overwrite(&mut self, write: &Overwrite) -> impl Future<Output = io::Result<()>>;
 }
 

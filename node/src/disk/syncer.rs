@@ -1,4 +1,4 @@
-//! Makes durable what a disk was told, and waits for the medium so that no shard has to.
+//! Fsyncs a disk's files and directories, so that no shard has to block on it.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -26,7 +26,7 @@ impl Syncer {
         Self { root, replacements, threads: RefCell::default() }
     }
 
-    /// Lets somebody watch how long it waits.
+    /// Reports to `waiter` how long fsyncs block.
     #[must_use]
     pub fn watched_by(mut self, waiter: Waiter) -> Self {
         self.threads.get_mut().waiter = waiter;
@@ -36,7 +36,7 @@ impl Syncer {
     /// What [`MakeDurable`](super::MakeDurable) promises.
     ///
     /// # Errors
-    /// An I/O error; the state on the medium is unknown then.
+    /// An I/O error; the state on disk is then unknown.
     pub fn sync(&self, files: &[Pin], directories: &BTreeSet<LogPath>) -> io::Result<()> {
         for pin in files {
             OpenFile::of(pin).begin_writeback()?;
@@ -49,8 +49,7 @@ impl Syncer {
     }
 }
 
-/// Makes the names in a directory durable. One that was removed or renamed since the sync was asked for has no names
-/// that anybody waits for.
+/// Fsyncs a directory. One that was removed or renamed since the request needs no fsync.
 pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
     match File::open(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

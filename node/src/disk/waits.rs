@@ -1,50 +1,50 @@
-//! How long the disk has kept the threads of a broker waiting.
+//! Measures how long a broker's threads have been blocked on the disk.
 //!
-//! A thread says before a call that it waits, and after it that it does not. To read a clock for that would cost more than many of
-//! the calls do, so time is counted in beats, which the thread gives that watches the others. Where that one gets no processor
-//! either, no time counts as passed, so a busy machine is not taken for a broken disk.
+//! A thread marks itself as waiting for the duration of each call. Reading a clock would cost more than many of the
+//! calls, so time is counted in beats, which the watchdog thread advances. If that thread gets no CPU either, no time
+//! passes, so an overloaded machine is not mistaken for a hung disk.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// What a thread says that does not wait.
+/// The marker of a thread that is not waiting.
 const NOT_WAITING: u64 = u64::MAX;
 
-/// Watches over the threads that use the disk.
+/// The wait markers of all threads that use the disk.
 #[derive(Debug, Default)]
 pub struct DiskWaits {
     beat: Arc<AtomicU64>,
     waiters: Mutex<Vec<(Thread, Waiter)>>,
 }
 
-/// What a thread does that uses the disk.
+/// The role of a thread that uses the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Thread {
-    /// It serves connections: nobody gets an answer while it waits.
+    /// Serves connections: no response is sent while it waits.
     Shard,
-    /// It syncs.
+    /// Fsyncs files.
     Sync,
-    /// It writes ahead.
+    /// Writes the WAL.
     Ahead,
 }
 
-/// One thread's word on whether it waits for the disk.
+/// One thread's wait marker.
 #[derive(Clone, Debug)]
 pub struct Waiter {
     beat: Arc<AtomicU64>,
     since: Arc<AtomicU64>,
 }
 
-/// Says for as long as it lives that a thread waits.
+/// Marks a thread as waiting until it is dropped.
 #[derive(Debug)]
 pub struct Wait(Arc<AtomicU64>);
 
-/// For how many beats, at least, the thread has waited that waits the longest.
+/// A lower bound on the longest current wait, in beats.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Waited {
-    /// Of those that serve connections.
+    /// Among shard threads.
     pub shards: u64,
-    /// Of all.
+    /// Among all threads.
     pub all: u64,
 }
 
@@ -56,7 +56,7 @@ impl DiskWaits {
         waiter
     }
 
-    /// Whether a sync waits at this moment.
+    /// Whether an fsync is in progress.
     pub fn is_syncing(&self) -> bool {
         let waiters = self.waiters.lock().unwrap_or_else(PoisonError::into_inner);
         waiters
@@ -64,12 +64,12 @@ impl DiskWaits {
             .any(|(thread, waiter)| *thread == Thread::Sync && waiter.since.load(Ordering::Relaxed) != NOT_WAITING)
     }
 
-    /// Another beat has passed; tells who still waits.
+    /// Advances time by one beat, and returns the longest waits.
     pub fn beat(&self) -> Waited {
         let now = self.beat.fetch_add(1, Ordering::Relaxed) + 1;
         let mut waited = Waited::default();
         for (thread, waiter) in &*self.waiters.lock().unwrap_or_else(PoisonError::into_inner) {
-            // A thread that does not wait says so by a beat that is yet to come.
+            // `NOT_WAITING` lies in the future, so it gives zero.
             let beats = now.saturating_sub(waiter.since.load(Ordering::Relaxed)).saturating_sub(1);
             waited.all = waited.all.max(beats);
             if *thread == Thread::Shard {
@@ -81,7 +81,7 @@ impl DiskWaits {
 }
 
 impl Waiter {
-    /// The thread waits from now on until the answer is dropped.
+    /// Marks the thread as waiting until the guard is dropped.
     pub fn wait(&self) -> Wait {
         self.since.store(self.beat.load(Ordering::Relaxed), Ordering::Relaxed);
         Wait(Arc::clone(&self.since))
@@ -89,7 +89,7 @@ impl Waiter {
 }
 
 impl Default for Waiter {
-    /// A thread that nobody watches.
+    /// A marker that is not watched.
     fn default() -> Self {
         DiskWaits::default().waiter(Thread::Sync)
     }

@@ -1,9 +1,9 @@
-//! A machine that `madsim` simulates.
+//! The host as `madsim` simulates it.
 //!
-//! Its network takes everything at once and delivers it in pieces as they were written, so a [`Socket`] draws how much it gives and
-//! takes, and when it takes nothing for a while.
+//! Its network accepts every write in full and preserves write boundaries, so [`Socket`] randomises the sizes of reads
+//! and writes, and injects backpressure.
 //!
-//! Deliberately absent: limits on descriptors.
+//! Deliberately absent: descriptor limits.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -23,10 +23,10 @@ use tokio::time::{Sleep, sleep};
 
 use super::SendError;
 
-/// An address that is listened on, before anybody accepts there.
+/// A bound listener that is not accepting yet.
 pub type Reserved = TcpListener;
 
-/// Bytes that a socket gives or takes at once, at most.
+/// Maximum bytes per read or write.
 const PIECE_BYTES_MAX: usize = 256 * 1024;
 
 /// How many of a thousand writes find a socket full, and for how long at most.
@@ -46,12 +46,12 @@ pub fn start_thread<F: Future<Output = ()> + 'static>(_: &str, begin: impl FnOnc
 
 pub use self::start_thread as start_lane;
 
-/// The wish that a process stops: madsim's Ctrl-C.
+/// The shutdown signal: madsim's Ctrl-C.
 #[derive(Debug)]
 pub struct Signals;
 
 impl Signals {
-    /// Keeps it from ending the process, once somebody waits for it.
+    /// The signal stops terminating the process once a task waits for it.
     pub fn listen() -> io::Result<Self> {
         Ok(Self)
     }
@@ -62,7 +62,7 @@ impl Signals {
     }
 }
 
-/// The sockets of all clients: how often they were hung up.
+/// The sockets of all clients, represented by the number of times that they were all shut down.
 #[derive(Clone, Debug, Default)]
 pub struct OpenSockets(Arc<AtomicU64>);
 
@@ -80,7 +80,7 @@ impl OpenSockets {
         Ok(Handed { stream, sockets: self.clone(), hung_up_before: self.0.load(Ordering::Relaxed) })
     }
 
-    /// Ends every connection. Who serves it notices when it next looks.
+    /// Shuts down every connection. Each task notices at its next poll.
     pub fn hang_up(&self) {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
@@ -89,7 +89,7 @@ impl OpenSockets {
 /// A client's connection.
 pub struct Socket {
     handed: RefCell<Handed>,
-    /// Until when it takes nothing.
+    /// When the socket accepts writes again.
     full: RefCell<Option<Pin<Box<Sleep>>>>,
 }
 
@@ -105,7 +105,7 @@ impl Socket {
         Ok(Self { handed: RefCell::new(handed), full: RefCell::new(None) })
     }
 
-    /// Reads some of what is there into `buffer`; 0 means that the other end sends nothing more.
+    /// Reads some of what is there into `buffer`; 0 means that the peer sends nothing more.
     pub fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         let handed = self.handed.get_mut();
         if handed.is_hung_up() {
@@ -174,7 +174,7 @@ impl Handed {
     }
 }
 
-/// How many bytes move at once: any number, small ones as often as large ones.
+/// A random transfer size, small as often as large.
 fn piece() -> usize {
     PIECE_BYTES_MAX >> (random::<u32>() % 18)
 }

@@ -1,4 +1,4 @@
-//! As much HTTP as a scraper and a probe need: one GET for each connection, answered with text.
+//! A minimal HTTP server for scrapers and probes: one GET per connection, with a text response.
 
 use std::io;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 const CONNECTIONS_MAX: usize = 16;
 /// How long a request may take to arrive.
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(2);
-/// How long its answer may take to be made and to leave.
+/// How long a response may take to be built and sent.
 const ANSWER_WAIT_MAX: Duration = Duration::from_secs(30);
 /// Bytes of a request.
 const REQUEST_BYTES_MAX: usize = 16 * 1024;
@@ -25,7 +25,7 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 pub(super) const NOT_FOUND: &str = "404 Not Found";
 pub(super) const UNAVAILABLE: &str = "503 Service Unavailable";
 
-/// An answer.
+/// A response.
 pub(super) struct Response {
     status: &'static str,
     text: String,
@@ -41,7 +41,7 @@ impl Response {
     }
 }
 
-/// Answers each request with what `answer` makes of its path and query.
+/// Responds to each request with the result of `respond` for its path and query.
 pub(super) async fn serve<F: Future<Output = Response>>(
     listener: std::net::TcpListener,
     log: Logger,
@@ -59,7 +59,7 @@ pub(super) async fn serve<F: Future<Output = Response>>(
         };
         let answer = answer.clone();
         tokio::task::spawn_local(async move {
-            // A client that is slow or gone is its own affair.
+            // A slow or disconnected client is not the broker's error.
             let _ = tokio::time::timeout(ANSWER_WAIT_MAX, converse(stream, answer)).await;
             drop(place);
         });
@@ -80,7 +80,7 @@ async fn converse<F: Future<Output = Response>>(mut stream: TcpStream, answer: i
     stream.shutdown().await
 }
 
-/// What is asked for, or why that is no request.
+/// The request target, or an error response.
 async fn read_target(stream: &mut TcpStream) -> io::Result<Result<String, Response>> {
     let (mut bytes, mut len) = (vec![0; REQUEST_BYTES_MAX], 0);
     while len < bytes.len() {

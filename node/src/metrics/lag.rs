@@ -1,8 +1,9 @@
-//! How far the groups that this broker coordinates are behind.
+//! Consumer lag of the groups that this broker coordinates.
 //!
-//! In records, that is a partition's high watermark less what the group has committed; the leader is asked for the first, if it is another
-//! broker. In seconds, it is the time since the high watermark passed the committed offset. Scrapes note where each partition ends, and the
-//! time between two notes is shared out evenly over their records. So no record is read, and producers' clocks play no part.
+//! Lag in records is a partition's high watermark minus the committed offset; the high watermark is fetched from the
+//! leader if that is another broker. Lag in seconds is the time since the high watermark passed the committed offset.
+//! Each scrape samples the high watermarks, and times between samples are interpolated linearly. So no record is read,
+//! and producers' clocks play no part.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,10 +20,10 @@ use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, Lis
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// How long another broker may take to tell where its partitions end. Without that, their lag is left out.
+/// Timeout for fetching high watermarks from another broker. After it, those partitions are left out of the scrape.
 const LEADER_WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// Notes of one partition. When there are more, every second one of the older half goes.
+/// Maximum samples per partition. Beyond it, every second sample of the older half is dropped.
 const NOTES_MAX: usize = 64;
 
 /// The timestamp by which ListOffsets asks for the high watermark.
@@ -41,17 +42,17 @@ pub struct Lag {
     pub time: Duration,
 }
 
-/// Finds out where partitions end.
+/// Fetches high watermarks.
 pub(super) struct Ends {
     config: Arc<BrokerConfig>,
     connector: Connector,
 }
 
-/// When the partitions that groups read have reached which offsets.
+/// The high watermark history of each partition that a group consumes.
 #[derive(Default)]
 pub(super) struct Lags(BTreeMap<PartitionId, Notes>);
 
-/// When a partition was seen to end where, oldest first. Offsets do not fall.
+/// Samples of a partition's high watermark, oldest first. Offsets never decrease.
 #[derive(Default)]
 struct Notes(Vec<(Instant, Offset)>);
 
@@ -60,7 +61,7 @@ impl Ends {
         Self { config, connector }
     }
 
-    /// The high watermarks of the partitions for which groups have committed here, as far as their leaders tell.
+    /// The high watermarks of the partitions with offsets committed on this broker, for leaders that respond.
     pub(super) async fn of_what_groups_read(&self, measures: &Measures) -> BTreeMap<PartitionId, Offset> {
         let read = partitions_read(measures);
         let own = measures.logs.iter().filter(|log| read.contains(&log.partition));
@@ -98,7 +99,7 @@ impl Ends {
 }
 
 impl Lags {
-    /// Notes where partitions end now, and tells how far each group is behind those that are known.
+    /// Samples the given high watermarks, and returns each group's lag in those partitions.
     pub(super) fn of(&mut self, now: Instant, measures: &Measures, ends: &BTreeMap<PartitionId, Offset>) -> Vec<Lag> {
         let read = partitions_read(measures);
         self.0.retain(|partition, _| read.contains(partition));
@@ -114,9 +115,9 @@ impl Lags {
 
 impl Notes {
     fn add(&mut self, now: Instant, end: Offset) {
-        // An unclean election may have cut the log.
+        // An unclean election may have truncated the log.
         self.0.retain(|(_, noted)| *noted <= end);
-        // Of a time without new records, the first and the last note say everything.
+        // An idle period needs only its first and last sample.
         if matches!(self.0[..], [.., (_, before), _] if before == end) {
             self.0.pop();
         }
@@ -127,7 +128,8 @@ impl Notes {
         }
     }
 
-    /// When the record at `offset` could first be read, but no earlier than the first note; none if it cannot yet.
+    /// When the record at `offset` became readable, but no earlier than the first sample; `None` if it is not readable
+    /// yet.
     fn passed(&self, offset: Offset) -> Option<Instant> {
         let next = self.0.partition_point(|(_, end)| *end <= offset);
         let (after, reached) = *self.0.get(next)?;

@@ -1,9 +1,9 @@
-//! `/metrics`, `/ready` and `/health`, on a listener and a thread of their own.
+//! `/metrics`, `/ready` and `/health`, on their own listener and thread.
 //!
-//! A scrape asks every shard for its measures, which takes each a moment, and does everything else here: adding them up, walking through
-//! groups and metadata, asking other brokers, writing text.
+//! A scrape asks every shard for its counters, which is cheap, and does the rest here: summing them, iterating over
+//! groups and metadata, querying other brokers and formatting.
 //!
-//! Deliberately absent: TLS and logins. The listener is on loopback unless somebody says otherwise.
+//! Deliberately absent: TLS and authentication. The listener is on loopback by default.
 
 mod http;
 mod lag;
@@ -30,13 +30,14 @@ use crate::broker::Setup;
 use crate::host;
 use crate::shard::{InboxSender, Message};
 
-/// How long the shards may take to tell their measures.
+/// How long the shards may take to report their counters.
 const SHARDS_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Takes the listener's address. The default one may be another broker's on this machine: then this one does without.
+/// Binds the metrics listener. If the default address is taken, as by another broker on this machine, no metrics are
+/// served.
 ///
 /// # Errors
-/// An address that somebody has chosen cannot be had.
+/// An explicitly configured address cannot be bound.
 pub fn bind(config: &BrokerConfig, log: &Logger) -> Result<Option<TcpListener>, String> {
     let Some(address) = config.metrics_listener else { return Ok(None) };
     match TcpListener::bind(address) {
@@ -49,10 +50,10 @@ pub fn bind(config: &BrokerConfig, log: &Logger) -> Result<Option<TcpListener>, 
     }
 }
 
-/// Answers on the broker's listener for metrics from now on, if it has one.
+/// Starts serving the metrics listener, if the broker has one.
 ///
 /// # Errors
-/// The operating system gives no thread.
+/// A thread cannot be spawned.
 pub fn serve(setup: &mut Setup, shards: &[InboxSender], is_serving: &Arc<AtomicBool>) -> io::Result<()> {
     let Some(listener) = setup.metrics.take() else { return Ok(()) };
     let address = listener.local_addr()?;
@@ -88,7 +89,7 @@ impl Observed {
         answer.map_or_else(|reason| Response::refusal(http::UNAVAILABLE, reason), Response::ok)
     }
 
-    /// Whether clients are accepted, and told of this broker.
+    /// Whether the broker accepts clients and is not fenced.
     async fn readiness(&self) -> Result<(), &'static str> {
         if !self.is_serving.load(Ordering::Relaxed) {
             return Err("the broker is starting or stopping");
@@ -106,7 +107,7 @@ impl Observed {
     }
 }
 
-/// The sum of what these shards tell.
+/// The sum of these shards' counters.
 async fn measure(shards: &[InboxSender]) -> Result<Measures, &'static str> {
     let ask = |shard: &InboxSender| {
         let (asker, answer) = oneshot::channel();

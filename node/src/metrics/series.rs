@@ -44,7 +44,7 @@ impl Series<'_> {
     }
 }
 
-/// A group's name is anybody's text: none may end its label, or begin a line.
+/// Group names are untrusted: they must not end a label or start a line.
 fn push_escaped(text: &mut String, value: &str) {
     for letter in value.chars() {
         match letter {

@@ -1,6 +1,6 @@
-//! Every metric: its name, what it means, when it is a reason to wake somebody, and where its samples come from.
+//! The table of metrics: name, description, alert and the source of the samples.
 //!
-//! Names that begin with `kafka_` are those that dashboards for Kafka's JMX exporter use, and mean the same.
+//! Names that begin with `kafka_` are those that dashboards for Kafka's JMX exporter use, and have the same meaning.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -15,15 +15,15 @@ use super::series::Series;
 
 /// One row of the table.
 pub struct Metric {
-    /// What Prometheus knows it by.
+    /// The Prometheus name.
     pub name: &'static str,
     /// How its samples behave.
     pub kind: Kind,
-    /// What tells its series apart. One with `partition` is there only where a scrape asks for partitions.
+    /// The label names. A metric with a `partition` label is exported only if a scrape asks for partitions.
     pub labels: &'static [&'static str],
     /// What it means.
     pub help: &'static str,
-    /// When somebody should look.
+    /// The alerting rule, if any.
     pub alert: Option<Alert>,
     samples: fn(&Scrape<'_>, &mut Series<'_>),
 }
@@ -31,21 +31,21 @@ pub struct Metric {
 /// How a metric's samples behave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// It says how things are now.
+    /// A current value.
     Gauge,
-    /// It grows from the broker's start on.
+    /// A total since the broker started.
     Counter,
-    /// It counts durations, in buckets.
+    /// A distribution of durations.
     Histogram,
 }
 
-/// A rule for Prometheus.
+/// A Prometheus alerting rule.
 pub struct Alert {
-    /// What it is called.
+    /// The alert's name.
     pub name: &'static str,
-    /// When it holds, with `$` for the metric's name.
+    /// The PromQL expression, with `$` for the metric's name.
     pub condition: &'static str,
-    /// For how long it must.
+    /// How long the condition must hold.
     pub lasting: &'static str,
 }
 
@@ -258,7 +258,7 @@ pub const METRICS: &[Metric] = &[
 const PARTITION: &[&str] = &["topic", "partition"];
 const GROUP_AND_PARTITION: &[&str] = &["group", "topic", "partition"];
 
-/// The answer to a scrape.
+/// The response to a scrape.
 pub(super) fn render(scrape: &Scrape<'_>) -> String {
     let mut text = String::new();
     for metric in METRICS.iter().filter(|metric| scrape.with_partitions || !metric.is_by_partition()) {
@@ -310,7 +310,7 @@ impl Scrape<'_> {
         out.put(&[], self.measures.gauges.get(&gauge).unwrap_or(&0));
     }
 
-    /// What is true of the whole cluster is told by one node, so that a sum over all of them is right.
+    /// Only the active controller reports cluster-wide values, so that a sum over all nodes is correct.
     fn of_cluster(&self, out: &mut Series<'_>, count: fn(&Image) -> usize) {
         let is_active = self.measures.gauges.get(&Gauge::ActiveController) == Some(&1);
         out.put(&[], self.measures.image.as_deref().filter(|_| is_active).map_or(0, count));

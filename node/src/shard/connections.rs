@@ -38,9 +38,9 @@ pub struct ConnectionConfig {
     pub idle_max: Option<Duration>,
     /// The TLS of each listener, and of connections to other nodes.
     pub tls: Tls,
-    /// Whether the clients of each listener must log in.
+    /// Whether each listener requires SASL authentication.
     pub has_sasl: Vec<bool>,
-    /// Who of the broker waits for the disk.
+    /// The wait markers of the threads that use the disk.
     pub disk_waits: Arc<DiskWaits>,
     /// How much of the disk's time old records may take while syncs wait (`fetch.backlog.disk.percent`).
     pub backlog_percent: u32,
@@ -53,7 +53,7 @@ const LARGE_REQUEST_TIME_MAX: Duration = Duration::from_secs(30);
 /// Bytes of large requests that may be arriving at once; more if a single one may be larger.
 const ARRIVING_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// How a handshake of TLS begins, where a frame has its length.
+/// The first bytes of a TLS handshake, in the position of a frame's length.
 const HANDSHAKE_MARK: [u8; 2] = [0x16, 0x03];
 
 /// The connections of one shard. A clone is another handle to them.
@@ -97,7 +97,7 @@ impl Connections {
         Self { config, open, frames: Rc::default(), scratch: connection::scratch(), budget, backlog, times, log }
     }
 
-    /// How long their answers have taken to leave.
+    /// The send latency of their responses.
     pub fn times(&self) -> &SocketTimes {
         &self.times
     }
@@ -175,7 +175,7 @@ impl Connections {
         }
     }
 
-    /// Sends an answer, unless the connection has ended meanwhile.
+    /// Sends a response, unless the connection has ended meanwhile.
     pub fn reply(&self, connection: ConnectionId, reply: Reply) {
         if let Some(link) = self.open.links.borrow().get(&connection) {
             link.reply(reply);
@@ -189,7 +189,7 @@ impl Connections {
         }
     }
 
-    /// A log that could not be read for an answer: the broker must stop.
+    /// A log that could not be read for a response: the broker must stop.
     pub fn take_failure(&self) -> Option<Halt> {
         let error = self.open.failure.borrow_mut().take()?;
         Some(Halt::Io { action: "cannot serve a fetch from", path: "a log".to_owned(), error })
@@ -205,7 +205,7 @@ impl Connections {
                 self.open.closed.notified().await;
             }
         };
-        // Who takes no answers has been given time.
+        // Clients that do not read their responses in time are dropped.
         let _ = tokio::time::timeout(at_most, all_closed).await;
     }
 }
@@ -221,7 +221,7 @@ fn explain(error: FrameError) -> String {
     }
 }
 
-/// Closes connections that hold what others need or have lost their right, for as long as there is a table of them.
+/// Closes idle, slow and revoked connections, for as long as the table exists.
 async fn sweep(table: Weak<Table>, budget: Rc<FrameBudget>, idle_max: Option<Duration>) {
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;

@@ -1,4 +1,4 @@
-//! What the connections of a shard have for its machine.
+//! The queue of frames from a shard's connections to its machine.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

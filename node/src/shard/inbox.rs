@@ -1,8 +1,8 @@
-//! What reaches a shard's thread from other threads.
+//! A shard's queue of messages from other threads.
 //!
-//! The queue itself has no end, so that no shard ever waits for another. It is bounded by what feeds it: while a peer
-//! has [`BACKLOG_MAX`] messages waiting, a shard takes no more requests from its own connections, which are what all
-//! other messages follow from.
+//! The queue is unbounded, so that no shard ever blocks on another. Backpressure bounds it instead: while a peer has
+//! [`BACKLOG_MAX`] messages waiting, a shard takes no more requests from its own connections, which cause all other
+//! messages.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ pub enum Message {
     Input(Input),
     /// A connection that this shard owns from now on.
     Accepted(Accepted),
-    /// Somebody wants the machine's measures.
+    /// A request for the machine's counters.
     Measure(oneshot::Sender<Measures>),
 }
 
@@ -40,9 +40,9 @@ pub struct Accepted {
     pub socket: Handed,
     /// Which listener accepted it.
     pub listener: usize,
-    /// The other end.
+    /// The peer.
     pub peer: IpAddr,
-    /// Its place among the connections that are allowed.
+    /// Its slot under the connection limits.
     pub permit: ConnectionPermit,
 }
 

@@ -1,11 +1,11 @@
-//! One shard's thread: its machine, its connections, and the loop that drives them.
+//! One shard's thread: its machine, its connections, and the event loop that drives them.
 //!
-//! The loop takes a batch of inputs, lets the machine handle each, then everything that is due, then carries the outbox
-//! out once. One sync covers a whole batch.
+//! The loop takes a batch of inputs, passes each to the machine, fires the timers that are due, and then performs the
+//! outbox once. One fsync covers a whole batch.
 //!
 //! Invariants:
-//! * A shard never waits for another shard, a disk or a client; only a disk that is broken may keep it waiting.
-//! * After a halt the machine is handed nothing more.
+//! * A shard never blocks on another shard, a client or a healthy disk.
+//! * After a halt the machine receives no more input.
 
 mod connections;
 mod frames;
@@ -44,17 +44,17 @@ const MESSAGES_PER_BATCH: usize = 1024;
 const TIMEOUTS_PER_BATCH: usize = 64;
 /// How soon a shard looks again whether a peer has caught up.
 const CONGESTION_POLL: Duration = Duration::from_millis(1);
-/// How long a stopping shard lets clients take their last answers.
+/// How long a stopping shard lets clients read their last responses.
 const LINGER_MAX: Duration = Duration::from_secs(2);
 
-/// What a shard tells the thread that watches over all of them.
+/// A shard's report to the broker's main thread.
 #[derive(Debug)]
 pub enum Report {
     /// Its machine is open.
     Opened(ShardId),
     /// It has recovered and serves.
     Ready(ShardId),
-    /// Other brokers have taken over what this one has led.
+    /// Leadership has moved to other brokers.
     Left,
     /// It has stopped, and so must the broker.
     Halted(ShardId, Halt),
@@ -69,7 +69,7 @@ pub struct ShardContext {
     pub inbox: Inbox,
     /// The inboxes of all shards, its own included, by shard id.
     pub peers: Vec<InboxSender>,
-    /// Whom it tells when it is ready or halts.
+    /// Where it reports that it is ready or has halted.
     pub reports: UnboundedSender<Report>,
     /// The process's clocks.
     pub clock: Clock,
@@ -87,7 +87,7 @@ pub async fn run<M: Machine, D>(
 ) {
     planted::plant();
     let (id, reports) = (context.id, context.reports.clone());
-    // Whoever watches over the shards ends only with the process.
+    // The receiver lives as long as the process.
     let report = |report| drop(reports.send(report));
     let machine = match open(storage.disk) {
         Ok(machine) => machine,
@@ -130,7 +130,7 @@ struct Shard<M> {
     messages: Vec<Message>,
     batch: Vec<Input>,
     out: Outbox,
-    /// Who waits for the machine's measures, in order.
+    /// Pending requests for the machine's counters, in order.
     measuring: VecDeque<oneshot::Sender<Measures>>,
     repeats: Repeats,
 }
@@ -162,7 +162,7 @@ impl<M: Machine> Shard<M> {
             if let Some(halt) = self.deliver() {
                 return halt;
             }
-            // Connections read, and take their answers, between two batches.
+            // Connections read and write between two batches.
             tokio::task::yield_now().await;
         }
     }
@@ -186,7 +186,7 @@ impl<M: Machine> Shard<M> {
         }
     }
 
-    /// Moves what is there into the batch: other threads first, since answers may wait for them.
+    /// Moves what is there into the batch: other threads first, since responses may wait for them.
     fn collect(&mut self) {
         self.context.inbox.take(&mut self.messages, MESSAGES_PER_BATCH);
         for message in self.messages.drain(..) {
@@ -248,7 +248,7 @@ impl<M: Machine> Shard<M> {
         }
         for mut measures in self.out.measures.drain(..) {
             measures.requests.sends = self.connections.times().sends();
-            // Whoever has asked may have given up.
+            // The scrape may have timed out.
             let _ = self.measuring.pop_front().expect("a machine measures when it is asked to").send(measures);
         }
         for event in std::mem::take(&mut self.out.events) {

@@ -1,4 +1,5 @@
-//! What a shard writes ahead, off its thread and off that of its syncs: a sync of a thousand files keeps no acknowledgement waiting.
+//! A shard's WAL thread. It is separate from the fsync thread, so that an fsync of a thousand files delays no
+//! acknowledgement.
 
 use std::io;
 
@@ -11,17 +12,17 @@ use super::inbox::{InboxSender, Message};
 use crate::disk::OverwriteDurably;
 use crate::host;
 
-/// Where a shard sends its overwrites. The thread ends when this is dropped.
+/// A handle to a shard's WAL thread, which ends when this is dropped.
 #[derive(Debug)]
 pub struct OverwriteLane {
     requests: UnboundedSender<Overwrite>,
 }
 
 impl OverwriteLane {
-    /// Starts the lane of one shard.
+    /// Starts the WAL thread of one shard.
     ///
     /// # Errors
-    /// The operating system gives no thread.
+    /// A thread cannot be spawned.
     pub fn start(shard: ShardId, mut overwriter: impl OverwriteDurably, inbox: InboxSender) -> io::Result<Self> {
         let (requests, mut received) = mpsc::unbounded_channel();
         host::start_lane(&format!("ahead-{shard}"), move || async move {
@@ -34,7 +35,7 @@ impl OverwriteLane {
 
     /// Hands a write over.
     pub fn request(&self, write: Overwrite) {
-        // The lane ends only with the process.
+        // The thread ends only with the process.
         let _ = self.requests.send(write);
     }
 }

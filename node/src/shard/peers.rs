@@ -33,7 +33,7 @@ impl PeerConnections {
         Self { links: BTreeMap::new(), connector, events, events_sender, refusals: Repeats::default(), log }
     }
 
-    /// Does what the machine wants. What is sent into a connection that is gone is lost, as its end says.
+    /// Performs an effect. A frame for a closed connection is dropped; the machine learns of the close from an event.
     pub fn carry_out(&mut self, effect: Effect) {
         match effect {
             Effect::Connect { connection, address } => {
@@ -49,7 +49,7 @@ impl PeerConnections {
         }
     }
 
-    /// Waits for something to happen. Dropping the future loses nothing.
+    /// Waits for something to happen. Cancel-safe.
     pub async fn next(&mut self) -> Input {
         let event = self.events.recv().await.expect("a sender is kept here");
         self.input_of(event)

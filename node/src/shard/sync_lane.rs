@@ -1,10 +1,11 @@
-//! Syncs, off the shard's thread: one thread for each shard, so that bulk data never delays another shard's syncs.
+//! A shard's fsync thread. Each shard has its own, so that bulk data never delays another shard's fsyncs.
 //!
 //! Invariants:
-//! * Answers come back in the order of the requests.
-//! * Requests that have piled up while a sync ran are answered by one round that syncs each file once: all of them
-//!   were made after that file's earlier bytes were written, so a later sync covers the earlier requests.
-//! * After a failed sync nothing more is synced: the page cache is unknown, and a second attempt could succeed falsely.
+//! * Results are returned in request order.
+//! * Requests that queue up during an fsync are served by one group commit that fsyncs each file once. Each request was
+//!   made after its bytes were written, so a later fsync covers it.
+//! * After a failed fsync nothing more is synced: the state of the page cache is unknown, and a retry could falsely
+//!   succeed.
 
 use std::collections::{BTreeSet, HashSet};
 use std::io;
@@ -20,20 +21,20 @@ use super::inbox::{InboxSender, Message};
 use crate::disk::MakeDurable;
 use crate::host;
 
-/// Requests that one round may answer.
+/// Maximum requests per group commit.
 const REQUESTS_PER_ROUND: usize = 1024;
 
-/// Where a shard sends its syncs. The thread ends when this is dropped.
+/// A handle to a shard's fsync thread, which ends when this is dropped.
 #[derive(Debug)]
 pub struct SyncLane {
     requests: UnboundedSender<SyncRequest>,
 }
 
 impl SyncLane {
-    /// Starts the lane of one shard.
+    /// Starts the fsync thread of one shard.
     ///
     /// # Errors
-    /// The operating system gives no thread.
+    /// A thread cannot be spawned.
     pub fn start(shard: ShardId, syncer: impl MakeDurable, inbox: InboxSender) -> io::Result<Self> {
         let (requests, received) = mpsc::unbounded_channel();
         host::start_lane(&format!("sync-{shard}"), move || run(syncer, received, inbox))?;
@@ -42,7 +43,7 @@ impl SyncLane {
 
     /// Hands a request over.
     pub fn request(&self, request: SyncRequest) {
-        // The lane ends early only after a failed sync, which halts the broker.
+        // The thread ends early only after a failed fsync, which halts the broker.
         let _ = self.requests.send(request);
     }
 }

@@ -1,9 +1,9 @@
-//! A broker's TLS: what each listener accepts with, and what the broker connects to other nodes with.
+//! A broker's TLS configurations: one for each listener, and one for connections to other nodes.
 //!
 //! Invariants:
-//! * A connection keeps the certificates that it was opened with. New ones count for new connections.
-//! * A listener never loses working certificates for ones that do not load.
-//! * On an `SSL` listener between nodes, both ends show a certificate.
+//! * A connection keeps the certificates that it was opened with. New certificates apply to new connections.
+//! * A listener never replaces working certificates with ones that fail to load.
+//! * On an inter-node `SSL` listener, both sides present a certificate.
 
 pub mod cluster;
 mod source;
@@ -36,26 +36,26 @@ pub struct Tls {
 /// The TLS of one listener.
 #[derive(Clone, Debug)]
 pub struct ListenerTls {
-    /// What the next connection is accepted with.
+    /// The configuration for new connections.
     pub config: Current<ServerConfig>,
     /// How long its handshake may take.
     pub handshake_timeout: Duration,
-    /// Whether a connection without TLS is served too, while a cluster moves to TLS.
+    /// Whether plaintext connections are accepted too, while a cluster migrates to TLS.
     pub takes_plaintext: bool,
-    /// Where machines are let in, if this is the listener of nodes that have keys of their own.
+    /// The join handler, if this is the inter-node listener and nodes have node keys.
     pub desk: Option<Arc<Desk>>,
 }
 
 /// Why a listener has no TLS.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// It has nothing to show.
+    /// The listener has no certificate.
     #[error("no certificate: set ssl.keystore.location, or enable cluster-managed certificates with --secure-nodes")]
     NoKeystore,
-    /// Its keys or files are of no use.
+    /// Its `ssl.*` keys or files are invalid.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The cluster's own are of no use.
+    /// The cluster-managed certificates are invalid.
     #[error(transparent)]
     Own(#[from] OwnError),
 }
@@ -69,10 +69,10 @@ pub struct ListenerError {
 }
 
 impl Tls {
-    /// Reads or makes the certificates of all listeners. The watch keeps them new, once it is started.
+    /// Loads or creates the certificates of all listeners. Once started, the watch reloads and renews them.
     ///
     /// # Errors
-    /// Those of a listener are of no use.
+    /// A listener's certificates are invalid.
     pub fn load(config: &BrokerConfig, files: &Files, log: &Logger) -> Result<(Self, Watch), ListenerError> {
         let (mut tls, mut watch, mut named) = (Self::default(), Watch::new(log.clone()), BTreeMap::new());
         for name in config.tls.keys() {
@@ -88,24 +88,24 @@ impl Tls {
         self.listeners.get(listener)?.as_ref()
     }
 
-    /// What connects to other nodes.
+    /// The connector for connections to other nodes.
     pub fn connector(&self) -> &Connector {
         &self.connector
     }
 
-    /// Where machines are let in, if the nodes have keys of their own.
+    /// The join handler, if nodes have node keys.
     pub fn desk(&self) -> Option<&Arc<Desk>> {
         self.listeners.iter().flatten().find_map(|listener| listener.desk.as_ref())
     }
 
-    /// Takes over whose keys the metadata name.
+    /// Adopts the roster from the metadata.
     pub fn follow(&self, roster: &Roster) {
         if let Some(desk) = self.desk() {
             desk.door.follow(roster);
         }
     }
 
-    /// The TLS of the listeners of one name. That between nodes brings the connector with it.
+    /// Loads the TLS of the listeners with one name. The inter-node listener also sets the connector.
     fn open(
         &mut self,
         broker: &BrokerConfig,
@@ -139,7 +139,7 @@ impl Tls {
     }
 }
 
-/// Where this machine reaches its own listener. What others are told may lead through a router.
+/// The local address of a listener. Its advertised address may go through a router.
 fn from_here(listener: &Listener) -> Address {
     let host = match listener.host.as_str() {
         "" | "0.0.0.0" => "127.0.0.1",

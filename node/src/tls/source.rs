@@ -15,9 +15,9 @@ use slog::{Logger, error, info, warn};
 use super::LoadError;
 use super::cluster::{Authority, Files};
 
-/// The log warns of a certificate in the last tenth of its time, but no sooner than this many seconds before its end.
+/// Expiry warnings start in the last tenth of a certificate's lifetime, but at most this many seconds before its end.
 const WARNING_SECONDS_MAX: i64 = 14 * 24 * 3600;
-/// How often it does.
+/// The interval between expiry warnings.
 const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
 /// How soon a renewal that has failed is tried again.
 const RENEWAL_RETRY: Duration = Duration::from_secs(60);
@@ -47,7 +47,7 @@ struct Recipe {
     is_internal: bool,
 }
 
-/// Where the certificate comes from that a listener shows.
+/// Where a listener's certificate comes from.
 #[derive(Debug)]
 enum Origin {
     Keystore(Keystore),
@@ -81,18 +81,18 @@ impl Source {
         })
     }
 
-    /// What the listener accepts with.
+    /// The listener's TLS configuration.
     pub fn server(&self) -> Current<ServerConfig> {
         self.server.clone()
     }
 
-    /// What connects to other nodes, if this is their listener.
+    /// The connector for other nodes, if this is the inter-node listener.
     pub fn connector(&self) -> Option<Connector> {
         self.client.clone().map(Connector::with)
     }
 
-    /// Reads files that have changed and have been left alone since the last look: half of a file may load, without its last
-    /// certificate.
+    /// Reloads files that have changed and were stable since the previous poll: a half-written file may load without
+    /// its last certificate.
     pub fn look(&mut self) {
         let stamps = self.recipe.stamps();
         if stamps == self.seen && stamps != self.read {
@@ -106,7 +106,7 @@ impl Source {
         }
     }
 
-    /// Goes by the wall clock, as clients do: it may have been set, or the machine may have slept.
+    /// Uses the wall clock, as clients do: it may have been set, or the machine may have been suspended.
     fn maybe_renew(&mut self) {
         let lifetime = i64::try_from(self.recipe.config.certificate_lifetime.as_secs()).unwrap_or(i64::MAX);
         let is_due = |shown: &Summary| !(lifetime / 3 * 2..=lifetime).contains(&(shown.not_after - now()));
@@ -160,7 +160,7 @@ impl Recipe {
         }
         let origin = match config.keystore.clone() {
             Some(keystore) => Origin::Keystore(keystore),
-            // Nodes that do not pass an authority on would each make their own.
+            // Without a shared CA, each node would create its own.
             None if internal.is_some() && !broker.has_own_certificates() => return Err(LoadError::NoKeystore),
             None => {
                 Authority::maybe_make(files)?;

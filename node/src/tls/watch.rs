@@ -1,5 +1,5 @@
-//! Keeps the certificates of all listeners new and the roster written down, on a thread of its own: their files may lie on a disk that
-//! takes its time.
+//! Reloads and renews the certificates of all listeners, and saves the roster. It has its own thread, because the files
+//! may be on a slow disk.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use slog::{Logger, error};
 use super::cluster::{Door, Files};
 use super::source::Source;
 
-/// How often it looks.
+/// The polling interval.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The watch over certificates, before it has started.
@@ -50,7 +50,7 @@ impl Watch {
     /// Watches for as long as the process lives.
     ///
     /// # Errors
-    /// The operating system gives no thread.
+    /// A thread cannot be spawned.
     pub fn start(mut self) -> io::Result<()> {
         if self.sources.is_empty() && self.roster.is_none() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Logins, rights and quotas on a real broker, through the command line.
+//! Authentication, ACLs and quotas on a real broker, through the command line.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use crate::broker::{Broker, free_port, highwater};
 use crate::cli::{Done, finish};
 
-/// A broker with SASL and an authorizer, and a folder of files with logins.
+/// A broker with SASL and an authorizer, and a directory of client properties files.
 struct Secured {
     broker: Broker,
     root: TempDir,
@@ -37,7 +37,7 @@ impl Secured {
         Self { broker, root }
     }
 
-    /// Writes the file of somebody who logs in with these lines.
+    /// Writes a client properties file with these authentication settings.
     fn login(&self, who: &str, mechanism: &str, lines: &str) {
         fs::write(
             self.root.path().join(who),

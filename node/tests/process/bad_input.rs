@@ -1,4 +1,4 @@
-//! What comes over a connection is anybody's: a bad client is closed, and no other notices.
+//! Input from the network is untrusted: a bad client is disconnected, and no other is affected.
 
 use std::fs;
 use std::net::Shutdown;
@@ -129,7 +129,7 @@ fn connections_beyond_the_limits_are_refused_and_logged() {
         assert!(connect().is_closed(), "{limit}");
         let refusal = broker.wait_for_log("connection from 127.0.0.1 refused");
         assert!(refusal["reason"].as_str().unwrap().starts_with(reason), "{refusal}");
-        // A closed connection makes room, as soon as the broker has noticed.
+        // A closed connection frees its slot as soon as the broker notices.
         drop(first);
         while !serves(&mut connect()) {}
     }

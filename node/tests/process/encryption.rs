@@ -1,4 +1,4 @@
-//! Encrypted topics, as somebody sees them who has the disk.
+//! Encrypted topics, as seen by an attacker who has the disk.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The binary as a process: served, asked, killed, and sent what nobody should send.
+//! The binary as a real process: serving, queried, killed, and sent invalid input.
 
 #![allow(clippy::unwrap_used)]
 

@@ -1,6 +1,6 @@
-//! The cluster's own certificates: tokens, keys that are lost or revoked, renewal, and the way there from a cluster without TLS.
+//! Cluster-managed certificates: join tokens, lost and revoked keys, renewal, and migration from a cluster without TLS.
 //!
-//! `tests/secure-cluster` does the same with logins, on machines of their own.
+//! `tests/run secure-cluster` does the same with authentication, on separate machines.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -61,7 +61,7 @@ impl Machines {
         finish(command, input)
     }
 
-    /// Asks again while the cluster has not yet got over what was done to it.
+    /// Retries while the cluster is still recovering.
     fn insist(&self, machine: usize, args: &[&str]) {
         let deadline = Instant::now() + PATIENCE;
         while let done @ Done { code: 1.., .. } = self.ask(machine, args, "") {

@@ -1,4 +1,4 @@
-//! `highwater serve` as operators meet it: what it refuses to start with, and how it ends.
+//! `highwater serve` as operators use it: the configurations that it rejects, and how it stops.
 
 use std::fs;
 use std::net::TcpListener;

@@ -1,4 +1,4 @@
-//! The shell around a machine that answers every frame with itself, or with bytes of a file.
+//! The driver around a machine that responds to every frame with the frame itself, or with bytes of a file.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -25,7 +25,8 @@ use highwater_core::{Input, Now, Outbox};
 const FILE_BYTES: usize = 3_000_000;
 const DATA_SHARDS: u16 = 2;
 
-/// Answers a frame with itself, `file` with a file of [`FILE_BYTES`], and `half` with the first half of it, always only after a sync.
+/// Echoes a frame, except that `file` returns a file of [`FILE_BYTES`] and `half` its first half. Always responds after
+/// an fsync.
 struct Echo {
     file: Pin,
     ready: bool,
@@ -159,12 +160,12 @@ fn a_machine_is_served_over_sockets_until_a_signal_stops_it() {
     let (address, broker) = start(root.path());
     let connect = || TcpStream::connect(address).unwrap();
 
-    // An answer shows that the shards have made their files.
+    // A response shows that the shards have made their files.
     let mut first = connect();
     send(&mut first, b"ready");
     assert_eq!(receive(&mut first), b"ready");
 
-    // Bytes that must come from the disk first keep their place among the answers, with more of the file behind them or not.
+    // Bytes that must come from the disk first keep their place among the responses, with more of the file behind them or not.
     for (request, len) in [(b"half", FILE_BYTES / 2), (b"file", FILE_BYTES)] {
         evict(root.path());
         let mut behind = connect();

@@ -1,4 +1,5 @@
-//! Listeners with TLS and an operator's certificates: who gets in, what the others are told, and what the log says of them.
+//! TLS listeners with an operator's certificates: which clients are accepted, which errors the others get, and what is
+//! logged.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;

@@ -1,4 +1,4 @@
-//! Where the time of produce requests went inside the brokers, as they tell in their answers.
+//! The stages of produce latency inside the brokers, as reported in their responses.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use highwater_core::measure::Parts;
 
-/// What was told of one request or more.
+/// The stage timings of one or more requests.
 #[derive(Default)]
 pub struct Inside {
     requests: u32,
@@ -29,7 +29,7 @@ impl Inside {
         self.slowest = std::cmp::max_by_key(self.slowest, parts, |parts| parts.total());
     }
 
-    /// For programs.
+    /// The JSON form.
     pub fn row(&self) -> Row {
         let in_ms =
             |parts: Parts| Parts::NAMES.into_iter().zip(parts.times().map(|took| took.as_secs_f64() * 1e3)).collect();

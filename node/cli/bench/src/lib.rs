@@ -1,4 +1,4 @@
-//! `bench`: a load generator that costs less than the broker that it measures.
+//! `highwater bench`: a load generator that uses less CPU than the broker that it measures.
 //!
 //! It is a crate of its own because it must be optimised, and the rest of the command line need not be.
 
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use highwater_cli::error::CliError;
 
-/// Bytes of what is called MB here, as in Kafka's own tools.
+/// Bytes per "MB", as in Kafka's own tools.
 const MB: f64 = 1024.0 * 1024.0;
 
 /// The subcommands of `bench`.
@@ -31,7 +31,7 @@ pub async fn run(command: Command) -> Result<(), CliError> {
     }
 }
 
-/// How much went through in a second.
+/// Records and megabytes per second.
 #[derive(Debug, serde::Serialize)]
 struct Throughput {
     records_per_s: f64,

@@ -1,7 +1,8 @@
-//! When records are meant to be sent, whatever has become of earlier ones (an open loop).
+//! An open-loop schedule: send times that do not depend on earlier responses.
 //!
-//! A generator that waits for a slow answer before it sends on leaves out exactly the records that would have been slow. Here each record
-//! has its time in advance, and its latency counts from then, also if it was sent later.
+//! A generator that waits for a slow response before it sends more omits exactly the records that would have been slow
+//! (coordinated omission). Here each record has a scheduled time, and its latency is measured from that time even if it
+//! is sent later.
 
 use std::ops::Range;
 use std::thread;
@@ -9,10 +10,11 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 
-/// The times of one producer's records, each arriving when it has come.
+/// The scheduled times of one producer's records, each delivered when it is due.
 pub type Times = UnboundedReceiver<Instant>;
 
-/// Shares `rate` records a second out over `producers` in turn. A thread keeps the time: Tokio's timers are a millisecond coarse.
+/// Distributes `rate` records per second round-robin over `producers`. Uses a thread, because Tokio's timers have a
+/// resolution of one millisecond.
 pub fn start(rate: u32, producers: usize, span: Range<Instant>) -> Vec<Times> {
     let (senders, times): (Vec<_>, Vec<_>) = (0..producers).map(|_| mpsc::unbounded_channel()).unzip();
     thread::spawn(move || {

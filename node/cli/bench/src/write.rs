@@ -24,11 +24,11 @@ use crate::Throughput;
 use crate::inside::{self, Inside};
 use crate::schedule::{self, Times};
 
-/// Bytes that wait for acknowledgement, of all producers together, before no more are given: Java's `buffer.memory`.
+/// Maximum unacknowledged bytes across all producers, like Java's `buffer.memory`.
 const WAITING_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// Bytes that a producer is given at once, at most.
+/// Maximum bytes submitted to a producer at once.
 const GIVEN_BYTES_MAX: usize = 1024 * 1024;
-/// Values are cut from so many random bytes: more than a batch, so that compression finds no repetition.
+/// Size of the random pool that values are sliced from: more than a batch, so that compression finds no repetition.
 const NOISE_BYTES: usize = 4 * 1024 * 1024;
 
 /// The flags of `bench write`.
@@ -66,12 +66,12 @@ pub struct Args {
     client: ClientOptions,
 }
 
-/// What all producers go by, and what they have seen.
+/// The settings and results that all producers share.
 struct Load {
     args: Args,
     partitions: usize,
     noise: Bytes,
-    /// Latencies count of the records that are meant to be sent within this; throughput, of those that are acknowledged within it.
+    /// The measured interval. Latency covers the records scheduled within it, throughput those acknowledged within it.
     measured: Range<Instant>,
     seen: RefCell<Seen>,
 }
@@ -80,14 +80,14 @@ struct Seen {
     given: usize,
     acknowledged_in_time: u64,
     latencies_us: Histogram<u64>,
-    /// None while no broker has told anything, as those of Kafka do not.
+    /// `None` until a broker reports stage timings; Kafka never does.
     inside: Option<Inside>,
 }
 
 struct Producer {
     session: Session,
     load: Rc<Load>,
-    /// When the records from `first` on were meant to be sent; none for one that is acknowledged.
+    /// The scheduled times of the records from `first` on; `None` once a record is acknowledged.
     waiting: VecDeque<Option<Instant>>,
     first: u64,
 }
@@ -100,7 +100,7 @@ struct Row {
     p99_ms: f64,
     p999_ms: f64,
     max_ms: f64,
-    /// Those of the warm-up too.
+    /// Includes the warm-up.
     records_in_all: usize,
     bytes_in_all: usize,
     in_broker: Option<inside::Row>,
@@ -179,12 +179,12 @@ impl Producer {
         config.producer.linger = Duration::from_millis(load.args.linger_ms);
         config.producer.batch_bytes = load.args.batch_bytes as usize;
         config.producer.wants_parts = true;
-        // This producer keeps to its share by itself.
+        // `Producer::capacity` enforces this producer's share instead.
         config.producer.buffer_bytes_max = usize::MAX;
         Self { session: load.args.client.session_with(&config), load, waiting: VecDeque::new(), first: 0 }
     }
 
-    /// Writes at these times, or without any as fast as it can.
+    /// Produces on this schedule, or without one as fast as possible.
     async fn run(mut self, schedule: Option<Times>) -> Result<(), CliError> {
         match schedule {
             Some(times) => self.follow(times).await?,
@@ -224,7 +224,7 @@ impl Producer {
         Ok(())
     }
 
-    /// How many records it may be given now.
+    /// How many more records may be submitted now.
     fn room(&self) -> usize {
         let share = WAITING_BYTES_MAX / usize::from(self.load.args.producers);
         let free = share.saturating_sub(self.session.buffered_bytes());
@@ -237,7 +237,7 @@ impl Producer {
         self.waiting.extend(meant.into_iter().map(Some));
     }
 
-    /// Takes this completion, and all that came with it.
+    /// Handles this completion and all others that are ready.
     fn settle(&mut self, first: Completion) -> Result<(), CliError> {
         let now = Instant::now();
         for completion in std::iter::once(first).chain(std::iter::from_fn(|| self.session.take_completion())) {

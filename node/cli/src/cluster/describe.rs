@@ -32,7 +32,7 @@ impl<'a> BrokerRow<'a> {
     }
 }
 
-/// Asks a broker about the cluster and prints what it says.
+/// Describes the cluster and prints the result.
 pub async fn run(options: &ClientOptions) -> Result<(), CliError> {
     let response = options.session().call(Target::Any, DescribeClusterRequest::default()).await?;
     if let Some(code) = error_of(response.error_code) {

@@ -1,4 +1,4 @@
-//! `cluster invite`: a token with which one machine becomes a node.
+//! `cluster invite`: creates a join token for one node.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::json;
 use crate::options::ClientOptions;
 use crate::table::print_line;
 
-/// How soon the controller is asked again while no node can let anybody in, as in a cluster's first moment.
+/// Retry interval while no node can admit others yet, as just after bootstrap.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 
 /// The flags of `cluster invite`.

@@ -1,7 +1,7 @@
-//! A local cluster as its directory describes it.
+//! A local cluster and its directory.
 //!
-//! `cluster.json` holds what outlives every broker's own directory: the cluster's id, and the ports. So a broker whose
-//! directory was removed comes back as itself, with nothing.
+//! `cluster.json` holds what must outlive each broker's own directory: the cluster id and the ports. A broker whose
+//! directory was removed therefore restarts with the same identity and no data.
 
 use std::fs::{self, File};
 use std::io;
@@ -16,9 +16,9 @@ use serde::{Deserialize, Serialize};
 use super::process;
 use crate::error::CliError;
 
-/// Where brokers listen: clients are told the same.
+/// The address that brokers listen on.
 const HOST: &str = "127.0.0.1";
-/// Ports below are for well-known services, those from 32768 on the kernel gives to outgoing connections (on Linux).
+/// Lower ports belong to well-known services; Linux uses those from 32768 up for outgoing connections.
 const FREE_PORTS: std::ops::Range<u16> = 10_240..32_768;
 /// How many ports are tried before none counts as free.
 const FREE_PORT_ATTEMPTS_MAX: usize = 1000;
@@ -76,7 +76,7 @@ impl LocalCluster {
     /// Plans a cluster without brokers in `dir`.
     ///
     /// # Errors
-    /// The directory cannot be made.
+    /// The directory cannot be created.
     pub fn new(dir: &Path) -> Result<Self, CliError> {
         fs::create_dir_all(dir)
             .map_err(|error| CliError::Failed(format!("cannot create {}: {error}", dir.display())))?;
@@ -96,7 +96,7 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Writes the plan down.
+    /// Writes `cluster.json`.
     ///
     /// # Errors
     /// The directory cannot be written.
@@ -111,7 +111,7 @@ impl LocalCluster {
     /// Keeps other processes from starting brokers here until the value is dropped.
     ///
     /// # Errors
-    /// The operating system refuses.
+    /// A system call fails.
     pub fn lock(&self) -> Result<File, CliError> {
         let path = self.dir.join(".lock");
         let locked = File::create(&path).and_then(|file| file.lock().map(|()| file));
@@ -133,7 +133,7 @@ impl LocalCluster {
         1..=self.plan.brokers.len()
     }
 
-    /// The brokers that somebody has named, or all if nobody has.
+    /// The given brokers, or all if `named` is empty.
     ///
     /// # Errors
     /// One of them does not exist.
@@ -171,7 +171,7 @@ impl LocalCluster {
         process::running(&self.broker_dir(broker), &self.data_dir(broker))
     }
 
-    /// The flags of `highwater serve` for a broker. If it `founds`, it need not ask others to be let in.
+    /// The flags of `highwater serve` for a broker. One that `bootstraps` the cluster gets no bootstrap servers.
     pub fn flags(&self, broker: usize, founds: bool) -> Vec<String> {
         let Ports { port, internal_port } = self.ports(broker);
         let mut settings = vec![
@@ -191,12 +191,12 @@ impl LocalCluster {
         settings.into_iter().flat_map(|setting| ["--set".to_owned(), setting]).collect()
     }
 
-    /// Whether a broker takes connections of other brokers.
+    /// Whether a broker's inter-node listener accepts connections.
     pub fn is_listening(&self, broker: usize) -> bool {
         TcpStream::connect((HOST, self.ports(broker).internal_port)).is_ok()
     }
 
-    /// Whether a broker has ever been part of the cluster, and still knows.
+    /// Whether a broker's data directory shows that it has joined the cluster.
     pub fn is_member(&self, broker: usize) -> bool {
         self.data_dir(broker).join("cluster-metadata").join("quorum-snapshot").exists()
     }
@@ -225,7 +225,7 @@ fn free_port(taken: &[u16]) -> Result<u16, CliError> {
     Err(CliError::Failed("cannot find a free port".to_owned()))
 }
 
-/// An id as Kafka's tools make them: none that looks like a flag.
+/// A random id that, as in Kafka's tools, does not start like a flag.
 fn random_id() -> Result<String, CliError> {
     loop {
         let id = Uuid(u128::from_ne_bytes(random()?)).to_string();

@@ -1,4 +1,4 @@
-//! `cluster describe|invite`, and `cluster start|status|stop`: whole clusters on this machine, for development.
+//! `cluster describe|invite`, and `cluster start|status|stop` for local development clusters.
 
 mod describe;
 mod invite;
@@ -49,7 +49,7 @@ pub enum Command {
     },
 }
 
-/// Where a local cluster is.
+/// The location of a local cluster.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Place {
     /// The cluster's directory.

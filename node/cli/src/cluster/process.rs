@@ -1,4 +1,4 @@
-//! The processes of a local cluster, which outlive whoever has started them.
+//! The broker processes of a local cluster, which outlive the command that starts them.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -11,14 +11,14 @@ use rustix::process::{Pid, Signal, kill_process};
 
 const PID_FILE: &str = "pid";
 const LOG_FILE: &str = "broker.log";
-/// How much of a broker's log is looked through for the reason of its end.
+/// How much of the end of a broker's log is searched for its last line.
 const LOG_TAIL_BYTES: usize = 4096;
 
-/// Starts `highwater serve` over `data`, in a process group of its own: a terminal's ctrl-c is not for it. Notes its
-/// process id, and lets it log, in `dir`.
+/// Starts `highwater serve` on `data` in its own process group, out of reach of the terminal's ctrl-c. Its pid file and
+/// log go into `dir`.
 ///
 /// # Errors
-/// A file cannot be written, or the process not be started.
+/// A file cannot be written, or the process cannot be started.
 pub fn spawn(dir: &Path, data: &Path, flags: &[String]) -> io::Result<tokio::process::Child> {
     fs::create_dir_all(dir)?;
     let log = File::options().append(true).create(true).open(dir.join(LOG_FILE))?;
@@ -32,12 +32,12 @@ pub fn spawn(dir: &Path, data: &Path, flags: &[String]) -> io::Result<tokio::pro
     Ok(child)
 }
 
-/// Keeps files that this process was started with from those that it starts: whoever waits for such a file to be closed, as
-/// `flock` and a shell's pipe do, would wait for the broker's end.
+/// Keeps child processes from inheriting this process's descriptors. Otherwise `flock` or a shell pipe would block
+/// until the broker exits.
 fn keep_open_files() {
     const AFTER_STANDARD_ERROR: libc::c_uint = 3;
-    // SAFETY: the call takes numbers and changes only a flag of descriptors, which counts when a program is executed. Where
-    // the kernel does not know it, files are handed on as before.
+    // SAFETY: the call takes only numbers and sets the close-on-exec flag. On a kernel without it, descriptors are
+    // inherited as usual.
     unsafe { libc::close_range(AFTER_STANDARD_ERROR, libc::c_uint::MAX, libc::CLOSE_RANGE_CLOEXEC as libc::c_int) };
 }
 
@@ -45,17 +45,17 @@ fn keep_open_files() {
 pub fn running(dir: &Path, data: &Path) -> Option<Pid> {
     let pid: i32 = fs::read_to_string(dir.join(PID_FILE)).ok()?.trim().parse().ok()?;
     let command_line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
-    // The id may be another process's by now, and one that has ended but was not waited for has no command line.
+    // The pid may have been reused, and a zombie has no command line.
     is_broker_over(&command_line, data).then(|| Pid::from_raw(pid)).flatten()
 }
 
-/// Asks a process to stop, also one that was paused. One that is gone has stopped.
+/// Sends SIGTERM, and SIGCONT in case the process is paused. A process that is already gone is ignored.
 pub fn terminate(pid: Pid) {
     let _ = kill_process(pid, Signal::TERM);
     let _ = kill_process(pid, Signal::CONT);
 }
 
-/// The last thing that a broker has logged.
+/// The last line of a broker's log.
 pub fn last_words(dir: &Path) -> String {
     let log = fs::read(dir.join(LOG_FILE)).unwrap_or_default();
     let tail = String::from_utf8_lossy(&log[log.len().saturating_sub(LOG_TAIL_BYTES)..]);

@@ -1,4 +1,4 @@
-//! `cluster start`: makes a local cluster, or starts what is down of one.
+//! `cluster start`: creates a local cluster, or restarts its stopped brokers.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::table::print_line;
 
 const NODES: usize = 3;
 const PORT: u16 = 9092;
-/// A cluster that can lose any broker has as many voters, and gets them unless somebody wants otherwise.
+/// The number of voters that tolerates the loss of any one broker; the default.
 const VOTERS: usize = 3;
 const VOTES_ARE_TOLD_BY: [&str; 2] = ["controller.quorum.voter.count=", "process.roles="];
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
@@ -47,7 +47,7 @@ pub struct Args {
     timeout: u64,
 }
 
-/// Starts brokers. Unless they are to be left alone, waits for ctrl-c and stops them.
+/// Starts brokers. Without `--detach`, waits for ctrl-c and then stops them.
 pub async fn run(args: Args) -> Result<(), CliError> {
     let cluster = plan(&args)?;
     let wanted = cluster.select(&args.only)?;
@@ -71,7 +71,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     ended.and(stopped.map(drop))
 }
 
-/// The cluster that these flags ask for, written down.
+/// Creates or extends the cluster that these flags describe, and saves it.
 fn plan(args: &Args) -> Result<LocalCluster, CliError> {
     let found = LocalCluster::find(&args.place.dir)?;
     let (mut cluster, nodes) = match found {
@@ -86,7 +86,7 @@ fn plan(args: &Args) -> Result<LocalCluster, CliError> {
             match args.port {
                 None | Some(0) => (cluster, nodes),
                 Some(port) if port == first => (cluster, nodes),
-                // The ports of the first attempt were taken, perhaps.
+                // The first attempt may have failed because its ports were taken.
                 Some(_) if !has_begun(&cluster) => (LocalCluster::new(&args.place.dir)?, nodes),
                 Some(_) => {
                     let dir = cluster.dir().display();
@@ -114,7 +114,7 @@ fn has_begun(cluster: &LocalCluster) -> bool {
     cluster.brokers().any(|broker| cluster.is_member(broker) || cluster.pid(broker).is_some())
 }
 
-/// Whether a broker must not wait to be let in, because nobody else is there to do it.
+/// Whether a broker must bootstrap the cluster, because there is no other member to join.
 fn founds(cluster: &LocalCluster, broker: usize) -> bool {
     !cluster.brokers().any(|other| other != broker && cluster.is_member(other))
 }
@@ -136,7 +136,7 @@ impl Started {
                 let founds = founds(cluster, broker);
                 self.spawn(cluster, broker, founds, set)?;
                 if founds {
-                    // Others have nobody to ask before.
+                    // The others cannot join before that.
                     self.wait_until(cluster, "bootstrap the cluster", broker, || cluster.is_member(broker)).await?;
                 }
             }
@@ -172,7 +172,7 @@ impl Started {
         Ok(())
     }
 
-    /// Waits until those that are wanted serve, or at least run where they are too few for a quorum.
+    /// Waits until the wanted brokers are serving, or only listening if too few run for a quorum.
     async fn await_serving(&mut self, cluster: &LocalCluster, wanted: &[usize]) -> Result<(), CliError> {
         let running = cluster.brokers().filter(|broker| cluster.pid(*broker).is_some()).count();
         let is_quorum = 2 * running > cluster.brokers().count();
@@ -188,7 +188,7 @@ impl Started {
         Ok(())
     }
 
-    /// Waits until the founder does not decide alone any more: before, the cluster would be lost with it.
+    /// Waits until the quorum has all its voters. Before that, losing the first node would lose the cluster.
     async fn await_voters(&mut self, cluster: &LocalCluster, broker: usize) -> Result<(), CliError> {
         while status::voters(cluster, broker).await.is_none_or(|voters| voters < VOTERS) {
             self.look_again(cluster, "add the other voters to the quorum", broker).await?;
@@ -196,7 +196,7 @@ impl Started {
         Ok(())
     }
 
-    /// Waits a moment, if there is time left and nobody has ended.
+    /// Sleeps briefly. Fails if a broker has exited or the deadline has passed.
     async fn look_again(&mut self, cluster: &LocalCluster, achieve: &str, broker: usize) -> Result<(), CliError> {
         for (broker, child) in &mut self.children {
             if let Ok(Some(status)) = child.try_wait() {
@@ -222,7 +222,7 @@ async fn report(cluster: &LocalCluster, took: Duration) -> Result<(), CliError> 
     Ok(())
 }
 
-/// Says which brokers end, for ever.
+/// Reports brokers that exit. Never returns unless printing fails.
 async fn attend(cluster: &LocalCluster, children: Vec<(usize, Child)>) -> Result<(), CliError> {
     let mut waiting: JoinSet<_> =
         children.into_iter().map(|(broker, mut child)| async move { (broker, child.wait().await) }).collect();

@@ -1,4 +1,4 @@
-//! `cluster status`: which brokers run, and what each of them says.
+//! `cluster status`: the state of each broker of a local cluster.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::json;
 use crate::quorum;
 use crate::table::{Table, print_line};
 
-/// How long a broker that runs may take to answer.
+/// Request timeout for a running broker.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// Prints a line for each broker.
@@ -36,25 +36,25 @@ pub async fn run(place: &Place, as_json: bool) -> Result<(), CliError> {
 pub enum State {
     /// It has no process.
     Down,
-    /// It has a process, which does not answer.
+    /// Its process runs but does not respond.
     Silent,
-    /// It answers, but is not, or not yet, an active part of the cluster.
+    /// It responds, but is not an active member of the cluster.
     Waiting,
     /// It is an active part of the cluster.
     Serving,
 }
 
-/// A broker as it is found.
+/// The observed state of a broker.
 #[derive(Debug)]
 pub struct Standing {
     broker: usize,
     pid: Option<Pid>,
     pub state: State,
-    /// Who leads the cluster, as far as this broker knows.
+    /// The active controller, according to this broker.
     controller: Option<i32>,
 }
 
-/// Asks all brokers that run.
+/// Queries every broker.
 pub async fn standings(cluster: &LocalCluster) -> Vec<Standing> {
     let mut standings = Vec::new();
     for broker in cluster.brokers() {
@@ -63,7 +63,7 @@ pub async fn standings(cluster: &LocalCluster) -> Vec<Standing> {
     standings
 }
 
-/// Asks one broker.
+/// Queries one broker.
 pub async fn standing(cluster: &LocalCluster, broker: usize) -> Standing {
     let mut standing = Standing { broker, pid: cluster.pid(broker), state: State::Down, controller: None };
     if standing.pid.is_none() {
@@ -78,15 +78,15 @@ pub async fn standing(cluster: &LocalCluster, broker: usize) -> Standing {
     standing
 }
 
-/// Prints brokers as they were found.
+/// Prints the brokers' states.
 pub fn print(cluster: &LocalCluster, standings: &[Standing], as_json: bool) -> Result<(), CliError> {
-    // Who is not an active part of the cluster may know nothing newer.
+    // A broker that is not serving may have stale metadata.
     let of_serving = |standing: &&Standing| standing.state == State::Serving;
     let controller = standings.iter().filter(of_serving).find_map(|standing| standing.controller);
     if as_json { print_json(cluster, standings, controller) } else { print_text(cluster, standings, controller) }
 }
 
-/// How many vote about the metadata, as far as a broker can find out.
+/// The number of voters in the metadata quorum, according to a broker.
 pub async fn voters(cluster: &LocalCluster, broker: usize) -> Option<usize> {
     quorum::voter_count(&mut session(cluster, broker)).await.ok()
 }

@@ -10,7 +10,7 @@ use super::process;
 use crate::error::CliError;
 use crate::table::print_line;
 
-/// How long brokers may take to stop: longer than they give themselves.
+/// How long brokers may take to stop: longer than their own shutdown timeout.
 const STOP_MAX: Duration = Duration::from_secs(40);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
@@ -23,7 +23,7 @@ pub async fn run(place: &Place, only: &[usize]) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Stops brokers, all at the same time, and waits until they have. Says whether any ran.
+/// Stops brokers concurrently and waits for them. Returns whether any was running.
 pub async fn stop(cluster: &LocalCluster, brokers: &[usize]) -> Result<bool, CliError> {
     let running: Vec<_> = brokers.iter().filter_map(|broker| Some((*broker, cluster.pid(*broker)?))).collect();
     running.iter().for_each(|(_, pid)| process::terminate(*pid));

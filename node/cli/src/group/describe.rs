@@ -1,4 +1,4 @@
-//! `group describe`: who is in a group and how far behind it is.
+//! `group describe`: the members and lag of a group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,7 +53,7 @@ struct Described {
     assignor: String,
     /// Only consumer groups have one.
     epoch: Option<i32>,
-    /// Only Highwater tells, of what it has seen since the group's coordinator began.
+    /// The latest rebalance since the coordinator loaded the group. Only Highwater reports it.
     last_rebalance: Option<RebalanceRow>,
     members: Vec<MemberRow>,
 }
@@ -90,7 +90,7 @@ struct PartitionRow {
     member: Option<String>,
 }
 
-/// Asks in the new protocol (KIP-848), and in the old one where the broker or the group knows no other.
+/// Tries the new protocol (KIP-848) first, and falls back to the classic one if the broker or the group requires it.
 async fn describe(session: &mut Session, coordinator: &Target, group: &str) -> Result<Described, CliError> {
     let request = ConsumerGroupDescribeRequest { group_ids: vec![group.to_owned()], ..Default::default() };
     let described = match session.call(coordinator.clone(), request).await {
@@ -122,7 +122,7 @@ async fn describe_classic(session: &mut Session, coordinator: &Target, group: &s
     let row = session.call(coordinator.clone(), request).await?.groups.into_iter().next();
     let row = row.ok_or_else(|| CliError::Failed(format!("the broker's response omits group {group}")))?;
     let code = error_of(row.error_code);
-    // Before version 6 a group that does not exist is one that is dead.
+    // Before version 6, a missing group is reported as Dead.
     if let Some(code) = code.or((row.group_state == "Dead").then_some(ErrorCode::GroupIdNotFound)) {
         return Err(refused(&format!("describe group {group}"), code));
     }
@@ -168,7 +168,7 @@ impl MemberRow {
     }
 }
 
-/// Every partition that the group has committed or somebody owns.
+/// The lag of every partition that has a committed offset or an owner.
 async fn lag(
     session: &mut Session,
     options: &ClientOptions,

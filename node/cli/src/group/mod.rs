@@ -193,7 +193,7 @@ async fn find_coordinator(session: &mut Session, options: &ClientOptions, group:
     coordinator::find(session, options, FindCoordinatorRequest::GROUPS, group).await
 }
 
-/// What a group has committed: topic, partition, offset. A coordinator that loads is waited for.
+/// A group's committed offsets, by topic and partition. Retries while the coordinator is loading.
 async fn committed(
     session: &mut Session,
     options: &ClientOptions,
@@ -243,7 +243,7 @@ async fn partitions_of(
     Ok(named.filter(|(name, _)| topics.contains(name)).collect())
 }
 
-/// A refusal in the words of groups.
+/// Translates a group error code into an error with a hint.
 fn refused(what: &str, code: ErrorCode) -> CliError {
     match code {
         ErrorCode::GroupIdNotFound => {

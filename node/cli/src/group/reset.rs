@@ -1,4 +1,4 @@
-//! `group reset-offsets`: where a group goes on to read.
+//! `group reset-offsets`: changes a group's committed offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -102,7 +102,7 @@ async fn targets(
                 Position::Earliest => start,
                 Position::Latest => end,
                 Position::Offset(offset) => offset.0.clamp(start, end),
-                // Where every record is older, the group goes on at the end.
+                // If every record is older, the group resumes at the end.
                 Position::Timestamp(_) => found.get(&index).copied().filter(|offset| *offset >= 0).unwrap_or(end),
             };
             targets.insert((topic.clone(), index), offset);
@@ -132,7 +132,7 @@ async fn commit(
     }
 }
 
-/// What a commit says of its topics, by name and by id.
+/// The topics of an OffsetCommit request, with both name and id.
 fn commit_topics(targets: &Targets, ids: &BTreeMap<String, Uuid>) -> Vec<OffsetCommitRequestTopic> {
     let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
     for ((topic, index), offset) in targets {

@@ -1,7 +1,7 @@
-//! Transactions that are open in a partition, and those among them that hang (KIP-664).
+//! Finds open and hanging transactions in partitions (KIP-664).
 //!
-//! A coordinator knows a partition before its first record and until after its marker. So a transaction hangs if it is open both before
-//! and after its coordinator has denied it, however young it is.
+//! A coordinator tracks a partition from before the transaction's first record until after its marker. So a transaction
+//! hangs, whatever its age, if it is open both before and after its coordinator reports that it does not track it.
 
 use std::collections::BTreeMap;
 
@@ -69,7 +69,7 @@ pub(super) async fn run(options: &ClientOptions, names: Vec<String>, aborts: boo
     Ok(print_line(&if aborts { format!("Aborted {count}") } else { format!("--abort would abort {count}") })?)
 }
 
-/// The transactions that are open in the partitions of a topic, as far as leaders tell, the oldest of each first.
+/// The open transactions in a topic's partitions according to their leaders, oldest first within each partition.
 pub async fn open_transactions(
     session: &mut Session,
     topic: &str,
@@ -84,7 +84,7 @@ pub async fn open_transactions(
         let request =
             DescribeProducersRequest { topics: vec![TopicRequest { name: topic.to_owned(), partition_indexes }] };
         let response = match session.call(Target::Broker(leader), request).await {
-            // A broker of an older version has none.
+            // An older broker has no transactions.
             Err(SessionError::Call(CallError::Unsupported(_))) => continue,
             response => response?,
         };

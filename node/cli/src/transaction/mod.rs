@@ -98,7 +98,7 @@ async fn list(options: &ClientOptions, state_filters: Vec<String>) -> Result<(),
     Ok(table.print("")?)
 }
 
-/// What all brokers list.
+/// The transactions of all brokers.
 async fn listed(
     session: &mut Session,
     options: &ClientOptions,
@@ -164,7 +164,7 @@ async fn describe(options: &ClientOptions, id: &str) -> Result<(), CliError> {
         .try_for_each(|(topic, indexes)| print_line(&format!("  {topic}: {}", table::list(indexes))))?)
 }
 
-/// The coordinator of an id, and what it says.
+/// The coordinator of a transactional id, and the state that it reports.
 async fn described(
     session: &mut Session,
     options: &ClientOptions,

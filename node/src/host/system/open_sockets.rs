@@ -1,6 +1,7 @@
-//! The sockets of all clients, so that they can be closed when the threads that serve them stand still.
+//! A registry of all client sockets, so that they can be shut down while their threads are blocked.
 //!
-//! A client that hears nothing waits for half a minute, as clients are set by default. One whose connection ends asks elsewhere.
+//! With default settings, a client waits half a minute for a response. One whose connection closes tries another
+//! broker.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -52,7 +53,7 @@ impl OpenSockets {
         Listed { entry: Entry { list: self.clone(), descriptor }, socket }
     }
 
-    /// Ends every connection for the other end. Who serves it notices when it next looks.
+    /// Shuts down every connection. Each task notices at its next poll.
     pub fn hang_up(&self) {
         for &descriptor in &*self.lock() {
             // SAFETY: a descriptor leaves the list before it is closed, and the list is locked.

@@ -17,23 +17,23 @@ use super::open_sockets::Listed;
 use crate::disk::{OpenFile, Source};
 use crate::host::SendError;
 
-/// An address that is listened on, before anybody accepts there.
+/// A bound listener that is not accepting yet.
 pub type Reserved = StdListener;
 
 /// A connection on its way from the thread that has accepted it to the one that serves it.
 pub type Handed = Listed<StdStream>;
 
-/// After this long without a sign of the other end, the kernel begins to ask for one.
+/// Idle time before the first TCP keepalive probe.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
-/// How long it waits between two questions.
+/// Interval between keepalive probes.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
-/// How many unanswered questions end the connection.
+/// Unacknowledged probes that end the connection.
 const KEEPALIVE_PROBES: u32 = 6;
 
 /// Begins to accept on an address.
 ///
 /// # Errors
-/// The operating system refuses.
+/// A system call fails.
 pub fn listen(reserved: Reserved) -> io::Result<TcpListener> {
     TcpListener::from_std(reserved)
 }
@@ -43,10 +43,10 @@ pub fn listen(reserved: Reserved) -> io::Result<TcpListener> {
 pub struct Socket(Listed<TcpStream>);
 
 impl Socket {
-    /// Takes over a non-blocking socket; answers leave at once, and a vanished client is noticed.
+    /// Takes over a non-blocking socket, and enables `TCP_NODELAY` and keepalive.
     ///
     /// # Errors
-    /// The operating system refuses an option or the registration.
+    /// An option cannot be set, or the socket cannot be registered with the runtime.
     pub fn new(socket: Handed) -> io::Result<Self> {
         sockopt::set_tcp_nodelay(&*socket, true)?;
         sockopt::set_socket_keepalive(&*socket, true)?;
@@ -56,7 +56,7 @@ impl Socket {
         socket.try_map(TcpStream::from_std).map(Self)
     }
 
-    /// Reads what is there into `buffer`; 0 means that the other end sends nothing more.
+    /// Reads what is there into `buffer`; 0 means that the peer sends nothing more.
     pub fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         let mut buffer = ReadBuf::new(buffer);
         ready!(Pin::new(&mut *self.0).poll_read(cx, &mut buffer))?;

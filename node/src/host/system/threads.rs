@@ -9,13 +9,13 @@ use std::thread::{self, Thread};
 use tokio::runtime::Builder;
 use tokio::task::LocalSet;
 
-/// Threads that do what would keep one thread's futures waiting.
+/// Maximum threads for blocking jobs, per runtime.
 const BLOCKING_THREADS_MAX: usize = 4;
 
 /// Runs a future, and all that it spawns, on this thread.
 ///
 /// # Errors
-/// The operating system refuses what that takes.
+/// The runtime cannot be created.
 pub fn block_on<F: Future>(future: F) -> io::Result<F::Output> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     Ok(LocalSet::new().block_on(&runtime, future))
@@ -24,7 +24,7 @@ pub fn block_on<F: Future>(future: F) -> io::Result<F::Output> {
 /// Runs the future that `begin` makes, and all that it spawns, on a thread of its own.
 ///
 /// # Errors
-/// The operating system gives no thread.
+/// A thread cannot be spawned.
 pub fn start_thread<F: Future<Output = ()>>(name: &str, begin: impl FnOnce() -> F + Send + 'static) -> io::Result<()> {
     let runtime = Builder::new_current_thread()
         .enable_all()
@@ -38,10 +38,11 @@ pub fn start_thread<F: Future<Output = ()>>(name: &str, begin: impl FnOnce() -> 
     thread::Builder::new().name(name.to_owned()).spawn(run).map(drop)
 }
 
-/// The same for a future that only waits for other threads: without sockets and timers, a thread wakes up sooner.
+/// Like [`start_thread`], for a future that only waits for other threads. Without an I/O driver and timers, the thread
+/// wakes faster.
 ///
 /// # Errors
-/// The operating system gives no thread.
+/// A thread cannot be spawned.
 pub fn start_lane<F: Future<Output = ()>>(name: &str, begin: impl FnOnce() -> F + Send + 'static) -> io::Result<()> {
     let run = move || {
         let waker = Waker::from(Arc::new(Unpark(thread::current())));

@@ -1,9 +1,9 @@
-//! A node lets a machine in that has come with a token, and the first node lets itself in.
+//! Handles join requests from nodes with a token, and registers the first node's own key.
 //!
-//! The controller decides. This node asks it as any other node would, by a connection to its own listener.
+//! The controller decides. This node asks it as any other node would, through a connection to its own listener.
 //!
-//! After the handshake an applicant sends its `node.id` and the token's secret, 20 bytes in all. It gets an [`Answer`] as JSON behind its
-//! length, and the connection ends.
+//! After the TLS handshake, the joining node sends its `node.id` and the token's secret, 20 bytes in all. It receives a
+//! length-prefixed JSON [`JoinResponse`], and the connection closes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,17 +23,17 @@ use super::files::{AUTHORITY, AUTHORITY_KEY};
 use super::roster::Roster;
 use super::{Door, Files, OwnError, TokenSecret, hash};
 
-/// How long an applicant may take to ask, or to take its answer.
+/// How long a joining node may take to send its request, or to read the response.
 const APPLICANT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the controller may take.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(10);
-/// For how many applicants the controller is asked at once: anybody can be one.
+/// Maximum concurrent join requests to the controller. Any host can send one.
 const APPLICANTS_MAX: usize = 4;
-/// How soon the first node asks again, and after how many times the log says that it does.
+/// The first node's retry interval, and the number of attempts between two warnings.
 const RETRY: Duration = Duration::from_millis(200);
 const QUIET_RETRIES: u32 = 50;
 
-/// Where machines are let in.
+/// Handles join requests.
 #[derive(Debug)]
 pub struct Desk {
     /// The node's key and roster.
@@ -45,42 +45,42 @@ pub struct Desk {
     turns: Semaphore,
 }
 
-/// What an applicant is told. It has no `Debug`: it may hold the authority's key.
+/// The response to a join request. It has no `Debug`, because it may hold the CA key.
 #[derive(Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Answer {
-    /// It is a node, and these are its files.
+    /// The node is admitted, and these are its files.
     Admitted { vouchers: String, roster: String, authority: String, authority_key: String },
-    /// Its token is of no use. Only the log says why.
+    /// The token is invalid. Only the log says why.
     Refused,
-    /// Nothing could be decided.
+    /// No decision was possible; the node may retry.
     Later,
 }
 
-/// Why a machine is not let in. "It" is the machine.
+/// Why a node was not admitted.
 #[derive(Debug, thiserror::Error)]
 pub enum NotAdmitted {
-    /// The controller refuses.
+    /// The controller rejected it.
     #[error("{0}")]
     Refused(String),
-    /// Nothing could be decided.
+    /// No decision was possible.
     #[error("{0}; the node may retry")]
     Undecided(String),
-    /// It has stopped halfway.
+    /// The peer sent no token in time.
     #[error("the peer did not present a token in time")]
     NoToken,
 }
 
 impl Desk {
-    /// The desk of a node that reaches its own listener at `address` by `connector`.
+    /// The join handler of a node that reaches its own listener at `address` through `connector`.
     pub fn new(door: Arc<Door>, node: BrokerId, files: Files, address: Address, connector: Connector) -> Self {
         Self { door, node, files, own: (address, connector), turns: Semaphore::new(APPLICANTS_MAX) }
     }
 
-    /// Hears an applicant that has proved to have this public key, answers it, and returns the node that it has become.
+    /// Handles the request of a peer that has proven this public key, and returns its node id.
     ///
     /// # Errors
-    /// It has not become one.
+    /// The peer was not admitted.
     pub async fn hear(
         &self,
         mut stream: impl AsyncRead + AsyncWrite + Unpin,
@@ -103,12 +103,12 @@ impl Desk {
             stream.write_all(&answer).await?;
             stream.shutdown().await
         };
-        // Who has missed the answer asks again, and gets the same.
+        // A node that misses the response retries and is admitted again.
         let _ = timeout(APPLICANT_TIMEOUT, answering).await;
         outcome
     }
 
-    /// Puts this node's key on the roster, if nobody has let the node in and the key is not there yet.
+    /// Adds this node's key to the roster, if this is the first node and the key is not there yet.
     pub async fn admit_first(self: Arc<Self>, log: Logger) {
         if !self.door.identity.is_first() || self.door.is_listed() {
             return;

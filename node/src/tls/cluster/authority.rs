@@ -1,4 +1,4 @@
-//! The authority that clients trust, and the certificates that a node signs with it for its own listeners.
+//! The cluster CA that clients trust, and the listener certificates that each node signs with it.
 
 use std::time::Duration;
 
@@ -13,17 +13,17 @@ use rustls::sign::CertifiedKey;
 use super::files::{AUTHORITY, AUTHORITY_KEY};
 use super::{Files, OwnError, hash, new_key};
 
-/// How long an authority lasts. Its end would stop every client at once.
+/// The CA's lifetime. Its expiry would stop every client at once.
 const LIFETIME: Duration = Duration::from_secs(50 * 365 * 24 * 3600);
-/// How long before its making a certificate is valid: the clock of a client may be behind.
+/// How far certificates are backdated, in case a client's clock is behind.
 const BACKDATING: Duration = Duration::from_secs(24 * 3600);
 
-/// The cluster's authority.
+/// The cluster CA.
 #[derive(Debug)]
 pub struct Authority(Issuer<'static, KeyPair>);
 
 impl Authority {
-    /// Makes an authority, unless there is one, or the node is one of a cluster that has one.
+    /// Creates a CA, unless one exists or the node belongs to a cluster that has one.
     ///
     /// # Errors
     /// Its files cannot be written.
@@ -41,7 +41,7 @@ impl Authority {
         files.write(AUTHORITY, &params.self_signed(&key)?.pem())
     }
 
-    /// Reads the authority.
+    /// Reads the CA.
     ///
     /// # Errors
     /// One of its files is missing or damaged, or the two do not belong together.
@@ -55,7 +55,7 @@ impl Authority {
     /// A new key, with a certificate for a listener at these hosts.
     ///
     /// # Errors
-    /// A host is nothing that a certificate can name.
+    /// A host is not a valid subject alternative name.
     pub fn issue(&self, name: &str, hosts: Vec<String>, lifetime: Duration) -> Result<CertifiedKey, OwnError> {
         let (key, mut params) = (new_key()?, params(name, hosts, lifetime)?);
         params.is_ca = IsCa::ExplicitNoCa;

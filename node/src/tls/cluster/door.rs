@@ -1,7 +1,7 @@
-//! What judges the other end of a connection between nodes.
+//! The TLS verifier for inter-node connections.
 //!
-//! A handshake ends well for a node, and for a machine that says it is an applicant. [`Door::visitor`] tells the two apart, and an
-//! applicant never reaches the core.
+//! A handshake succeeds for a node of the cluster, and for a peer whose certificate marks it as an applicant.
+//! [`NodeVerifier::identify`] tells the two apart, and an applicant never reaches the core.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use super::identity::{APPLICANT, Identity};
 use super::roster::{Roster, Stranger};
 use super::{Files, Hash, OwnError, hash};
 
-/// A node's key, and whose keys it accepts.
+/// A node's own key, and the roster of keys that it accepts.
 #[derive(Debug)]
 pub struct Door {
     pub(super) identity: Identity,
@@ -31,16 +31,16 @@ pub struct Door {
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-/// Who has come through a handshake.
+/// The peer of a completed handshake.
 #[derive(Debug)]
 pub enum Visitor {
     /// A node of the cluster.
     Node(Pass),
-    /// A machine that wants to become one, by the public key that it has proved to be its own.
+    /// A node that wants to join, with the public key that it has proven.
     Applicant(Vec<u8>),
 }
 
-/// What a node has come in by, so that it can be looked at again.
+/// A node's certificate chain, kept so that it can be checked against later rosters.
 #[derive(Debug)]
 pub struct Pass {
     door: Arc<Door>,
@@ -48,7 +48,7 @@ pub struct Pass {
 }
 
 impl Door {
-    /// Reads the node's key and roster. A node that has no key makes one, as the first of its cluster.
+    /// Reads the node's key and roster. A node without a key creates one, as the first node of its cluster.
     ///
     /// # Errors
     /// A file cannot be read or written, or is damaged.
@@ -66,23 +66,23 @@ impl Door {
         Arc::new(Self { identity, roster: Current::new(roster), algorithms })
     }
 
-    /// What the listener between nodes accepts with.
+    /// The TLS configuration of the inter-node listener.
     ///
     /// # Errors
-    /// No cipher suite is left.
+    /// No cipher suite is enabled.
     pub fn server_config(self: &Arc<Self>, config: &TlsConfig) -> Result<ServerConfig, TlsError> {
         tls::server_config(&newest_only(config), self.identity.shown().clone(), Arc::clone(self) as _)
     }
 
-    /// What other nodes are connected to with.
+    /// The TLS configuration for connections to other nodes.
     ///
     /// # Errors
-    /// No cipher suite is left.
+    /// No cipher suite is enabled.
     pub fn client_config(self: &Arc<Self>, config: &TlsConfig) -> Result<ClientConfig, TlsError> {
         tls::client_config_with(&newest_only(config), Some(self.identity.shown().clone()), Arc::clone(self) as _)
     }
 
-    /// Who has shown these certificates in a handshake; none if the roster has lost the key since.
+    /// Identifies the peer that presented this chain; `None` if its key has since left the roster.
     pub fn visitor(self: &Arc<Self>, chain: &[CertificateDer<'static>]) -> Option<Visitor> {
         if let Some(public_key) = applicant_key(chain.first()?) {
             return Some(Visitor::Applicant(public_key));
@@ -91,7 +91,7 @@ impl Door {
         pass.is_valid().then_some(Visitor::Node(pass))
     }
 
-    /// Goes by the roster of the metadata from now on, unless that is older than the one which the node was admitted with.
+    /// Adopts the roster from the metadata, unless it is older than the one that the node was admitted with.
     pub fn follow(&self, roster: &metadata::Roster) {
         let roster = Roster::new(roster.version, roster.nodes.iter().map(|node| &node.key_hash));
         if roster.version > self.roster.read().version {
@@ -104,12 +104,12 @@ impl Door {
         self.roster.read().keys.contains(&self.identity.key_hash())
     }
 
-    /// The version of the roster that it goes by.
+    /// The version of the roster in use.
     pub fn version(&self) -> u64 {
         self.roster.read().version
     }
 
-    /// Writes the roster down, so that a node that was forgotten is refused from the first moment of the next start.
+    /// Saves the roster, so that an unregistered node is rejected from the very start of the next run.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -130,7 +130,7 @@ impl Door {
 }
 
 impl Pass {
-    /// Whether it is still that of a node.
+    /// Whether the chain still belongs to a node of the cluster.
     pub fn is_valid(&self) -> bool {
         self.door.check(&self.chain).is_ok()
     }
@@ -211,7 +211,8 @@ impl ClientCertVerifier for Door {
     }
 }
 
-/// A node's key signs certificates too. In TLS 1.2 it would also sign bytes that begin as the other end has chosen.
+/// Allows only TLS 1.3. A node's key also signs certificates, and in TLS 1.2 it would sign bytes whose prefix the peer
+/// chooses.
 fn newest_only(config: &TlsConfig) -> TlsConfig {
     TlsConfig { versions: vec!["TLSv1.3".to_owned()], cipher_suites: Vec::new(), ..config.clone() }
 }

@@ -7,20 +7,20 @@ use std::path::{Path, PathBuf};
 
 use super::OwnError;
 
-/// The authority's certificate, which clients need.
+/// The CA certificate, which clients need.
 pub(super) const AUTHORITY: &str = "ca.pem";
-/// The authority's key.
+/// The CA key.
 pub(super) const AUTHORITY_KEY: &str = "ca.key";
-/// The node's key, its certificate, and those of the nodes that have let it in.
+/// The node's key and certificate, followed by those of the nodes that admitted it.
 pub(super) const NODE: &str = "node.pem";
 /// The newest roster that the node has seen.
 pub(super) const ROSTER: &str = "roster";
-/// The key with which the node asks to be let in, until it is.
+/// The node's key while its join is in progress.
 pub(super) const APPLICANT_KEY: &str = "joining.key";
 /// The hashes of the tokens that the node has used.
 pub(super) const USED_TOKENS: &str = "used-tokens";
 
-/// The files of the cluster's own certificates.
+/// The files of the cluster-managed certificates.
 #[derive(Clone, Debug)]
 pub struct Files(PathBuf);
 
@@ -35,7 +35,7 @@ impl Files {
         self.path(NODE).exists()
     }
 
-    /// The certificate that clients must trust, as PEM, if the cluster has an authority.
+    /// The certificate that clients must trust, as PEM, if the cluster has a CA.
     ///
     /// # Errors
     /// The file is there and cannot be read.
@@ -43,7 +43,7 @@ impl Files {
         self.read(AUTHORITY)
     }
 
-    /// Where the authority lies.
+    /// The paths of the CA's files.
     pub fn authority_paths(&self) -> [PathBuf; 2] {
         [AUTHORITY, AUTHORITY_KEY].map(|name| self.path(name))
     }
@@ -64,7 +64,7 @@ impl Files {
         self.read(name)?.ok_or_else(|| OwnError::Lost(self.path(name)))
     }
 
-    /// Replaces a file whole, and returns when that is durable.
+    /// Replaces a file atomically and durably.
     pub(super) fn write(&self, name: &str, text: &str) -> Result<(), OwnError> {
         let write = || {
             DirBuilder::new().recursive(true).mode(0o700).create(&self.0)?;
@@ -78,7 +78,7 @@ impl Files {
         write().map_err(|error| self.failed("write", name, error))
     }
 
-    /// Lets only the broker's user into the whole data directory.
+    /// Restricts the whole data directory to the broker's user.
     pub(super) fn close_data_directory(&self) -> Result<(), OwnError> {
         let data = self.0.parent().expect("it lies in a data directory");
         let closed = fs::set_permissions(data, Permissions::from_mode(0o700));

@@ -1,6 +1,6 @@
-//! A node's key, and the certificates that say who has let it in.
+//! A node's key, and the certificate chain that shows which nodes admitted it.
 //!
-//! Only nodes read these certificates, by the rules of `roster`. Their names and dates decide nothing.
+//! Only nodes read these certificates, by the rules of `roster`. Their names and dates are ignored.
 
 use highwater_client::tls::{Contents, StoreError};
 use highwater_core::ids::BrokerId;
@@ -12,14 +12,14 @@ use rustls::sign::CertifiedKey;
 use super::files::NODE;
 use super::{Files, Hash, OwnError, hash, new_key};
 
-/// The name in the certificate of a machine that asks to be let in.
+/// The common name in the certificate of a node that asks to join.
 pub(super) const APPLICANT: &str = "applicant";
 
-/// The most certificates that a node shows. A node that was away while so many have joined, each let in by the one before, does not
-/// know the last of them.
+/// Maximum length of a node's chain. A node that was offline while this many joined, each admitted by the previous one,
+/// does not recognise the last of them.
 pub(super) const VOUCHERS_MAX: usize = 16;
 
-/// A key with its certificate, and behind it those of the node that has signed it, of the one that has signed that, and so on.
+/// A key with its certificate, followed by the signer's certificate, that signer's, and so on.
 #[derive(Debug)]
 pub(super) struct Identity {
     key: KeyPair,
@@ -27,12 +27,12 @@ pub(super) struct Identity {
 }
 
 impl Identity {
-    /// A node that nobody has let in.
+    /// The identity of a cluster's first node.
     pub fn first(node: BrokerId) -> Result<Self, OwnError> {
         Self::self_signed(&format!("node {node}"), new_key()?)
     }
 
-    /// A machine that asks to be let in with this key.
+    /// The identity of a node that asks to join with this key.
     pub fn applicant(key: KeyPair) -> Result<Self, OwnError> {
         Self::self_signed(APPLICANT, key)
     }
@@ -51,7 +51,7 @@ impl Identity {
         Self::of_pem(&(self.key.serialize_pem() + vouchers))
     }
 
-    /// What TLS shows.
+    /// The key and chain that TLS presents.
     pub fn shown(&self) -> &CertifiedKey {
         &self.shown
     }
@@ -60,7 +60,7 @@ impl Identity {
         hash(&self.key.subject_public_key_info())
     }
 
-    /// Whether nobody has let it in.
+    /// Whether this is the cluster's first node, which no other node admitted.
     pub fn is_first(&self) -> bool {
         self.shown.cert.len() == 1
     }

@@ -1,7 +1,7 @@
-//! A machine with a token becomes a node, before its broker starts.
+//! Joins a cluster with a token, before the broker starts.
 //!
-//! Its key is durable before it asks, and the controller admits the same key as often as it asks. So a crash at any point loses
-//! neither the token nor the place in the cluster.
+//! The node's key is durable before it sends the request, and admission is idempotent for the same key. So a crash at
+//! any point loses neither the token nor the membership.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,44 +24,44 @@ use super::identity::Identity;
 use super::roster::Roster;
 use super::{Door, Files, OwnError, Token, new_key};
 
-/// For how long a machine tries, and how soon again.
+/// The overall timeout, and the retry interval.
 const PATIENCE: Duration = Duration::from_secs(60);
 const RETRY: Duration = Duration::from_millis(500);
-/// The largest answer.
+/// The largest response.
 const ANSWER_BYTES_MAX: u32 = 1024 * 1024;
 
-/// Why a machine has not become a node.
+/// Why a node could not join.
 #[derive(Debug, thiserror::Error)]
 pub enum JoinError {
-    /// The cluster does not take the token.
+    /// The cluster rejected the token.
     #[error(
         "the --join token is used, expired or unknown; create a new one with `highwater cluster invite`, and add \
          --node {0} if this machine was that node before"
     )]
     Refused(BrokerId),
-    /// Somebody else answers at the token's address.
+    /// The peer at the token's address has another key.
     #[error("the peer at {0} is not the node that the token names, so the token's secret was not sent: {1}")]
     Stranger(Address, String),
     /// Nothing was decided in time.
     #[error("the node at {0} did not admit this node within {patience} s: {1}", patience = PATIENCE.as_secs())]
     Undecided(Address, String),
-    /// Its own files fail.
+    /// The node's own files cannot be read or written.
     #[error(transparent)]
     Own(#[from] OwnError),
 }
 
-/// Becomes a node by `token`, with a new key. Does nothing if the token is one that this node has used, so it may stay on the command
-/// line.
+/// Joins with `token` and a new key. Does nothing if this node has already used the token, so it may stay on the
+/// command line.
 ///
 /// # Errors
-/// The cluster refuses or cannot be reached, or a file cannot be written.
+/// The cluster rejects the token or is unreachable, or a file cannot be written.
 pub async fn join(token: &Token, files: &Files, config: &TlsConfig, log: &Logger) -> Result<(), JoinError> {
     let (used, mark) = (files.read(USED_TOKENS)?.unwrap_or_default(), STANDARD.encode(token.secret.hash()));
     if files.has_node() && used.lines().any(|line| line == mark) {
         return Ok(());
     }
     if token.is_secure {
-        // The metadata that it is about to copy hold the users' credentials.
+        // The metadata that the node is about to replicate holds the users' credentials.
         files.close_data_directory()?;
     }
     info!(log, "joining the cluster through the node at {}", token.address; "node" => token.node_id.0);
@@ -112,7 +112,7 @@ async fn ask(connector: &Connector, token: &Token) -> Result<Answer, LinkError> 
     let len = stream.read_u32().await?;
     let mut answer = Vec::new();
     stream.take(len.min(ANSWER_BYTES_MAX).into()).read_to_end(&mut answer).await?;
-    // The parser's error would quote the answer.
+    // The parser's error would quote the response.
     Ok(serde_json::from_slice(&answer).map_err(|_| std::io::Error::other("malformed response"))?)
 }
 

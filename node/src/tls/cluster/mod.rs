@@ -1,21 +1,22 @@
-//! The cluster's own certificates, for listeners to which the operator has given no keystore.
+//! Cluster-managed certificates, for listeners without a configured keystore.
 //!
-//! Clients trust the cluster's *authority*, whose key every node has: each node signs its own certificates with it, and renews them
-//! without asking anybody. Nodes therefore do not trust each other by it. Each has a key of its own, and the metadata have the *roster*
-//! of these keys.
+//! Clients trust the cluster's CA, whose key every node has: each node signs and renews its own listener certificates
+//! with it. Nodes therefore do not use the CA to trust each other. Each has its own key, and the metadata holds the
+//! *roster* of these keys.
 //!
 //! Invariants:
 //! * A node's private key never leaves its machine.
-//! * A key counts as a node's if it is on the roster, or if it was admitted after the roster that this node has: its certificate is then
-//!   signed by the node that has let it in, and carries the roster's version of that moment (`roster`). So a node that was away accepts
-//!   those that have joined meanwhile, and a key that has left the roster does not come back, whatever its owner signs.
-//! * A machine gets on the roster only by the secret of an invitation, once. It shows the secret only to the node whose key its token
-//!   names (`join`, `admission`).
-//! * No clock decides who is a node, so no expiry can part a cluster.
-//! * A file is replaced whole, and `node.pem` is written after all that it needs (`files`).
+//! * A key is trusted if it is on the roster, or if it was admitted after the roster version that this node has. Its
+//!   certificate is then signed by the admitting node, and carries the roster version of that moment (`roster`). So a
+//!   node that was offline accepts nodes that joined meanwhile, and a revoked key stays revoked, whatever its owner
+//!   signs.
+//! * A node gets on the roster only with the secret of a token, once. It sends the secret only to the node whose key
+//!   the token names (`join`, `admission`).
+//! * Trust between nodes does not depend on clocks, so no expiry can partition a cluster.
+//! * Files are replaced atomically, and `node.pem` is written after everything that it depends on (`files`).
 //!
-//! Deliberately absent: revocation towards clients, which check none. Whoever has had a node's directory has the authority's key,
-//! until an operator replaces the authority.
+//! Deliberately absent: revocation for clients, which do not check it. Anyone who has had a node's data directory has
+//! the CA key, until an operator replaces the CA.
 
 mod admission;
 mod authority;
@@ -41,34 +42,34 @@ pub use self::join::{JoinError, join};
 /// SHA-256 of a public key or a secret.
 type Hash = [u8; 32];
 
-/// Why the cluster's own certificates cannot be had.
+/// Why the cluster-managed certificates cannot be loaded or created.
 #[derive(Debug, thiserror::Error)]
 pub enum OwnError {
-    /// The operating system refuses.
+    /// A system call fails.
     #[error("cannot {action} {}: {error}", path.display())]
     Io {
         /// What was tried.
         action: &'static str,
         /// With which file.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         error: io::Error,
     },
     /// A file is not what this version writes.
     #[error("{}: {error}", path.display())]
     Damaged {
-        /// Which.
+        /// The file.
         path: PathBuf,
         /// What is wrong with it.
         error: StoreError,
     },
-    /// A file is gone that every node has.
+    /// A file that every node must have is missing.
     #[error("{} is missing or damaged: copy it from another node of the cluster", .0.display())]
     Lost(PathBuf),
-    /// A key or certificate cannot be made.
+    /// A key or certificate cannot be created.
     #[error("cannot create a certificate: {0}")]
     Signing(#[from] rcgen::Error),
-    /// The listener's keys leave nothing to speak.
+    /// The listener's `ssl.*` keys are invalid.
     #[error(transparent)]
     Tls(#[from] TlsError),
 }

@@ -1,4 +1,4 @@
-//! Whose certificates are those of a node, as far as this node knows.
+//! Decides whether a certificate chain belongs to a node of the cluster.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ pub(super) struct Roster {
     pub keys: BTreeSet<Hash>,
 }
 
-/// Why certificates are not those of a node. "It" has shown them.
+/// Why a certificate chain is not accepted as a node's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Stranger {
     #[error("the peer is not a node of this cluster: it was never invited, or was unregistered")]
@@ -49,10 +49,12 @@ impl Roster {
         [self.version.to_string()].into_iter().chain(keys).map(|line| line + "\n").collect()
     }
 
-    /// Whether the first of these certificates is a node's. Whoever shows it must prove apart that it has the key.
+    /// Checks that the first certificate of the chain is a node's. The caller must verify separately that the peer has
+    /// the key.
     ///
-    /// A key that is not on the roster counts only if it came after it, and each signer up to one that is on it did too. A key that was
-    /// admitted before this version and is not on it has been revoked, and so has all that it signs.
+    /// A key that is not on the roster is accepted only if it was admitted after this version, and so was each signer
+    /// up to one that is on the roster. A key that was admitted earlier and is not on the roster has been revoked,
+    /// along with everything that it signs.
     pub fn check(&self, chain: &[CertificateDer<'_>]) -> Result<(), Stranger> {
         let mut vouched: Option<X509Certificate<'_>> = None;
         for der in chain.iter().take(VOUCHERS_MAX) {
