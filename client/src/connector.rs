@@ -87,9 +87,9 @@ impl Connector {
     pub async fn connect(&self, address: &Address) -> Result<Stream, LinkError> {
         let stream = connect(address).await?;
         let Some(tls) = &self.tls else { return Ok(Stream::Plain(stream)) };
-        match shake_hands(tls, address, stream).await {
+        match handshake(tls, address, stream).await {
             Err(LinkError::NoTls) if self.falls_back => Ok(Stream::Plain(connect(address).await?)),
-            shaken => shaken.map(|stream| Stream::Tls(Box::new(stream))),
+            outcome => outcome.map(|stream| Stream::Tls(Box::new(stream))),
         }
     }
 }
@@ -100,17 +100,13 @@ impl From<io::Error> for LinkError {
     }
 }
 
-async fn shake_hands(
-    tls: &Current<ClientConfig>,
-    address: &Address,
-    stream: TcpStream,
-) -> Result<TlsStream, LinkError> {
+async fn handshake(tls: &Current<ClientConfig>, address: &Address, stream: TcpStream) -> Result<TlsStream, LinkError> {
     let name = ServerName::try_from(address.host.clone());
     let name = name.map_err(|_| LinkError::Tls(format!("{:?} is not a valid TLS server name", address.host)))?;
     let stream = BufReader::with_capacity(READ_BYTES, stream);
     let connector = TlsConnector::from(tls.read());
-    let shaken = connector.connect_with(name, stream, |tls| tls.set_buffer_limit(Some(UNSENT_BYTES_MAX))).await;
-    shaken.map_err(|error| match error.kind() {
+    let outcome = connector.connect_with(name, stream, |tls| tls.set_buffer_limit(Some(UNSENT_BYTES_MAX))).await;
+    outcome.map_err(|error| match error.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => LinkError::NoTls,
         _ => error.into(),
     })

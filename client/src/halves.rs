@@ -25,7 +25,7 @@ impl SendQueue {
     }
 
     /// Bytes that were written and that the peer has not acknowledged yet.
-    pub fn bytes_under_way(self) -> io::Result<usize> {
+    pub fn unacknowledged_bytes(self) -> io::Result<usize> {
         let mut bytes: libc::c_int = 0;
         // SAFETY: the call writes one integer and changes nothing else, whatever the descriptor is.
         let result = unsafe { libc::ioctl(self.0, libc::TIOCOUTQ, &raw mut bytes) };
@@ -39,7 +39,7 @@ impl SendQueue {
         Self()
     }
 
-    pub fn bytes_under_way(self) -> io::Result<usize> {
+    pub fn unacknowledged_bytes(self) -> io::Result<usize> {
         Ok(0)
     }
 }

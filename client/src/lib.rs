@@ -60,7 +60,7 @@ pub struct Session {
     /// Bootstrap addresses that have failed, until one connection succeeds.
     failed_bootstrap: Option<BTreeMap<Address, String>>,
     /// Whether any broker has responded yet.
-    is_answered: bool,
+    has_response: bool,
     /// Whether a connection was rejected before the first response.
     is_refused: bool,
     bootstrap: Vec<Address>,
@@ -103,7 +103,7 @@ impl Session {
             events_sender,
             next_command: 0,
             failed_bootstrap: Some(BTreeMap::new()),
-            is_answered: false,
+            has_response: false,
             is_refused: false,
             bootstrap: config.bootstrap.clone(),
         }
@@ -170,7 +170,7 @@ impl Session {
         let id = self.next_id();
         self.command(Command::Call { id, target, request: Box::new(request.into()) });
         let mut others = VecDeque::new();
-        let answer = loop {
+        let response = loop {
             match self.next().await? {
                 Completion::Answered { id: answered, outcome } if answered == id => break outcome?,
                 other => others.push_back(other),
@@ -178,7 +178,7 @@ impl Session {
         };
         others.append(&mut self.completions);
         self.completions = others;
-        Ok(answer.decode::<R>()?)
+        Ok(response.decode::<R>()?)
     }
 
     fn input_of(&mut self, connection: ConnectionId, event: Event) -> Input {
@@ -190,7 +190,7 @@ impl Session {
                 Input::Connected(connection)
             }
             Event::Frame(frame) => {
-                (self.failed_bootstrap, self.is_answered) = (None, true);
+                (self.failed_bootstrap, self.has_response) = (None, true);
                 Input::Frame(connection, frame)
             }
             Event::Progress => Input::Progress(connection),
@@ -200,7 +200,7 @@ impl Session {
             }
             Event::Refused(reason) => {
                 // A TLS rejection can arrive after the connection appeared to be open.
-                if !self.is_answered {
+                if !self.has_response {
                     self.failed_bootstrap.get_or_insert_default();
                     self.is_refused = true;
                 }

@@ -135,7 +135,7 @@ async fn carry(
     // In TLS 1.3 a server rejects a client certificate after the client's handshake has finished. Its alert is more
     // useful than a broken pipe.
     match timeout(ALERT_WAIT, reading).await {
-        Ok(Err(refusal @ LinkError::Tls(_))) => Err(refusal),
+        Ok(Err(rejection @ LinkError::Tls(_))) => Err(rejection),
         _ => Err(failed.into()),
     }
 }
@@ -165,7 +165,7 @@ async fn read_frames(
             }
             match frames.take_whole() {
                 Some(frame) => deliver(connection, frame, events).await,
-                None => progress.tell().await,
+                None => progress.report().await,
             }
         }
     }
@@ -193,7 +193,7 @@ async fn write_frames(
 ) -> io::Result<()> {
     let mut progress = Progress::new(connection, events);
     // The kernel takes megabytes at once, which a slow link then carries for seconds.
-    let mut under_way = 0;
+    let mut unacknowledged = 0;
     loop {
         tokio::select! {
             biased;
@@ -202,16 +202,16 @@ async fn write_frames(
                 for piece in frame.chunks(PIECE_BYTES) {
                     stream.write_all(piece).await?;
                     stream.flush().await?;
-                    progress.tell().await;
+                    progress.report().await;
                 }
                 if frame.len() > PIECE_BYTES {
-                    under_way = queue.bytes_under_way()?;
+                    unacknowledged = queue.unacknowledged_bytes()?;
                 }
             }
-            () = sleep(PROGRESS_INTERVAL), if under_way > 0 => {
-                let before = std::mem::replace(&mut under_way, queue.bytes_under_way()?);
-                if under_way < before {
-                    progress.tell().await;
+            () = sleep(PROGRESS_INTERVAL), if unacknowledged > 0 => {
+                let before = std::mem::replace(&mut unacknowledged, queue.unacknowledged_bytes()?);
+                if unacknowledged < before {
+                    progress.report().await;
                 }
             }
         }
@@ -222,17 +222,17 @@ async fn write_frames(
 struct Progress<'a> {
     connection: ConnectionId,
     events: &'a Events,
-    told_at: Instant,
+    reported_at: Instant,
 }
 
 impl<'a> Progress<'a> {
     fn new(connection: ConnectionId, events: &'a Events) -> Self {
-        Self { connection, events, told_at: Instant::now() }
+        Self { connection, events, reported_at: Instant::now() }
     }
 
-    async fn tell(&mut self) {
-        if self.told_at.elapsed() >= PROGRESS_INTERVAL {
-            self.told_at = Instant::now();
+    async fn report(&mut self) {
+        if self.reported_at.elapsed() >= PROGRESS_INTERVAL {
+            self.reported_at = Instant::now();
             let _ = self.events.send((self.connection, Event::Progress)).await;
         }
     }

@@ -18,7 +18,7 @@ use crate::shard::{Accepted, InboxSender, Message};
 /// The pause after `accept` fails for lack of descriptors or memory.
 const BACK_OFF: Duration = Duration::from_millis(100);
 /// Minimum interval between two log lines about rejected connections.
-const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(1);
+const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An address that a broker listens on.
 #[derive(Debug)]
@@ -38,15 +38,15 @@ pub struct Acceptor {
     limits: ConnectionLimits,
     sockets: OpenSockets,
     /// Whether new connections are closed immediately.
-    is_deaf: Rc<Cell<bool>>,
+    is_rejecting: Rc<Cell<bool>>,
     accepted: Cell<u64>,
-    refusals: Refusals,
+    rejections: Rejections,
     log: Logger,
 }
 
 /// Rejections come in floods: one line per second reports their count.
 #[derive(Debug, Default)]
-struct Refusals {
+struct Rejections {
     unreported: Cell<u64>,
     reported_at: Cell<Option<Instant>>,
 }
@@ -59,16 +59,16 @@ impl Acceptor {
             shards,
             limits,
             sockets,
-            is_deaf: Rc::default(),
+            is_rejecting: Rc::default(),
             accepted: Cell::new(0),
-            refusals: Refusals::default(),
+            rejections: Rejections::default(),
             log,
         })
     }
 
     /// The flag that makes the acceptor close new connections immediately.
-    pub fn deafness(&self) -> Rc<Cell<bool>> {
-        Rc::clone(&self.is_deaf)
+    pub fn rejecting_flag(&self) -> Rc<Cell<bool>> {
+        Rc::clone(&self.is_rejecting)
     }
 
     /// Accepts on one socket until the task is dropped.
@@ -88,7 +88,7 @@ impl Acceptor {
     }
 
     fn admit(&self, listener: usize, stream: TcpStream, peer: SocketAddr) {
-        if self.is_deaf.get() {
+        if self.is_rejecting.get() {
             return;
         }
         let permit = match self.limits.admit(peer.ip()) {
@@ -111,18 +111,18 @@ impl Acceptor {
     }
 
     fn refuse(&self, what: &str, reason: &dyn std::fmt::Display) {
-        if let Some(count) = self.refusals.count() {
+        if let Some(count) = self.rejections.count() {
             warn!(self.log, "{}", what; "reason" => %reason, "refusals" => count);
         }
     }
 }
 
-impl Refusals {
+impl Rejections {
     /// Counts one, and returns how many there were since the last report if it is time for the next.
     fn count(&self) -> Option<u64> {
         let now = Instant::now();
         self.unreported.set(self.unreported.get() + 1);
-        if self.reported_at.get().is_some_and(|at| now.duration_since(at) < REFUSAL_LOG_INTERVAL) {
+        if self.reported_at.get().is_some_and(|at| now.duration_since(at) < REJECTION_LOG_INTERVAL) {
             return None;
         }
         self.reported_at.set(Some(now));

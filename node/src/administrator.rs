@@ -28,8 +28,8 @@ const USER: &str = "admin";
 /// # Errors
 /// The file cannot be written.
 pub fn prepare(config: &mut BrokerConfig, directory: &Path, authority: Option<&str>, log: &Logger) -> io::Result<()> {
-    let is_founder = config.controller_quorum_bootstrap_servers.is_empty();
-    let Some((listener, mechanism)) = entrance(config).filter(|_| is_founder) else { return Ok(()) };
+    let is_first_node = config.controller_quorum_bootstrap_servers.is_empty();
+    let Some((listener, mechanism)) = password_listener(config).filter(|_| is_first_node) else { return Ok(()) };
     let (path, mut nonces) = (directory.join(FILE), Nonces::new(&entropy::seed::<32>()?));
     if !path.exists() && !directory.join(META_FILE).exists() {
         let has_no_keystore = config.tls.get(&listener.name).is_some_and(|tls| tls.keystore.is_none());
@@ -46,7 +46,7 @@ pub fn prepare(config: &mut BrokerConfig, directory: &Path, authority: Option<&s
 }
 
 /// The most secure client listener and mechanism for password authentication.
-fn entrance(config: &BrokerConfig) -> Option<(&Listener, Mechanism)> {
+fn password_listener(config: &BrokerConfig) -> Option<(&Listener, Mechanism)> {
     let for_clients = config.listeners.iter().enumerate().filter(|(index, _)| !config.is_internal(*index));
     let ways = for_clients.flat_map(|(_, listener)| {
         config.access.logins[&listener.name].mechanisms.iter().map(move |mechanism| (listener, *mechanism))

@@ -37,7 +37,7 @@ const STOP_MAX: Duration = Duration::from_secs(30);
 
 /// A second signal within this time counts as a duplicate: `timeout` and some supervisors signal the process and then
 /// its group.
-const ECHO_MAX: Duration = Duration::from_millis(500);
+const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_millis(500);
 
 /// What a broker needs besides its machines and their disks.
 #[derive(Debug)]
@@ -145,9 +145,9 @@ impl Broker {
         let disk_watch = DiskWatch {
             waits: Arc::clone(&disk_waits),
             controller: senders[0].clone(),
-            patience: setup.config.broker_session_timeout,
+            timeout: setup.config.broker_session_timeout,
             sockets,
-            is_deaf: acceptor.deafness(),
+            is_rejecting: acceptor.rejecting_flag(),
             log: setup.log.clone(),
         };
         tokio::task::spawn_local(disk_watch.run());
@@ -183,8 +183,8 @@ impl Broker {
         self.reach(|progress| progress.opened == 1 + shards).await?;
         let config = Arc::clone(&setup.config);
         self.accept(setup, |bound| config.is_internal(bound.listener)).map_err(Failure::Io)?;
-        if let Some(desk) = setup.tls.desk() {
-            tokio::task::spawn_local(Arc::clone(desk).admit_first(setup.log.clone()));
+        if let Some(join_handler) = setup.tls.join_handler() {
+            tokio::task::spawn_local(Arc::clone(join_handler).admit_first(setup.log.clone()));
         }
         self.reach(|progress| progress.ready == shards).await
     }
@@ -219,7 +219,7 @@ impl Broker {
     /// Waits until the shards' reports satisfy `is_reached`, or a shard halts.
     async fn reach(&mut self, is_reached: impl Fn(&Progress) -> bool) -> Result<(), Failure> {
         while !is_reached(&self.progress) {
-            if let Some((shard, halt)) = self.hear().await {
+            if let Some((shard, halt)) = self.next_report().await {
                 return Err(Failure::Halted(shard, halt));
             }
         }
@@ -227,7 +227,7 @@ impl Broker {
     }
 
     /// Takes the next report; returns a halt.
-    async fn hear(&mut self) -> Option<(ShardId, Halt)> {
+    async fn next_report(&mut self) -> Option<(ShardId, Halt)> {
         match self.reports.recv().await.expect("the broker holds a sender of its own") {
             Report::Opened(_) => self.progress.opened += 1,
             Report::Ready(_) => self.progress.ready += 1,
@@ -239,7 +239,7 @@ impl Broker {
 
     async fn halted(&mut self) -> (ShardId, Halt) {
         loop {
-            if let Some(halted) = self.hear().await {
+            if let Some(halted) = self.next_report().await {
                 return halted;
             }
         }
@@ -321,11 +321,11 @@ impl Broker {
 
 /// Waits for a signal that is not a duplicate of the previous one.
 async fn another(signals: &mut Signals) {
-    let echoes = async {
+    let duplicates = async {
         loop {
             signals.next().await;
         }
     };
-    let Err(_over) = tokio::time::timeout(ECHO_MAX, echoes).await;
+    let Err(_over) = tokio::time::timeout(DUPLICATE_SIGNAL_WINDOW, duplicates).await;
     signals.next().await;
 }

@@ -18,9 +18,9 @@ mod cache;
 mod names;
 mod open_file;
 mod overwriter;
+mod parallel_sync;
 mod removal;
 mod replacements;
-mod side_by_side;
 mod storage;
 mod syncer;
 mod waits;
@@ -39,7 +39,7 @@ use highwater_core::Disk;
 use highwater_core::disk::{DirEntry, LogPath, OpenMode, Pin, Space};
 use highwater_core::ids::FileId;
 
-pub use self::cache::{bring_in, is_cached, sequel_of};
+pub use self::cache::{is_cached, prefetch, read_ahead_range};
 use self::names::Names;
 pub use self::open_file::{Descriptors, OpenFile, Source};
 pub use self::overwriter::Overwriter;
@@ -59,7 +59,7 @@ const RESERVE_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
 /// Maximum truncated bytes of a pinned file that are kept in memory. A deposed leader truncates its uncommitted
 /// records, which is usually less; an unclean election may discard whole segments.
-const CUT_KEPT_BYTES_MAX: u64 = 64 * 1024 * 1024;
+const TRUNCATED_KEPT_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// Parts of one vectored write: the kernel takes at most 1024 (`IOV_MAX`).
 const PARTS_PER_WRITE: usize = 1024;
@@ -446,11 +446,11 @@ impl Disk for DirectoryDisk {
             return Ok(());
         }
         if Arc::get_mut(&mut node.bytes).is_none() {
-            let cut_off = node.len - len;
-            if cut_off > CUT_KEPT_BYTES_MAX {
+            let truncated = node.len - len;
+            if truncated > TRUNCATED_KEPT_BYTES_MAX {
                 return self.continue_as_copy(file, len);
             }
-            node.bytes = node.bytes.cut(len, cut_off as usize)?;
+            node.bytes = node.bytes.truncate(len, truncated as usize)?;
         }
         node.len = len;
         node.release_reserve()
@@ -463,7 +463,7 @@ impl Disk for DirectoryDisk {
 
     fn create_dir(&mut self, path: &LogPath) -> io::Result<()> {
         let _waits = self.waiter.wait();
-        self.replacements.lock().settle_now(&self.root, |waiting| waiting == path)?;
+        self.replacements.lock().commit_now(&self.root, |waiting| waiting == path)?;
         match fs::create_dir(self.absolute(path)) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && self.absolute(path).is_dir() => Ok(()),
             other => other.map_err(storage_full_or),
@@ -493,7 +493,7 @@ impl Disk for DirectoryDisk {
             let mut waiting = self.replacements.lock();
             // The kernel must see pending replacements before the rename.
             let matters = |path: &LogPath| path == from || rebased(path, to, to).is_some();
-            waiting.settle_now(&self.root, matters)?;
+            waiting.commit_now(&self.root, matters)?;
             if from != to {
                 self.keep_open(from)?;
                 self.keep_open(to)?;
@@ -513,7 +513,7 @@ impl Disk for DirectoryDisk {
         {
             let mut waiting = self.replacements.lock();
             if absolute.is_dir() {
-                waiting.settle_now(&self.root, |inside| rebased(inside, path, path).is_some())?;
+                waiting.commit_now(&self.root, |inside| rebased(inside, path, path).is_some())?;
                 return fs::remove_dir(absolute);
             }
             self.keep_open(path)?;
@@ -705,8 +705,8 @@ mod tests {
         let file = disk.open(&LogPath::root().join("log"), OpenMode::New).unwrap();
         let inode = disk.inode(file);
         let mut pins = Vec::new();
-        for (cut_to, appended) in [(0, "abcdef"), (4, "1234"), (2, "xy")] {
-            disk.truncate(file, cut_to).unwrap();
+        for (truncated_to, appended) in [(0, "abcdef"), (4, "1234"), (2, "xy")] {
+            disk.truncate(file, truncated_to).unwrap();
             disk.append(file, &[appended.as_bytes()]).unwrap();
             pins.push(disk.pin(file));
         }
@@ -725,14 +725,14 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("log");
         let sparse = File::create(&path).unwrap();
-        sparse.write_all_at(b"ab", 0).and_then(|()| sparse.write_all_at(b"end", CUT_KEPT_BYTES_MAX)).unwrap();
+        sparse.write_all_at(b"ab", 0).and_then(|()| sparse.write_all_at(b"end", TRUNCATED_KEPT_BYTES_MAX)).unwrap();
         let mut disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
         let file = disk.open(&LogPath::root().join("log"), OpenMode::Existing).unwrap();
         let (pin, inode) = (disk.pin(file), disk.inode(file));
         disk.truncate(file, 2).unwrap();
         assert_ne!(disk.inode(file), inode);
         assert_eq!(fs::read(path).unwrap(), b"ab");
-        assert_eq!(read_pinned(&pin, CUT_KEPT_BYTES_MAX, 3).unwrap(), "end");
+        assert_eq!(read_pinned(&pin, TRUNCATED_KEPT_BYTES_MAX, 3).unwrap(), "end");
     }
 
     /// Every checkpoint of a log blocked the shard on an fsync.

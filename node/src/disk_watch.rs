@@ -19,7 +19,7 @@ use crate::shard::{InboxSender, Message};
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// The shortest wait that is reported to the controller shard: most disks have occasional slow calls.
-const TOLD_FROM: Duration = Duration::from_millis(500);
+const REPORT_FROM: Duration = Duration::from_millis(500);
 
 /// The watchdog of a broker's disk. It runs on a thread that never uses the disk.
 #[derive(Debug)]
@@ -29,11 +29,11 @@ pub struct DiskWatch {
     /// The controller's shard.
     pub controller: InboxSender,
     /// How long a shard may be blocked before its clients are disconnected.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// The connections to close then.
     pub sockets: OpenSockets,
     /// Whether the acceptor closes new connections.
-    pub is_deaf: Rc<Cell<bool>>,
+    pub is_rejecting: Rc<Cell<bool>>,
     /// The broker's log.
     pub log: Logger,
 }
@@ -41,22 +41,22 @@ pub struct DiskWatch {
 impl DiskWatch {
     /// Watches until the task is dropped.
     pub async fn run(self) {
-        let mut told = Duration::ZERO;
+        let mut reported = Duration::ZERO;
         loop {
             tokio::time::sleep(INTERVAL).await;
             let Waited { shards, all } = self.waits.beat();
             let (shards, longest) = (after(shards), after(all));
-            let wait = if longest < TOLD_FROM { Duration::ZERO } else { longest };
-            if wait > Duration::ZERO || told > Duration::ZERO {
+            let wait = if longest < REPORT_FROM { Duration::ZERO } else { longest };
+            if wait > Duration::ZERO || reported > Duration::ZERO {
                 self.controller.send(Message::Input(Input::DiskWait(wait)));
             }
-            told = wait;
-            self.serve_or_not(shards < self.patience);
+            reported = wait;
+            self.serve_or_not(shards < self.timeout);
         }
     }
 
     fn serve_or_not(&self, is_served: bool) {
-        let was_served = !self.is_deaf.replace(!is_served);
+        let was_served = !self.is_rejecting.replace(!is_served);
         match (was_served, is_served) {
             (true, false) => warn!(self.log, "the disk does not answer: disconnecting clients until it recovers"),
             (false, true) => info!(self.log, "the disk responds again: accepting clients"),

@@ -80,10 +80,10 @@ pub fn check(config: &BrokerConfig, directory: &DataDir, bound: &[Bound], log: &
     }
     let is_exposed = |it: &&Bound| config.is_internal(it.listener) && !it.address.ip().to_canonical().is_loopback();
     let Some(address) = bound.iter().find(is_exposed).map(|bound| bound.address) else { return Ok(()) };
-    let founds = directory.owner().is_none() && config.controller_quorum_bootstrap_servers.is_empty();
+    let bootstraps = directory.owner().is_none() && config.controller_quorum_bootstrap_servers.is_empty();
     match (protocol, is_allowed) {
         (SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl, _) | (SecurityProtocol::Ssl, false) => {}
-        (SecurityProtocol::Plaintext, false) if founds => return Err(Unsafe::NewCluster(address.to_string())),
+        (SecurityProtocol::Plaintext, false) if bootstraps => return Err(Unsafe::NewCluster(address.to_string())),
         (SecurityProtocol::Ssl, true) => warn!(
             log,
             "the inter-node listener {} still accepts unauthenticated connections without TLS. Once all nodes \

@@ -231,11 +231,11 @@ mod tests {
 
     #[test]
     fn an_address_that_no_client_can_reach_is_warned_about() {
-        let mut told = listeners("0.0.0.0", 9092).remove(0);
-        told.advertised_host = "127.0.0.1".to_owned();
-        assert!(advertised_problem(&told).unwrap().contains("only for clients on this machine"));
-        told.advertised_host = "no such host".to_owned();
-        assert!(advertised_problem(&told).unwrap().contains("cannot be resolved"));
+        let mut reported = listeners("0.0.0.0", 9092).remove(0);
+        reported.advertised_host = "127.0.0.1".to_owned();
+        assert!(advertised_problem(&reported).unwrap().contains("only for clients on this machine"));
+        reported.advertised_host = "no such host".to_owned();
+        assert!(advertised_problem(&reported).unwrap().contains("cannot be resolved"));
         assert_eq!(advertised_problem(&listeners("127.0.0.1", 9092)[0]), None);
     }
 }

@@ -34,7 +34,7 @@ pub fn follow(config: &BrokerConfig, shards: &[InboxSender], log: &Logger) -> io
 }
 
 fn run(listener: &str, bearer: &BearerConfig, shards: &[InboxSender], log: &Logger) -> ! {
-    let mut told = String::new();
+    let mut reported = String::new();
     loop {
         let keys = read(&bearer.keys_url);
         for (shard, keys) in shards.iter().filter_map(|shard| Some((shard, keys.as_ref().ok()?))) {
@@ -42,11 +42,11 @@ fn run(listener: &str, bearer: &BearerConfig, shards: &[InboxSender], log: &Logg
         }
         let state = format!("{keys:?}");
         match &keys {
-            _ if state == told => {}
+            _ if state == reported => {}
             Ok(keys) => info!(log, "loaded the signing keys for bearer tokens"; "keys" => ?keys),
             Err(error) => warn!(log, "cannot read sasl.oauthbearer.jwks.endpoint.url"; "reason" => %error),
         }
-        told = state;
+        reported = state;
         thread::sleep(if keys.is_ok() { bearer.keys_refresh } else { bearer.keys_refresh.min(RETRY) });
     }
 }

@@ -31,7 +31,7 @@ pub(super) struct Trust {
 
 /// Verifies server certificates.
 #[derive(Debug)]
-pub(super) struct Servers {
+pub(super) struct ServerVerifier {
     trust: Trust,
     checks_names: bool,
     algorithms: WebPkiSupportedAlgorithms,
@@ -39,7 +39,7 @@ pub(super) struct Servers {
 
 /// Verifies client certificates.
 #[derive(Debug)]
-pub(super) struct Clients {
+pub(super) struct ClientVerifier {
     trust: Trust,
     is_required: bool,
     chains: Arc<dyn ClientCertVerifier>,
@@ -65,15 +65,19 @@ impl Trust {
         Self::new(rustls_native_certs::load_native_certs().certs).ok_or(TlsError::NoSystemTrust)
     }
 
-    pub fn servers(self, checks_names: bool) -> Servers {
+    pub fn servers(self, checks_names: bool) -> ServerVerifier {
         let algorithms = cryptography().signature_verification_algorithms;
-        Servers { trust: self, checks_names, algorithms }
+        ServerVerifier { trust: self, checks_names, algorithms }
     }
 
-    pub fn clients(self, is_required: bool) -> Clients {
+    pub fn clients(self, is_required: bool) -> ClientVerifier {
         let provider = Arc::new(cryptography());
         let chains = WebPkiClientVerifier::builder_with_provider(Arc::clone(&self.roots), provider).build();
-        Clients { trust: self, is_required, chains: chains.expect("there is a root, and no list of revocations") }
+        ClientVerifier {
+            trust: self,
+            is_required,
+            chains: chains.expect("there is a root, and no list of revocations"),
+        }
     }
 
     fn new(certificates: Vec<CertificateDer<'static>>) -> Option<Self> {
@@ -93,7 +97,7 @@ impl Trust {
     }
 }
 
-impl ServerCertVerifier for Servers {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         own: &CertificateDer<'_>,
@@ -135,7 +139,7 @@ impl ServerCertVerifier for Servers {
     }
 }
 
-impl ClientCertVerifier for Clients {
+impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
         self.is_required
     }

@@ -15,7 +15,7 @@ use super::options::ClientOptions;
 use super::table::print_line;
 
 /// Interval between two checks of a drain's progress.
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Drain and unregister brokers.
 #[derive(Debug, Subcommand)]
@@ -55,7 +55,7 @@ pub async fn run(command: Command) -> Result<(), CliError> {
 
 /// The replicas that remain on a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-struct Left {
+struct Remaining {
     broker: i32,
     replicas: usize,
     leaders: usize,
@@ -68,45 +68,45 @@ async fn drain(options: &ClientOptions, broker: i32, undo: bool, no_wait: bool) 
     let request = DrainBrokerRequest { broker_id: broker, is_drained: !undo };
     let response = session.call(Target::Any, request).await?;
     if let Some(code) = error_of(response.error_code) {
-        return Err(CliError::refused(&format!("drain broker {broker}"), code, response.error_message.as_deref()));
+        return Err(CliError::rejected(&format!("drain broker {broker}"), code, response.error_message.as_deref()));
     }
     if undo {
         return Ok(());
     }
     let mut shown = None;
     loop {
-        let left = look(&mut session, broker).await?;
-        if shown != Some(left) {
-            show(options, left)?;
-            shown = Some(left);
+        let remaining = count_remaining(&mut session, broker).await?;
+        if shown != Some(remaining) {
+            show(options, remaining)?;
+            shown = Some(remaining);
         }
-        if no_wait || left.replicas == 0 {
+        if no_wait || remaining.replicas == 0 {
             return Ok(());
         }
-        tokio::time::sleep(LOOK_AGAIN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn look(session: &mut Session, broker: i32) -> Result<Left, CliError> {
+async fn count_remaining(session: &mut Session, broker: i32) -> Result<Remaining, CliError> {
     let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
     let metadata = session.call(Target::Any, request).await?;
-    let mut left = Left { broker, replicas: 0, leaders: 0, stuck: 0 };
+    let mut remaining = Remaining { broker, replicas: 0, leaders: 0, stuck: 0 };
     let others = metadata.brokers.iter().filter(|other| other.node_id != broker).count();
     for partition in metadata.topics.iter().flat_map(|topic| &topic.partitions) {
         let is_replica = partition.replica_nodes.contains(&broker);
-        left.replicas += usize::from(is_replica);
-        left.leaders += usize::from(partition.leader_id == broker);
-        left.stuck += usize::from(is_replica && partition.replica_nodes.len() > others);
+        remaining.replicas += usize::from(is_replica);
+        remaining.leaders += usize::from(partition.leader_id == broker);
+        remaining.stuck += usize::from(is_replica && partition.replica_nodes.len() > others);
     }
-    Ok(left)
+    Ok(remaining)
 }
 
-fn show(options: &ClientOptions, left: Left) -> Result<(), CliError> {
+fn show(options: &ClientOptions, remaining: Remaining) -> Result<(), CliError> {
     if options.json {
-        json::print(&left)?;
+        json::print(&remaining)?;
         return Ok(());
     }
-    let Left { broker, replicas, leaders, stuck } = left;
+    let Remaining { broker, replicas, leaders, stuck } = remaining;
     let text = match (replicas, stuck) {
         (0, _) => format!("Broker {broker} has no replicas left."),
         (_, 0) => format!("Broker {broker}: {replicas} replicas left, {leaders} of them leaders"),
@@ -125,7 +125,7 @@ async fn forget(options: &ClientOptions, broker: i32) -> Result<(), CliError> {
     match error_of(response.error_code) {
         None => Ok(()),
         Some(code) => {
-            Err(CliError::refused(&format!("unregister broker {broker}"), code, response.error_message.as_deref()))
+            Err(CliError::rejected(&format!("unregister broker {broker}"), code, response.error_message.as_deref()))
         }
     }
 }

@@ -107,7 +107,7 @@ impl Changes {
         for result in &response.responses {
             if let Some(code) = error_of(result.error_code) {
                 let action = format!("configure {resource}");
-                return Err(CliError::refused(&action, code, result.error_message.as_deref()));
+                return Err(CliError::rejected(&action, code, result.error_message.as_deref()));
             }
         }
         Ok(())
@@ -139,7 +139,7 @@ pub async fn configured(session: &mut Session, resource: Resource<'_>) -> Result
             (Some(ErrorCode::InvalidRequest), Resource::Group(_)) => continue,
             (Some(code), _) => {
                 let action = format!("describe {resource}");
-                return Err(CliError::refused(&action, code, result.error_message.as_deref()));
+                return Err(CliError::rejected(&action, code, result.error_message.as_deref()));
             }
         }
         let own = result.configs.into_iter().filter(|row| row.config_source == resource.source());

@@ -130,7 +130,7 @@ impl Consuming<'_> {
                     }
                 }
             };
-            self.settle(completion)?;
+            self.handle_completion(completion)?;
             progress.show(|elapsed| rate(self.printed, "records read", elapsed));
         }
         self.flush()?;
@@ -157,7 +157,7 @@ impl Consuming<'_> {
         self.args.count.is_some_and(|count| self.printed >= count) || (self.args.exit_at_end && is_at_end)
     }
 
-    fn settle(&mut self, completion: Completion) -> Result<(), CliError> {
+    fn handle_completion(&mut self, completion: Completion) -> Result<(), CliError> {
         match completion {
             Completion::Fetched { partition, records, .. } => {
                 let left = self.args.count.map_or(u64::MAX, |count| count - self.printed);

@@ -16,7 +16,7 @@ pub const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// The broker that coordinates a group or a transactional id, once there is one.
 pub async fn find(session: &mut Session, options: &ClientOptions, key_type: i8, key: &str) -> Result<Target, CliError> {
     let request = FindCoordinatorRequest { key_type, coordinator_keys: vec![key.to_owned()], ..Default::default() };
-    let response = ask_patiently(session, options, Target::Any, request, |response| {
+    let response = call_with_retries(session, options, Target::Any, request, |response| {
         response.coordinators.first().map(|row| row.error_code)
     })
     .await?;
@@ -26,7 +26,7 @@ pub async fn find(session: &mut Session, options: &ClientOptions, key_type: i8, 
     let kind = if key_type == FindCoordinatorRequest::GROUPS { "group" } else { "transactional id" };
     match error_of(found.error_code) {
         None => Ok(Target::Broker(BrokerId(found.node_id))),
-        Some(code) => Err(CliError::refused(
+        Some(code) => Err(CliError::rejected(
             &format!("find the coordinator of {kind} {key}"),
             code,
             found.error_message.as_deref(),
@@ -35,7 +35,7 @@ pub async fn find(session: &mut Session, options: &ClientOptions, key_type: i8, 
 }
 
 /// Repeats a request until its error is not retriable or the timeout expires.
-pub async fn ask_patiently<R: RequestMessage + Into<AnyRequest> + Clone>(
+pub async fn call_with_retries<R: RequestMessage + Into<AnyRequest> + Clone>(
     session: &mut Session,
     options: &ClientOptions,
     target: Target,

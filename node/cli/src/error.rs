@@ -42,7 +42,7 @@ impl CliError {
     }
 
     /// A broker's rejection of `what`, with the broker's message if it sent one.
-    pub fn refused(what: &str, code: ErrorCode, message: Option<&str>) -> Self {
+    pub fn rejected(what: &str, code: ErrorCode, message: Option<&str>) -> Self {
         if let ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId = code {
             let hint = "see `highwater topic list`";
             return Self::NotFound(format!("cannot {what}: there is no such topic ({}); {hint}", code.name()));
@@ -60,14 +60,14 @@ impl CliError {
             ProduceErrorReason::Refused { code, message } if message.is_empty() => explain(*code),
             reason => reason.to_string(),
         };
-        let doubt = if error.maybe_written { "; an earlier attempt may have been written" } else { "" };
-        format!("cannot write to {topic}: {reason}{doubt}")
+        let caveat = if error.maybe_written { "; an earlier attempt may have been written" } else { "" };
+        format!("cannot write to {topic}: {reason}{caveat}")
     }
 
     /// A partition that cannot be read.
     pub fn consume(what: &str, error: &ConsumeError) -> Self {
         match error {
-            ConsumeError::Refused(code) => Self::refused(&format!("read {what}"), *code, None),
+            ConsumeError::Refused(code) => Self::rejected(&format!("read {what}"), *code, None),
             ConsumeError::OutOfRange(_) => Self::NotFound(format!(
                 "cannot read {what}: {error}; use `--from earliest` to start at the first available record"
             )),
@@ -79,7 +79,7 @@ impl CliError {
     /// A group that this client is no longer in.
     pub fn member(group: &str, error: &MemberError) -> Self {
         match error {
-            MemberError::Refused(code) => Self::refused(&format!("stay in group {group}"), *code, None),
+            MemberError::Refused(code) => Self::rejected(&format!("stay in group {group}"), *code, None),
             error => Self::Failed(format!("group {group}: {error}")),
         }
     }
@@ -88,7 +88,7 @@ impl CliError {
 impl From<SessionError> for CliError {
     fn from(error: SessionError) -> Self {
         match error {
-            SessionError::Call(CallError::NoTarget(code)) => Self::refused("find the partition's leader", code, None),
+            SessionError::Call(CallError::NoTarget(code)) => Self::rejected("find the partition's leader", code, None),
             SessionError::NoBroker(_) => {
                 let hint = "is a broker running there? (use --bootstrap HOST:PORT for another address)";
                 Self::Failed(format!("{error}; {hint}"))
@@ -111,7 +111,7 @@ pub fn error_of(code: i16) -> Option<ErrorCode> {
 
 /// Fails if the broker rejected `what`.
 pub fn check(what: &str, code: i16, message: &Option<String>) -> Result<(), CliError> {
-    error_of(code).map_or(Ok(()), |code| Err(CliError::refused(what, code, message.as_deref())))
+    error_of(code).map_or(Ok(()), |code| Err(CliError::rejected(what, code, message.as_deref())))
 }
 
 /// An error code's description, followed by its name.

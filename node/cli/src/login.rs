@@ -64,7 +64,7 @@ fn bearer_token(url: &str, options: &BTreeMap<String, Secret>) -> Result<Secret,
         .into_iter()
         .chain(option("scope").map(|scope| ("scope", scope)))
         .collect();
-    let answer: Value =
+    let response: Value =
         serde_json::from_str(&http::post(url, &authorization, &form)?).map_err(|_| "the response is not JSON")?;
-    Ok(answer["access_token"].as_str().ok_or("the response has no access_token")?.into())
+    Ok(response["access_token"].as_str().ok_or("the response has no access_token")?.into())
 }

@@ -124,14 +124,14 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     let lines = read_in_background(args.files.clone(), args.whole_files);
     let session = args.client.session_with(&config);
     let warnings = Warnings::default();
-    let mut producing = Producing { session, args: &args, given: 0, acknowledged: 0, failed: 0, warnings };
+    let mut producing = Producing { session, args: &args, submitted: 0, acknowledged: 0, failed: 0, warnings };
     producing.run(lines).await
 }
 
 struct Producing<'a> {
     session: Session,
     args: &'a Args,
-    given: u64,
+    submitted: u64,
     acknowledged: u64,
     failed: u64,
     warnings: Warnings,
@@ -142,12 +142,12 @@ impl Producing<'_> {
         let mut progress = Progress::beside_output();
         let mut input_error = None;
         let mut open = true;
-        while open || self.acknowledged + self.failed < self.given {
+        while open || self.acknowledged + self.failed < self.submitted {
             let wants_more = open && self.session.buffered_bytes() < UNACKNOWLEDGED_BYTES_MAX;
             tokio::select! {
-                completion = self.session.next() => self.settle(completion?)?,
+                completion = self.session.next() => self.handle_completion(completion?)?,
                 chunk = lines.recv(), if wants_more => match chunk {
-                    Some(Ok(chunk)) => chunk.into_iter().for_each(|line| self.give(line)),
+                    Some(Ok(chunk)) => chunk.into_iter().for_each(|line| self.submit(line)),
                     Some(Err(error)) => input_error = Some(error),
                     None => open = false,
                 },
@@ -156,18 +156,18 @@ impl Producing<'_> {
         }
         progress.clear();
         if self.failed > 0 {
-            return Err(CliError::Failed(format!("{} of {} records were not written", self.failed, self.given)));
+            return Err(CliError::Failed(format!("{} of {} records were not written", self.failed, self.submitted)));
         }
         input_error.map_or(Ok(()), |error| Err(CliError::Failed(format!("cannot read the input: {error}"))))
     }
 
-    fn give(&mut self, line: Bytes) {
+    fn submit(&mut self, line: Bytes) {
         let id = self.session.next_id();
-        self.given += 1;
+        self.submitted += 1;
         self.session.command(Command::Produce { id, record: self.args.record(line) });
     }
 
-    fn settle(&mut self, completion: Completion) -> Result<(), CliError> {
+    fn handle_completion(&mut self, completion: Completion) -> Result<(), CliError> {
         match completion {
             Completion::Produced { outcome: Ok(produced), .. } => {
                 self.acknowledged += 1;

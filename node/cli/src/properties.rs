@@ -72,7 +72,7 @@ impl ClientProperties {
     }
 
     fn from_properties(properties: &Configs) -> Result<Self, String> {
-        let tls = TlsConfig::of_client(properties).map_err(|refusal| refusal.to_string())?;
+        let tls = TlsConfig::of_client(properties).map_err(|error| error.to_string())?;
         let connector = tls.as_ref().map(Connector::tls).transpose().map_err(|error| error.to_string())?;
         Ok(Self {
             bootstrap: bootstrap_servers(properties).map_err(|reason| format!("bootstrap.servers: {reason}"))?,

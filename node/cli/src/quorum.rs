@@ -150,7 +150,7 @@ async fn decide<R: RequestMessage + Clone + Into<AnyRequest>>(
         match error_of(code) {
             None => return Ok(()),
             Some(ErrorCode::NotController) => tokio::time::sleep(BETWEEN_ATTEMPTS).await,
-            Some(code) => return Err(CliError::refused(what, code, message.as_deref())),
+            Some(code) => return Err(CliError::rejected(what, code, message.as_deref())),
         }
     }
     Err(CliError::Failed(format!("cannot {what}: there is no active controller")))
@@ -201,5 +201,5 @@ fn directory(described: &DescribeQuorumResponse, node: i32) -> Result<Uuid, CliE
 }
 
 fn check(what: &str, code: i16, message: Option<&str>) -> Result<(), CliError> {
-    error_of(code).map_or(Ok(()), |code| Err(CliError::refused(what, code, message)))
+    error_of(code).map_or(Ok(()), |code| Err(CliError::rejected(what, code, message)))
 }

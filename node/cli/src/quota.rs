@@ -26,7 +26,7 @@ pub enum Command {
         #[arg(required = true, value_name = "QUOTA=NUMBER", value_parser = parse_quota)]
         quotas: Vec<(QuotaKind, f64)>,
         #[command(flatten)]
-        whom: Whom,
+        target: QuotaEntity,
         #[command(flatten)]
         client: ClientOptions,
     },
@@ -41,7 +41,7 @@ pub enum Command {
         #[arg(value_name = "QUOTA", value_parser = parse_kind)]
         quotas: Vec<QuotaKind>,
         #[command(flatten)]
-        whom: Whom,
+        target: QuotaEntity,
         #[command(flatten)]
         client: ClientOptions,
     },
@@ -50,7 +50,7 @@ pub enum Command {
 /// The entity that quotas apply to. The name `<default>` matches every entity without a quota of its own.
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = true)]
-pub struct Whom {
+pub struct QuotaEntity {
     /// A user, or '<default>'.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
@@ -70,23 +70,23 @@ pub async fn run(command: Command) -> Result<(), CliError> {
         remove: value.is_none(),
     };
     match command {
-        Command::Set { quotas, whom, client } => {
-            alter(&client, whom, quotas.into_iter().map(|(kind, rate)| op(kind, Some(rate))).collect()).await
+        Command::Set { quotas, target, client } => {
+            alter(&client, target, quotas.into_iter().map(|(kind, rate)| op(kind, Some(rate))).collect()).await
         }
         Command::List { client } => list(&client).await,
-        Command::Delete { mut quotas, whom, client } => {
+        Command::Delete { mut quotas, target, client } => {
             if quotas.is_empty() {
                 quotas.extend(
-                    QuotaKind::ALL.into_iter().filter(|kind| (*kind == QuotaKind::Connections) == whom.ip.is_some()),
+                    QuotaKind::ALL.into_iter().filter(|kind| (*kind == QuotaKind::Connections) == target.ip.is_some()),
                 );
             }
-            alter(&client, whom, quotas.into_iter().map(|kind| op(kind, None)).collect()).await
+            alter(&client, target, quotas.into_iter().map(|kind| op(kind, None)).collect()).await
         }
     }
 }
 
-async fn alter(options: &ClientOptions, whom: Whom, ops: Vec<OpData>) -> Result<(), CliError> {
-    let parts = [(Entity::USER, whom.user), (Entity::CLIENT_ID, whom.client_id), (Entity::ADDRESS, whom.ip)];
+async fn alter(options: &ClientOptions, target: QuotaEntity, ops: Vec<OpData>) -> Result<(), CliError> {
+    let parts = [(Entity::USER, target.user), (Entity::CLIENT_ID, target.client_id), (Entity::ADDRESS, target.ip)];
     let entity = parts.into_iter().filter_map(|(kind, name)| {
         Some(EntityData { entity_type: kind.to_owned(), entity_name: Some(name?).filter(|name| name != DEFAULT) })
     });

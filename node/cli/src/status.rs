@@ -50,8 +50,8 @@ pub fn run(args: &StatusArgs) -> Exit {
     let outcome = block_on(ask(args, &config)).map_err(NotReady::NoRuntime).flatten();
     let exit = if outcome.is_ok() { Exit::Ok } else { Exit::Failed };
     match (outcome, args.json) {
-        (Ok(answer), true) => println!("{}", as_json(&shown(&config), &answer)),
-        (Ok(answer), false) => println!("ready: {}", as_text(&answer)),
+        (Ok(response), true) => println!("{}", as_json(&shown(&config), &response)),
+        (Ok(response), false) => println!("ready: {}", as_text(&response)),
         (Err(reason), true) => {
             println!("{}", json!({ "ready": false, "bootstrap": shown(&config), "reason": reason.to_string() }));
         }
@@ -60,23 +60,26 @@ pub fn run(args: &StatusArgs) -> Exit {
     exit
 }
 
-fn as_text(answer: &MetadataResponse) -> String {
-    let brokers: Vec<String> =
-        answer.brokers.iter().map(|broker| format!("{} at {}:{}", broker.node_id, broker.host, broker.port)).collect();
-    let cluster = answer.cluster_id.as_deref().unwrap_or("unknown");
-    format!("cluster {cluster}, controller {}, brokers {}", answer.controller_id, brokers.join(", "))
+fn as_text(response: &MetadataResponse) -> String {
+    let brokers: Vec<String> = response
+        .brokers
+        .iter()
+        .map(|broker| format!("{} at {}:{}", broker.node_id, broker.host, broker.port))
+        .collect();
+    let cluster = response.cluster_id.as_deref().unwrap_or("unknown");
+    format!("cluster {cluster}, controller {}, brokers {}", response.controller_id, brokers.join(", "))
 }
 
-fn as_json(bootstrap: &str, answer: &MetadataResponse) -> Value {
-    let brokers = answer.brokers.iter();
+fn as_json(bootstrap: &str, response: &MetadataResponse) -> Value {
+    let brokers = response.brokers.iter();
     let brokers: Vec<Value> = brokers
         .map(|broker| json!({ "id": broker.node_id, "host": broker.host, "port": broker.port, "rack": broker.rack }))
         .collect();
     json!({
         "ready": true,
         "bootstrap": bootstrap,
-        "cluster_id": answer.cluster_id,
-        "controller_id": answer.controller_id,
+        "cluster_id": response.cluster_id,
+        "controller_id": response.controller_id,
         "brokers": brokers,
     })
 }
@@ -85,17 +88,17 @@ async fn ask(args: &StatusArgs, config: &ClientConfig) -> Result<MetadataRespons
     let bootstrap = shown(config);
     let mut session = Session::with_connector(config, args.properties.connector());
     let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
-    let answer = session.call(Target::Any, request).await.map_err(|error| match error {
+    let response = session.call(Target::Any, request).await.map_err(|error| match error {
         SessionError::NoBroker(reason) | SessionError::Refused(reason) => NotReady::Unreachable(reason),
         SessionError::Call(CallError::NotSent(reason) | CallError::Unanswered(reason)) => {
             NotReady::Silent(bootstrap.clone(), reason)
         }
         other => NotReady::Strange(bootstrap.clone(), other),
     })?;
-    if answer.error_code != ErrorCode::None as i16 || answer.brokers.is_empty() || answer.controller_id < 0 {
+    if response.error_code != ErrorCode::None as i16 || response.brokers.is_empty() || response.controller_id < 0 {
         return Err(NotReady::Leaderless(bootstrap));
     }
-    Ok(answer)
+    Ok(response)
 }
 
 fn client_config(args: &StatusArgs) -> ClientConfig {

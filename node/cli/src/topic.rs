@@ -132,7 +132,11 @@ pub async fn metadata(
     for topic in &mut topics {
         topic.partitions.sort_by_key(|partition| partition.partition_index);
         if let Some(code) = error_of(topic.error_code) {
-            return Err(CliError::refused(&format!("find topic {}", topic.name.as_deref().unwrap_or("?")), code, None));
+            return Err(CliError::rejected(
+                &format!("find topic {}", topic.name.as_deref().unwrap_or("?")),
+                code,
+                None,
+            ));
         }
     }
     topics.sort_by(|a, b| a.name.cmp(&b.name));
@@ -163,7 +167,7 @@ async fn create(
         None => false,
         Some(ErrorCode::TopicAlreadyExists) if if_not_exists => true,
         Some(code) => {
-            return Err(CliError::refused(&format!("create topic {name}"), code, result.error_message.as_deref()));
+            return Err(CliError::rejected(&format!("create topic {name}"), code, result.error_message.as_deref()));
         }
     };
     let partitions = (result.num_partitions > 0).then_some(result.num_partitions);
@@ -371,7 +375,7 @@ async fn add_partitions(
     let response = session.call(Target::Controller, request).await?;
     for result in &response.results {
         if let Some(code) = error_of(result.error_code) {
-            return Err(CliError::refused(
+            return Err(CliError::rejected(
                 &format!("add partitions to topic {topic}"),
                 code,
                 result.error_message.as_deref(),
@@ -401,7 +405,7 @@ async fn delete(options: &ClientOptions, names: &[String], if_exists: bool) -> R
             None => true,
             Some(ErrorCode::UnknownTopicOrPartition) if if_exists => false,
             Some(code) => {
-                let error = CliError::refused(&format!("delete topic {topic}"), code, result.error_message.as_deref());
+                let error = CliError::rejected(&format!("delete topic {topic}"), code, result.error_message.as_deref());
                 first_error.get_or_insert(error);
                 continue;
             }

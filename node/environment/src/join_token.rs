@@ -43,14 +43,14 @@ pub struct MalformedToken;
 
 impl Token {
     /// Builds a token from the controller's response; `None` if the response is invalid.
-    pub fn new(secret: TokenSecret, answer: InviteNodeResponse) -> Option<Self> {
+    pub fn new(secret: TokenSecret, response: InviteNodeResponse) -> Option<Self> {
         let fits = |text: &str| u8::try_from(text.len()).is_ok();
-        (fits(&answer.cluster_id) && fits(&answer.host)).then_some(Self {
-            cluster_id: answer.cluster_id,
-            node_id: BrokerId(answer.node_id),
-            address: Address { host: answer.host, port: answer.port.try_into().ok()? },
-            is_secure: answer.is_secure,
-            key_hash: answer.key_hash.as_ref().try_into().ok()?,
+        (fits(&response.cluster_id) && fits(&response.host)).then_some(Self {
+            cluster_id: response.cluster_id,
+            node_id: BrokerId(response.node_id),
+            address: Address { host: response.host, port: response.port.try_into().ok()? },
+            is_secure: response.is_secure,
+            key_hash: response.key_hash.as_ref().try_into().ok()?,
             secret,
         })
     }
@@ -117,8 +117,8 @@ mod tests {
     #[test]
     fn a_token_survives_its_text_and_no_part_of_the_text_is_one() {
         let (host, key_hash) = ("broker1.example".to_owned(), vec![7; 32].into());
-        let answer = InviteNodeResponse { cluster_id: "c".into(), node_id: 2, host, key_hash, ..Default::default() };
-        let token = Token::new(TokenSecret::draw().unwrap(), answer).unwrap();
+        let response = InviteNodeResponse { cluster_id: "c".into(), node_id: 2, host, key_hash, ..Default::default() };
+        let token = Token::new(TokenSecret::draw().unwrap(), response).unwrap();
         let text = token.to_text();
         assert_eq!(Token::parse(&text).unwrap(), token);
         for len in 0..text.expose().len() {

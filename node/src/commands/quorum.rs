@@ -89,7 +89,7 @@ fn recover(data: &Path, yes: bool, json: bool) -> Result<(), CliError> {
         return Err(CliError::Usage(message.into()));
     }
     let (_locked, mut files) = open(data)?;
-    let recovered = recover_quorum(&mut files, Clock::start().now()).map_err(|halt| refused(data, halt))?;
+    let recovered = recover_quorum(&mut files, Clock::start().now()).map_err(|halt| rejected(data, halt))?;
     if let Some(unsynced) = &recovered.unsynced {
         sync(&files, unsynced).map_err(|error| failed(data, error))?;
     }
@@ -102,7 +102,7 @@ fn rejoin(data: &Path, yes: bool) -> Result<(), CliError> {
         return Err(CliError::Usage(message.into()));
     }
     let (directory, mut files) = open(data)?;
-    let unsynced = forget_quorum(&mut files).map_err(|halt| refused(data, halt))?;
+    let unsynced = forget_quorum(&mut files).map_err(|halt| rejected(data, halt))?;
     sync(&files, &unsynced).map_err(|error| failed(data, error))?;
     match fs::remove_dir_all(directory.path().join(METADATA_LOG)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(data, error)),
@@ -122,7 +122,7 @@ fn open(data: &Path) -> Result<(DataDir, DirectoryDisk), CliError> {
     Ok((directory, files))
 }
 
-fn refused(data: &Path, halt: Halt) -> CliError {
+fn rejected(data: &Path, halt: Halt) -> CliError {
     match halt {
         Halt::Damaged(reason) => CliError::Damaged(reason),
         Halt::Refused(reason) => failed(data, reason),

@@ -90,15 +90,15 @@ pub fn load(
     };
     pairs.extend(environment_pairs(environment)?);
     let securing = Securing::of(args)?;
-    let has_logins = securing.as_ref().is_some_and(|securing| securing.has_logins);
-    pairs.extend(flag_pairs(args, if has_logins { "SASL_SSL" } else { "PLAINTEXT" })?);
+    let secures_clients = securing.as_ref().is_some_and(|securing| securing.secures_clients);
+    pairs.extend(flag_pairs(args, if secures_clients { "SASL_SSL" } else { "PLAINTEXT" })?);
     if let Some(securing) = securing {
         pairs = securing.surround(pairs);
     }
     let pairs = pairs.iter().map(|pair| (pair.key.as_str(), unquoted(&pair.value), pair.source.as_str()));
     let config = BrokerConfig::from_pairs(pairs)?;
     if args.secure {
-        secure::check_promise(&config)?;
+        secure::check_secure(&config)?;
     }
     Ok(config)
 }

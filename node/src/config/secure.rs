@@ -18,7 +18,7 @@ pub(super) struct Securing {
     /// The flag, for error messages.
     flag: &'static str,
     /// Whether client listeners are secured too.
-    pub has_logins: bool,
+    pub secures_clients: bool,
 }
 
 impl Securing {
@@ -26,8 +26,8 @@ impl Securing {
     pub fn of(args: &ServeArgs) -> Result<Option<Self>, LoadError> {
         let token = args.token()?;
         let flags = [(token.is_some(), "--join"), (args.secure, "--secure"), (args.secure_nodes, "--secure-nodes")];
-        let has_logins = args.secure || !args.secure_nodes && token.as_ref().is_some_and(|token| token.is_secure);
-        Ok(flags.into_iter().find(|(is_given, _)| *is_given).map(|(_, flag)| Self { token, flag, has_logins }))
+        let secures_clients = args.secure || !args.secure_nodes && token.as_ref().is_some_and(|token| token.is_secure);
+        Ok(flags.into_iter().find(|(is_given, _)| *is_given).map(|(_, flag)| Self { token, flag, secures_clients }))
     }
 
     /// The operator's pairs, after the defaults that they may override and before the settings that they may not.
@@ -48,7 +48,7 @@ impl Securing {
         // A keystore that is set for all listeners is meant for clients, and so is the truststore beside it.
         let keystore = ["ssl.keystore.location", "ssl.keystore.key", "ssl.keystore.certificate.chain"];
         let mut pairs: Vec<_> = keystore.map(|key| self.pair(&format!("listener.name.{internal}.{key}"), "")).into();
-        if self.has_logins {
+        if self.secures_clients {
             pairs.push(self.pair("listeners", "SASL_SSL://:9092"));
             pairs.push(self.pair("authorizer.class.name", AUTHORIZER));
         }
@@ -66,7 +66,7 @@ impl Securing {
 }
 
 /// Rejects a configuration that contradicts `--secure`.
-pub(super) fn check_promise(config: &BrokerConfig) -> Result<(), LoadError> {
+pub(super) fn check_secure(config: &BrokerConfig) -> Result<(), LoadError> {
     if let Some(open) = config.listeners.iter().find(|listener| !listener.protocol.is_encrypted()) {
         return Err(LoadError::NotSecure(format!("listener {} uses {}", open.name, open.protocol.name())));
     }

@@ -12,7 +12,7 @@ use highwater_core::disk::FileSlice;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::disk::{DiskWaits, bring_in};
+use crate::disk::{DiskWaits, prefetch};
 
 /// Caps the pause, so that one read that hit a disk stall does not delay readers for several times as long.
 const PAUSE_MAX: Duration = Duration::from_millis(500);
@@ -34,7 +34,7 @@ impl Backlog {
 
     /// Brings a slice into the page cache.
     pub(super) async fn read(&self, slice: FileSlice, is_for_replica: bool) -> io::Result<()> {
-        self.in_turn(off_thread(move || bring_in(&slice)), is_for_replica).await
+        self.in_turn(off_thread(move || prefetch(&slice)), is_for_replica).await
     }
 
     async fn in_turn<T>(&self, read: impl Future<Output = T>, is_for_replica: bool) -> T {
@@ -80,6 +80,6 @@ mod tests {
     async fn nobody_else_is_held_back() {
         assert_eq!(two_reads(Thread::Sync, 25, true).await, 10, "a follower");
         assert_eq!(two_reads(Thread::Sync, 100, false).await, 10, "turned off");
-        assert_eq!(two_reads(Thread::Ahead, 25, false).await, 10, "rounds leave the disk nearly idle");
+        assert_eq!(two_reads(Thread::Wal, 25, false).await, 10, "rounds leave the disk nearly idle");
     }
 }

@@ -16,7 +16,7 @@ use super::stream::{Stream, TlsStream};
 use super::wire::Wire;
 use crate::host::Socket;
 use crate::tls::ListenerTls;
-use crate::tls::cluster::{Desk, Pass, Visitor};
+use crate::tls::cluster::{JoinHandler, NodeChain, Peer};
 
 /// Encrypted bytes that may wait for the socket: as many as one file read returns.
 const UNSENT_BYTES_MAX: usize = 256 * 1024;
@@ -26,9 +26,9 @@ const HANDSHAKE_RECORD: u8 = 0x16;
 
 /// The result of a successful handshake.
 #[derive(Debug)]
-pub enum Shaken {
+pub enum HandshakeOutcome {
     /// A client or a node.
-    Served(Greeted),
+    Served(Established),
     /// A node that wants to join the cluster.
     Applicant {
         /// Its connection.
@@ -36,13 +36,13 @@ pub enum Shaken {
         /// Its public key, proven by the handshake.
         public_key: Vec<u8>,
         /// The handler of its request.
-        desk: Arc<Desk>,
+        join_handler: Arc<JoinHandler>,
     },
 }
 
 /// A connection that may be served.
 #[derive(Debug)]
-pub struct Greeted {
+pub struct Established {
     /// Its bytes.
     pub stream: Stream,
     /// Bytes that were already read from the stream.
@@ -50,7 +50,7 @@ pub struct Greeted {
     /// The subject of the peer's verified certificate.
     pub certificate: Option<String>,
     /// The peer's certificate chain, if it authenticated with a node key.
-    pub pass: Option<Pass>,
+    pub node_chain: Option<NodeChain>,
 }
 
 /// Why a handshake failed.
@@ -70,10 +70,10 @@ pub enum HandshakeError {
     Refused(String),
 }
 
-impl Greeted {
+impl Established {
     /// A connection without TLS, of which `first` was read already.
     pub fn plain(socket: Socket, first: BytesMut) -> Self {
-        Self { stream: Stream::Plain(socket), first, certificate: None, pass: None }
+        Self { stream: Stream::Plain(socket), first, certificate: None, node_chain: None }
     }
 }
 
@@ -81,14 +81,14 @@ impl Greeted {
 ///
 /// # Errors
 /// It fails or takes too long.
-pub async fn shake_hands(socket: Socket, listener: &ListenerTls) -> Result<Shaken, HandshakeError> {
+pub async fn accept_tls(socket: Socket, listener: &ListenerTls) -> Result<HandshakeOutcome, HandshakeError> {
     let (begun, limit) = (Instant::now(), listener.handshake_timeout);
     let mut wire = Wire::new(socket);
     let first = timeout(limit, poll_fn(|cx| wire.poll_ahead(cx).map_ok(|ahead| ahead.first().copied()))).await;
     let Ok(Ok(Some(first))) = first else { return Err(HandshakeError::Silent) };
     if listener.takes_plaintext && first != HANDSHAKE_RECORD {
         let (socket, first) = wire.into_parts();
-        return Ok(Shaken::Served(Greeted::plain(socket, first)));
+        return Ok(HandshakeOutcome::Served(Established::plain(socket, first)));
     }
     let acceptor = TlsAcceptor::from(listener.config.read());
     let accepting = acceptor.accept_with(wire, |tls| tls.set_buffer_limit(Some(UNSENT_BYTES_MAX)));
@@ -97,19 +97,28 @@ pub async fn shake_hands(socket: Socket, listener: &ListenerTls) -> Result<Shake
 }
 
 /// A node that authenticates with its node key has no principal, so the core is given no certificate.
-fn identify(stream: Box<TlsStream>, listener: &ListenerTls) -> Result<Shaken, HandshakeError> {
+fn identify(stream: Box<TlsStream>, listener: &ListenerTls) -> Result<HandshakeOutcome, HandshakeError> {
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-    let (certificate, pass) = match listener.desk.as_ref().map(|desk| (desk, desk.door.visitor(chain))) {
+    let (certificate, node_chain) = match listener
+        .join_handler
+        .as_ref()
+        .map(|join_handler| (join_handler, join_handler.verifier.identify(chain)))
+    {
         None => (subject(&stream)?, None),
-        Some((_, Some(Visitor::Node(pass)))) => (None, Some(pass)),
-        Some((desk, Some(Visitor::Applicant(public_key)))) => {
-            return Ok(Shaken::Applicant { stream, public_key, desk: Arc::clone(desk) });
+        Some((_, Some(Peer::Node(node_chain)))) => (None, Some(node_chain)),
+        Some((join_handler, Some(Peer::Applicant(public_key)))) => {
+            return Ok(HandshakeOutcome::Applicant { stream, public_key, join_handler: Arc::clone(join_handler) });
         }
         Some((_, None)) => {
             return Err(HandshakeError::Refused("the node was unregistered during the handshake".to_owned()));
         }
     };
-    Ok(Shaken::Served(Greeted { stream: Stream::Tls(stream), first: BytesMut::new(), certificate, pass }))
+    Ok(HandshakeOutcome::Served(Established {
+        stream: Stream::Tls(stream),
+        first: BytesMut::new(),
+        certificate,
+        node_chain,
+    }))
 }
 
 fn subject(stream: &TlsStream) -> Result<Option<String>, HandshakeError> {

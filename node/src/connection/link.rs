@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::backlog::Backlog;
 use super::writer::Writer;
-use crate::tls::cluster::Pass;
+use crate::tls::cluster::NodeChain;
 
 /// One connection, as its shard's loop sees it.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub struct Link {
     pub(super) writer: RefCell<Writer>,
     pub(super) paused: Cell<bool>,
     /// Whether the client has authenticated, or need not.
-    pub(super) is_in: Cell<bool>,
+    pub(super) is_authenticated: Cell<bool>,
     pub(super) closing: RefCell<Option<Closing>>,
     /// When a byte last came or went.
     pub(super) active_at: Cell<Instant>,
@@ -25,7 +25,7 @@ pub struct Link {
     pub(super) large_frame_since: Cell<Option<Instant>>,
     task: RefCell<Option<Waker>>,
     /// The certificate chain of a peer that authenticated with a node key.
-    pass: Option<Pass>,
+    node_chain: Option<NodeChain>,
 }
 
 /// Why the broker closes a connection.
@@ -47,16 +47,16 @@ pub enum Closing {
 
 impl Link {
     /// A connection on which nothing has happened yet.
-    pub fn new(is_in: bool, pass: Option<Pass>, backlog: Rc<Backlog>) -> Self {
+    pub fn new(is_authenticated: bool, node_chain: Option<NodeChain>, backlog: Rc<Backlog>) -> Self {
         Self {
             writer: RefCell::new(Writer::new(backlog)),
             paused: Cell::new(false),
-            is_in: Cell::new(is_in),
+            is_authenticated: Cell::new(is_authenticated),
             closing: RefCell::new(None),
             active_at: Cell::new(Instant::now()),
             large_frame_since: Cell::new(None),
             task: RefCell::new(None),
-            pass,
+            node_chain,
         }
     }
 
@@ -71,7 +71,7 @@ impl Link {
         match flow {
             Flow::Pause => self.paused.set(true),
             Flow::Resume => self.paused.set(false),
-            Flow::LoggedIn => self.is_in.set(true),
+            Flow::LoggedIn => self.is_authenticated.set(true),
             Flow::Close(reason) => {
                 self.closing.borrow_mut().get_or_insert(Closing::Core(reason));
             }
@@ -95,7 +95,7 @@ impl Link {
 
     /// Closes the connection if the peer's node key was revoked.
     pub fn close_if_revoked(&self) {
-        if self.pass.as_ref().is_some_and(|pass| !pass.is_valid()) {
+        if self.node_chain.as_ref().is_some_and(|node_chain| !node_chain.is_valid()) {
             self.close_now(Closing::Revoked);
         }
     }

@@ -32,7 +32,7 @@ use tokio::time::Instant;
 pub use self::backlog::Backlog;
 pub use self::budget::FrameBudget;
 use self::budget::{Reservation, SMALL_FRAME_BYTES};
-pub use self::handshake::{Greeted, HandshakeError, Shaken, shake_hands};
+pub use self::handshake::{Established, HandshakeError, HandshakeOutcome, accept_tls};
 pub use self::link::{Closing, Link};
 pub use self::stream::Stream;
 pub use self::times::SocketTimes;
@@ -122,7 +122,7 @@ impl Connection {
         match self.poll_serve(cx) {
             Poll::Ready(Ok(never)) => match never {},
             Poll::Ready(Err(ended)) => {
-                self.stream.say_goodbye(cx);
+                self.stream.send_close_notify(cx);
                 Poll::Ready(ended)
             }
             Poll::Pending => Poll::Pending,
@@ -168,12 +168,12 @@ impl Connection {
     fn may_read(&mut self, cx: &Context<'_>) -> bool {
         !self.link.paused.get()
             && self.link.writer.borrow().queued() < UNSENT_BYTES_MAX
-            && self.frames.has_room_or_wakes(cx.waker())
-            && self.has_room_for_frame(cx)
+            && self.frames.has_capacity_or_wakes(cx.waker())
+            && self.has_memory_for_frame(cx)
     }
 
     /// Whether more of the frame in progress may be read: a large one must reserve its full length first.
-    fn has_room_for_frame(&mut self, cx: &Context<'_>) -> bool {
+    fn has_memory_for_frame(&mut self, cx: &Context<'_>) -> bool {
         let len = self.reader.frame_len();
         if len <= SMALL_FRAME_BYTES {
             self.reservation = None;
@@ -188,7 +188,7 @@ impl Connection {
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, Ended>> {
-        self.reader.expect_login(!self.link.is_in.get());
+        self.reader.expect_login(!self.link.is_authenticated.get());
         let missing = self.reader.missing();
         if missing >= DIRECT_BYTES_MIN {
             let read = ready!(self.stream.poll_read_into(cx, self.reader.body_mut(), missing))?;

@@ -41,8 +41,8 @@ impl Stream {
         match self {
             Self::Plain(socket) => socket.poll_read_into(cx, body, len_max),
             Self::Tls(tls) => {
-                let room = len_max.min(body.capacity() - body.len());
-                poll_take(tls, cx, room, |bytes| body.extend_from_slice(bytes))
+                let capacity = len_max.min(body.capacity() - body.len());
+                poll_take(tls, cx, capacity, |bytes| body.extend_from_slice(bytes))
             }
         }
     }
@@ -75,7 +75,7 @@ impl Stream {
     }
 
     /// Sends a TLS close_notify if that does not block. OpenSSL reports a close without it as an error.
-    pub fn say_goodbye(&mut self, cx: &mut Context<'_>) {
+    pub fn send_close_notify(&mut self, cx: &mut Context<'_>) {
         match self {
             Self::Plain(_) => {}
             Self::Tls(tls) => drop(Pin::new(tls).poll_shutdown(cx)),

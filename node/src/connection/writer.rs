@@ -19,7 +19,7 @@ use highwater_core::outbox::{Part, Reply};
 
 use super::backlog::{Backlog, off_thread};
 use super::stream::Stream;
-use crate::disk::{is_cached, sequel_of};
+use crate::disk::{is_cached, read_ahead_range};
 use crate::host::SendError;
 
 /// Slices of one vectored write.
@@ -138,16 +138,16 @@ impl Writer {
         let mut missing = None;
         if self.sent >= self.looked_ahead_until && slice.len > COPIED_BYTES_MAX {
             self.looked_ahead_until = self.sent + slice.len;
-            let sequel = sequel_of(slice);
-            missing = (!is_cached(&sequel)?).then_some(sequel);
+            let read_ahead = read_ahead_range(slice);
+            missing = (!is_cached(&read_ahead)?).then_some(read_ahead);
         }
         if missing.is_none() && is_cached(front)? {
             return Ok(None);
         }
         let (slice, backlog, is_for_replica) = (slice.clone(), Rc::clone(&self.backlog), self.is_for_replica);
         Ok(Some(Reading(Box::pin(async move {
-            if let Some(sequel) = missing {
-                backlog.read(sequel, is_for_replica).await?;
+            if let Some(read_ahead) = missing {
+                backlog.read(read_ahead, is_for_replica).await?;
             }
             off_thread(move || read_front(slice)).await
         }))))

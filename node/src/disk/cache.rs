@@ -14,7 +14,7 @@ use rustix::io::{Errno, ReadWriteFlags};
 use super::{OpenFile, Source};
 
 /// Maximum read-ahead after a slice.
-const SEQUEL_BYTES_MAX: u64 = 8 * 1024 * 1024;
+const READ_AHEAD_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
 /// Bytes of them that one call reads.
 const PIECE_BYTES: usize = 128 * 1024;
@@ -32,16 +32,16 @@ pub fn is_cached(slice: &FileSlice) -> io::Result<bool> {
 }
 
 /// The range after a slice, of the same length. It may extend past the end of the file.
-pub fn sequel_of(slice: &FileSlice) -> FileSlice {
+pub fn read_ahead_range(slice: &FileSlice) -> FileSlice {
     let FileSlice { bytes, pos, len, .. } = slice.stored(u64::MAX);
-    FileSlice::new(bytes, pos + len, len.min(SEQUEL_BYTES_MAX))
+    FileSlice::new(bytes, pos + len, len.min(READ_AHEAD_BYTES_MAX))
 }
 
 /// Reads a slice into the page cache, as far as its file goes.
 ///
 /// # Errors
 /// The file cannot be read.
-pub fn bring_in(slice: &FileSlice) -> io::Result<()> {
+pub fn prefetch(slice: &FileSlice) -> io::Result<()> {
     let mut piece = vec![0; PIECE_BYTES];
     (slice.pos..slice.pos + slice.len).step_by(PIECE_BYTES).try_for_each(|pos| {
         OpenFile::of(&slice.bytes).with_source(pos, PIECE_BYTES, |source| match source {
@@ -77,9 +77,9 @@ mod tests {
         file.sync_data().unwrap();
         rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
         let bytes = Arc::new(OpenFile::new(file, None));
-        let sequel = sequel_of(&FileSlice::new(bytes.clone(), MIB, 4 * MIB));
-        assert_eq!((sequel.pos, sequel.len), (5 * MIB, 4 * MIB));
-        bring_in(&sequel).unwrap();
-        assert!(is_cached(&sequel).unwrap() && is_cached(&FileSlice::new(bytes, 6 * MIB, MIB)).unwrap());
+        let read_ahead = read_ahead_range(&FileSlice::new(bytes.clone(), MIB, 4 * MIB));
+        assert_eq!((read_ahead.pos, read_ahead.len), (5 * MIB, 4 * MIB));
+        prefetch(&read_ahead).unwrap();
+        assert!(is_cached(&read_ahead).unwrap() && is_cached(&FileSlice::new(bytes, 6 * MIB, MIB)).unwrap());
     }
 }

@@ -35,11 +35,11 @@ pub struct OpenFile {
     /// Whether something was written that no sync has begun to cover.
     is_written: AtomicBool,
     /// Readers hold this lock while they read, so that the file is not truncated under them.
-    cut: RwLock<Option<Cut>>,
+    truncation: RwLock<Option<Truncation>>,
 }
 
 /// What older pins read after the file was truncated.
-struct Cut {
+struct Truncation {
     at: u64,
     /// The live file, which has the bytes before `at`.
     head: Arc<OpenFile>,
@@ -47,7 +47,7 @@ struct Cut {
     tail: Vec<u8>,
 }
 
-impl fmt::Debug for Cut {
+impl fmt::Debug for Truncation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes truncated at {}", self.tail.len(), self.at)
     }
@@ -94,7 +94,7 @@ impl OpenFile {
     /// A file that was opened at `path`, or that has no path to keep.
     pub(super) fn new(file: File, path: Option<PathBuf>) -> Self {
         let descriptor = Mutex::new(Descriptor { file: Some(Arc::new(file)), path });
-        Self { descriptor, is_written: AtomicBool::new(false), cut: RwLock::default() }
+        Self { descriptor, is_written: AtomicBool::new(false), truncation: RwLock::default() }
     }
 
     /// The open file behind a pin.
@@ -110,12 +110,14 @@ impl OpenFile {
     /// # Errors
     /// The file was closed, and cannot be opened again.
     pub fn with_source<T>(&self, pos: u64, len: usize, read: impl FnOnce(Source<'_>) -> T) -> io::Result<T> {
-        let cut = self.cut.read().unwrap_or_else(PoisonError::into_inner);
-        match &*cut {
+        let truncation = self.truncation.read().unwrap_or_else(PoisonError::into_inner);
+        match &*truncation {
             None => Ok(read(Source::File(&*self.file()?, len))),
-            Some(cut) if pos < cut.at => cut.head.with_source(pos, (cut.at - pos).min(len as u64) as usize, read),
-            Some(cut) => {
-                let rest = cut.tail.get((pos - cut.at) as usize..).unwrap_or_default();
+            Some(truncation) if pos < truncation.at => {
+                truncation.head.with_source(pos, (truncation.at - pos).min(len as u64) as usize, read)
+            }
+            Some(truncation) => {
+                let rest = truncation.tail.get((pos - truncation.at) as usize..).unwrap_or_default();
                 Ok(read(Source::Memory(&rest[..len.min(rest.len())])))
             }
         }
@@ -123,13 +125,14 @@ impl OpenFile {
 
     /// Keeps the last `len` bytes, from `at` on, in memory for existing pins. Returns the live file, which may then be
     /// truncated.
-    pub(super) fn cut(&self, at: u64, len: usize) -> io::Result<Arc<Self>> {
+    pub(super) fn truncate(&self, at: u64, len: usize) -> io::Result<Arc<Self>> {
         let file = self.file()?;
         let mut tail = vec![0; len];
         file.read_exact_at(&mut tail, at)?;
         let descriptor = Mutex::new(Descriptor { file: Some(file), path: self.lock().path.take() });
-        let head = Arc::new(Self { descriptor, is_written: AtomicBool::new(true), cut: RwLock::default() });
-        *self.cut.write().unwrap_or_else(PoisonError::into_inner) = Some(Cut { at, head: Arc::clone(&head), tail });
+        let head = Arc::new(Self { descriptor, is_written: AtomicBool::new(true), truncation: RwLock::default() });
+        *self.truncation.write().unwrap_or_else(PoisonError::into_inner) =
+            Some(Truncation { at, head: Arc::clone(&head), tail });
         Ok(head)
     }
 

@@ -14,7 +14,7 @@ const AT_ONCE: usize = 4;
 
 /// The caller's thread and some helpers, each started when it is first needed. They end when this is dropped.
 #[derive(Debug, Default)]
-pub(super) struct SideBySide {
+pub(super) struct ParallelSync {
     helpers: Vec<Helper>,
     /// Reports a separate wait for each group of files: ten thousand fsyncs take long even on a healthy disk.
     pub(super) waiter: Waiter,
@@ -26,7 +26,7 @@ struct Helper {
     outcomes: Receiver<io::Result<()>>,
 }
 
-impl SideBySide {
+impl ParallelSync {
     /// Calls `sync` for each of `files`, until one fails. No call is under way when this returns.
     pub(super) fn sync<F: Clone + Send + 'static>(
         &mut self,
@@ -72,13 +72,13 @@ mod tests {
             assert!(!file.swap(true, Ordering::Relaxed), "a file is synced once");
             Ok(())
         };
-        SideBySide::default().sync(&files, sync).unwrap();
+        ParallelSync::default().sync(&files, sync).unwrap();
         assert!(files.iter().all(|file| file.load(Ordering::Relaxed) && Arc::strong_count(file) == 1));
     }
 
     #[test]
     fn a_failure_is_told_once_whichever_thread_meets_it() {
-        let mut threads = SideBySide::default();
+        let mut threads = ParallelSync::default();
         let sync = |fails: &bool| if *fails { Err(io::ErrorKind::Other.into()) } else { Ok(()) };
         for failing in 0..2 * AT_ONCE {
             let files: Vec<_> = (0..2 * AT_ONCE).map(|place| place == failing).collect();
@@ -91,7 +91,7 @@ mod tests {
     #[test]
     fn many_syncs_are_no_long_wait() {
         let waits = Arc::new(DiskWaits::default());
-        let mut threads = SideBySide { waiter: waits.waiter(Thread::Sync), ..SideBySide::default() };
+        let mut threads = ParallelSync { waiter: waits.waiter(Thread::Sync), ..ParallelSync::default() };
         let sync = |waits: &Arc<DiskWaits>| match waits.beat().all < AT_ONCE as u64 {
             true => Ok(()),
             false => Err(io::ErrorKind::TimedOut.into()),

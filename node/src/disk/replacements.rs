@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use highwater_core::disk::{DirEntry, LogPath};
 
-use super::side_by_side::SideBySide;
+use super::parallel_sync::ParallelSync;
 use super::{absolute, begin_writeback, discard, rebased};
 
 /// The replaced files of one disk, shared by the shard that replaces them and the thread that syncs.
@@ -33,7 +33,7 @@ pub(super) struct Waiting(BTreeMap<LogPath, Replacement>);
 struct Replacement {
     newest: Contents,
     /// Older contents that are being fsynced: the requester of that sync relies on them.
-    settling: Option<Contents>,
+    syncing: Option<Contents>,
 }
 
 #[derive(Clone, Debug)]
@@ -42,7 +42,7 @@ struct Contents {
     scratch: PathBuf,
     /// None where descriptors are scarce.
     file: Option<Arc<File>>,
-    is_settling: bool,
+    is_syncing: bool,
 }
 
 impl Replacements {
@@ -55,7 +55,7 @@ impl Replacements {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn settle(&self, root: &Path, directories: &BTreeSet<LogPath>, threads: &mut SideBySide) -> io::Result<()> {
+    pub fn commit(&self, root: &Path, directories: &BTreeSet<LogPath>, threads: &mut ParallelSync) -> io::Result<()> {
         let belongs = |path: &LogPath| path.parent().is_some_and(|parent| directories.contains(&parent));
         let concerned = self.lock().choose(belongs);
         let synced = sync(concerned, |all| threads.sync(all, Contents::sync))?;
@@ -72,26 +72,26 @@ impl Waiting {
 
     /// Registers the file at `scratch`, which may still be open, as the new contents of `path`.
     pub fn insert(&mut self, path: &LogPath, scratch: PathBuf, file: Option<File>) {
-        let newest = Contents { scratch, file: file.map(Arc::new), is_settling: false };
-        let settling = match self.0.remove(path) {
-            Some(Replacement { newest: earlier, settling }) if earlier.is_settling => {
-                settling.iter().for_each(Contents::discard);
+        let newest = Contents { scratch, file: file.map(Arc::new), is_syncing: false };
+        let syncing = match self.0.remove(path) {
+            Some(Replacement { newest: earlier, syncing }) if earlier.is_syncing => {
+                syncing.iter().for_each(Contents::discard);
                 Some(earlier)
             }
-            Some(Replacement { newest: earlier, settling }) => {
+            Some(Replacement { newest: earlier, syncing }) => {
                 earlier.discard();
-                settling
+                syncing
             }
             None => None,
         };
-        self.0.insert(path.clone(), Replacement { newest, settling });
+        self.0.insert(path.clone(), Replacement { newest, syncing });
     }
 
     /// Drops the pending replacement of a file that was removed or overwritten. Returns whether there was one.
     pub fn forget(&mut self, path: &LogPath) -> bool {
         let forgotten = self.0.remove(path);
-        let Some(Replacement { newest, settling }) = forgotten else { return false };
-        settling.iter().chain([&newest]).for_each(Contents::discard);
+        let Some(Replacement { newest, syncing }) = forgotten else { return false };
+        syncing.iter().chain([&newest]).for_each(Contents::discard);
         true
     }
 
@@ -114,7 +114,7 @@ impl Waiting {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn settle_now(&mut self, root: &Path, is_meant: impl Fn(&LogPath) -> bool) -> io::Result<()> {
+    pub fn commit_now(&mut self, root: &Path, is_meant: impl Fn(&LogPath) -> bool) -> io::Result<()> {
         let synced = sync(self.choose(is_meant), one_by_one)?;
         self.place(root, &synced)
     }
@@ -124,7 +124,7 @@ impl Waiting {
         let chosen =
             self.0.iter_mut().filter(|(path, _)| is_chosen(path)).map(|(_, replacement)| &mut replacement.newest);
         let begin = |contents: &mut Contents| {
-            contents.is_settling = true;
+            contents.is_syncing = true;
             contents.clone()
         };
         chosen.map(begin).collect()
@@ -133,14 +133,14 @@ impl Waiting {
     /// Renames durable contents to their current target paths.
     fn place(&mut self, root: &Path, synced: &BTreeSet<PathBuf>) -> io::Result<()> {
         for (path, replacement) in &mut self.0 {
-            if let Some(older) = replacement.settling.take_if(|older| synced.contains(&older.scratch)) {
+            if let Some(older) = replacement.syncing.take_if(|older| synced.contains(&older.scratch)) {
                 fs::rename(&older.scratch, absolute(root, path))?;
             }
         }
-        for (path, Replacement { newest, settling }) in
+        for (path, Replacement { newest, syncing }) in
             self.0.extract_if(.., |_, replacement| synced.contains(&replacement.newest.scratch))
         {
-            settling.iter().for_each(Contents::discard);
+            syncing.iter().for_each(Contents::discard);
             fs::rename(&newest.scratch, absolute(root, &path))?;
         }
         Ok(())
@@ -198,13 +198,13 @@ mod tests {
         };
         let found = || fs::read(root.path().join("start")).ok();
         replace(1);
-        let threads = &mut SideBySide::default();
+        let threads = &mut ParallelSync::default();
         let under_way = sync(replacements.lock().choose(|_| true), one_by_one).unwrap();
         replace(2);
         replace(3);
         replacements.lock().place(root.path(), &under_way).unwrap();
         assert_eq!(found(), Some(vec![1]));
-        replacements.settle(root.path(), &BTreeSet::from([LogPath::root()]), threads).unwrap();
+        replacements.commit(root.path(), &BTreeSet::from([LogPath::root()]), threads).unwrap();
         assert_eq!(found(), Some(vec![3]));
         assert_eq!(fs::read_dir(root.path()).unwrap().count(), 1, "nothing is left behind");
     }

@@ -74,7 +74,7 @@ impl Storage for DataDirectory {
     fn of_shard(&self, waits: &DiskWaits) -> ShardStorage<DirectoryDisk, Syncer, Overwriter> {
         let disk = DirectoryDisk::new(self.root.clone(), self.ids.clone()).watched_by(waits.waiter(Thread::Shard));
         let syncer = disk.syncer().watched_by(waits.waiter(Thread::Sync));
-        ShardStorage { disk, syncer, overwriter: Overwriter::new(self.root.clone(), waits.waiter(Thread::Ahead)) }
+        ShardStorage { disk, syncer, overwriter: Overwriter::new(self.root.clone(), waits.waiter(Thread::Wal)) }
     }
 }
 

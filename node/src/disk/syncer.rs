@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use highwater_core::disk::{LogPath, Pin};
 
+use super::parallel_sync::ParallelSync;
 use super::replacements::Replacements;
-use super::side_by_side::SideBySide;
 use super::waits::Waiter;
 use super::{OpenFile, absolute};
 
@@ -18,7 +18,7 @@ use super::{OpenFile, absolute};
 pub struct Syncer {
     root: PathBuf,
     replacements: Replacements,
-    threads: RefCell<SideBySide>,
+    threads: RefCell<ParallelSync>,
 }
 
 impl Syncer {
@@ -43,7 +43,7 @@ impl Syncer {
         }
         let threads = &mut *self.threads.borrow_mut();
         threads.sync(files, |pin| OpenFile::of(pin).sync())?;
-        self.replacements.settle(&self.root, directories, threads)?;
+        self.replacements.commit(&self.root, directories, threads)?;
         let directories: Vec<_> = directories.iter().map(|directory| absolute(&self.root, directory)).collect();
         threads.sync(&directories, |directory| sync_directory(directory))
     }

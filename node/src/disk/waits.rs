@@ -25,7 +25,7 @@ pub enum Thread {
     /// Fsyncs files.
     Sync,
     /// Writes the WAL.
-    Ahead,
+    Wal,
 }
 
 /// One thread's wait marker.

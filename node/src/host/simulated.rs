@@ -44,7 +44,7 @@ pub fn start_thread<F: Future<Output = ()> + 'static>(_: &str, begin: impl FnOnc
     Ok(())
 }
 
-pub use self::start_thread as start_lane;
+pub use self::start_thread as start_worker;
 
 /// The shutdown signal: madsim's Ctrl-C.
 #[derive(Debug)]
@@ -132,7 +132,7 @@ impl Socket {
 
     /// Writes some of `slices`.
     pub fn poll_write(&self, cx: &mut Context<'_>, slices: &[IoSlice<'_>], _: bool) -> Poll<io::Result<usize>> {
-        ready!(self.poll_room(cx));
+        ready!(self.poll_writable(cx));
         let handed = &mut *self.handed.borrow_mut();
         if handed.is_hung_up() {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
@@ -155,7 +155,7 @@ impl Socket {
     }
 
     /// Waits while the socket is full, as it is now and then.
-    fn poll_room(&self, cx: &mut Context<'_>) -> Poll<()> {
+    fn poll_writable(&self, cx: &mut Context<'_>) -> Poll<()> {
         let full = &mut *self.full.borrow_mut();
         if full.is_none() && random::<u32>() % 1000 < FULL_PER_MILLE {
             *full = Some(Box::pin(sleep(FULL_MAX.mul_f64(random()))));

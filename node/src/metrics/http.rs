@@ -14,7 +14,7 @@ const CONNECTIONS_MAX: usize = 16;
 /// How long a request may take to arrive.
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(2);
 /// How long a response may take to be built and sent.
-const ANSWER_WAIT_MAX: Duration = Duration::from_secs(30);
+const RESPONSE_WAIT_MAX: Duration = Duration::from_secs(30);
 /// Bytes of a request.
 const REQUEST_BYTES_MAX: usize = 16 * 1024;
 /// Its headers.
@@ -36,7 +36,7 @@ impl Response {
         Self { status: "200 OK", text }
     }
 
-    pub(super) fn refusal(status: &'static str, reason: &str) -> Self {
+    pub(super) fn error(status: &'static str, reason: &str) -> Self {
         Self { status, text: format!("{reason}\n") }
     }
 }
@@ -45,7 +45,7 @@ impl Response {
 pub(super) async fn serve<F: Future<Output = Response>>(
     listener: std::net::TcpListener,
     log: Logger,
-    answer: impl Fn(String) -> F + Clone + 'static,
+    respond: impl Fn(String) -> F + Clone + 'static,
 ) {
     let listener = match TcpListener::from_std(listener) {
         Ok(listener) => listener,
@@ -57,19 +57,22 @@ pub(super) async fn serve<F: Future<Output = Response>>(
             tokio::time::sleep(ACCEPT_RETRY).await;
             continue;
         };
-        let answer = answer.clone();
+        let respond = respond.clone();
         tokio::task::spawn_local(async move {
             // A slow or disconnected client is not the broker's error.
-            let _ = tokio::time::timeout(ANSWER_WAIT_MAX, converse(stream, answer)).await;
+            let _ = tokio::time::timeout(RESPONSE_WAIT_MAX, converse(stream, respond)).await;
             drop(place);
         });
     }
 }
 
-async fn converse<F: Future<Output = Response>>(mut stream: TcpStream, answer: impl Fn(String) -> F) -> io::Result<()> {
+async fn converse<F: Future<Output = Response>>(
+    mut stream: TcpStream,
+    respond: impl Fn(String) -> F,
+) -> io::Result<()> {
     let Response { status, text } = match tokio::time::timeout(REQUEST_WAIT_MAX, read_target(&mut stream)).await?? {
-        Ok(target) => answer(target).await,
-        Err(refusal) => refusal,
+        Ok(target) => respond(target).await,
+        Err(error) => error,
     };
     let head = format!(
         "HTTP/1.1 {status}\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\nX-Content-Type-Options: nosniff\r\n\
@@ -93,9 +96,9 @@ async fn read_target(stream: &mut TcpStream) -> io::Result<Result<String, Respon
         return Ok(match request.parse(&bytes[..len]) {
             Ok(httparse::Status::Partial) => continue,
             Ok(_) if request.method == Some("GET") => Ok(request.path.unwrap_or_default().to_owned()),
-            Ok(_) => Err(Response::refusal("501 Not Implemented", "only GET is supported")),
-            Err(error) => Err(Response::refusal("400 Bad Request", &format!("malformed HTTP request: {error}"))),
+            Ok(_) => Err(Response::error("501 Not Implemented", "only GET is supported")),
+            Err(error) => Err(Response::error("400 Bad Request", &format!("malformed HTTP request: {error}"))),
         });
     }
-    Ok(Err(Response::refusal("431 Request Header Fields Too Large", "the request exceeds 16 KiB")))
+    Ok(Err(Response::error("431 Request Header Fields Too Large", "the request exceeds 16 KiB")))
 }

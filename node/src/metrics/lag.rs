@@ -24,7 +24,7 @@ use tokio::time::Instant;
 const LEADER_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// Maximum samples per partition. Beyond it, every second sample of the older half is dropped.
-const NOTES_MAX: usize = 64;
+const SAMPLES_MAX: usize = 64;
 
 /// The timestamp by which ListOffsets asks for the high watermark.
 const LATEST: i64 = -1;
@@ -43,26 +43,26 @@ pub struct Lag {
 }
 
 /// Fetches high watermarks.
-pub(super) struct Ends {
+pub(super) struct HighWatermarks {
     config: Arc<BrokerConfig>,
     connector: Connector,
 }
 
 /// The high watermark history of each partition that a group consumes.
 #[derive(Default)]
-pub(super) struct Lags(BTreeMap<PartitionId, Notes>);
+pub(super) struct Lags(BTreeMap<PartitionId, Samples>);
 
 /// Samples of a partition's high watermark, oldest first. Offsets never decrease.
 #[derive(Default)]
-struct Notes(Vec<(Instant, Offset)>);
+struct Samples(Vec<(Instant, Offset)>);
 
-impl Ends {
+impl HighWatermarks {
     pub(super) fn new(config: Arc<BrokerConfig>, connector: Connector) -> Self {
         Self { config, connector }
     }
 
     /// The high watermarks of the partitions with offsets committed on this broker, for leaders that respond.
-    pub(super) async fn of_what_groups_read(&self, measures: &Measures) -> BTreeMap<PartitionId, Offset> {
+    pub(super) async fn of_consumed(&self, measures: &Measures) -> BTreeMap<PartitionId, Offset> {
         let read = partitions_read(measures);
         let own = measures.logs.iter().filter(|log| read.contains(&log.partition));
         let mut ends: BTreeMap<_, _> = own.filter_map(|log| Some((log.partition, log.high_watermark?))).collect();
@@ -113,7 +113,7 @@ impl Lags {
     }
 }
 
-impl Notes {
+impl Samples {
     fn add(&mut self, now: Instant, end: Offset) {
         // An unclean election may have truncated the log.
         self.0.retain(|(_, noted)| *noted <= end);
@@ -122,9 +122,9 @@ impl Notes {
             self.0.pop();
         }
         self.0.push((now, end));
-        if self.0.len() > NOTES_MAX {
+        if self.0.len() > SAMPLES_MAX {
             let mut numbers = 0..;
-            self.0.retain(|_| numbers.next().is_some_and(|number| number % 2 == 0 || number >= NOTES_MAX / 2));
+            self.0.retain(|_| numbers.next().is_some_and(|number| number % 2 == 0 || number >= SAMPLES_MAX / 2));
         }
     }
 
@@ -157,9 +157,9 @@ async fn ask(mut session: Session, image: Arc<Image>, partitions: Vec<PartitionI
     let request = ListOffsetsRequest { replica_id: -1, topics: topics.collect(), ..Default::default() };
     let mut ends = Vec::new();
     for topic in session.call(Target::Any, request).await.into_iter().flat_map(|response| response.topics) {
-        let told = topic.partitions.iter().filter(|row| row.error_code == 0 && row.offset >= 0);
+        let reported = topic.partitions.iter().filter(|row| row.error_code == 0 && row.offset >= 0);
         let known = |index| Some(image.partition_named((&topic.name, index))?.0);
-        ends.extend(told.filter_map(|row| Some((known(row.partition_index)?, Offset(row.offset)))));
+        ends.extend(reported.filter_map(|row| Some((known(row.partition_index)?, Offset(row.offset)))));
     }
     ends
 }
@@ -170,20 +170,20 @@ mod tests {
 
     #[test]
     fn a_record_is_as_old_as_the_notes_around_it_say() {
-        let (start, mut notes) = (Instant::now(), Notes::default());
+        let (start, mut samples) = (Instant::now(), Samples::default());
         for (second, end) in [(0, 100), (10, 200), (20, 200), (30, 200), (40, 201)] {
-            notes.add(start + Duration::from_secs(second), Offset(end));
+            samples.add(start + Duration::from_secs(second), Offset(end));
         }
-        let passed = |offset| notes.passed(Offset(offset)).map(|passed| (passed - start).as_secs());
+        let passed = |offset| samples.passed(Offset(offset)).map(|passed| (passed - start).as_secs());
         assert_eq!([5, 149, 199, 200, 201].map(passed), [Some(0), Some(5), Some(10), Some(40), None]);
     }
 
     #[test]
     fn a_group_that_has_stood_still_for_days_is_known_to_have() {
-        let (start, mut notes) = (Instant::now(), Notes::default());
+        let (start, mut samples) = (Instant::now(), Samples::default());
         (0..100_000)
-            .for_each(|second| notes.add(start + Duration::from_secs(second), Offset(10 * second.cast_signed())));
-        assert!(notes.0.len() <= NOTES_MAX);
-        assert_eq!(notes.passed(Offset(5_004)).map(|passed| (passed - start).as_secs()), Some(500));
+            .for_each(|second| samples.add(start + Duration::from_secs(second), Offset(10 * second.cast_signed())));
+        assert!(samples.0.len() <= SAMPLES_MAX);
+        assert_eq!(samples.passed(Offset(5_004)).map(|passed| (passed - start).as_secs()), Some(500));
     }
 }

@@ -24,7 +24,7 @@ use slog::{Logger, info};
 use tokio::sync::oneshot;
 
 use self::http::Response;
-use self::lag::{Ends, Lags};
+use self::lag::{HighWatermarks, Lags};
 use self::table::Scrape;
 use crate::broker::Setup;
 use crate::host;
@@ -62,9 +62,13 @@ pub fn serve(setup: &mut Setup, shards: &[InboxSender], is_serving: &Arc<AtomicB
     let (config, connector) = (Arc::clone(&setup.config), setup.tls.connector().clone());
     let (shards, is_serving, log) = (shards.to_vec(), Arc::clone(is_serving), setup.log.clone());
     host::start_thread("metrics", move || {
-        let broker =
-            Rc::new(Observed { shards, is_serving, ends: Ends::new(config, connector), lags: RefCell::default() });
-        http::serve(listener, log, move |target| Rc::clone(&broker).answer(target))
+        let broker = Rc::new(Observed {
+            shards,
+            is_serving,
+            ends: HighWatermarks::new(config, connector),
+            lags: RefCell::default(),
+        });
+        http::serve(listener, log, move |target| Rc::clone(&broker).respond(target))
     })
 }
 
@@ -73,20 +77,20 @@ struct Observed {
     /// The controller's first.
     shards: Vec<InboxSender>,
     is_serving: Arc<AtomicBool>,
-    ends: Ends,
+    ends: HighWatermarks,
     lags: RefCell<Lags>,
 }
 
 impl Observed {
-    async fn answer(self: Rc<Self>, target: String) -> Response {
+    async fn respond(self: Rc<Self>, target: String) -> Response {
         let (path, query) = target.split_once('?').unwrap_or((&target, ""));
-        let answer = match path {
+        let response = match path {
             "/health" => Ok("alive\n".to_owned()),
             "/ready" => self.readiness().await.map(|()| "ready\n".to_owned()),
             "/metrics" => self.scrape(query.split('&').any(|pair| pair == "partitions=true")).await,
-            _ => return Response::refusal(http::NOT_FOUND, "valid paths: /metrics, /ready and /health"),
+            _ => return Response::error(http::NOT_FOUND, "valid paths: /metrics, /ready and /health"),
         };
-        answer.map_or_else(|reason| Response::refusal(http::UNAVAILABLE, reason), Response::ok)
+        response.map_or_else(|reason| Response::error(http::UNAVAILABLE, reason), Response::ok)
     }
 
     /// Whether the broker accepts clients and is not fenced.
@@ -101,7 +105,7 @@ impl Observed {
 
     async fn scrape(&self, with_partitions: bool) -> Result<String, &'static str> {
         let measures = measure(&self.shards).await?;
-        let ends = self.ends.of_what_groups_read(&measures).await;
+        let ends = self.ends.of_consumed(&measures).await;
         let lags = self.lags.borrow_mut().of(tokio::time::Instant::now(), &measures, &ends);
         Ok(table::render(&Scrape { measures: &measures, lags: &lags, with_partitions }))
     }
@@ -110,16 +114,19 @@ impl Observed {
 /// The sum of these shards' counters.
 async fn measure(shards: &[InboxSender]) -> Result<Measures, &'static str> {
     let ask = |shard: &InboxSender| {
-        let (asker, answer) = oneshot::channel();
+        let (asker, response) = oneshot::channel();
         shard.send(Message::Measure(asker));
-        answer
+        response
     };
     let deadline = tokio::time::Instant::now() + SHARDS_WAIT_MAX;
     let mut sum = Measures::default();
-    for answer in shards.iter().map(ask).collect::<Vec<_>>() {
-        let answer = tokio::time::timeout_at(deadline, answer).await;
+    for response in shards.iter().map(ask).collect::<Vec<_>>() {
+        let response = tokio::time::timeout_at(deadline, response).await;
         sum.add(
-            answer.ok().and_then(Result::ok).ok_or("a shard is not responding: it is recovering, or its disk hangs")?,
+            response
+                .ok()
+                .and_then(Result::ok)
+                .ok_or("a shard is not responding: it is recovering, or its disk hangs")?,
         );
     }
     Ok(sum)

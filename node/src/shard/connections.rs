@@ -21,7 +21,8 @@ use tokio::time::Instant;
 use super::frames::FrameQueue;
 use super::inbox::Accepted;
 use crate::connection::{
-    self, Backlog, Closing, Connection, Ended, FrameBudget, Greeted, HandshakeError, Link, Scratch, Shaken, SocketTimes,
+    self, Backlog, Closing, Connection, Ended, Established, FrameBudget, HandshakeError, HandshakeOutcome, Link,
+    Scratch, SocketTimes,
 };
 use crate::disk::DiskWaits;
 use crate::host::{SendError, Socket};
@@ -74,7 +75,7 @@ struct Table {
     links: RefCell<HashMap<ConnectionId, Rc<Link>>>,
     closed: Notify,
     failure: RefCell<Option<io::Error>>,
-    refusals: Repeats,
+    rejections: Repeats,
 }
 
 /// What is known of a connection before a byte of it is read.
@@ -117,14 +118,14 @@ impl Connections {
         };
         let arrival = Arrival { id, listener, peer, permit, log };
         match self.config.tls.listener(listener) {
-            Some(tls) => drop(tokio::task::spawn_local(self.clone().greet(arrival, socket, tls.clone()))),
-            None => self.serve(arrival, Greeted::plain(socket, BytesMut::new())),
+            Some(tls) => drop(tokio::task::spawn_local(self.clone().handshake_and_serve(arrival, socket, tls.clone()))),
+            None => self.serve(arrival, Established::plain(socket, BytesMut::new())),
         }
     }
 
-    fn serve(&self, arrival: Arrival, Greeted { stream, first, certificate, pass }: Greeted) {
+    fn serve(&self, arrival: Arrival, Established { stream, first, certificate, node_chain }: Established) {
         let Arrival { id, listener, peer, permit, log } = arrival;
-        let link = Rc::new(Link::new(!self.config.has_sasl[listener], pass, Rc::clone(&self.backlog)));
+        let link = Rc::new(Link::new(!self.config.has_sasl[listener], node_chain, Rc::clone(&self.backlog)));
         self.open.links.borrow_mut().insert(id, Rc::clone(&link));
         self.frames.push(id, ConnectionInput::Opened { listener, peer, certificate });
         let connection = Connection {
@@ -156,21 +157,23 @@ impl Connections {
         });
     }
 
-    async fn greet(self, arrival: Arrival, socket: Socket, tls: ListenerTls) {
-        let failed = if tls.desk.is_some() { "machine refused by the nodes" } else { "TLS handshake failed" };
-        match connection::shake_hands(socket, &tls).await {
-            Ok(Shaken::Served(greeted)) => self.serve(arrival, greeted),
-            Ok(Shaken::Applicant { stream, public_key, desk }) => match desk.hear(stream, &public_key).await {
-                Ok(node) => info!(arrival.log, "node joined with its token"; "node" => node.0),
-                Err(error) => self.report(&arrival, failed, &error),
-            },
+    async fn handshake_and_serve(self, arrival: Arrival, socket: Socket, tls: ListenerTls) {
+        let failed = if tls.join_handler.is_some() { "machine refused by the nodes" } else { "TLS handshake failed" };
+        match connection::accept_tls(socket, &tls).await {
+            Ok(HandshakeOutcome::Served(established)) => self.serve(arrival, established),
+            Ok(HandshakeOutcome::Applicant { stream, public_key, join_handler }) => {
+                match join_handler.handle(stream, &public_key).await {
+                    Ok(node) => info!(arrival.log, "node joined with its token"; "node" => node.0),
+                    Err(error) => self.report(&arrival, failed, &error),
+                }
+            }
             Err(error @ HandshakeError::Silent) => debug!(arrival.log, "connection ended"; "reason" => %error),
             Err(error) => self.report(&arrival, failed, &error),
         }
     }
 
     fn report(&self, Arrival { peer, log, .. }: &Arrival, what: &str, reason: &dyn Display) {
-        if let Some(left_out) = self.open.refusals.count(Instant::now(), format!("{peer} {reason}")) {
+        if let Some(left_out) = self.open.rejections.count(Instant::now(), format!("{peer} {reason}")) {
             warn!(log, "{}", what; "reason" => %reason, "left_out" => left_out);
         }
     }

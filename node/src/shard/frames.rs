@@ -32,12 +32,12 @@ impl FrameQueue {
     }
 
     /// Whether a connection may read; if not, wakes it when that has changed.
-    pub fn has_room_or_wakes(&self, waker: &Waker) -> bool {
-        let has_room = self.inputs.borrow().len() < FRAMES_MAX && self.bytes.get() < FRAME_BYTES_MAX;
-        if !has_room {
+    pub fn has_capacity_or_wakes(&self, waker: &Waker) -> bool {
+        let has_capacity = self.inputs.borrow().len() < FRAMES_MAX && self.bytes.get() < FRAME_BYTES_MAX;
+        if !has_capacity {
             self.waiting.borrow_mut().push(waker.clone());
         }
-        has_room
+        has_capacity
     }
 
     /// Waits until something was added.

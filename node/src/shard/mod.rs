@@ -10,9 +10,9 @@
 mod connections;
 mod frames;
 mod inbox;
-mod overwrite_lane;
 mod peers;
-mod sync_lane;
+mod sync_worker;
+mod wal_worker;
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -31,9 +31,9 @@ pub use self::connections::ConnectionConfig;
 use self::connections::Connections;
 pub use self::frames::FrameQueue;
 pub use self::inbox::{Accepted, Inbox, InboxSender, Message, inbox};
-use self::overwrite_lane::OverwriteLane;
 use self::peers::PeerConnections;
-use self::sync_lane::SyncLane;
+use self::sync_worker::SyncWorker;
+use self::wal_worker::WalWorker;
 use crate::disk::{MakeDurable, OverwriteDurably, ShardStorage};
 use crate::repeats::Repeats;
 use crate::{events, planted};
@@ -104,15 +104,15 @@ async fn drive<M: Machine>(
     context: ShardContext,
 ) -> Halt {
     let inbox = || context.peers[usize::from(context.id.0)].clone();
-    let lanes = SyncLane::start(context.id, syncer, inbox())
-        .and_then(|syncs| Ok((syncs, OverwriteLane::start(context.id, overwriter, inbox())?)));
-    let lanes = match lanes {
-        Ok(lanes) => lanes,
+    let workers = SyncWorker::start(context.id, syncer, inbox())
+        .and_then(|syncs| Ok((syncs, WalWorker::start(context.id, overwriter, inbox())?)));
+    let workers = match workers {
+        Ok(workers) => workers,
         Err(error) => {
             return Halt::Io { action: "cannot start the threads of", path: format!("shard {}", context.id), error };
         }
     };
-    let mut shard = Shard::new(machine, context, lanes);
+    let mut shard = Shard::new(machine, context, workers);
     let halt = shard.serve().await;
     if matches!(halt, Halt::Stopped) {
         shard.connections.flush(LINGER_MAX).await;
@@ -123,8 +123,8 @@ async fn drive<M: Machine>(
 struct Shard<M> {
     machine: M,
     context: ShardContext,
-    syncs: SyncLane,
-    overwrites: OverwriteLane,
+    syncs: SyncWorker,
+    overwrites: WalWorker,
     connections: Connections,
     peers: PeerConnections,
     messages: Vec<Message>,
@@ -136,7 +136,7 @@ struct Shard<M> {
 }
 
 impl<M: Machine> Shard<M> {
-    fn new(machine: M, context: ShardContext, (syncs, overwrites): (SyncLane, OverwriteLane)) -> Self {
+    fn new(machine: M, context: ShardContext, (syncs, overwrites): (SyncWorker, WalWorker)) -> Self {
         let connections = Connections::new(context.connections.clone(), context.clock, context.log.clone());
         let peers = PeerConnections::new(context.connections.tls.connector().clone(), context.log.clone());
         Self {
@@ -252,7 +252,7 @@ impl<M: Machine> Shard<M> {
             let _ = self.measuring.pop_front().expect("a machine measures when it is asked to").send(measures);
         }
         for event in std::mem::take(&mut self.out.events) {
-            self.tell(&event);
+            self.report_event(&event);
         }
         self.out.halt.take().or_else(|| self.connections.take_failure())
     }
@@ -265,7 +265,7 @@ impl<M: Machine> Shard<M> {
         });
     }
 
-    fn tell(&self, event: &Event) {
+    fn report_event(&self, event: &Event) {
         events::log(&self.context.log, event, &self.repeats);
         let report = match event {
             Event::Ready => Report::Ready(self.context.id),

@@ -22,7 +22,7 @@ pub struct PeerConnections {
     connector: Connector,
     events: mpsc::Receiver<(ConnectionId, Event)>,
     events_sender: mpsc::Sender<(ConnectionId, Event)>,
-    refusals: Repeats,
+    rejections: Repeats,
     log: Logger,
 }
 
@@ -30,7 +30,7 @@ impl PeerConnections {
     /// No connections yet.
     pub fn new(connector: Connector, log: Logger) -> Self {
         let (events_sender, events) = mpsc::channel(EVENTS_MAX);
-        Self { links: BTreeMap::new(), connector, events, events_sender, refusals: Repeats::default(), log }
+        Self { links: BTreeMap::new(), connector, events, events_sender, rejections: Repeats::default(), log }
     }
 
     /// Performs an effect. A frame for a closed connection is dropped; the machine learns of the close from an event.
@@ -83,7 +83,7 @@ impl PeerConnections {
     }
 
     fn report(&self, address: &Address, reason: &str) {
-        if let Some(left_out) = self.refusals.count(Instant::now(), format!("{address} {reason}")) {
+        if let Some(left_out) = self.rejections.count(Instant::now(), format!("{address} {reason}")) {
             warn!(self.log, "cannot connect to the node at {}", address; "reason" => reason, "left_out" => left_out);
         }
     }

@@ -22,22 +22,22 @@ use crate::disk::MakeDurable;
 use crate::host;
 
 /// Maximum requests per group commit.
-const REQUESTS_PER_ROUND: usize = 1024;
+const REQUESTS_PER_COMMIT: usize = 1024;
 
 /// A handle to a shard's fsync thread, which ends when this is dropped.
 #[derive(Debug)]
-pub struct SyncLane {
+pub struct SyncWorker {
     requests: UnboundedSender<SyncRequest>,
 }
 
-impl SyncLane {
+impl SyncWorker {
     /// Starts the fsync thread of one shard.
     ///
     /// # Errors
     /// A thread cannot be spawned.
     pub fn start(shard: ShardId, syncer: impl MakeDurable, inbox: InboxSender) -> io::Result<Self> {
         let (requests, received) = mpsc::unbounded_channel();
-        host::start_lane(&format!("sync-{shard}"), move || run(syncer, received, inbox))?;
+        host::start_worker(&format!("sync-{shard}"), move || run(syncer, received, inbox))?;
         Ok(Self { requests })
     }
 
@@ -50,17 +50,17 @@ impl SyncLane {
 
 async fn run(syncer: impl MakeDurable, mut requests: UnboundedReceiver<SyncRequest>, inbox: InboxSender) {
     while let Some(first) = requests.recv().await {
-        let mut round = Round::default();
-        round.add(first);
-        while round.tokens.len() < REQUESTS_PER_ROUND
+        let mut group = GroupCommit::default();
+        group.add(first);
+        while group.tokens.len() < REQUESTS_PER_COMMIT
             && let Ok(request) = requests.try_recv()
         {
-            round.add(request);
+            group.add(request);
         }
-        let outcome = syncer.make_durable(&round.files, &round.directories).await;
+        let outcome = syncer.make_durable(&group.files, &group.directories).await;
         let failed = outcome.is_err();
         let results = std::iter::once(outcome).chain(std::iter::repeat_with(|| Ok(())));
-        let tokens = if failed { &round.tokens[..1] } else { &round.tokens[..] };
+        let tokens = if failed { &group.tokens[..1] } else { &group.tokens[..] };
         for (&token, result) in tokens.iter().zip(results) {
             inbox.send(Message::Input(Input::Synced { token, result }));
         }
@@ -72,7 +72,7 @@ async fn run(syncer: impl MakeDurable, mut requests: UnboundedReceiver<SyncReque
 
 /// What one pass over the files makes durable.
 #[derive(Default)]
-struct Round {
+struct GroupCommit {
     tokens: Vec<SyncToken>,
     files: Vec<Pin>,
     /// Two pins share a file exactly when they share an allocation.
@@ -80,7 +80,7 @@ struct Round {
     directories: BTreeSet<LogPath>,
 }
 
-impl Round {
+impl GroupCommit {
     fn add(&mut self, request: SyncRequest) {
         self.tokens.push(request.token);
         let known = &mut self.known;

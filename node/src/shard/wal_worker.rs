@@ -14,18 +14,18 @@ use crate::host;
 
 /// A handle to a shard's WAL thread, which ends when this is dropped.
 #[derive(Debug)]
-pub struct OverwriteLane {
+pub struct WalWorker {
     requests: UnboundedSender<Overwrite>,
 }
 
-impl OverwriteLane {
+impl WalWorker {
     /// Starts the WAL thread of one shard.
     ///
     /// # Errors
     /// A thread cannot be spawned.
     pub fn start(shard: ShardId, mut overwriter: impl OverwriteDurably, inbox: InboxSender) -> io::Result<Self> {
         let (requests, mut received) = mpsc::unbounded_channel();
-        host::start_lane(&format!("ahead-{shard}"), move || async move {
+        host::start_worker(&format!("ahead-{shard}"), move || async move {
             while let Some(write) = received.recv().await {
                 inbox.send(Message::Input(Input::Overwritten(overwriter.overwrite(&write).await)));
             }

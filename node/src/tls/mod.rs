@@ -21,7 +21,7 @@ use highwater_core::metadata::Roster;
 use rustls::ServerConfig;
 use slog::Logger;
 
-use self::cluster::{Authority, Desk, Door, Files, OwnError};
+use self::cluster::{Authority, Files, JoinHandler, ManagedCertError, NodeVerifier};
 use self::source::Source;
 pub use self::watch::Watch;
 
@@ -43,7 +43,7 @@ pub struct ListenerTls {
     /// Whether plaintext connections are accepted too, while a cluster migrates to TLS.
     pub takes_plaintext: bool,
     /// The join handler, if this is the inter-node listener and nodes have node keys.
-    pub desk: Option<Arc<Desk>>,
+    pub join_handler: Option<Arc<JoinHandler>>,
 }
 
 /// Why a listener has no TLS.
@@ -57,7 +57,7 @@ pub enum LoadError {
     Tls(#[from] TlsError),
     /// The cluster-managed certificates are invalid.
     #[error(transparent)]
-    Own(#[from] OwnError),
+    Managed(#[from] ManagedCertError),
 }
 
 /// The same, with the listener's name.
@@ -94,14 +94,14 @@ impl Tls {
     }
 
     /// The join handler, if nodes have node keys.
-    pub fn desk(&self) -> Option<&Arc<Desk>> {
-        self.listeners.iter().flatten().find_map(|listener| listener.desk.as_ref())
+    pub fn join_handler(&self) -> Option<&Arc<JoinHandler>> {
+        self.listeners.iter().flatten().find_map(|listener| listener.join_handler.as_ref())
     }
 
     /// Adopts the roster from the metadata.
     pub fn follow(&self, roster: &Roster) {
-        if let Some(desk) = self.desk() {
-            desk.door.follow(roster);
+        if let Some(join_handler) = self.join_handler() {
+            join_handler.verifier.follow(roster);
         }
     }
 
@@ -114,15 +114,16 @@ impl Tls {
         watch: &mut Watch,
     ) -> Result<ListenerTls, LoadError> {
         let internal = broker.internal_listener().filter(|listener| listener.name == name);
-        let (config, client, desk) = match internal.filter(|_| broker.has_own_certificates()) {
+        let (config, client, join_handler) = match internal.filter(|_| broker.has_own_certificates()) {
             Some(listener) => {
-                Authority::maybe_make(files)?;
-                let door = Door::open(files, broker.node_id)?;
-                let server = Current::new(door.server_config(&broker.tls[name])?);
-                let client = Connector::with(Current::new(door.client_config(&broker.tls[name])?));
-                watch.keep_roster(Arc::clone(&door), files.clone());
-                let desk = Desk::new(door, broker.node_id, files.clone(), from_here(listener), client.clone());
-                (server, Some(client), Some(Arc::new(desk)))
+                Authority::maybe_create(files)?;
+                let verifier = NodeVerifier::open(files, broker.node_id)?;
+                let server = Current::new(verifier.server_config(&broker.tls[name])?);
+                let client = Connector::with(Current::new(verifier.client_config(&broker.tls[name])?));
+                watch.keep_roster(Arc::clone(&verifier), files.clone());
+                let join_handler =
+                    JoinHandler::new(verifier, broker.node_id, files.clone(), from_here(listener), client.clone());
+                (server, Some(client), Some(Arc::new(join_handler)))
             }
             None => {
                 let source = Source::open(broker, name, files, watch.log())?;
@@ -135,7 +136,7 @@ impl Tls {
         if let Some(client) = client {
             self.connector = if takes_plaintext { client.or_unencrypted() } else { client };
         }
-        Ok(ListenerTls { config, handshake_timeout: broker.tls[name].handshake_timeout, takes_plaintext, desk })
+        Ok(ListenerTls { config, handshake_timeout: broker.tls[name].handshake_timeout, takes_plaintext, join_handler })
     }
 }
 

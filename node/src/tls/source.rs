@@ -25,7 +25,7 @@ const RENEWAL_RETRY: Duration = Duration::from_secs(60);
 /// The certificates of all listeners of one name.
 #[derive(Debug)]
 pub(super) struct Source {
-    recipe: Recipe,
+    spec: TlsSpec,
     server: Current<ServerConfig>,
     client: Option<Current<ClientConfig>>,
     shown: Summary,
@@ -41,7 +41,7 @@ pub(super) struct Source {
 
 /// How a listener's TLS is made.
 #[derive(Debug)]
-struct Recipe {
+struct TlsSpec {
     config: TlsConfig,
     origin: Origin,
     is_internal: bool,
@@ -65,11 +65,11 @@ type Stamp = (u64, u64, i64, i64);
 
 impl Source {
     pub fn open(broker: &BrokerConfig, name: &str, files: &Files, log: &Logger) -> Result<Self, LoadError> {
-        let recipe = Recipe::new(broker, name, files)?;
-        let read = recipe.stamps();
-        let Loaded { server, client, shown } = recipe.load()?;
+        let spec = TlsSpec::new(broker, name, files)?;
+        let read = spec.stamps();
+        let Loaded { server, client, shown } = spec.load()?;
         Ok(Self {
-            recipe,
+            spec,
             server: Current::new(server),
             client: client.map(Current::new),
             shown,
@@ -93,14 +93,14 @@ impl Source {
 
     /// Reloads files that have changed and were stable since the previous poll: a half-written file may load without
     /// its last certificate.
-    pub fn look(&mut self) {
-        let stamps = self.recipe.stamps();
+    pub fn poll(&mut self) {
+        let stamps = self.spec.stamps();
         if stamps == self.seen && stamps != self.read {
             self.read.clone_from(&stamps);
             self.reload();
         }
         self.seen = stamps;
-        match self.recipe.origin {
+        match self.spec.origin {
             Origin::Keystore(_) => self.maybe_warn(),
             Origin::Authority { .. } => self.maybe_renew(),
         }
@@ -108,7 +108,7 @@ impl Source {
 
     /// Uses the wall clock, as clients do: it may have been set, or the machine may have been suspended.
     fn maybe_renew(&mut self) {
-        let lifetime = i64::try_from(self.recipe.config.certificate_lifetime.as_secs()).unwrap_or(i64::MAX);
+        let lifetime = i64::try_from(self.spec.config.certificate_lifetime.as_secs()).unwrap_or(i64::MAX);
         let is_due = |shown: &Summary| !(lifetime / 3 * 2..=lifetime).contains(&(shown.not_after - now()));
         if is_due(&self.shown) && self.failed_at.is_none_or(|at| at.elapsed() >= RENEWAL_RETRY) {
             self.reload();
@@ -118,7 +118,7 @@ impl Source {
 
     fn reload(&mut self) {
         const KEPT: &str = "cannot use the new certificates; keeping the old ones";
-        let Loaded { server, client, shown } = match self.recipe.load() {
+        let Loaded { server, client, shown } = match self.spec.load() {
             Ok(loaded) => loaded,
             Err(reason) => return error!(self.log, "{}", KEPT; "reason" => %reason),
         };
@@ -150,7 +150,7 @@ impl Source {
     }
 }
 
-impl Recipe {
+impl TlsSpec {
     fn new(broker: &BrokerConfig, name: &str, files: &Files) -> Result<Self, LoadError> {
         let internal = broker.internal_listener();
         let is_internal = internal.is_some_and(|listener| listener.name == name);
@@ -163,7 +163,7 @@ impl Recipe {
             // Without a shared CA, each node would create its own.
             None if internal.is_some() && !broker.has_own_certificates() => return Err(LoadError::NoKeystore),
             None => {
-                Authority::maybe_make(files)?;
+                Authority::maybe_create(files)?;
                 let subject = format!("broker {}", broker.node_id);
                 Origin::Authority { files: files.clone(), subject, hosts: hosts(broker, name) }
             }

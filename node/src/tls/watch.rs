@@ -7,11 +7,11 @@ use std::{io, thread};
 
 use slog::{Logger, error};
 
-use super::cluster::{Door, Files};
+use super::cluster::{Files, NodeVerifier};
 use super::source::Source;
 
 /// The polling interval.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The watch over certificates, before it has started.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ pub struct Watch {
 
 #[derive(Debug)]
 struct SavedRoster {
-    door: Arc<Door>,
+    verifier: Arc<NodeVerifier>,
     files: Files,
     /// The version that the file has at least.
     saved: u64,
@@ -43,8 +43,8 @@ impl Watch {
         self.sources.push(source);
     }
 
-    pub(super) fn keep_roster(&mut self, door: Arc<Door>, files: Files) {
-        self.roster = Some(SavedRoster { saved: door.version(), door, files, has_failed: false });
+    pub(super) fn keep_roster(&mut self, verifier: Arc<NodeVerifier>, files: Files) {
+        self.roster = Some(SavedRoster { saved: verifier.version(), verifier, files, has_failed: false });
     }
 
     /// Watches for as long as the process lives.
@@ -57,9 +57,9 @@ impl Watch {
         }
         let watch = move || {
             loop {
-                self.sources.iter_mut().for_each(Source::look);
+                self.sources.iter_mut().for_each(Source::poll);
                 self.roster.iter_mut().for_each(|roster| roster.maybe_save(&self.log));
-                thread::sleep(LOOK_INTERVAL);
+                thread::sleep(POLL_INTERVAL);
             }
         };
         thread::Builder::new().name("certificates".to_owned()).spawn(watch).map(drop)
@@ -68,11 +68,11 @@ impl Watch {
 
 impl SavedRoster {
     fn maybe_save(&mut self, log: &Logger) {
-        let version = self.door.version();
+        let version = self.verifier.version();
         if version == self.saved {
             return;
         }
-        let written = self.door.save(&self.files);
+        let written = self.verifier.save(&self.files);
         match &written {
             Ok(()) => self.saved = version,
             Err(reason) if !self.has_failed => error!(log, "cannot save the roster; retrying"; "reason" => %reason),

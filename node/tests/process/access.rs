@@ -75,59 +75,59 @@ impl Secured {
 
 #[test]
 fn the_founder_s_administrator_makes_users_and_rules_that_outlive_a_crash() {
-    let world = Secured::start(&[]);
-    let mode = |path: &str| fs::metadata(world.root.path().join(path)).unwrap().permissions().mode() & 0o777;
+    let fixture = Secured::start(&[]);
+    let mode = |path: &str| fs::metadata(fixture.root.path().join(path)).unwrap().permissions().mode() & 0o777;
     assert_eq!((mode("data"), mode("data/admin.properties")), (0o700, 0o600));
-    world.add_user("alice");
-    world.ok("admin", "topic create shop.orders");
-    world.refused("alice", "produce shop.orders", "TOPIC_AUTHORIZATION_FAILED");
-    let refusal = world.broker.wait_for_log("access denied");
+    fixture.add_user("alice");
+    fixture.ok("admin", "topic create shop.orders");
+    fixture.refused("alice", "produce shop.orders", "TOPIC_AUTHORIZATION_FAILED");
+    let refusal = fixture.broker.wait_for_log("access denied");
     assert_eq!((&refusal["principal"], &refusal["resource"]), (&json!("User:alice"), &json!("Topic \"shop.orders\"")));
-    world.ok("admin", "acl create --principal alice --operation write,read --topic shop. --prefix");
-    world.ok("alice", "produce shop.orders");
+    fixture.ok("admin", "acl create --principal alice --operation write,read --topic shop. --prefix");
+    fixture.ok("alice", "produce shop.orders");
 
-    world.broker.kill();
-    let world = Secured::over(world.root, &[]);
-    assert_eq!(world.ok("alice", "consume shop.orders --from earliest --exit-at-end"), "a record\n");
-    world.refused("alice", "user create eve", "CLUSTER_AUTHORIZATION_FAILED");
-    assert_eq!(world.ok("admin", "acl list --topic shop.orders --json").lines().count(), 2);
-    world.ok("admin", "acl create --principal * --operation write --topic shop.orders --deny");
+    fixture.broker.kill();
+    let fixture = Secured::over(fixture.root, &[]);
+    assert_eq!(fixture.ok("alice", "consume shop.orders --from earliest --exit-at-end"), "a record\n");
+    fixture.refused("alice", "user create eve", "CLUSTER_AUTHORIZATION_FAILED");
+    assert_eq!(fixture.ok("admin", "acl list --topic shop.orders --json").lines().count(), 2);
+    fixture.ok("admin", "acl create --principal * --operation write --topic shop.orders --deny");
     let why = "acl why --principal alice --operation write --topic shop.orders";
-    world.refused("admin", why, r#"denied: the rule: Deny "User:*" from "*" to Write Topic "shop.orders""#);
-    world.ok("admin", "acl delete --topic shop.orders");
-    assert!(world.ok("admin", why).contains(r#"Allow "User:alice" from "*" to Write Topic prefix "shop.""#));
-    world.ok("admin", "user delete alice");
-    world.refused("alice", "topic list", "Authentication failed");
+    fixture.refused("admin", why, r#"denied: the rule: Deny "User:*" from "*" to Write Topic "shop.orders""#);
+    fixture.ok("admin", "acl delete --topic shop.orders");
+    assert!(fixture.ok("admin", why).contains(r#"Allow "User:alice" from "*" to Write Topic prefix "shop.""#));
+    fixture.ok("admin", "user delete alice");
+    fixture.refused("alice", "topic list", "Authentication failed");
 }
 
 #[test]
 fn a_password_counts_as_it_was_typed_whatever_saved_its_file() {
-    let world = Secured::start(&["sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512"]);
-    let done = world.run("admin", "user create bob --password-file -", "\u{feff}cafe\u{301}\r\n");
+    let fixture = Secured::start(&["sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512"]);
+    let done = fixture.run("admin", "user create bob --password-file -", "\u{feff}cafe\u{301}\r\n");
     assert!(done.code == 0 && done.stderr.contains("SASLprep would change it"), "{done:?}");
     for mechanism in ["PLAIN", "SCRAM-SHA-512"] {
-        world.login("bob", mechanism, "sasl.jaas.config=m required username=bob password=\"cafe\u{301}\";");
-        world.ok("bob", "topic list");
-        world.login("bob", mechanism, "sasl.jaas.config=m required username=bob password=\"caf\u{e9}\";");
-        world.refused("bob", "topic list", "Authentication failed");
+        fixture.login("bob", mechanism, "sasl.jaas.config=m required username=bob password=\"cafe\u{301}\";");
+        fixture.ok("bob", "topic list");
+        fixture.login("bob", mechanism, "sasl.jaas.config=m required username=bob password=\"caf\u{e9}\";");
+        fixture.refused("bob", "topic list", "Authentication failed");
     }
-    let line = world.broker.wait_for_log("authentication failed").to_string();
+    let line = fixture.broker.wait_for_log("authentication failed").to_string();
     assert!(line.contains("is wrong") && !line.contains("caf"), "{line}");
-    world.login("bob", "SCRAM-SHA-256", "sasl.username=bob\nsasl.password=x");
-    world.refused("bob", "topic list", "the listener's mechanisms are PLAIN, SCRAM-SHA-512");
-    world.refused("admin", "user create bob", "exists");
+    fixture.login("bob", "SCRAM-SHA-256", "sasl.username=bob\nsasl.password=x");
+    fixture.refused("bob", "topic list", "the listener's mechanisms are PLAIN, SCRAM-SHA-512");
+    fixture.refused("admin", "user create bob", "exists");
 }
 
 #[test]
 fn a_delegation_token_lets_a_job_in_until_it_is_ended() {
-    let world = Secured::start(&[]);
-    world.add_user("alice");
-    world.login("job", "SCRAM-SHA-512", &world.ok("alice", "token create"));
-    world.ok("job", "topic list");
-    let token: serde_json::Value = serde_json::from_str(&world.ok("alice", "token list --json")).unwrap();
-    world.ok("alice", &format!("token renew {}", token["id"].as_str().unwrap()));
-    world.ok("alice", &format!("token expire {}", token["id"].as_str().unwrap()));
-    world.refused("job", "topic list", "Authentication failed");
+    let fixture = Secured::start(&[]);
+    fixture.add_user("alice");
+    fixture.login("job", "SCRAM-SHA-512", &fixture.ok("alice", "token create"));
+    fixture.ok("job", "topic list");
+    let token: serde_json::Value = serde_json::from_str(&fixture.ok("alice", "token list --json")).unwrap();
+    fixture.ok("alice", &format!("token renew {}", token["id"].as_str().unwrap()));
+    fixture.ok("alice", &format!("token expire {}", token["id"].as_str().unwrap()));
+    fixture.refused("job", "topic list", "Authentication failed");
 }
 
 /// Answers every request with the same JSON, until the test ends.
@@ -149,7 +149,7 @@ fn serve_json(body: String) -> String {
 fn a_bearer_token_is_checked_against_the_keys_at_the_issuer_s_url() {
     let key = Ed25519KeyPair::from_seed_unchecked(&[1; 32]).unwrap();
     let keys = json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": URL_SAFE_NO_PAD.encode(key.public_key())}]});
-    let world = Secured::start(&[
+    let fixture = Secured::start(&[
         "sasl.enabled.mechanisms=OAUTHBEARER",
         &format!(
             "listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer.jwks.endpoint.url={}",
@@ -166,13 +166,13 @@ fn a_bearer_token_is_checked_against_the_keys_at_the_issuer_s_url() {
         let lines = format!(
             "sasl.oauthbearer.token.endpoint.url={url}\nsasl.jaas.config=m required clientId=a clientSecret=b;"
         );
-        world.login("carol", "OAUTHBEARER", &lines);
+        fixture.login("carol", "OAUTHBEARER", &lines);
     };
     log_in_with(json!({"iss": "issuer", "aud": "brokers", "sub": "carol", "exp": u32::MAX}));
-    assert!((0..50).any(|_| world.run("carol", "topic create t", "").code == 0), "the keys are never read");
+    assert!((0..50).any(|_| fixture.run("carol", "topic create t", "").code == 0), "the keys are never read");
     log_in_with(json!({"iss": "issuer", "aud": "brokers", "sub": "carol"}));
-    world.refused("carol", "topic list", "Authentication failed");
-    while !world.broker.wait_for_log("authentication failed")["reason"]
+    fixture.refused("carol", "topic list", "Authentication failed");
+    while !fixture.broker.wait_for_log("authentication failed")["reason"]
         .as_str()
         .unwrap()
         .contains("it has no claim \"exp\"")
@@ -181,25 +181,25 @@ fn a_bearer_token_is_checked_against_the_keys_at_the_issuer_s_url() {
 
 #[test]
 fn a_client_logs_in_again_while_a_quota_holds_it_back() {
-    let world = Secured::start(&["connections.max.reauth.ms=2000"]);
-    world.ok("admin", "topic create t");
-    world.ok("admin", "quota set --user <default> producer_byte_rate=1000000");
-    assert!(world.ok("admin", "quota list").contains("producer_byte_rate  1000000"));
-    let done = world.run("admin", "produce t", &format!("{}\n", "x".repeat(100_000)).repeat(50));
+    let fixture = Secured::start(&["connections.max.reauth.ms=2000"]);
+    fixture.ok("admin", "topic create t");
+    fixture.ok("admin", "quota set --user <default> producer_byte_rate=1000000");
+    assert!(fixture.ok("admin", "quota list").contains("producer_byte_rate  1000000"));
+    let done = fixture.run("admin", "produce t", &format!("{}\n", "x".repeat(100_000)).repeat(50));
     assert_eq!(done.code, 0, "{done:?}");
-    world.ok("admin", "quota delete --user <default>");
-    assert_eq!(world.ok("admin", "quota list --json"), "");
-    assert_eq!(world.ok("admin", "consume t --from earliest --exit-at-end").lines().count(), 50);
+    fixture.ok("admin", "quota delete --user <default>");
+    assert_eq!(fixture.ok("admin", "quota list --json"), "");
+    assert_eq!(fixture.ok("admin", "consume t --from earliest --exit-at-end").lines().count(), 50);
 }
 
 #[test]
 fn a_stranger_cannot_make_the_broker_hold_a_large_request() {
-    let world = Secured::start(&[]);
-    let mut stream = TcpStream::connect(world.broker.address()).unwrap();
+    let fixture = Secured::start(&[]);
+    let mut stream = TcpStream::connect(fixture.broker.address()).unwrap();
     stream.write_all(&100_000_u32.to_be_bytes()).unwrap();
-    assert!(world.broker.wait_for_log("connection closed")["reason"].as_str().unwrap().contains("65536"));
-    fs::write(world.root.path().join("nobody"), "").unwrap();
-    world.refused("nobody", "topic list --timeout 1", "SASL");
+    assert!(fixture.broker.wait_for_log("connection closed")["reason"].as_str().unwrap().contains("65536"));
+    fs::write(fixture.root.path().join("nobody"), "").unwrap();
+    fixture.refused("nobody", "topic list --timeout 1", "SASL");
 }
 
 #[test]

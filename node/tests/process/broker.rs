@@ -12,7 +12,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 /// How long a broker may take to serve or to end. Generous, since test machines are slow.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running broker; killed when dropped.
 #[derive(Debug)]
@@ -96,7 +96,7 @@ impl Broker {
     pub fn wait_for_log(&self, message: &str) -> Value {
         let mut seen = Vec::new();
         loop {
-            let Ok(line) = self.log.recv_timeout(PATIENCE) else {
+            let Ok(line) = self.log.recv_timeout(TIMEOUT) else {
                 panic!("the broker did not say {message:?}, but:\n{}", seen.join("\n"))
             };
             self.metrics.update(|known| known.or_else(|| line["metrics"].as_str()?.parse().ok()));
@@ -128,7 +128,7 @@ impl Broker {
     /// Waits until it ends by itself.
     pub fn wait(&mut self) -> ExitStatus {
         // Its log ends when it does.
-        while self.log.recv_timeout(PATIENCE).is_ok() {}
+        while self.log.recv_timeout(TIMEOUT).is_ok() {}
         self.child.wait().unwrap()
     }
 }
@@ -151,7 +151,7 @@ pub fn run(mut command: Command) -> Ended {
     let pid = rustix::process::Pid::from_child(&child);
     let (ended, end) = mpsc::channel::<()>();
     thread::spawn(move || {
-        if end.recv_timeout(PATIENCE) == Err(RecvTimeoutError::Timeout) {
+        if end.recv_timeout(TIMEOUT) == Err(RecvTimeoutError::Timeout) {
             let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
         }
     });

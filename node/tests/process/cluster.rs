@@ -11,11 +11,11 @@ use serde_json::{Value, json};
 use crate::broker::highwater;
 
 /// A cluster that ends with the test, however that ends.
-struct World {
+struct Fixture {
     dir: tempfile::TempDir,
 }
 
-impl World {
+impl Fixture {
     fn new() -> Self {
         Self { dir: tempfile::tempdir().unwrap() }
     }
@@ -76,7 +76,7 @@ impl World {
     }
 }
 
-impl Drop for World {
+impl Drop for Fixture {
     fn drop(&mut self) {
         for broker in 1..=3 {
             let running = self.pid(broker).filter(|pid| test_kill_process(*pid).is_ok());
@@ -92,65 +92,65 @@ fn said(output: &Output) -> (i32, String) {
 
 #[test]
 fn three_brokers_start_with_one_command_survive_one_and_stop_with_another() {
-    let world = World::new();
-    world.start(&["--nodes", "3", "--port", "0"]);
-    let (code, rows) = world.status();
+    let fixture = Fixture::new();
+    fixture.start(&["--nodes", "3", "--port", "0"]);
+    let (code, rows) = fixture.status();
     assert_eq!((code, rows.len()), (0, 3));
     for (row, broker) in rows.iter().zip(1..) {
         assert_eq!((&row["broker"], &row["state"]), (&json!(broker), &json!("serving")));
-        assert_eq!(row["pid"], json!(world.pid(broker).unwrap().as_raw_nonzero().get()));
+        assert_eq!(row["pid"], json!(fixture.pid(broker).unwrap().as_raw_nonzero().get()));
     }
-    world.client(&["topic", "create", "orders"], "");
-    world.client(&["produce", "orders"], "one\ntwo\n");
+    fixture.client(&["topic", "create", "orders"], "");
+    fixture.client(&["produce", "orders"], "one\ntwo\n");
 
-    let ports = world.bootstrap();
-    world.kill(2);
-    assert_eq!((world.status().0, world.states()[1].as_str()), (1, "down"));
-    assert!(world.client(&["consume", "orders", "--exit-at-end"], "").contains("two"));
+    let ports = fixture.bootstrap();
+    fixture.kill(2);
+    assert_eq!((fixture.status().0, fixture.states()[1].as_str()), (1, "down"));
+    assert!(fixture.client(&["consume", "orders", "--exit-at-end"], "").contains("two"));
 
-    world.start(&["--only", "2"]);
-    assert_eq!(world.states(), ["serving"; 3]);
-    assert_eq!(world.bootstrap(), ports, "ports are remembered");
-    let before = world.pid(1);
-    world.start(&["--nodes", "3"]);
-    assert_eq!(world.pid(1), before, "who runs is left alone");
+    fixture.start(&["--only", "2"]);
+    assert_eq!(fixture.states(), ["serving"; 3]);
+    assert_eq!(fixture.bootstrap(), ports, "ports are remembered");
+    let before = fixture.pid(1);
+    fixture.start(&["--nodes", "3"]);
+    assert_eq!(fixture.pid(1), before, "who runs is left alone");
 
-    let (code, said) = world.run("stop", &[]);
+    let (code, said) = fixture.run("stop", &[]);
     assert_eq!(code, 0, "{said}");
     assert!(said.contains("stopped 3 brokers"), "{said}");
-    assert_eq!(world.states(), ["down"; 3]);
+    assert_eq!(fixture.states(), ["down"; 3]);
 }
 
 #[test]
 fn a_broker_whose_directory_was_removed_comes_back_as_itself() {
-    let world = World::new();
-    world.start(&["--nodes", "3", "--port", "0"]);
-    world.client(&["topic", "create", "orders"], "");
-    world.client(&["produce", "orders"], "kept\n");
-    world.kill(1);
-    fs::remove_dir_all(world.dir.path().join("1")).unwrap();
-    world.start(&[]);
-    assert_eq!(world.states(), ["serving"; 3]);
-    assert!(world.client(&["consume", "orders", "--exit-at-end"], "").contains("kept"));
+    let fixture = Fixture::new();
+    fixture.start(&["--nodes", "3", "--port", "0"]);
+    fixture.client(&["topic", "create", "orders"], "");
+    fixture.client(&["produce", "orders"], "kept\n");
+    fixture.kill(1);
+    fs::remove_dir_all(fixture.dir.path().join("1")).unwrap();
+    fixture.start(&[]);
+    assert_eq!(fixture.states(), ["serving"; 3]);
+    assert!(fixture.client(&["consume", "orders", "--exit-at-end"], "").contains("kept"));
 }
 
 #[test]
 fn ctrl_c_stops_a_cluster_that_was_not_detached() {
-    let world = World::new();
-    let mut child = world.command("start", &["--nodes", "1", "--port", "0"]).stdout(Stdio::null()).spawn().unwrap();
-    while !fs::exists(world.dir.path().join("cluster.json")).unwrap() || world.states() != ["serving"] {
+    let fixture = Fixture::new();
+    let mut child = fixture.command("start", &["--nodes", "1", "--port", "0"]).stdout(Stdio::null()).spawn().unwrap();
+    while !fs::exists(fixture.dir.path().join("cluster.json")).unwrap() || fixture.states() != ["serving"] {
         assert_eq!(child.try_wait().unwrap(), None, "it goes on until it is stopped");
     }
     kill_process(Pid::from_child(&child), Signal::INT).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(0));
-    assert_eq!(world.states(), ["down"]);
+    assert_eq!(fixture.states(), ["down"]);
 }
 
 #[test]
 fn what_cannot_be_is_refused() {
-    let world = World::new();
+    let fixture = Fixture::new();
     let check = |subcommand, flags: &[&str], code: i32, expected: &str| {
-        let (ended, said) = world.run(subcommand, flags);
+        let (ended, said) = fixture.run(subcommand, flags);
         assert_eq!(ended, code, "{said}");
         assert!(said.contains(expected), "{said:?} does not say {expected:?}");
     };
@@ -168,8 +168,8 @@ fn what_cannot_be_is_refused() {
 
 #[test]
 fn ports_that_were_taken_may_be_chosen_anew_until_a_broker_has_served() {
-    let world = World::new();
-    let start = |port: u16| world.run("start", &["--nodes", "1", "--detach", "--port", &port.to_string()]);
+    let fixture = Fixture::new();
+    let start = |port: u16| fixture.run("start", &["--nodes", "1", "--detach", "--port", &port.to_string()]);
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let (code, said) = start(taken.local_addr().unwrap().port());
     assert_eq!(code, 1, "{said}");

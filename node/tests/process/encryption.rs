@@ -5,18 +5,18 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::broker::refused;
-use crate::cli::{DAMAGED, USAGE, World, assert_fails, log_command};
+use crate::cli::{DAMAGED, Fixture, USAGE, assert_fails, log_command};
 
 const OLD: &str = "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
 const NEW: &str = "AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI=";
 
-fn start(data: tempfile::TempDir, keys: &[&str]) -> World {
+fn start(data: tempfile::TempDir, keys: &[&str]) -> Fixture {
     let keys = format!("encryption.master.keys.command=echo {}", keys.join(","));
-    World::over(data, &["--set", &keys, "--set", "log.cleaner.backoff.ms=50"])
+    Fixture::over(data, &["--set", &keys, "--set", "log.cleaner.backoff.ms=50"])
 }
 
-fn read(world: &World, topic: &str) -> Vec<String> {
-    world.lines(&["consume", topic, "--from", "earliest", "--exit-at-end", "--format", "%k %v %h\n"])
+fn read(fixture: &Fixture, topic: &str) -> Vec<String> {
+    fixture.lines(&["consume", topic, "--from", "earliest", "--exit-at-end", "--format", "%k %v %h\n"])
 }
 
 fn random_text() -> String {
@@ -40,21 +40,21 @@ fn copy(from: &Path, to: &Path) {
 
 /// Writes the same records to a compacted topic before and after a crash, and crashes again. Returns what is left, and what it reads.
 fn written_and_killed(encryption: &str, [key, value, header]: &[String; 3]) -> (tempfile::TempDir, Vec<String>) {
-    let mut world = start(tempfile::tempdir().unwrap(), &[OLD]);
+    let mut fixture = start(tempfile::tempdir().unwrap(), &[OLD]);
     let configs = [encryption, "cleanup.policy=compact", "internal.segment.bytes=400", "min.cleanable.dirty.ratio=0"];
-    world.lines(&[&["topic", "create", "t"][..], &configs.map(|config| ["-c", config]).concat()].concat());
+    fixture.lines(&[&["topic", "create", "t"][..], &configs.map(|config| ["-c", config]).concat()].concat());
     for round in 0..2 {
         for number in 0..6 {
             let records = format!("{key}:{value}\n{key}{round}{number}:{value}\n");
-            world.produce(&records, &["t", "-K", ":", "-z", "none", "-H", &format!("{header}={header}")]);
+            fixture.produce(&records, &["t", "-K", ":", "-z", "none", "-H", &format!("{header}={header}")]);
         }
-        world.broker.wait_for_log("log compacted");
-        world = start(world.kill(), &[OLD]);
+        fixture.broker.wait_for_log("log compacted");
+        fixture = start(fixture.kill(), &[OLD]);
     }
-    let mut records = read(&world, "t");
+    let mut records = read(&fixture, "t");
     // How many old values of the first key are left depends on how far compaction has got.
     records.retain(|record| !record.starts_with(&format!("{key} ")));
-    (world.kill(), records)
+    (fixture.kill(), records)
 }
 
 #[test]
@@ -71,10 +71,10 @@ fn grep_finds_nothing_after_compaction_and_crashes_and_everything_in_a_twin() {
 
 #[test]
 fn dump_and_verify_take_the_key_and_report_one_flipped_byte() {
-    let world = start(tempfile::tempdir().unwrap(), &[OLD]);
-    world.lines(&["topic", "create", "t", "-c", "encryption=on"]);
-    world.produce("a secret\n", &["t"]);
-    let data = world.stop();
+    let fixture = start(tempfile::tempdir().unwrap(), &[OLD]);
+    fixture.lines(&["topic", "create", "t", "-c", "encryption=on"]);
+    fixture.produce("a secret\n", &["t"]);
+    let data = fixture.stop();
     let (right, wrong) = (format!("echo {OLD}"), format!("echo {NEW}"));
     let (right, wrong) = (["--keys-command", &right], ["--keys-command", &wrong]);
     let log = partition_directory(data.path(), "t");
@@ -97,12 +97,12 @@ fn dump_and_verify_take_the_key_and_report_one_flipped_byte() {
 
 #[test]
 fn keys_change_and_no_segment_does() {
-    let world = start(tempfile::tempdir().unwrap(), &[OLD]);
-    world.lines(&["topic", "create", "t", "-c", "encryption=on"]);
-    world.produce("k:first\n", &["t", "-K", ":"]);
-    world.lines(&["topic", "alter", "t", "-c", "encryption.key.version=2"]);
-    world.produce("k:second\n", &["t", "-K", ":"]);
-    let data = world.stop();
+    let fixture = start(tempfile::tempdir().unwrap(), &[OLD]);
+    fixture.lines(&["topic", "create", "t", "-c", "encryption=on"]);
+    fixture.produce("k:first\n", &["t", "-K", ":"]);
+    fixture.lines(&["topic", "alter", "t", "-c", "encryption.key.version=2"]);
+    fixture.produce("k:second\n", &["t", "-K", ":"]);
+    let data = fixture.stop();
     let segment = partition_directory(data.path(), "t").join("00000000000000000000.log");
     let (before, dumped) = (fs::read(&segment).unwrap(), log_command("dump", &segment, &[]).stdout);
     assert!(dumped.contains("key_version=1") && dumped.contains("key_version=2"), "{dumped}");
@@ -112,10 +112,10 @@ fn keys_change_and_no_segment_does() {
         too_early.stderr.contains("which this node does not have") && !too_early.stderr.contains(NEW),
         "{too_early:?}"
     );
-    let world = start(data, &[NEW, OLD]);
-    world.broker.wait_for_log("retired keys are erased");
-    let world = start(world.kill(), &[NEW]);
-    assert_eq!(read(&world, "t"), ["k first ", "k second "]);
+    let fixture = start(data, &[NEW, OLD]);
+    fixture.broker.wait_for_log("retired keys are erased");
+    let fixture = start(fixture.kill(), &[NEW]);
+    assert_eq!(read(&fixture, "t"), ["k first ", "k second "]);
     assert_eq!(fs::read(&segment).unwrap(), before);
     assert_fails(&log_command("verify", &segment, &["--keys-command", &format!("echo {OLD}")]), USAGE, "not given");
 }
@@ -124,19 +124,19 @@ fn keys_change_and_no_segment_does() {
 fn a_copy_of_a_deleted_topic_is_of_no_use_even_with_the_master_key() {
     let (data, backup) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (root, key) = (data.path().to_owned(), format!("echo {OLD}"));
-    let world = start(data, &[OLD]);
+    let fixture = start(data, &[OLD]);
     for topic in ["gone", "stays"] {
-        world.lines(&["topic", "create", topic, "-c", "encryption=on"]);
-        world.produce("k:a secret\n", &[topic, "-K", ":"]);
+        fixture.lines(&["topic", "create", topic, "-c", "encryption=on"]);
+        fixture.produce("k:a secret\n", &[topic, "-K", ":"]);
     }
     let (log, flags) = (partition_directory(&root, "gone"), ["--records", "--keys-command", &key]);
     assert!(log_command("dump", &log, &flags).stdout.contains("a secret"));
     copy(&log, &backup.path().join("log"));
-    world.lines(&["topic", "delete", "gone"]);
-    let retired = world.broker.wait_for_log("keys of a deleted topic retired");
-    assert_eq!(world.broker.wait_for_log("retired keys are erased")["offset"], retired["offset"]);
+    fixture.lines(&["topic", "delete", "gone"]);
+    let retired = fixture.broker.wait_for_log("keys of a deleted topic retired");
+    assert_eq!(fixture.broker.wait_for_log("retired keys are erased")["offset"], retired["offset"]);
 
-    let data = world.kill();
+    let data = fixture.kill();
     copy(&backup.path().join("log"), &log);
     assert_fails(&log_command("dump", &log, &flags), USAGE, "a metadata log that still has its topic");
     assert_eq!(read(&start(data, &[OLD]), "stays"), ["k a secret "]);

@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::cli::World;
+use crate::cli::Fixture;
 
 /// The directories get older every day.
 const KEEP_OFFSETS: &[&str] = &["--set", "offsets.retention.minutes=100000000"];
 
-fn read(world: &World, topic: &str, format: &str) -> Vec<String> {
-    world.lines(&["consume", topic, "--from", "earliest", "--exit-at-end", "--format", &format!("{format}\n")])
+fn read(fixture: &Fixture, topic: &str, format: &str) -> Vec<String> {
+    fixture.lines(&["consume", topic, "--from", "earliest", "--exit-at-end", "--format", &format!("{format}\n")])
 }
 
 /// Written by f4ed7a7, which was stopped once and killed once.
@@ -28,10 +28,10 @@ fn one_of_encrypted_topics_does_too() {
 /// Written by `make-written-ahead`: as after a loss of power, the segment has only the records that were synced in it.
 #[test]
 fn one_of_format_2_gets_its_last_records_back_from_its_ring() {
-    let world = World::over(copy_of("2-written-ahead"), &[]);
+    let fixture = Fixture::over(copy_of("2-written-ahead"), &[]);
     let orders: Vec<_> = (0..5).map(|offset| format!("{offset} order {offset}")).collect();
-    assert_eq!(read(&world, "orders", "%o %v"), orders);
-    assert_eq!(std::fs::read_dir(world.stop().path().join("write-ahead")).unwrap().count(), 0);
+    assert_eq!(read(&fixture, "orders", "%o %v"), orders);
+    assert_eq!(std::fs::read_dir(fixture.stop().path().join("write-ahead")).unwrap().count(), 0);
 }
 
 fn copy_of(name: &str) -> tempfile::TempDir {
@@ -42,19 +42,19 @@ fn copy_of(name: &str) -> tempfile::TempDir {
 }
 
 fn opens_whole_and_goes_on(name: &str, flags: &[&str]) {
-    let world = World::over(copy_of(name), flags);
-    let topics: Vec<_> = world.json(&["topic", "list"]).iter().map(|row| row["topic"].clone()).collect();
+    let fixture = Fixture::over(copy_of(name), flags);
+    let topics: Vec<_> = fixture.json(&["topic", "list"]).iter().map(|row| row["topic"].clone()).collect();
     assert_eq!(topics, ["orders", "prices"]);
-    assert_eq!(world.json(&["topic", "describe", "prices"])[0]["config"]["cleanup.policy"], "compact");
-    world.produce("new:order\n", &["orders", "-K", ":", "-H", "source=test"]);
+    assert_eq!(fixture.json(&["topic", "describe", "prices"])[0]["config"]["cleanup.policy"], "compact");
+    fixture.produce("new:order\n", &["orders", "-K", ":", "-H", "source=test"]);
 
     // The second start reads what this version has made of the files.
-    let data = world.stop();
+    let data = fixture.stop();
     assert!(std::fs::read_to_string(data.path().join("highwater.meta")).unwrap().starts_with("format=2\n"));
-    let world = World::over(data, flags);
+    let fixture = Fixture::over(data, flags);
     let keys = ["none", "gzip", "snappy", "lz4", "zstd", "last", "new"].iter().enumerate();
     let orders: Vec<_> = keys.map(|(offset, key)| format!("{offset} {key} order source=test")).collect();
-    assert_eq!(read(&world, "orders", "%o %k %v %h"), orders);
-    assert_eq!(read(&world, "prices", "%o %k %v"), ["6 tea 4", "7 rum 4", "8 tea 5", "9 rum 5"]);
-    assert_eq!(world.json(&["group", "describe", "billing"])[0]["partitions"][0]["committed_offset"], 3);
+    assert_eq!(read(&fixture, "orders", "%o %k %v %h"), orders);
+    assert_eq!(read(&fixture, "prices", "%o %k %v"), ["6 tea 4", "7 rum 4", "8 tea 5", "9 rum 5"]);
+    assert_eq!(fixture.json(&["group", "describe", "billing"])[0]["partitions"][0]["committed_offset"], 3);
 }

@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 
 use crate::broker::{Broker, highwater};
-use crate::cli::World;
+use crate::cli::Fixture;
 
 const ANY_PORT: &[&str] = &["--set", "metrics.listener=127.0.0.1:0"];
 
@@ -25,17 +25,17 @@ fn sample(scrape: &str, series: &str) -> Option<f64> {
 
 #[test]
 fn a_scrape_counts_what_was_written_and_read_and_what_a_group_has_not() {
-    let world = World::over(tempfile::tempdir().unwrap(), ANY_PORT);
-    let address = world.broker.metrics();
-    world.lines(&["topic", "create", "t", "--partitions", "2"]);
+    let fixture = Fixture::over(tempfile::tempdir().unwrap(), ANY_PORT);
+    let address = fixture.broker.metrics();
+    fixture.lines(&["topic", "create", "t", "--partitions", "2"]);
     let write = ["bench", "write", "t", "--rate", "100", "--seconds", "1", "--warm-up", "0", "--producers", "2"];
-    let written = &world.json(&write)[0];
+    let written = &fixture.json(&write)[0];
     assert_eq!(written["records_in_all"], 100);
     let spent = |part: &str| written["in_broker"]["mean_ms"][part].as_f64().unwrap();
     assert!(["read", "log", "sync"].into_iter().all(|part| spent(part) > 0.0), "{written}");
-    world.lines(&["consume", "t", "--group", "bill\"ing", "--from", "earliest", "--exit-at-end"]);
-    world.produce("a\nb\nc\n", &["t", "--partition", "1"]);
-    assert_eq!(world.json(&["bench", "read", "t"])[0]["bytes_in_all"], 100 * 1024 + 3);
+    fixture.lines(&["consume", "t", "--group", "bill\"ing", "--from", "earliest", "--exit-at-end"]);
+    fixture.produce("a\nb\nc\n", &["t", "--partition", "1"]);
+    assert_eq!(fixture.json(&["bench", "read", "t"])[0]["bytes_in_all"], 100 * 1024 + 3);
 
     let scrape = get(address, "/metrics");
     let of_t = |name: &str| sample(&scrape, &format!("{name}{{topic=\"t\"}}")).unwrap();

@@ -16,7 +16,7 @@ use crate::cli::{Done, finish};
 use crate::tls::{assert_fails, assert_ok};
 
 const UNSAFE: [&str; 2] = ["--set", "unsafe.allow.unauthenticated.nodes=true"];
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Machines, by their number from 1, whose clients come without TLS.
 struct Machines {
@@ -63,7 +63,7 @@ impl Machines {
 
     /// Retries while the cluster is still recovering.
     fn insist(&self, machine: usize, args: &[&str]) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while let done @ Done { code: 1.., .. } = self.ask(machine, args, "") {
             assert!(Instant::now() < deadline, "{done:?}");
         }
@@ -136,7 +136,7 @@ fn any_node_lets_in_a_machine_and_one_that_has_lost_its_disk_comes_back_as_itsel
     machines.start(3, &["--join", &tokens[1]]);
     machines.insist(1, &["topic", "create", "t", "--replication-factor", "3"]);
     assert_ok(&machines.ask(1, &["produce", "t"], "kept\n"));
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while machines.ask(1, &["quorum", "status", "--json"], "").stdout.contains("learner") {
         assert!(Instant::now() < deadline, "three nodes vote");
     }

@@ -12,12 +12,12 @@ use crate::cli::{Done, finish};
 use crate::pki::{Pki, params};
 
 /// A broker with one listener `SSL`.
-struct World {
+struct Fixture {
     pki: Pki,
     broker: Broker,
 }
 
-impl World {
+impl Fixture {
     fn new(settings: &[&str]) -> Self {
         let pki = Pki::new("authority");
         let keystore = pki.issue("broker").pem();
@@ -81,12 +81,12 @@ fn tool(pki: &Pki, line: &str) {
 
 #[test]
 fn records_of_any_size_come_back_as_they_were_written_in_both_versions() {
-    let world = World::new(&[]);
+    let fixture = Fixture::new(&[]);
     let line = |len: usize| (0..len).map(|at| char::from(b'a' + (at % 23) as u8)).chain(['\n']).collect::<String>();
     let records = [1, 16_384, 900_000, 7, 70_000, 900_001, 900_002].map(line).concat();
     for version in ["TLSv1.2", "TLSv1.3"] {
         let lines = format!("ssl.enabled.protocols={version}");
-        let run = |args: &[&str], input: &str| finish(world.command(&lines, args), input);
+        let run = |args: &[&str], input: &str| finish(fixture.command(&lines, args), input);
         assert_ok(&run(&["topic", "create", version, "--config", "retention.ms=-1"], ""));
         assert_ok(&run(&["produce", version], &records));
         let read = run(&["consume", version, "--from", "earliest", "--count", "7"], "");
@@ -98,34 +98,35 @@ fn records_of_any_size_come_back_as_they_were_written_in_both_versions() {
 fn a_client_believes_only_the_certificates_that_it_should() {
     let pki = Pki::new("authority");
     let keystore = pki.sign(&params("broker", &["broker.example"])).pem();
-    let world = World::with_keystore(pki, keystore, &[]);
-    assert_fails(&world.status(""), "certificate is not valid for 127.0.0.1");
+    let fixture = Fixture::with_keystore(pki, keystore, &[]);
+    assert_fails(&fixture.status(""), "certificate is not valid for 127.0.0.1");
     let any_name = "ssl.endpoint.identification.algorithm=\n";
-    assert_ok(&world.status(any_name));
+    assert_ok(&fixture.status(any_name));
     let other = Pki::new("other");
     let lines = format!("{any_name}ssl.truststore.location={}", other.truststore());
-    assert_fails(&world.status(&lines), "not signed by a trusted CA");
+    assert_fails(&fixture.status(&lines), "not signed by a trusted CA");
 }
 
 #[test]
 fn a_listener_that_requires_certificates_says_in_its_log_what_was_wrong_with_one() {
-    let world = World::new(&["ssl.client.auth=required"]);
-    let showing = |pem: String| world.status(&format!("ssl.keystore.location={}", world.pki.write("client.pem", pem)));
-    assert_ok(&showing(world.pki.issue("alice").pem()));
-    assert_fails(&world.status(""), "requires a client certificate");
-    world.assert_logs("presented no certificate");
-    assert_fails(&showing(world.pki.issue_expired("bob").pem()), "(CertificateUnknown)");
-    world.assert_logs(r#"expired on Feb  3 00:00:00 2001 +00:00 (subject \"CN=bob\""#);
+    let fixture = Fixture::new(&["ssl.client.auth=required"]);
+    let showing =
+        |pem: String| fixture.status(&format!("ssl.keystore.location={}", fixture.pki.write("client.pem", pem)));
+    assert_ok(&showing(fixture.pki.issue("alice").pem()));
+    assert_fails(&fixture.status(""), "requires a client certificate");
+    fixture.assert_logs("presented no certificate");
+    assert_fails(&showing(fixture.pki.issue_expired("bob").pem()), "(CertificateUnknown)");
+    fixture.assert_logs(r#"expired on Feb  3 00:00:00 2001 +00:00 (subject \"CN=bob\""#);
     assert_fails(&showing(Pki::new("other").issue("eve").pem()), "(CertificateUnknown)");
-    world.assert_logs("not signed by a trusted CA");
+    fixture.assert_logs("not signed by a trusted CA");
 }
 
 #[test]
 fn a_listener_that_requests_certificates_takes_none_but_no_bad_one() {
-    let world = World::new(&["listener.name.ssl.ssl.client.auth=requested"]);
-    assert_ok(&world.status(""));
-    let foreign = world.pki.write("client.pem", Pki::new("other").issue("eve").pem());
-    assert_fails(&world.status(&format!("ssl.keystore.location={foreign}")), "does not trust the certificate");
+    let fixture = Fixture::new(&["listener.name.ssl.ssl.client.auth=requested"]);
+    assert_ok(&fixture.status(""));
+    let foreign = fixture.pki.write("client.pem", Pki::new("other").issue("eve").pem());
+    assert_fails(&fixture.status(&format!("ssl.keystore.location={foreign}")), "does not trust the certificate");
 }
 
 #[test]
@@ -135,55 +136,55 @@ fn a_certificate_that_is_in_the_truststore_itself_is_believed() {
     let (pki, certificate) = (Pki::new("authority"), params.self_signed(&key).unwrap().pem());
     let (keystore, trusted) = (key.serialize_pem() + &certificate, pki.write("alone.pem", certificate));
     let trust = format!("ssl.truststore.location={trusted}");
-    let world = World::with_keystore(pki, keystore, &[&trust, "ssl.client.auth=required"]);
-    assert_ok(&world.status(&format!("{trust}\nssl.keystore.location={}", world.pki.path("keystore").display())));
+    let fixture = Fixture::with_keystore(pki, keystore, &[&trust, "ssl.client.auth=required"]);
+    assert_ok(&fixture.status(&format!("{trust}\nssl.keystore.location={}", fixture.pki.path("keystore").display())));
 }
 
 #[test]
 fn a_client_of_the_wrong_protocol_gets_a_hint() {
-    let world = World::new(&[]);
-    assert_fails(&world.status("security.protocol=PLAINTEXT"), "it speaks TLS: set security.protocol");
-    world.assert_logs("does not speak TLS");
-    let plain = Broker::start(&world.pki.path("plain"));
-    let done = finish(world.command("", &["topic", "list", "-b", &plain.address().to_string()]), "");
+    let fixture = Fixture::new(&[]);
+    assert_fails(&fixture.status("security.protocol=PLAINTEXT"), "it speaks TLS: set security.protocol");
+    fixture.assert_logs("does not speak TLS");
+    let plain = Broker::start(&fixture.pki.path("plain"));
+    let done = finish(fixture.command("", &["topic", "list", "-b", &plain.address().to_string()]), "");
     assert_fails(&done, "is its listener one without TLS?");
     assert_eq!(plain.wait_for_log("connection closed")["reason"], "the client uses TLS, but this listener does not");
 }
 
 #[test]
 fn nothing_below_tls_1_2_is_accepted_and_no_suite_that_is_not_enabled() {
-    let world = World::new(&["ssl.enabled.protocols=TLSv1,TLSv1.1,TLSv1.2,TLSv1.3"]);
-    let connects = |world: &World, flags: &[&str]| {
+    let fixture = Fixture::new(&["ssl.enabled.protocols=TLSv1,TLSv1.1,TLSv1.2,TLSv1.3"]);
+    let connects = |fixture: &Fixture, flags: &[&str]| {
         let mut openssl = Command::new("openssl");
-        openssl.args(["s_client", "-connect", &world.broker.address().to_string(), "-cipher", "ALL:@SECLEVEL=0"]);
+        openssl.args(["s_client", "-connect", &fixture.broker.address().to_string(), "-cipher", "ALL:@SECLEVEL=0"]);
         openssl.args(flags).stdin(Stdio::null()).output().unwrap().status.success()
     };
-    let accepted = ["-tls1", "-tls1_1", "-tls1_2", "-tls1_3"].map(|version| connects(&world, &[version]));
+    let accepted = ["-tls1", "-tls1_1", "-tls1_2", "-tls1_3"].map(|version| connects(&fixture, &[version]));
     assert_eq!(accepted, [false, false, true, true]);
-    world.assert_logs("none below TLSv1.2");
-    assert!(!connects(&world, &["-tls1_2", "-cipher", "ALL:eNULL:!AESGCM:!CHACHA20:@SECLEVEL=0"]));
+    fixture.assert_logs("none below TLSv1.2");
+    assert!(!connects(&fixture, &["-tls1_2", "-cipher", "ALL:eNULL:!AESGCM:!CHACHA20:@SECLEVEL=0"]));
 
-    let world = World::new(&["ssl.cipher.suites=TLS_AES_256_GCM_SHA384"]);
-    assert!(connects(&world, &["-ciphersuites", "TLS_AES_256_GCM_SHA384"]));
-    assert!(!connects(&world, &["-ciphersuites", "TLS_AES_128_GCM_SHA256"]));
+    let fixture = Fixture::new(&["ssl.cipher.suites=TLS_AES_256_GCM_SHA384"]);
+    assert!(connects(&fixture, &["-ciphersuites", "TLS_AES_256_GCM_SHA384"]));
+    assert!(!connects(&fixture, &["-ciphersuites", "TLS_AES_128_GCM_SHA256"]));
 }
 
 #[test]
 fn a_handshake_that_stops_halfway_is_ended_and_delays_nobody() {
-    let world = World::new(&["ssl.handshake.timeout.ms=2000"]);
-    let mut stopped = TcpStream::connect(world.broker.address()).unwrap();
+    let fixture = Fixture::new(&["ssl.handshake.timeout.ms=2000"]);
+    let mut stopped = TcpStream::connect(fixture.broker.address()).unwrap();
     stopped.write_all(&[0x16, 3, 1, 2, 0, 1, 0]).unwrap();
-    assert_ok(&world.status(""));
-    world.assert_logs("did not finish within ssl.handshake.timeout.ms=2000");
+    assert_ok(&fixture.status(""));
+    fixture.assert_logs("did not finish within ssl.handshake.timeout.ms=2000");
     assert_eq!(stopped.read(&mut [0; 16]).unwrap(), 0);
 }
 
 #[test]
 fn new_certificates_count_for_new_connections_and_bad_ones_for_none() {
-    let world = World::new(&[]);
-    assert_ok(&finish(world.command("", &["topic", "create", "t"]), ""));
-    assert_ok(&finish(world.command("", &["produce", "t"]), "before\n"));
-    let mut reader = world.command("", &["consume", "t", "--from", "earliest", "--count", "2"]);
+    let fixture = Fixture::new(&[]);
+    assert_ok(&finish(fixture.command("", &["topic", "create", "t"]), ""));
+    assert_ok(&finish(fixture.command("", &["produce", "t"]), "before\n"));
+    let mut reader = fixture.command("", &["consume", "t", "--from", "earliest", "--count", "2"]);
     let mut reader = reader.stdout(Stdio::piped()).spawn().unwrap();
     let mut read = BufReader::new(reader.stdout.take().unwrap()).lines().map(Result::unwrap);
     let other = Pki::new("other");
@@ -191,19 +192,19 @@ fn new_certificates_count_for_new_connections_and_bad_ones_for_none() {
     assert_eq!(read.next().unwrap(), "before");
 
     let check_kept = |keystore: &str, expected: &str| {
-        world.pki.write("keystore", keystore);
-        let reason = world.broker.wait_for_log("cannot use the new certificates")["reason"].to_string();
+        fixture.pki.write("keystore", keystore);
+        let reason = fixture.broker.wait_for_log("cannot use the new certificates")["reason"].to_string();
         assert!(reason.contains(expected), "{reason}");
-        assert_ok(&world.status(""));
+        assert_ok(&fixture.status(""));
     };
     check_kept(&new.pem()[..new.pem().len() - 100], "truncated or corrupt");
     check_kept(&(other.issue("broker").key + &new.certificate), "has no certificate for the private key");
     check_kept(&other.issue_expired("broker").pem(), "the new certificate expired");
 
-    world.pki.write("keystore", new.pem());
-    world.broker.wait_for_log("new certificates are in use");
-    assert_fails(&world.status(""), "not signed by a trusted CA");
-    assert_ok(&finish(world.command(&trusts_other, &["produce", "t"]), "after\n"));
+    fixture.pki.write("keystore", new.pem());
+    fixture.broker.wait_for_log("new certificates are in use");
+    assert_fails(&fixture.status(""), "not signed by a trusted CA");
+    assert_ok(&finish(fixture.command(&trusts_other, &["produce", "t"]), "after\n"));
     // The reader could not connect again: does not trust the new certificate.
     assert_eq!(read.next().unwrap(), "after");
     assert!(reader.wait().unwrap().success());
@@ -211,16 +212,16 @@ fn new_certificates_count_for_new_connections_and_bad_ones_for_none() {
 
 #[test]
 fn stores_are_read_as_editors_and_openssl_write_them() {
-    let world = World::new(&["ssl.client.auth=required"]);
-    let (pki, own) = (&world.pki, world.pki.issue("alice"));
+    let fixture = Fixture::new(&["ssl.client.auth=required"]);
+    let (pki, own) = (&fixture.pki, fixture.pki.issue("alice"));
     let (key, certificate) = (pki.write("key", &own.key), pki.write("own", &own.certificate));
     let from_windows = pki.write("windows", format!("\u{feff}{}{}", own.certificate, own.key).replace('\n', "\r\n"));
-    assert_ok(&world.status(&format!("ssl.keystore.location={from_windows}")));
+    assert_ok(&fixture.status(&format!("ssl.keystore.location={from_windows}")));
     let [inline_key, inline] = [&own.key, &own.certificate].map(|pem| pem.trim().replace('\n', " \\\n  "));
-    assert_ok(&world.status(&format!("ssl.keystore.key={inline_key}\nssl.keystore.certificate.chain={inline}")));
+    assert_ok(&fixture.status(&format!("ssl.keystore.key={inline_key}\nssl.keystore.certificate.chain={inline}")));
 
     let with_key = |path: &str, more: &str| {
-        world.status(&format!("ssl.certificate.location={certificate}\nssl.key.location={path}\n{more}"))
+        fixture.status(&format!("ssl.certificate.location={certificate}\nssl.key.location={path}\n{more}"))
     };
     assert_ok(&with_key(&key, ""));
     tool(pki, "openssl ec -in key -out key.sec1");
@@ -237,7 +238,7 @@ fn stores_are_read_as_editors_and_openssl_write_them() {
 
     tool(pki, "openssl pkcs12 -export -inkey key -in own -certfile authority.pem -out key.p12 -passout pass:hush");
     let with_password =
-        |password| world.status(&format!("ssl.keystore.location={key}.p12\nssl.keystore.password={password}"));
+        |password| fixture.status(&format!("ssl.keystore.location={key}.p12\nssl.keystore.password={password}"));
     assert_ok(&with_password("hush"));
     assert_fails(&with_password("x"), "cannot be opened with the configured password");
 }
@@ -287,9 +288,12 @@ fn nodes_show_each_other_certificates_whatever_is_asked_of_clients() {
     assert!(unmet.stderr.contains("nodes talk by the listener INTERNAL, which speaks PLAINTEXT"), "{unmet:?}");
     let broker = start(0, &[]);
     let _second = start(1, &[&format!("controller.quorum.bootstrap.servers=127.0.0.1:{}", ports[0])]);
-    let world = World { pki, broker };
-    let run = |args: &[&str], input| finish(world.command("security.protocol=PLAINTEXT", args), input);
+    let fixture = Fixture { pki, broker };
+    let run = |args: &[&str], input| finish(fixture.command("security.protocol=PLAINTEXT", args), input);
     assert_ok(&run(&["topic", "create", "t", "--replication-factor", "2", "-c", "min.insync.replicas=2"], ""));
     assert_ok(&run(&["produce", "t"], "on both\n"));
-    assert_fails(&world.status(&format!("bootstrap.servers=127.0.0.1:{}", ports[0])), "requires a client certificate");
+    assert_fails(
+        &fixture.status(&format!("bootstrap.servers=127.0.0.1:{}", ports[0])),
+        "requires a client certificate",
+    );
 }

@@ -8,7 +8,7 @@ use highwater_core::measure::Parts;
 
 /// The stage timings of one or more requests.
 #[derive(Default)]
-pub struct Inside {
+pub struct BrokerLatency {
     requests: u32,
     sums: [Duration; Parts::NAMES.len()],
     slowest: Parts,
@@ -21,7 +21,7 @@ pub struct Row {
     slowest_ms: BTreeMap<&'static str, f64>,
 }
 
-impl Inside {
+impl BrokerLatency {
     /// Adds a request.
     pub fn note(&mut self, parts: Parts) {
         self.requests = self.requests.saturating_add(1);
@@ -41,7 +41,7 @@ impl Inside {
     }
 }
 
-impl fmt::Display for Inside {
+impl fmt::Display for BrokerLatency {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (mean, slowest) = (self.mean(), self.slowest);
         writeln!(f, "in the broker a request took {:.1?} on average: {mean}", mean.total())?;

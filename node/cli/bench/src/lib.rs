@@ -2,7 +2,7 @@
 //!
 //! It is a crate of its own because it must be optimised, and the rest of the command line need not be.
 
-mod inside;
+mod broker_latency;
 mod read;
 mod schedule;
 mod write;

@@ -21,13 +21,13 @@ use highwater_environment::entropy;
 use tokio::task::JoinSet;
 
 use crate::Throughput;
-use crate::inside::{self, Inside};
+use crate::broker_latency::{self, BrokerLatency};
 use crate::schedule::{self, Times};
 
 /// Maximum unacknowledged bytes across all producers, like Java's `buffer.memory`.
 const WAITING_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Maximum bytes submitted to a producer at once.
-const GIVEN_BYTES_MAX: usize = 1024 * 1024;
+const SUBMITTED_BYTES_MAX: usize = 1024 * 1024;
 /// Size of the random pool that values are sliced from: more than a batch, so that compression finds no repetition.
 const NOISE_BYTES: usize = 4 * 1024 * 1024;
 
@@ -77,11 +77,11 @@ struct Load {
 }
 
 struct Seen {
-    given: usize,
+    submitted: usize,
     acknowledged_in_time: u64,
     latencies_us: Histogram<u64>,
     /// `None` until a broker reports stage timings; Kafka never does.
-    inside: Option<Inside>,
+    broker_latency: Option<BrokerLatency>,
 }
 
 struct Producer {
@@ -103,7 +103,7 @@ struct Row {
     /// Includes the warm-up.
     records_in_all: usize,
     bytes_in_all: usize,
-    in_broker: Option<inside::Row>,
+    in_broker: Option<broker_latency::Row>,
 }
 
 /// Runs the subcommand.
@@ -116,7 +116,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     let producers = usize::from(args.producers);
     let mut schedules = args.rate.map(|rate| schedule::start(rate, producers, began..measured.end)).unwrap_or_default();
     let latencies_us = Histogram::new(3).expect("three digits are possible");
-    let seen = RefCell::new(Seen { given: 0, acknowledged_in_time: 0, latencies_us, inside: None });
+    let seen = RefCell::new(Seen { submitted: 0, acknowledged_in_time: 0, latencies_us, broker_latency: None });
     let load = Rc::new(Load { args, partitions, noise, measured, seen });
     let mut running = JoinSet::new();
     for _ in 0..producers {
@@ -132,29 +132,30 @@ impl Load {
     /// The next record, for the next partition.
     fn record(&self) -> NewRecord {
         let (len, mut seen) = (self.args.record_bytes as usize, self.seen.borrow_mut());
-        let from = seen.given * len % (NOISE_BYTES - len);
-        let partition = Some(PartitionIndex((seen.given % self.partitions) as i32));
-        seen.given += 1;
+        let from = seen.submitted * len % (NOISE_BYTES - len);
+        let partition = Some(PartitionIndex((seen.submitted % self.partitions) as i32));
+        seen.submitted += 1;
         let value = Some(self.noise.slice(from..from + len));
         NewRecord { topic: self.args.topic.clone(), partition, value, ..NewRecord::default() }
     }
 
-    fn note(&self, meant: Instant, acknowledged: Instant) {
+    fn note(&self, scheduled: Instant, acknowledged: Instant) {
         let mut seen = self.seen.borrow_mut();
         seen.acknowledged_in_time += u64::from(self.measured.contains(&acknowledged));
-        if self.measured.contains(&meant) {
-            seen.latencies_us += (acknowledged - meant).as_micros() as u64;
+        if self.measured.contains(&scheduled) {
+            seen.latencies_us += (acknowledged - scheduled).as_micros() as u64;
         }
     }
 
     fn report(&self) -> Result<(), CliError> {
-        let Seen { given, acknowledged_in_time: records, ref latencies_us, ref inside } = *self.seen.borrow();
+        let Seen { submitted, acknowledged_in_time: records, ref latencies_us, ref broker_latency } =
+            *self.seen.borrow();
         let [p50_ms, p99_ms, p999_ms, max_ms] =
             [0.5, 0.99, 0.999, 1.0].map(|quantile| latencies_us.value_at_quantile(quantile) as f64 / 1000.0);
         let (len, time) = (self.args.record_bytes, self.measured.end - self.measured.start);
         let throughput = Throughput::of(records, records * u64::from(len), time);
         if self.args.client.json {
-            let (records_in_all, bytes_in_all) = (given, given * len as usize);
+            let (records_in_all, bytes_in_all) = (submitted, submitted * len as usize);
             return Ok(json::print(&Row {
                 throughput,
                 p50_ms,
@@ -163,12 +164,13 @@ impl Load {
                 max_ms,
                 records_in_all,
                 bytes_in_all,
-                in_broker: inside.as_ref().map(Inside::row),
+                in_broker: broker_latency.as_ref().map(BrokerLatency::row),
             })?);
         }
         let latency = format!("p50 {p50_ms:.2} ms, p99 {p99_ms:.2} ms, p99.9 {p999_ms:.2} ms, at most {max_ms:.2} ms");
-        let inside = inside.as_ref().map_or_else(String::new, |inside| format!("\n{inside}"));
-        Ok(print_line(&format!("{throughput}; {latency}{inside}"))?)
+        let broker_latency =
+            broker_latency.as_ref().map_or_else(String::new, |broker_latency| format!("\n{broker_latency}"));
+        Ok(print_line(&format!("{throughput}; {latency}{broker_latency}"))?)
     }
 }
 
@@ -192,20 +194,20 @@ impl Producer {
         }
         while !self.waiting.is_empty() {
             let completion = self.session.next().await?;
-            self.settle(completion)?;
+            self.handle_completion(completion)?;
         }
         Ok(())
     }
 
     async fn follow(&mut self, mut times: Times) -> Result<(), CliError> {
         loop {
-            let (mut due, room) = (Vec::new(), self.room());
+            let (mut due, capacity) = (Vec::new(), self.capacity());
             tokio::select! {
                 biased;
-                completion = self.session.next() => self.settle(completion?)?,
-                count = times.recv_many(&mut due, room), if room > 0 => match count {
+                completion = self.session.next() => self.handle_completion(completion?)?,
+                count = times.recv_many(&mut due, capacity), if capacity > 0 => match count {
                     0 => return Ok(()),
-                    _ => self.give(due),
+                    _ => self.submit(due),
                 },
             }
         }
@@ -213,45 +215,45 @@ impl Producer {
 
     async fn flood(&mut self) -> Result<(), CliError> {
         while Instant::now() < self.load.measured.end {
-            match self.room() {
+            match self.capacity() {
                 0 => {
                     let completion = self.session.next().await?;
-                    self.settle(completion)?;
+                    self.handle_completion(completion)?;
                 }
-                room => self.give(vec![Instant::now(); room]),
+                capacity => self.submit(vec![Instant::now(); capacity]),
             }
         }
         Ok(())
     }
 
     /// How many more records may be submitted now.
-    fn room(&self) -> usize {
+    fn capacity(&self) -> usize {
         let share = WAITING_BYTES_MAX / usize::from(self.load.args.producers);
         let free = share.saturating_sub(self.session.buffered_bytes());
-        free.min(GIVEN_BYTES_MAX).div_ceil(self.load.args.record_bytes as usize)
+        free.min(SUBMITTED_BYTES_MAX).div_ceil(self.load.args.record_bytes as usize)
     }
 
-    fn give(&mut self, meant: Vec<Instant>) {
-        let ids = (self.first + self.waiting.len() as u64..).take(meant.len());
+    fn submit(&mut self, scheduled: Vec<Instant>) {
+        let ids = (self.first + self.waiting.len() as u64..).take(scheduled.len());
         self.session.commands(ids.map(|id| Command::Produce { id: CommandId(id), record: self.load.record() }));
-        self.waiting.extend(meant.into_iter().map(Some));
+        self.waiting.extend(scheduled.into_iter().map(Some));
     }
 
     /// Handles this completion and all others that are ready.
-    fn settle(&mut self, first: Completion) -> Result<(), CliError> {
+    fn handle_completion(&mut self, first: Completion) -> Result<(), CliError> {
         let now = Instant::now();
         for completion in std::iter::once(first).chain(std::iter::from_fn(|| self.session.take_completion())) {
             if let Completion::Timed(parts) = completion
                 && self.load.measured.contains(&now)
             {
-                self.load.seen.borrow_mut().inside.get_or_insert_default().note(parts);
+                self.load.seen.borrow_mut().broker_latency.get_or_insert_default().note(parts);
             }
             let Completion::Produced { id, outcome } = completion else { continue };
             outcome.map_err(|error| CliError::Failed(CliError::produce(&self.load.args.topic, &error)))?;
-            let meant = self.waiting[(id.0 - self.first) as usize].take().expect("a record is acknowledged once");
-            self.load.note(meant, now);
+            let scheduled = self.waiting[(id.0 - self.first) as usize].take().expect("a record is acknowledged once");
+            self.load.note(scheduled, now);
         }
-        while self.waiting.pop_front_if(|meant| meant.is_none()).is_some() {
+        while self.waiting.pop_front_if(|scheduled| scheduled.is_none()).is_some() {
             self.first += 1;
         }
         Ok(())

@@ -36,7 +36,7 @@ impl<'a> BrokerRow<'a> {
 pub async fn run(options: &ClientOptions) -> Result<(), CliError> {
     let response = options.session().call(Target::Any, DescribeClusterRequest::default()).await?;
     if let Some(code) = error_of(response.error_code) {
-        return Err(CliError::refused("describe the cluster", code, response.error_message.as_deref()));
+        return Err(CliError::rejected("describe the cluster", code, response.error_message.as_deref()));
     }
     if options.json { print_json(&response) } else { print_text(&response) }
 }

@@ -14,7 +14,7 @@ use crate::options::ClientOptions;
 use crate::table::print_line;
 
 /// Retry interval while no node can admit others yet, as just after bootstrap.
-const ASK_AGAIN: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The flags of `cluster invite`.
 #[derive(Debug, clap::Args)]
@@ -55,13 +55,13 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
 async fn ask(options: &ClientOptions, request: &InviteNodeRequest) -> Result<InviteNodeResponse, CliError> {
     let (mut session, deadline) = (options.session(), Instant::now() + Duration::from_secs(options.timeout));
     loop {
-        let answer = session.call(Target::Any, request.clone()).await?;
-        match error_of(answer.error_code) {
-            None => return Ok(answer),
+        let response = session.call(Target::Any, request.clone()).await?;
+        match error_of(response.error_code) {
+            None => return Ok(response),
             Some(ErrorCode::LeaderNotAvailable | ErrorCode::NotController) if Instant::now() < deadline => {
-                sleep(ASK_AGAIN).await;
+                sleep(RETRY_INTERVAL).await;
             }
-            Some(code) => return Err(CliError::refused("invite a node", code, answer.error_message.as_deref())),
+            Some(code) => return Err(CliError::rejected("invite a node", code, response.error_message.as_deref())),
         }
     }
 }

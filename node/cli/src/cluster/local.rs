@@ -138,9 +138,9 @@ impl LocalCluster {
     /// # Errors
     /// One of them does not exist.
     pub fn select(&self, named: &[usize]) -> Result<Vec<usize>, CliError> {
-        if let Some(strange) = named.iter().find(|broker| !self.brokers().any(|known| known == **broker)) {
+        if let Some(unknown) = named.iter().find(|broker| !self.brokers().any(|known| known == **broker)) {
             let (dir, last) = (self.dir.display(), self.plan.brokers.len());
-            return Err(CliError::NotFound(format!("there is no broker {strange} in {dir}, only 1 to {last}")));
+            return Err(CliError::NotFound(format!("there is no broker {unknown} in {dir}, only 1 to {last}")));
         }
         Ok(self.brokers().filter(|broker| named.is_empty() || named.contains(broker)).collect())
     }
@@ -172,7 +172,7 @@ impl LocalCluster {
     }
 
     /// The flags of `highwater serve` for a broker. One that `bootstraps` the cluster gets no bootstrap servers.
-    pub fn flags(&self, broker: usize, founds: bool) -> Vec<String> {
+    pub fn flags(&self, broker: usize, bootstraps: bool) -> Vec<String> {
         let Ports { port, internal_port } = self.ports(broker);
         let mut settings = vec![
             format!("node.id={broker}"),
@@ -180,7 +180,7 @@ impl LocalCluster {
             format!("listeners=PLAINTEXT://{HOST}:{port},INTERNAL://{HOST}:{internal_port}"),
             format!("advertised.listeners=PLAINTEXT://{}", self.address(broker)),
         ];
-        if founds {
+        if bootstraps {
             settings.push("controller.quorum.founding.delay.ms=0".to_owned());
         } else {
             let others = self.brokers().filter(|other| *other != broker);
@@ -274,7 +274,9 @@ mod tests {
     #[test]
     fn only_who_founds_asks_nobody_to_be_let_in() {
         let (_dir, cluster) = cluster(3);
-        let asks = |founds| cluster.flags(2, founds).iter().any(|flag| flag.starts_with("controller.quorum.bootstrap"));
+        let asks = |bootstraps| {
+            cluster.flags(2, bootstraps).iter().any(|flag| flag.starts_with("controller.quorum.bootstrap"))
+        };
         assert!(asks(false) && !asks(true));
     }
 
@@ -283,8 +285,8 @@ mod tests {
         let (_dir, cluster) = cluster(2);
         assert_eq!(cluster.select(&[]).unwrap(), [1, 2]);
         assert_eq!(cluster.select(&[2]).unwrap(), [2]);
-        for strange in [0, 3] {
-            assert!(matches!(cluster.select(&[strange]), Err(CliError::NotFound(_))));
+        for unknown in [0, 3] {
+            assert!(matches!(cluster.select(&[unknown]), Err(CliError::NotFound(_))));
         }
     }
 }

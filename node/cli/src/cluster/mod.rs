@@ -34,7 +34,7 @@ pub enum Command {
     /// Show the state of each broker of a local cluster. Exits 0 if all are serving, else 1.
     Status {
         #[command(flatten)]
-        place: Place,
+        location: Location,
         /// Print one JSON object per line.
         #[arg(long)]
         json: bool,
@@ -42,7 +42,7 @@ pub enum Command {
     /// Stop a local cluster and keep its data.
     Stop {
         #[command(flatten)]
-        place: Place,
+        location: Location,
         /// Stop only this broker; repeatable.
         #[arg(long, value_name = "N")]
         only: Vec<usize>,
@@ -51,7 +51,7 @@ pub enum Command {
 
 /// The location of a local cluster.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Place {
+pub struct Location {
     /// The cluster's directory.
     #[arg(long, value_name = "DIR", default_value = "highwater-cluster")]
     dir: PathBuf,
@@ -63,7 +63,7 @@ pub async fn run(command: Command) -> Result<(), CliError> {
         Command::Describe { client } => describe::run(&client).await,
         Command::Invite(args) => invite::run(&args).await,
         Command::Start(args) => start::run(args).await,
-        Command::Status { place, json } => status::run(&place, json).await,
-        Command::Stop { place, only } => stop::run(&place, &only).await,
+        Command::Status { location, json } => status::run(&location, json).await,
+        Command::Stop { location, only } => stop::run(&location, &only).await,
     }
 }

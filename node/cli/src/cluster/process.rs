@@ -24,7 +24,7 @@ pub fn spawn(dir: &Path, data: &Path, flags: &[String]) -> io::Result<tokio::pro
     let log = File::options().append(true).create(true).open(dir.join(LOG_FILE))?;
     let mut command = Command::new(std::env::current_exe()?);
     command.arg("serve").arg("--data").arg(data).args(flags);
-    keep_open_files();
+    set_close_on_exec();
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).process_group(0);
     let child = tokio::process::Command::from(command).spawn()?;
     let pid = child.id().expect("nobody has waited for it yet");
@@ -34,7 +34,7 @@ pub fn spawn(dir: &Path, data: &Path, flags: &[String]) -> io::Result<tokio::pro
 
 /// Keeps child processes from inheriting this process's descriptors. Otherwise `flock` or a shell pipe would block
 /// until the broker exits.
-fn keep_open_files() {
+fn set_close_on_exec() {
     const AFTER_STANDARD_ERROR: libc::c_uint = 3;
     // SAFETY: the call takes only numbers and sets the close-on-exec flag. On a kernel without it, descriptors are
     // inherited as usual.
@@ -56,7 +56,7 @@ pub fn terminate(pid: Pid) {
 }
 
 /// The last line of a broker's log.
-pub fn last_words(dir: &Path) -> String {
+pub fn last_log_line(dir: &Path) -> String {
     let log = fs::read(dir.join(LOG_FILE)).unwrap_or_default();
     let tail = String::from_utf8_lossy(&log[log.len().saturating_sub(LOG_TAIL_BYTES)..]);
     tail.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("(the log is empty)").trim().to_owned()

@@ -7,7 +7,7 @@ use tokio::process::Child;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::Place;
+use super::Location;
 use super::local::LocalCluster;
 use super::status::{self, State};
 use super::{process, stop};
@@ -19,8 +19,8 @@ const NODES: usize = 3;
 const PORT: u16 = 9092;
 /// The number of voters that tolerates the loss of any one broker; the default.
 const VOTERS: usize = 3;
-const VOTES_ARE_TOLD_BY: [&str; 2] = ["controller.quorum.voter.count=", "process.roles="];
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const VOTER_KEYS: [&str; 2] = ["controller.quorum.voter.count=", "process.roles="];
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The flags of `cluster start`.
 #[derive(Debug, clap::Args)]
@@ -29,7 +29,7 @@ pub struct Args {
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=99))]
     nodes: Option<u16>,
     #[command(flatten)]
-    place: Place,
+    location: Location,
     /// Port of broker 1; the other brokers use the following ports. 0 picks a free port for each [default: 9092].
     #[arg(long)]
     port: Option<u16>,
@@ -61,7 +61,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     let attended = async {
         started.bring_up(&cluster, &wanted, &args.set).await?;
         print_line("ctrl-c stops them")?;
-        attend(&cluster, started.children).await
+        report_exits(&cluster, started.children).await
     };
     let ended = tokio::select! {
         ended = attended => ended,
@@ -73,9 +73,9 @@ pub async fn run(args: Args) -> Result<(), CliError> {
 
 /// Creates or extends the cluster that these flags describe, and saves it.
 fn plan(args: &Args) -> Result<LocalCluster, CliError> {
-    let found = LocalCluster::find(&args.place.dir)?;
+    let found = LocalCluster::find(&args.location.dir)?;
     let (mut cluster, nodes) = match found {
-        None => (LocalCluster::new(&args.place.dir)?, args.nodes.map_or(NODES, usize::from)),
+        None => (LocalCluster::new(&args.location.dir)?, args.nodes.map_or(NODES, usize::from)),
         Some(cluster) => {
             let count = cluster.brokers().count();
             let nodes = args.nodes.map_or(count, usize::from);
@@ -87,7 +87,7 @@ fn plan(args: &Args) -> Result<LocalCluster, CliError> {
                 None | Some(0) => (cluster, nodes),
                 Some(port) if port == first => (cluster, nodes),
                 // The first attempt may have failed because its ports were taken.
-                Some(_) if !has_begun(&cluster) => (LocalCluster::new(&args.place.dir)?, nodes),
+                Some(_) if !has_begun(&cluster) => (LocalCluster::new(&args.location.dir)?, nodes),
                 Some(_) => {
                     let dir = cluster.dir().display();
                     return Err(usage(format!("the cluster in {dir} already uses ports starting at {first}")));
@@ -115,7 +115,7 @@ fn has_begun(cluster: &LocalCluster) -> bool {
 }
 
 /// Whether a broker must bootstrap the cluster, because there is no other member to join.
-fn founds(cluster: &LocalCluster, broker: usize) -> bool {
+fn bootstraps(cluster: &LocalCluster, broker: usize) -> bool {
     !cluster.brokers().any(|other| other != broker && cluster.is_member(other))
 }
 
@@ -133,24 +133,30 @@ impl Started {
         {
             let _lock = cluster.lock()?;
             for broker in wanted.iter().copied().filter(|broker| cluster.pid(*broker).is_none()) {
-                let founds = founds(cluster, broker);
-                self.spawn(cluster, broker, founds, set)?;
-                if founds {
+                let bootstraps = bootstraps(cluster, broker);
+                self.spawn(cluster, broker, bootstraps, set)?;
+                if bootstraps {
                     // The others cannot join before that.
                     self.wait_until(cluster, "bootstrap the cluster", broker, || cluster.is_member(broker)).await?;
                 }
             }
         }
         self.await_serving(cluster, wanted).await?;
-        let is_told = VOTES_ARE_TOLD_BY.iter().any(|key| set.iter().any(|setting| setting.starts_with(key)));
-        if is_new && wanted.len() >= VOTERS && !is_told {
+        let is_configured = VOTER_KEYS.iter().any(|key| set.iter().any(|setting| setting.starts_with(key)));
+        if is_new && wanted.len() >= VOTERS && !is_configured {
             self.await_voters(cluster, wanted[0]).await?;
         }
         report(cluster, begin.elapsed()).await
     }
 
-    fn spawn(&mut self, cluster: &LocalCluster, broker: usize, founds: bool, set: &[String]) -> Result<(), CliError> {
-        let mut flags = cluster.flags(broker, founds);
+    fn spawn(
+        &mut self,
+        cluster: &LocalCluster,
+        broker: usize,
+        bootstraps: bool,
+        set: &[String],
+    ) -> Result<(), CliError> {
+        let mut flags = cluster.flags(broker, bootstraps);
         flags.extend(set.iter().flat_map(|setting| ["--set".to_owned(), setting.clone()]));
         let child = process::spawn(&cluster.broker_dir(broker), &cluster.data_dir(broker), &flags);
         let child = child.map_err(|error| CliError::Failed(format!("cannot start broker {broker}: {error}")))?;
@@ -167,7 +173,7 @@ impl Started {
         is_done: impl Fn() -> bool,
     ) -> Result<(), CliError> {
         while !is_done() {
-            self.look_again(cluster, achieve, broker).await?;
+            self.pause(cluster, achieve, broker).await?;
         }
         Ok(())
     }
@@ -178,8 +184,8 @@ impl Started {
         let is_quorum = 2 * running > cluster.brokers().count();
         for broker in wanted.iter().copied() {
             if is_quorum {
-                while status::standing(cluster, broker).await.state != State::Serving {
-                    self.look_again(cluster, "serve", broker).await?;
+                while status::broker_status(cluster, broker).await.state != State::Serving {
+                    self.pause(cluster, "serve", broker).await?;
                 }
             } else {
                 self.wait_until(cluster, "start", broker, || cluster.is_listening(broker)).await?;
@@ -191,39 +197,39 @@ impl Started {
     /// Waits until the quorum has all its voters. Before that, losing the first node would lose the cluster.
     async fn await_voters(&mut self, cluster: &LocalCluster, broker: usize) -> Result<(), CliError> {
         while status::voters(cluster, broker).await.is_none_or(|voters| voters < VOTERS) {
-            self.look_again(cluster, "add the other voters to the quorum", broker).await?;
+            self.pause(cluster, "add the other voters to the quorum", broker).await?;
         }
         Ok(())
     }
 
     /// Sleeps briefly. Fails if a broker has exited or the deadline has passed.
-    async fn look_again(&mut self, cluster: &LocalCluster, achieve: &str, broker: usize) -> Result<(), CliError> {
+    async fn pause(&mut self, cluster: &LocalCluster, achieve: &str, broker: usize) -> Result<(), CliError> {
         for (broker, child) in &mut self.children {
             if let Ok(Some(status)) = child.try_wait() {
-                let last = process::last_words(&cluster.broker_dir(*broker));
+                let last = process::last_log_line(&cluster.broker_dir(*broker));
                 return Err(CliError::Failed(format!("broker {broker} exited ({status}): {last}")));
             }
         }
         if Instant::now() > self.deadline {
-            let last = process::last_words(&cluster.broker_dir(broker));
+            let last = process::last_log_line(&cluster.broker_dir(broker));
             return Err(CliError::Failed(format!("broker {broker} did not {achieve} in time; last log line: {last}")));
         }
-        sleep(LOOK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
         Ok(())
     }
 }
 
 async fn report(cluster: &LocalCluster, took: Duration) -> Result<(), CliError> {
-    let standings = status::standings(cluster).await;
-    status::print(cluster, &standings, false)?;
-    let serving = standings.iter().filter(|standing| standing.state == State::Serving).count();
-    print_line(&format!("{serving} of {} serving after {:.1} s", standings.len(), took.as_secs_f64()))?;
+    let broker_statuses = status::broker_statuses(cluster).await;
+    status::print(cluster, &broker_statuses, false)?;
+    let serving = broker_statuses.iter().filter(|broker_status| broker_status.state == State::Serving).count();
+    print_line(&format!("{serving} of {} serving after {:.1} s", broker_statuses.len(), took.as_secs_f64()))?;
     print_line(&format!("connect with --bootstrap {}", cluster.bootstrap()))?;
     Ok(())
 }
 
 /// Reports brokers that exit. Never returns unless printing fails.
-async fn attend(cluster: &LocalCluster, children: Vec<(usize, Child)>) -> Result<(), CliError> {
+async fn report_exits(cluster: &LocalCluster, children: Vec<(usize, Child)>) -> Result<(), CliError> {
     let mut waiting: JoinSet<_> =
         children.into_iter().map(|(broker, mut child)| async move { (broker, child.wait().await) }).collect();
     while let Some(ended) = waiting.join_next().await {

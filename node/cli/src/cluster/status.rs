@@ -8,7 +8,7 @@ use highwater_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterRe
 use rustix::process::Pid;
 use serde::Serialize;
 
-use super::Place;
+use super::Location;
 use super::local::LocalCluster;
 use crate::error::CliError;
 use crate::json;
@@ -16,17 +16,17 @@ use crate::quorum;
 use crate::table::{Table, print_line};
 
 /// Request timeout for a running broker.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Prints a line for each broker.
-pub async fn run(place: &Place, as_json: bool) -> Result<(), CliError> {
-    let cluster = LocalCluster::open(&place.dir)?;
-    let standings = standings(&cluster).await;
-    print(&cluster, &standings, as_json)?;
-    let missing = standings.iter().filter(|standing| standing.state != State::Serving).count();
+pub async fn run(location: &Location, as_json: bool) -> Result<(), CliError> {
+    let cluster = LocalCluster::open(&location.dir)?;
+    let broker_statuses = broker_statuses(&cluster).await;
+    print(&cluster, &broker_statuses, as_json)?;
+    let missing = broker_statuses.iter().filter(|broker_status| broker_status.state != State::Serving).count();
     match missing {
         0 => Ok(()),
-        _ => Err(CliError::Failed(format!("{missing} of {} brokers not serving", standings.len()))),
+        _ => Err(CliError::Failed(format!("{missing} of {} brokers not serving", broker_statuses.len()))),
     }
 }
 
@@ -46,7 +46,7 @@ pub enum State {
 
 /// The observed state of a broker.
 #[derive(Debug)]
-pub struct Standing {
+pub struct BrokerStatus {
     broker: usize,
     pid: Option<Pid>,
     pub state: State,
@@ -55,35 +55,39 @@ pub struct Standing {
 }
 
 /// Queries every broker.
-pub async fn standings(cluster: &LocalCluster) -> Vec<Standing> {
-    let mut standings = Vec::new();
+pub async fn broker_statuses(cluster: &LocalCluster) -> Vec<BrokerStatus> {
+    let mut broker_statuses = Vec::new();
     for broker in cluster.brokers() {
-        standings.push(standing(cluster, broker).await);
+        broker_statuses.push(broker_status(cluster, broker).await);
     }
-    standings
+    broker_statuses
 }
 
 /// Queries one broker.
-pub async fn standing(cluster: &LocalCluster, broker: usize) -> Standing {
-    let mut standing = Standing { broker, pid: cluster.pid(broker), state: State::Down, controller: None };
-    if standing.pid.is_none() {
-        return standing;
+pub async fn broker_status(cluster: &LocalCluster, broker: usize) -> BrokerStatus {
+    let mut broker_status = BrokerStatus { broker, pid: cluster.pid(broker), state: State::Down, controller: None };
+    if broker_status.pid.is_none() {
+        return broker_status;
     }
-    let Some(answer) = ask(cluster, broker).await else {
-        return Standing { state: State::Silent, ..standing };
+    let Some(response) = ask(cluster, broker).await else {
+        return BrokerStatus { state: State::Silent, ..broker_status };
     };
-    let is_listed = answer.brokers.iter().any(|listed| id_of(broker) == listed.broker_id && !listed.is_fenced);
-    standing.controller = (answer.controller_id >= 0).then_some(answer.controller_id);
-    standing.state = if is_listed && standing.controller.is_some() { State::Serving } else { State::Waiting };
-    standing
+    let is_listed = response.brokers.iter().any(|listed| id_of(broker) == listed.broker_id && !listed.is_fenced);
+    broker_status.controller = (response.controller_id >= 0).then_some(response.controller_id);
+    broker_status.state = if is_listed && broker_status.controller.is_some() { State::Serving } else { State::Waiting };
+    broker_status
 }
 
 /// Prints the brokers' states.
-pub fn print(cluster: &LocalCluster, standings: &[Standing], as_json: bool) -> Result<(), CliError> {
+pub fn print(cluster: &LocalCluster, broker_statuses: &[BrokerStatus], as_json: bool) -> Result<(), CliError> {
     // A broker that is not serving may have stale metadata.
-    let of_serving = |standing: &&Standing| standing.state == State::Serving;
-    let controller = standings.iter().filter(of_serving).find_map(|standing| standing.controller);
-    if as_json { print_json(cluster, standings, controller) } else { print_text(cluster, standings, controller) }
+    let of_serving = |broker_status: &&BrokerStatus| broker_status.state == State::Serving;
+    let controller = broker_statuses.iter().filter(of_serving).find_map(|broker_status| broker_status.controller);
+    if as_json {
+        print_json(cluster, broker_statuses, controller)
+    } else {
+        print_text(cluster, broker_statuses, controller)
+    }
 }
 
 /// The number of voters in the metadata quorum, according to a broker.
@@ -92,16 +96,16 @@ pub async fn voters(cluster: &LocalCluster, broker: usize) -> Option<usize> {
 }
 
 async fn ask(cluster: &LocalCluster, broker: usize) -> Option<DescribeClusterResponse> {
-    let answer = session(cluster, broker).call(Target::Any, DescribeClusterRequest::default()).await.ok()?;
-    (answer.error_code == 0).then_some(answer)
+    let response = session(cluster, broker).call(Target::Any, DescribeClusterRequest::default()).await.ok()?;
+    (response.error_code == 0).then_some(response)
 }
 
 fn session(cluster: &LocalCluster, broker: usize) -> Session {
     let mut config = ClientConfig::new(vec![cluster.address(broker)]);
     config.client_id = "highwater-cli".to_owned();
-    config.connect_timeout = ANSWER_MAX;
-    config.request_timeout = ANSWER_MAX;
-    config.call_timeout = ANSWER_MAX;
+    config.connect_timeout = REQUEST_TIMEOUT;
+    config.request_timeout = REQUEST_TIMEOUT;
+    config.call_timeout = REQUEST_TIMEOUT;
     Session::new(&config)
 }
 
@@ -115,35 +119,43 @@ struct BrokerRow {
     controller: bool,
 }
 
-fn print_json(cluster: &LocalCluster, standings: &[Standing], controller: Option<i32>) -> Result<(), CliError> {
-    for standing in standings {
+fn print_json(
+    cluster: &LocalCluster,
+    broker_statuses: &[BrokerStatus],
+    controller: Option<i32>,
+) -> Result<(), CliError> {
+    for broker_status in broker_statuses {
         json::print(&BrokerRow {
             cluster_id: cluster.id().to_owned(),
-            broker: standing.broker,
-            address: cluster.address(standing.broker).to_string(),
-            pid: standing.pid.map(|pid| pid.as_raw_nonzero().get()),
-            state: standing.state,
-            controller: controller == Some(id_of(standing.broker)),
+            broker: broker_status.broker,
+            address: cluster.address(broker_status.broker).to_string(),
+            pid: broker_status.pid.map(|pid| pid.as_raw_nonzero().get()),
+            state: broker_status.state,
+            controller: controller == Some(id_of(broker_status.broker)),
         })?;
     }
     Ok(())
 }
 
-fn print_text(cluster: &LocalCluster, standings: &[Standing], controller: Option<i32>) -> Result<(), CliError> {
+fn print_text(
+    cluster: &LocalCluster,
+    broker_statuses: &[BrokerStatus],
+    controller: Option<i32>,
+) -> Result<(), CliError> {
     print_line(&format!("Cluster {} in {}", cluster.id(), cluster.dir().display()))?;
     let mut table = Table::new(&["BROKER", "PID", "ADDRESS", "STATE", "ROLE"]);
-    for standing in standings {
-        let state = match standing.state {
+    for broker_status in broker_statuses {
+        let state = match broker_status.state {
             State::Down => "down",
             State::Silent => "silent",
             State::Waiting => "waiting",
             State::Serving => "serving",
         };
-        let role = if controller == Some(id_of(standing.broker)) { "controller" } else { "" };
+        let role = if controller == Some(id_of(broker_status.broker)) { "controller" } else { "" };
         table.row(vec![
-            standing.broker.to_string(),
-            standing.pid.map(|pid| pid.to_string()).unwrap_or_default(),
-            cluster.address(standing.broker).to_string(),
+            broker_status.broker.to_string(),
+            broker_status.pid.map(|pid| pid.to_string()).unwrap_or_default(),
+            cluster.address(broker_status.broker).to_string(),
             state.to_owned(),
             role.to_owned(),
         ]);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::Place;
+use super::Location;
 use super::local::LocalCluster;
 use super::process;
 use crate::error::CliError;
@@ -12,11 +12,11 @@ use crate::table::print_line;
 
 /// How long brokers may take to stop: longer than their own shutdown timeout.
 const STOP_MAX: Duration = Duration::from_secs(40);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Stops the brokers that are named, or all.
-pub async fn run(place: &Place, only: &[usize]) -> Result<(), CliError> {
-    let cluster = LocalCluster::open(&place.dir)?;
+pub async fn run(location: &Location, only: &[usize]) -> Result<(), CliError> {
+    let cluster = LocalCluster::open(&location.dir)?;
     if !stop(&cluster, &cluster.select(only)?).await? {
         print_line("no broker was running")?;
     }
@@ -35,7 +35,7 @@ pub async fn stop(cluster: &LocalCluster, brokers: &[usize]) -> Result<bool, Cli
                     format!("broker {broker} (process {pid}) did not stop in time; force it with `kill -9 {pid}`");
                 return Err(CliError::Failed(stubborn));
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
     match &running[..] {

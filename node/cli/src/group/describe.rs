@@ -9,7 +9,7 @@ use highwater_wire::describe_groups::{DescribeGroupsRequest, DescribedGroupMembe
 use highwater_wire::{ConsumerProtocolAssignment, ErrorCode};
 use serde::Serialize;
 
-use super::{committed, find_coordinator, partitions_of, refused};
+use super::{committed, find_coordinator, partitions_of, rejected};
 use crate::configs::{self, Configured, Resource, configured};
 use crate::error::{CliError, error_of};
 use crate::json;
@@ -102,7 +102,7 @@ async fn describe(session: &mut Session, coordinator: &Target, group: &str) -> R
         None => {}
         Some(row) => {
             if let Some(code) = error_of(row.error_code) {
-                return Err(refused(&format!("describe group {group}"), code));
+                return Err(rejected(&format!("describe group {group}"), code));
             }
             return Ok(Described {
                 state: row.group_state,
@@ -124,7 +124,7 @@ async fn describe_classic(session: &mut Session, coordinator: &Target, group: &s
     let code = error_of(row.error_code);
     // Before version 6, a missing group is reported as Dead.
     if let Some(code) = code.or((row.group_state == "Dead").then_some(ErrorCode::GroupIdNotFound)) {
-        return Err(refused(&format!("describe group {group}"), code));
+        return Err(rejected(&format!("describe group {group}"), code));
     }
     let is_consumer = row.protocol_type == CONSUMER_PROTOCOL;
     Ok(Described {

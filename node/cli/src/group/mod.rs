@@ -117,7 +117,7 @@ async fn list(options: &ClientOptions, states: Vec<String>) -> Result<(), CliErr
         let request = ListGroupsRequest { states_filter: states.clone(), types_filter: Vec::new() };
         let response = session.call(Target::Broker(BrokerId(broker.broker_id)), request).await?;
         if let Some(code) = error_of(response.error_code) {
-            return Err(CliError::refused("list groups", code, None));
+            return Err(CliError::rejected("list groups", code, None));
         }
         rows.extend(response.groups.into_iter().map(|group| ListRow {
             group: group.group_id,
@@ -175,7 +175,7 @@ async fn delete(options: &ClientOptions, groups: &[String], if_exists: bool) -> 
             None => true,
             Some(ErrorCode::GroupIdNotFound) if if_exists => false,
             Some(code) => {
-                first_error.get_or_insert(refused(&format!("delete group {group}"), code));
+                first_error.get_or_insert(rejected(&format!("delete group {group}"), code));
                 continue;
             }
         };
@@ -212,7 +212,7 @@ async fn committed(
             Some(code) if code.retriable() && tokio::time::Instant::now() < deadline => {
                 tokio::time::sleep(RETRY_AFTER).await;
             }
-            Some(code) => return Err(refused(&format!("read the offsets of group {group}"), code)),
+            Some(code) => return Err(rejected(&format!("read the offsets of group {group}"), code)),
         }
     };
     let by_id = group_row.topics.iter().any(|topic| topic.name.is_empty());
@@ -244,7 +244,7 @@ async fn partitions_of(
 }
 
 /// Translates a group error code into an error with a hint.
-fn refused(what: &str, code: ErrorCode) -> CliError {
+fn rejected(what: &str, code: ErrorCode) -> CliError {
     match code {
         ErrorCode::GroupIdNotFound => {
             CliError::NotFound(format!("cannot {what}: there is no such group; see `highwater group list`"))
@@ -256,6 +256,6 @@ fn refused(what: &str, code: ErrorCode) -> CliError {
                 code.name()
             ))
         }
-        code => CliError::refused(what, code, None),
+        code => CliError::rejected(what, code, None),
     }
 }

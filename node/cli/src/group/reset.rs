@@ -8,7 +8,7 @@ use highwater_wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPart
 use highwater_wire::{ErrorCode, Uuid};
 use serde::Serialize;
 
-use super::{committed, find_coordinator, partitions_of, refused};
+use super::{committed, find_coordinator, partitions_of, rejected};
 use crate::error::{CliError, error_of};
 use crate::json;
 use crate::options::ClientOptions;
@@ -112,7 +112,7 @@ async fn targets(
 }
 
 fn unknown(topic: &str) -> CliError {
-    CliError::refused(&format!("find topic {topic}"), ErrorCode::UnknownTopicOrPartition, None)
+    CliError::rejected(&format!("find topic {topic}"), ErrorCode::UnknownTopicOrPartition, None)
 }
 
 async fn commit(
@@ -127,7 +127,7 @@ async fn commit(
     let response = session.call(coordinator.clone(), request).await?;
     let mut rows = response.topics.iter().flat_map(|topic| &topic.partitions);
     match rows.find_map(|row| error_of(row.error_code)) {
-        Some(code) => Err(refused(&format!("reset the offsets of group {group}"), code)),
+        Some(code) => Err(rejected(&format!("reset the offsets of group {group}"), code)),
         None => Ok(()),
     }
 }

@@ -16,7 +16,7 @@ use highwater_wire::{
 };
 use serde::Serialize;
 
-use super::coordinator::{self, ask_patiently};
+use super::coordinator::{self, call_with_retries};
 use super::error::{CliError, error_of};
 use super::json;
 use super::options::{ClientOptions, usage};
@@ -108,7 +108,7 @@ async fn listed(
     for broker in session.call(Target::Any, DescribeClusterRequest::default()).await?.brokers {
         let target = Target::Broker(BrokerId(broker.broker_id));
         let response =
-            ask_patiently(session, options, target, request.clone(), |response| Some(response.error_code)).await?;
+            call_with_retries(session, options, target, request.clone(), |response| Some(response.error_code)).await?;
         require("list transactions", response.error_code)?;
         if let Some(unknown) = response.unknown_state_filters.first() {
             return Err(usage(format!(
@@ -172,7 +172,7 @@ async fn described(
 ) -> Result<(Target, TransactionState), CliError> {
     let coordinator = coordinator::find(session, options, FindCoordinatorRequest::TRANSACTIONS, id).await?;
     let request = DescribeTransactionsRequest { transactional_ids: vec![id.to_owned()] };
-    let mut response = ask_patiently(session, options, coordinator.clone(), request, |response| {
+    let mut response = call_with_retries(session, options, coordinator.clone(), request, |response| {
         response.transaction_states.first().map(|row| row.error_code)
     })
     .await?;
@@ -204,7 +204,8 @@ async fn abort(options: &ClientOptions, id: &str) -> Result<(), CliError> {
             ..Default::default()
         };
         let response =
-            ask_patiently(&mut session, options, coordinator, request, |response| Some(response.error_code)).await?;
+            call_with_retries(&mut session, options, coordinator, request, |response| Some(response.error_code))
+                .await?;
         require(&format!("abort the transaction of {id}"), response.error_code)?;
     }
     match fenced {
@@ -215,5 +216,5 @@ async fn abort(options: &ClientOptions, id: &str) -> Result<(), CliError> {
 }
 
 fn require(what: &str, code: i16) -> Result<(), CliError> {
-    error_of(code).map_or(Ok(()), |code| Err(CliError::refused(what, code, None)))
+    error_of(code).map_or(Ok(()), |code| Err(CliError::rejected(what, code, None)))
 }

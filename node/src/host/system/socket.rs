@@ -70,10 +70,10 @@ impl Socket {
         body: &mut BytesMut,
         len_max: usize,
     ) -> Poll<io::Result<usize>> {
-        let room = len_max.min(body.capacity() - body.len());
+        let capacity = len_max.min(body.capacity() - body.len());
         loop {
             ready!(self.0.poll_read_ready(cx))?;
-            match self.0.try_read_buf(&mut (&mut *body).limit(room)) {
+            match self.0.try_read_buf(&mut (&mut *body).limit(capacity)) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 other => return Poll::Ready(other),
             }

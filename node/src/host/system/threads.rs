@@ -43,7 +43,7 @@ pub fn start_thread<F: Future<Output = ()>>(name: &str, begin: impl FnOnce() -> 
 ///
 /// # Errors
 /// A thread cannot be spawned.
-pub fn start_lane<F: Future<Output = ()>>(name: &str, begin: impl FnOnce() -> F + Send + 'static) -> io::Result<()> {
+pub fn start_worker<F: Future<Output = ()>>(name: &str, begin: impl FnOnce() -> F + Send + 'static) -> io::Result<()> {
     let run = move || {
         let waker = Waker::from(Arc::new(Unpark(thread::current())));
         let (mut future, mut context) = (pin!(begin()), Context::from_waker(&waker));

@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 
 use super::files::{AUTHORITY, AUTHORITY_KEY};
 use super::roster::Roster;
-use super::{Door, Files, OwnError, TokenSecret, hash};
+use super::{Files, ManagedCertError, NodeVerifier, TokenSecret, hash};
 
 /// How long a joining node may take to send its request, or to read the response.
 const APPLICANT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,9 +35,9 @@ const QUIET_RETRIES: u32 = 50;
 
 /// Handles join requests.
 #[derive(Debug)]
-pub struct Desk {
+pub struct JoinHandler {
     /// The node's key and roster.
-    pub door: Arc<Door>,
+    pub verifier: Arc<NodeVerifier>,
     node: BrokerId,
     files: Files,
     /// This node's own listener, and what connects to it.
@@ -48,7 +48,7 @@ pub struct Desk {
 /// The response to a join request. It has no `Debug`, because it may hold the CA key.
 #[derive(Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Answer {
+pub(super) enum JoinResponse {
     /// The node is admitted, and these are its files.
     Admitted { vouchers: String, roster: String, authority: String, authority_key: String },
     /// The token is invalid. Only the log says why.
@@ -71,17 +71,23 @@ pub enum NotAdmitted {
     NoToken,
 }
 
-impl Desk {
+impl JoinHandler {
     /// The join handler of a node that reaches its own listener at `address` through `connector`.
-    pub fn new(door: Arc<Door>, node: BrokerId, files: Files, address: Address, connector: Connector) -> Self {
-        Self { door, node, files, own: (address, connector), turns: Semaphore::new(APPLICANTS_MAX) }
+    pub fn new(
+        verifier: Arc<NodeVerifier>,
+        node: BrokerId,
+        files: Files,
+        address: Address,
+        connector: Connector,
+    ) -> Self {
+        Self { verifier, node, files, own: (address, connector), turns: Semaphore::new(APPLICANTS_MAX) }
     }
 
     /// Handles the request of a peer that has proven this public key, and returns its node id.
     ///
     /// # Errors
     /// The peer was not admitted.
-    pub async fn hear(
+    pub async fn handle(
         &self,
         mut stream: impl AsyncRead + AsyncWrite + Unpin,
         public_key: &[u8],
@@ -92,29 +98,29 @@ impl Desk {
             stream.read_exact(&mut secret.0).await.map(|_| BrokerId(node))
         };
         let Ok(Ok(node)) = timeout(APPLICANT_TIMEOUT, asking).await else { return Err(NotAdmitted::NoToken) };
-        let (answer, outcome) = match self.admit(node, public_key, &secret).await {
+        let (response, outcome) = match self.admit(node, public_key, &secret).await {
             Ok(admitted) => (admitted, Ok(node)),
-            Err(error @ NotAdmitted::Refused(_)) => (Answer::Refused, Err(error)),
-            Err(error @ (NotAdmitted::Undecided(_) | NotAdmitted::NoToken)) => (Answer::Later, Err(error)),
+            Err(error @ NotAdmitted::Refused(_)) => (JoinResponse::Refused, Err(error)),
+            Err(error @ (NotAdmitted::Undecided(_) | NotAdmitted::NoToken)) => (JoinResponse::Later, Err(error)),
         };
-        let answer = serde_json::to_vec(&answer).expect("a response contains only strings");
-        let answering = async {
-            stream.write_u32(u32::try_from(answer.len()).expect("a response is shorter than 4 GiB")).await?;
-            stream.write_all(&answer).await?;
+        let response = serde_json::to_vec(&response).expect("a response contains only strings");
+        let responding = async {
+            stream.write_u32(u32::try_from(response.len()).expect("a response is shorter than 4 GiB")).await?;
+            stream.write_all(&response).await?;
             stream.shutdown().await
         };
         // A node that misses the response retries and is admitted again.
-        let _ = timeout(APPLICANT_TIMEOUT, answering).await;
+        let _ = timeout(APPLICANT_TIMEOUT, responding).await;
         outcome
     }
 
     /// Adds this node's key to the roster, if this is the first node and the key is not there yet.
     pub async fn admit_first(self: Arc<Self>, log: Logger) {
-        if !self.door.identity.is_first() || self.door.is_listed() {
+        if !self.verifier.identity.is_first() || self.verifier.is_listed() {
             return;
         }
         for attempt in 1_u32.. {
-            match self.ask(self.node, &self.door.identity.key_hash(), Bytes::new()).await {
+            match self.ask(self.node, &self.verifier.identity.key_hash(), Bytes::new()).await {
                 Ok(_) => {
                     return info!(
                         log,
@@ -137,19 +143,24 @@ impl Desk {
         }
     }
 
-    async fn admit(&self, node: BrokerId, public_key: &[u8], secret: &TokenSecret) -> Result<Answer, NotAdmitted> {
-        let undecided = |error: OwnError| NotAdmitted::Undecided(error.to_string());
+    async fn admit(
+        &self,
+        node: BrokerId,
+        public_key: &[u8],
+        secret: &TokenSecret,
+    ) -> Result<JoinResponse, NotAdmitted> {
+        let undecided = |error: ManagedCertError| NotAdmitted::Undecided(error.to_string());
         let _turn = self
             .turns
             .try_acquire()
             .map_err(|_| NotAdmitted::Undecided("too many concurrent join requests".to_owned()))?;
         let roster = self.ask(node, &hash(public_key), secret.hash()).await?;
-        let vouchers = self.door.identity.vouch(node, public_key, roster.version);
+        let vouchers = self.verifier.identity.vouch(node, public_key, roster.version);
         let files = self.files.clone();
         let read = tokio::task::spawn_blocking(move || Ok((files.require(AUTHORITY)?, files.require(AUTHORITY_KEY)?)));
         let (authority, authority_key) = read.await.expect("reading a file does not panic").map_err(undecided)?;
         let vouchers = vouchers.map_err(|error| undecided(error.into()))?;
-        Ok(Answer::Admitted { vouchers, roster: roster.to_text(), authority, authority_key })
+        Ok(JoinResponse::Admitted { vouchers, roster: roster.to_text(), authority, authority_key })
     }
 
     async fn ask(&self, node: BrokerId, key_hash: &[u8], secret_hash: Bytes) -> Result<Roster, NotAdmitted> {
@@ -159,12 +170,12 @@ impl Desk {
         config.call_timeout = CONTROLLER_TIMEOUT;
         let key_hash = Bytes::copy_from_slice(key_hash);
         let request = AdmitNodeRequest { node_id: node.0, key_hash, secret_hash, is_passed_on: false };
-        let answer = Session::with_connector(&config, connector).call(Target::Any, request).await;
-        let answer =
-            answer.map_err(|error| NotAdmitted::Undecided(format!("the request to the controller failed: {error}")))?;
-        let reason = answer.error_message.unwrap_or_default();
-        match ErrorCode::try_from(answer.error_code) {
-            Ok(ErrorCode::None) => Ok(Roster::new(answer.roster_version, &answer.key_hashes)),
+        let response = Session::with_connector(&config, connector).call(Target::Any, request).await;
+        let response = response
+            .map_err(|error| NotAdmitted::Undecided(format!("the request to the controller failed: {error}")))?;
+        let reason = response.error_message.unwrap_or_default();
+        match ErrorCode::try_from(response.error_code) {
+            Ok(ErrorCode::None) => Ok(Roster::new(response.roster_version, &response.key_hashes)),
             Ok(ErrorCode::ClusterAuthorizationFailed) => Err(NotAdmitted::Refused(reason)),
             _ => Err(NotAdmitted::Undecided(reason)),
         }

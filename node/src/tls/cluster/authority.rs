@@ -11,7 +11,7 @@ use rustls::pki_types::UnixTime;
 use rustls::sign::CertifiedKey;
 
 use super::files::{AUTHORITY, AUTHORITY_KEY};
-use super::{Files, OwnError, hash, new_key};
+use super::{Files, ManagedCertError, hash, new_key};
 
 /// The CA's lifetime. Its expiry would stop every client at once.
 const LIFETIME: Duration = Duration::from_secs(50 * 365 * 24 * 3600);
@@ -27,7 +27,7 @@ impl Authority {
     ///
     /// # Errors
     /// Its files cannot be written.
-    pub fn maybe_make(files: &Files) -> Result<(), OwnError> {
+    pub fn maybe_create(files: &Files) -> Result<(), ManagedCertError> {
         if files.has_node() || files.authority_certificate()?.is_some() {
             return Ok(());
         }
@@ -45,10 +45,10 @@ impl Authority {
     ///
     /// # Errors
     /// One of its files is missing or damaged, or the two do not belong together.
-    pub fn read(files: &Files) -> Result<Self, OwnError> {
+    pub fn read(files: &Files) -> Result<Self, ManagedCertError> {
         let (key, certificate) = (files.require(AUTHORITY_KEY)?, files.require(AUTHORITY)?);
         let both = Contents::of_pem(format!("{key}{certificate}").as_bytes()).and_then(Contents::certified_key);
-        let both = both.map_err(|error| OwnError::Damaged { path: files.path(AUTHORITY), error })?;
+        let both = both.map_err(|error| ManagedCertError::Damaged { path: files.path(AUTHORITY), error })?;
         Ok(Self(Issuer::from_ca_cert_der(&both.cert[0], KeyPair::from_pem(&key)?)?))
     }
 
@@ -56,7 +56,7 @@ impl Authority {
     ///
     /// # Errors
     /// A host is not a valid subject alternative name.
-    pub fn issue(&self, name: &str, hosts: Vec<String>, lifetime: Duration) -> Result<CertifiedKey, OwnError> {
+    pub fn issue(&self, name: &str, hosts: Vec<String>, lifetime: Duration) -> Result<CertifiedKey, ManagedCertError> {
         let (key, mut params) = (new_key()?, params(name, hosts, lifetime)?);
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];

@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use super::OwnError;
+use super::ManagedCertError;
 
 /// The CA certificate, which clients need.
 pub(super) const AUTHORITY: &str = "ca.pem";
@@ -39,7 +39,7 @@ impl Files {
     ///
     /// # Errors
     /// The file is there and cannot be read.
-    pub fn authority_certificate(&self) -> Result<Option<String>, OwnError> {
+    pub fn authority_certificate(&self) -> Result<Option<String>, ManagedCertError> {
         self.read(AUTHORITY)
     }
 
@@ -52,7 +52,7 @@ impl Files {
         self.0.join(name)
     }
 
-    pub(super) fn read(&self, name: &str) -> Result<Option<String>, OwnError> {
+    pub(super) fn read(&self, name: &str) -> Result<Option<String>, ManagedCertError> {
         match fs::read_to_string(self.path(name)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             read => read.map(Some).map_err(|error| self.failed("read", name, error)),
@@ -60,12 +60,12 @@ impl Files {
     }
 
     /// Reads a file that must be there.
-    pub(super) fn require(&self, name: &str) -> Result<String, OwnError> {
-        self.read(name)?.ok_or_else(|| OwnError::Lost(self.path(name)))
+    pub(super) fn require(&self, name: &str) -> Result<String, ManagedCertError> {
+        self.read(name)?.ok_or_else(|| ManagedCertError::Lost(self.path(name)))
     }
 
     /// Replaces a file atomically and durably.
-    pub(super) fn write(&self, name: &str, text: &str) -> Result<(), OwnError> {
+    pub(super) fn write(&self, name: &str, text: &str) -> Result<(), ManagedCertError> {
         let write = || {
             DirBuilder::new().recursive(true).mode(0o700).create(&self.0)?;
             let new = self.path(&format!("{name}.new"));
@@ -79,17 +79,17 @@ impl Files {
     }
 
     /// Restricts the whole data directory to the broker's user.
-    pub(super) fn close_data_directory(&self) -> Result<(), OwnError> {
+    pub(super) fn close_data_directory(&self) -> Result<(), ManagedCertError> {
         let data = self.0.parent().expect("it lies in a data directory");
         let closed = fs::set_permissions(data, Permissions::from_mode(0o700));
-        closed.map_err(|error| OwnError::Io { action: "set the permissions of", path: data.to_owned(), error })
+        closed.map_err(|error| ManagedCertError::Io { action: "set the permissions of", path: data.to_owned(), error })
     }
 
-    pub(super) fn remove(&self, name: &str) -> Result<(), OwnError> {
+    pub(super) fn remove(&self, name: &str) -> Result<(), ManagedCertError> {
         fs::remove_file(self.path(name)).map_err(|error| self.failed("remove", name, error))
     }
 
-    fn failed(&self, action: &'static str, name: &str, error: io::Error) -> OwnError {
-        OwnError::Io { action, path: self.path(name), error }
+    fn failed(&self, action: &'static str, name: &str, error: io::Error) -> ManagedCertError {
+        ManagedCertError::Io { action, path: self.path(name), error }
     }
 }

@@ -10,7 +10,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
 
 use super::files::NODE;
-use super::{Files, Hash, OwnError, hash, new_key};
+use super::{Files, Hash, ManagedCertError, hash, new_key};
 
 /// The common name in the certificate of a node that asks to join.
 pub(super) const APPLICANT: &str = "applicant";
@@ -28,21 +28,21 @@ pub(super) struct Identity {
 
 impl Identity {
     /// The identity of a cluster's first node.
-    pub fn first(node: BrokerId) -> Result<Self, OwnError> {
+    pub fn first(node: BrokerId) -> Result<Self, ManagedCertError> {
         Self::self_signed(&format!("node {node}"), new_key()?)
     }
 
     /// The identity of a node that asks to join with this key.
-    pub fn applicant(key: KeyPair) -> Result<Self, OwnError> {
+    pub fn applicant(key: KeyPair) -> Result<Self, ManagedCertError> {
         Self::self_signed(APPLICANT, key)
     }
 
-    pub fn read(files: &Files) -> Result<Self, OwnError> {
+    pub fn read(files: &Files) -> Result<Self, ManagedCertError> {
         let text = files.require(NODE)?;
-        Self::of_pem(&text).map_err(|error| OwnError::Damaged { path: files.path(NODE), error })
+        Self::of_pem(&text).map_err(|error| ManagedCertError::Damaged { path: files.path(NODE), error })
     }
 
-    pub fn write(&self, files: &Files) -> Result<(), OwnError> {
+    pub fn write(&self, files: &Files) -> Result<(), ManagedCertError> {
         files.write(NODE, &(self.key.serialize_pem() + &to_pem(&self.shown.cert)))
     }
 
@@ -74,7 +74,7 @@ impl Identity {
         Ok(voucher.pem() + &to_pem(&self.shown.cert[..self.shown.cert.len().min(VOUCHERS_MAX - 1)]))
     }
 
-    fn self_signed(name: &str, key: KeyPair) -> Result<Self, OwnError> {
+    fn self_signed(name: &str, key: KeyPair) -> Result<Self, ManagedCertError> {
         let certificate = params(name).self_signed(&key)?.pem();
         Ok(Self::of_pem(&(key.serialize_pem() + &certificate)).expect("the certificate was just made for the key"))
     }

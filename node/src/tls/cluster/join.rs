@@ -18,17 +18,17 @@ use slog::{Logger, info};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::admission::Answer;
+use super::admission::JoinResponse;
 use super::files::{APPLICANT_KEY, AUTHORITY, AUTHORITY_KEY, NODE, ROSTER, USED_TOKENS};
 use super::identity::Identity;
 use super::roster::Roster;
-use super::{Door, Files, OwnError, Token, new_key};
+use super::{Files, ManagedCertError, NodeVerifier, Token, new_key};
 
 /// The overall timeout, and the retry interval.
-const PATIENCE: Duration = Duration::from_secs(60);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY: Duration = Duration::from_millis(500);
 /// The largest response.
-const ANSWER_BYTES_MAX: u32 = 1024 * 1024;
+const RESPONSE_BYTES_MAX: u32 = 1024 * 1024;
 
 /// Why a node could not join.
 #[derive(Debug, thiserror::Error)]
@@ -41,13 +41,13 @@ pub enum JoinError {
     Refused(BrokerId),
     /// The peer at the token's address has another key.
     #[error("the peer at {0} is not the node that the token names, so the token's secret was not sent: {1}")]
-    Stranger(Address, String),
+    WrongPeer(Address, String),
     /// Nothing was decided in time.
-    #[error("the node at {0} did not admit this node within {patience} s: {1}", patience = PATIENCE.as_secs())]
+    #[error("the node at {0} did not admit this node within {patience} s: {1}", patience = JOIN_TIMEOUT.as_secs())]
     Undecided(Address, String),
     /// The node's own files cannot be read or written.
     #[error(transparent)]
-    Own(#[from] OwnError),
+    Managed(#[from] ManagedCertError),
 }
 
 /// Joins with `token` and a new key. Does nothing if this node has already used the token, so it may stay on the
@@ -66,28 +66,28 @@ pub async fn join(token: &Token, files: &Files, config: &TlsConfig, log: &Logger
     }
     info!(log, "joining the cluster through the node at {}", token.address; "node" => token.node_id.0);
     // No certificate is newer than this roster: only the key itself is trusted.
-    let door = Door::new(applicant(files)?, Roster { version: u64::MAX, keys: [token.key_hash].into() });
-    let connector = Connector::with(Current::new(door.client_config(config).map_err(OwnError::from)?));
+    let verifier = NodeVerifier::new(applicant(files)?, Roster { version: u64::MAX, keys: [token.key_hash].into() });
+    let connector = Connector::with(Current::new(verifier.client_config(config).map_err(ManagedCertError::from)?));
     let begun = Instant::now();
     let mut reason = "no response".to_owned();
-    while let Ok(answer) = timeout(PATIENCE.saturating_sub(begun.elapsed()), ask(&connector, token)).await {
-        reason = match answer {
-            Ok(Answer::Admitted { vouchers, roster, authority, authority_key }) => {
-                settle(
+    while let Ok(response) = timeout(JOIN_TIMEOUT.saturating_sub(begun.elapsed()), ask(&connector, token)).await {
+        reason = match response {
+            Ok(JoinResponse::Admitted { vouchers, roster, authority, authority_key }) => {
+                install(
                     files,
-                    &door,
+                    &verifier,
                     &vouchers,
                     [(AUTHORITY_KEY, authority_key), (AUTHORITY, authority), (ROSTER, roster)],
                 )?;
                 files.write(USED_TOKENS, &format!("{used}{mark}\n"))?;
                 return Ok(files.remove(APPLICANT_KEY)?);
             }
-            Ok(Answer::Refused) => return Err(JoinError::Refused(token.node_id)),
-            Err(LinkError::Tls(reason)) => return Err(JoinError::Stranger(token.address.clone(), reason)),
-            Ok(Answer::Later) => "see that node's log for the reason".to_owned(),
+            Ok(JoinResponse::Refused) => return Err(JoinError::Refused(token.node_id)),
+            Err(LinkError::Tls(reason)) => return Err(JoinError::WrongPeer(token.address.clone(), reason)),
+            Ok(JoinResponse::Later) => "see that node's log for the reason".to_owned(),
             Err(error) => error.to_string(),
         };
-        if begun.elapsed() + RETRY >= PATIENCE {
+        if begun.elapsed() + RETRY >= JOIN_TIMEOUT {
             break;
         }
         sleep(RETRY).await;
@@ -96,7 +96,7 @@ pub async fn join(token: &Token, files: &Files, config: &TlsConfig, log: &Logger
 }
 
 /// The key of an attempt that has not ended, or else a new one.
-fn applicant(files: &Files) -> Result<Identity, OwnError> {
+fn applicant(files: &Files) -> Result<Identity, ManagedCertError> {
     if let Some(key) = files.read(APPLICANT_KEY)? {
         return Identity::applicant(KeyPair::from_pem(&key)?);
     }
@@ -105,20 +105,25 @@ fn applicant(files: &Files) -> Result<Identity, OwnError> {
     Identity::applicant(key)
 }
 
-async fn ask(connector: &Connector, token: &Token) -> Result<Answer, LinkError> {
+async fn ask(connector: &Connector, token: &Token) -> Result<JoinResponse, LinkError> {
     let Stream::Tls(mut stream) = connector.connect(&token.address).await? else { return Err(LinkError::NoTls) };
     stream.write_all(&[&token.node_id.0.to_be_bytes()[..], &token.secret.0].concat()).await?;
     stream.flush().await?;
     let len = stream.read_u32().await?;
-    let mut answer = Vec::new();
-    stream.take(len.min(ANSWER_BYTES_MAX).into()).read_to_end(&mut answer).await?;
+    let mut response = Vec::new();
+    stream.take(len.min(RESPONSE_BYTES_MAX).into()).read_to_end(&mut response).await?;
     // The parser's error would quote the response.
-    Ok(serde_json::from_slice(&answer).map_err(|_| std::io::Error::other("malformed response"))?)
+    Ok(serde_json::from_slice(&response).map_err(|_| std::io::Error::other("malformed response"))?)
 }
 
-fn settle(files: &Files, door: &Arc<Door>, vouchers: &str, others: [(&str, String); 3]) -> Result<(), OwnError> {
-    let identity = door.identity.with_vouchers(vouchers);
-    let identity = identity.map_err(|error| OwnError::Damaged { path: files.path(NODE), error })?;
+fn install(
+    files: &Files,
+    verifier: &Arc<NodeVerifier>,
+    vouchers: &str,
+    others: [(&str, String); 3],
+) -> Result<(), ManagedCertError> {
+    let identity = verifier.identity.with_vouchers(vouchers);
+    let identity = identity.map_err(|error| ManagedCertError::Damaged { path: files.path(NODE), error })?;
     others.iter().try_for_each(|(name, text)| files.write(name, text))?;
     identity.write(files)
 }

@@ -20,11 +20,11 @@
 
 mod admission;
 mod authority;
-mod door;
 mod files;
 mod identity;
 mod join;
 mod roster;
+mod verifier;
 
 use std::io;
 use std::path::PathBuf;
@@ -33,18 +33,18 @@ use highwater_client::tls::{StoreError, TlsError};
 pub use highwater_environment::join_token::{MalformedToken, Token, TokenSecret};
 use rcgen::KeyPair;
 
-pub use self::admission::{Desk, NotAdmitted};
+pub use self::admission::{JoinHandler, NotAdmitted};
 pub use self::authority::Authority;
-pub use self::door::{Door, Pass, Visitor};
 pub use self::files::Files;
 pub use self::join::{JoinError, join};
+pub use self::verifier::{NodeChain, NodeVerifier, Peer};
 
 /// SHA-256 of a public key or a secret.
 type Hash = [u8; 32];
 
 /// Why the cluster-managed certificates cannot be loaded or created.
 #[derive(Debug, thiserror::Error)]
-pub enum OwnError {
+pub enum ManagedCertError {
     /// A system call fails.
     #[error("cannot {action} {}: {error}", path.display())]
     Io {

@@ -21,7 +21,7 @@ pub(super) struct Roster {
 
 /// Why a certificate chain is not accepted as a node's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Stranger {
+pub(super) enum UntrustedChain {
     #[error("the peer is not a node of this cluster: it was never invited, or was unregistered")]
     Unknown,
     #[error("the peer's certificate is malformed")]
@@ -55,10 +55,10 @@ impl Roster {
     /// A key that is not on the roster is accepted only if it was admitted after this version, and so was each signer
     /// up to one that is on the roster. A key that was admitted earlier and is not on the roster has been revoked,
     /// along with everything that it signs.
-    pub fn check(&self, chain: &[CertificateDer<'_>]) -> Result<(), Stranger> {
+    pub fn check(&self, chain: &[CertificateDer<'_>]) -> Result<(), UntrustedChain> {
         let mut vouched: Option<X509Certificate<'_>> = None;
         for der in chain.iter().take(VOUCHERS_MAX) {
-            let (_, certificate) = x509_parser::parse_x509_certificate(der).map_err(|_| Stranger::Malformed)?;
+            let (_, certificate) = x509_parser::parse_x509_certificate(der).map_err(|_| UntrustedChain::Malformed)?;
             if vouched.is_some_and(|vouched| vouched.verify_signature(Some(certificate.public_key())).is_err()) {
                 break;
             }
@@ -70,7 +70,7 @@ impl Roster {
             }
             vouched = Some(certificate);
         }
-        Err(Stranger::Unknown)
+        Err(UntrustedChain::Unknown)
     }
 }
 
@@ -122,13 +122,13 @@ mod tests {
 
     #[test]
     fn the_certificate_of_a_node_behind_that_of_a_stranger_vouches_for_nothing() {
-        let (first, stranger) = (fresh(), admitted(&fresh(), 9));
+        let (first, untrusted) = (fresh(), admitted(&fresh(), 9));
         let roster = roster(1, &[&first]);
-        let borrowed = [stranger.shown().cert[0].clone(), first.shown().cert[0].clone()];
-        assert_eq!(roster.check(&borrowed), Err(Stranger::Unknown));
-        assert_eq!(roster.check(&stranger.shown().cert), Err(Stranger::Unknown));
-        assert_eq!(roster.check(&[]), Err(Stranger::Unknown));
-        assert_eq!(roster.check(&[b"no".to_vec().into()]), Err(Stranger::Malformed));
+        let borrowed = [untrusted.shown().cert[0].clone(), first.shown().cert[0].clone()];
+        assert_eq!(roster.check(&borrowed), Err(UntrustedChain::Unknown));
+        assert_eq!(roster.check(&untrusted.shown().cert), Err(UntrustedChain::Unknown));
+        assert_eq!(roster.check(&[]), Err(UntrustedChain::Unknown));
+        assert_eq!(roster.check(&[b"no".to_vec().into()]), Err(UntrustedChain::Malformed));
     }
 
     #[test]

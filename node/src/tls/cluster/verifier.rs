@@ -20,12 +20,12 @@ use rustls::{
 
 use super::files::ROSTER;
 use super::identity::{APPLICANT, Identity};
-use super::roster::{Roster, Stranger};
-use super::{Files, Hash, OwnError, hash};
+use super::roster::{Roster, UntrustedChain};
+use super::{Files, Hash, ManagedCertError, hash};
 
 /// A node's own key, and the roster of keys that it accepts.
 #[derive(Debug)]
-pub struct Door {
+pub struct NodeVerifier {
     pub(super) identity: Identity,
     roster: Current<Roster>,
     algorithms: WebPkiSupportedAlgorithms,
@@ -33,31 +33,32 @@ pub struct Door {
 
 /// The peer of a completed handshake.
 #[derive(Debug)]
-pub enum Visitor {
+pub enum Peer {
     /// A node of the cluster.
-    Node(Pass),
+    Node(NodeChain),
     /// A node that wants to join, with the public key that it has proven.
     Applicant(Vec<u8>),
 }
 
 /// A node's certificate chain, kept so that it can be checked against later rosters.
 #[derive(Debug)]
-pub struct Pass {
-    door: Arc<Door>,
+pub struct NodeChain {
+    verifier: Arc<NodeVerifier>,
     chain: Vec<CertificateDer<'static>>,
 }
 
-impl Door {
+impl NodeVerifier {
     /// Reads the node's key and roster. A node without a key creates one, as the first node of its cluster.
     ///
     /// # Errors
     /// A file cannot be read or written, or is damaged.
-    pub fn open(files: &Files, node: BrokerId) -> Result<Arc<Self>, OwnError> {
+    pub fn open(files: &Files, node: BrokerId) -> Result<Arc<Self>, ManagedCertError> {
         if !files.has_node() {
             files.write(ROSTER, &Roster::default().to_text())?;
             Identity::first(node)?.write(files)?;
         }
-        let roster = Roster::parse(&files.require(ROSTER)?).ok_or_else(|| OwnError::Lost(files.path(ROSTER)))?;
+        let roster =
+            Roster::parse(&files.require(ROSTER)?).ok_or_else(|| ManagedCertError::Lost(files.path(ROSTER)))?;
         Ok(Self::new(Identity::read(files)?, roster))
     }
 
@@ -83,12 +84,12 @@ impl Door {
     }
 
     /// Identifies the peer that presented this chain; `None` if its key has since left the roster.
-    pub fn visitor(self: &Arc<Self>, chain: &[CertificateDer<'static>]) -> Option<Visitor> {
+    pub fn identify(self: &Arc<Self>, chain: &[CertificateDer<'static>]) -> Option<Peer> {
         if let Some(public_key) = applicant_key(chain.first()?) {
-            return Some(Visitor::Applicant(public_key));
+            return Some(Peer::Applicant(public_key));
         }
-        let pass = Pass { door: Arc::clone(self), chain: chain.to_vec() };
-        pass.is_valid().then_some(Visitor::Node(pass))
+        let node_chain = NodeChain { verifier: Arc::clone(self), chain: chain.to_vec() };
+        node_chain.is_valid().then_some(Peer::Node(node_chain))
     }
 
     /// Adopts the roster from the metadata, unless it is older than the one that the node was admitted with.
@@ -113,30 +114,30 @@ impl Door {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn save(&self, files: &Files) -> Result<(), OwnError> {
+    pub fn save(&self, files: &Files) -> Result<(), ManagedCertError> {
         files.write(ROSTER, &self.roster.read().to_text())
     }
 
     /// The first node must reach itself before any roster has its key.
-    fn check(&self, chain: &[CertificateDer<'_>]) -> Result<(), Stranger> {
+    fn check(&self, chain: &[CertificateDer<'_>]) -> Result<(), UntrustedChain> {
         let is_own = chain.first().and_then(|own| key_hash(own)) == Some(self.identity.key_hash());
         if is_own { Ok(()) } else { self.roster.read().check(chain) }
     }
 
     fn verify(&self, own: &CertificateDer<'_>, issuers: &[CertificateDer<'_>]) -> Result<(), Error> {
         let chain: Vec<_> = [own].into_iter().chain(issuers).map(|der| CertificateDer::from(der.as_ref())).collect();
-        self.check(&chain).map_err(|stranger| CertificateError::Other(OtherError(Arc::new(stranger))).into())
+        self.check(&chain).map_err(|untrusted| CertificateError::Other(OtherError(Arc::new(untrusted))).into())
     }
 }
 
-impl Pass {
+impl NodeChain {
     /// Whether the chain still belongs to a node of the cluster.
     pub fn is_valid(&self) -> bool {
-        self.door.check(&self.chain).is_ok()
+        self.verifier.check(&self.chain).is_ok()
     }
 }
 
-impl ServerCertVerifier for Door {
+impl ServerCertVerifier for NodeVerifier {
     fn verify_server_cert(
         &self,
         own: &CertificateDer<'_>,
@@ -171,7 +172,7 @@ impl ServerCertVerifier for Door {
     }
 }
 
-impl ClientCertVerifier for Door {
+impl ClientCertVerifier for NodeVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
