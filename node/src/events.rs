@@ -22,7 +22,8 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
             info!(log, "these nodes have keys of the cluster"; "nodes" => ?nodes);
         }
         Event::StrangerRefused { node, cluster_id } => {
-            warn!(log, "rejected messages from a node of another cluster"; "node" => node.0, "its_cluster" => cluster_id);
+            warn!(log, "rejected messages from a node of another cluster"; "node" => node.0,
+                "its_cluster" => cluster_id);
         }
         Event::DiskHangs { has_others: true } => {
             error!(log, "the disk does not answer: leadership fails over to the replicas on other brokers");
@@ -39,7 +40,8 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
             info!(log, "broker is unreachable"; "address" => address, "reason" => reason);
         }
         Event::LogRecovered { partition, topic, bytes_read, bytes_truncated, log_end_offset } => {
-            let fields = slog::o!("topic" => topic.clone(), "partition" => partition.index.0, "bytes_read" => *bytes_read,
+            let fields = slog::o!("topic" => topic.clone(), "partition" => partition.index.0,
+                "bytes_read" => *bytes_read,
                 "log_end_offset" => log_end_offset.0);
             match bytes_truncated {
                 0 => debug!(log, "log recovered"; fields),
@@ -47,7 +49,8 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
             }
         }
         Event::BecameLeader { partition, topic, leader_epoch } => {
-            debug!(log, "became leader"; "topic" => topic, "partition" => partition.index.0, "leader_epoch" => leader_epoch.0);
+            debug!(log, "became leader"; "topic" => topic, "partition" => partition.index.0,
+                "leader_epoch" => leader_epoch.0);
         }
         Event::BecameFollower { partition, topic, leader, leader_epoch } => {
             debug!(log, "became follower"; "topic" => topic, "partition" => partition.index.0,
@@ -86,7 +89,8 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
                 "producer_id" => producer.0, "timeout_ms" => timeout_ms);
         }
         Event::TransactionHangs { partition, topic, producer, first_offset } => {
-            warn!(log, "an open transaction blocks read_committed consumers: see `highwater transaction find-hanging`"; "topic" => topic,
+            warn!(log, "an open transaction blocks read_committed consumers: see `highwater transaction find-hanging`";
+                "topic" => topic,
                 "partition" => partition.index.0, "producer_id" => producer.0, "offset" => first_offset.0);
         }
         Event::ReplicaTruncated { partition, topic, from, to } => {
@@ -118,7 +122,8 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
                 "partition" => partition.index.0, "reason" => reason);
         }
         Event::DiskFull { partition, reason } => {
-            error!(log, "disk is full; produce requests are rejected until space is freed: {}", reason; "partition" => %partition);
+            error!(log, "disk is full; produce requests are rejected until space is freed: {}", reason;
+                "partition" => %partition);
         }
         Event::DiskHasRoom => info!(log, "disk has free space again"),
         Event::SlowRequest { api, client_id, took, parts } => {
@@ -140,7 +145,8 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
             match skipped {
                 0 => debug!(log, "group coordinator ready"; fields),
                 _ => {
-                    warn!(log, "group coordinator ready; records of unknown kinds were skipped"; "skipped" => *skipped, fields)
+                    warn!(log, "group coordinator ready; records of unknown kinds were skipped";
+                        "skipped" => *skipped, fields)
                 }
             }
         }
@@ -164,12 +170,14 @@ fn log_access(log: &Logger, event: &AccessEvent, repeats: &Repeats) {
         AccessEvent::KeptOut { listener, peer, reason } => {
             let Some(left_out) = left_out() else { return };
             let reason = reason.to_string().replace(char::is_control, " ");
-            warn!(log, "authentication failed"; "listener" => listener, "peer" => %peer, "reason" => reason, "left_out" => left_out);
+            warn!(log, "authentication failed"; "listener" => listener, "peer" => %peer, "reason" => reason,
+                "left_out" => left_out);
         }
         AccessEvent::Refused { principal, peer, api, operation, resource_type, resource } => {
             let Some(left_out) = left_out() else { return };
             info!(log, "access denied"; "principal" => quoted(principal), "peer" => %peer, "api" => %api,
-                "operation" => %operation, "resource" => format!("{resource_type} {resource:?}"), "left_out" => left_out);
+                "operation" => %operation, "resource" => format!("{resource_type} {resource:?}"),
+                "left_out" => left_out);
         }
     }
 }
@@ -184,7 +192,8 @@ fn log_group(log: &Logger, event: &GroupEvent) {
                 "state" => standing.state, "generation" => standing.generation, "members" => standing.members);
         }
         GroupEvent::Committed { group, topic, partition, offset } => {
-            trace!(log, "group committed an offset"; "group" => &**group, "topic" => &**topic, "partition" => *partition,
+            trace!(log, "group committed an offset"; "group" => &**group, "topic" => &**topic,
+                "partition" => *partition,
                 "offset" => *offset);
         }
         GroupEvent::MemberRemoved { group, member, reason } => {
@@ -223,7 +232,8 @@ fn log_controller(log: &Logger, event: &ControllerEvent) {
             warn!(log, "broker registration rejected"; "broker" => broker.0, "reason" => reason.description());
         }
         ControllerEvent::StaleBrokerRefused { broker, broker_epoch } => {
-            warn!(log, "rejected a heartbeat with a stale broker epoch"; "broker" => broker.0, "broker_epoch" => *broker_epoch);
+            warn!(log, "rejected a heartbeat with a stale broker epoch"; "broker" => broker.0,
+                "broker_epoch" => *broker_epoch);
         }
         ControllerEvent::JoinRefused { node, reason } => {
             warn!(log, "rejected a node's request to join"; "node" => node.0, "reason" => reason);
@@ -232,7 +242,10 @@ fn log_controller(log: &Logger, event: &ControllerEvent) {
 }
 
 fn log_quorum(log: &Logger, event: &QuorumEvent) {
-    let named = |member: &Member| slog::o!("node" => member.node_id, "raft_id" => member.raft_id, "address" => format!("{}:{}", member.host, member.port));
+    let named = |member: &Member| {
+        slog::o!("node" => member.node_id, "raft_id" => member.raft_id,
+        "address" => format!("{}:{}", member.host, member.port))
+    };
     match event {
         QuorumEvent::Standing(standing) => {
             let leader = standing.leader.map(|leader| leader.0);
@@ -253,7 +266,8 @@ fn log_quorum(log: &Logger, event: &QuorumEvent) {
             info!(log, "installed a metadata snapshot"; "offset" => *index);
         }
         QuorumEvent::MessageRefused { from, reason } => {
-            warn!(log, "rejected a message from a member of the metadata quorum"; "raft_id" => from.0, "reason" => %reason);
+            warn!(log, "rejected a message from a member of the metadata quorum"; "raft_id" => from.0,
+                "reason" => %reason);
         }
     }
 }

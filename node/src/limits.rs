@@ -29,10 +29,10 @@ pub struct ConnectionPermit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     /// `max.connections` is reached.
-    #[error("the limit max.connections={0} is reached")]
+    #[error("max.connections={0} is reached")]
     TooMany(u32),
     /// `max.connections.per.ip` is reached.
-    #[error("the limit max.connections.per.ip={0} is reached for this address")]
+    #[error("max.connections.per.ip={0} is reached for this address")]
     TooManyFromAddress(u32),
 }
 

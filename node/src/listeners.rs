@@ -26,7 +26,8 @@ const SOMEWHERE_ELSE: [IpAddr; 2] =
 pub enum BindError {
     /// Another process listens there.
     #[error(
-        "cannot listen on {0}: the port is in use; stop what uses it, or choose another (--listen HOST:PORT, or --port for a whole cluster)"
+        "cannot listen on {0}: the port is in use; stop what uses it, or choose another (--listen HOST:PORT, \
+         or --port for a whole cluster)"
     )]
     InUse(String),
     /// The host name has no address.

@@ -24,8 +24,8 @@ pub(super) fn pairs(path: &Path) -> Result<Vec<Pair>, LoadError> {
     Ok(pairs)
 }
 
-/// Whether a file is in Kafka's format: its name says so, or it says nothing and the first setting has a value that TOML would
-/// want quoted.
+/// Whether a file is in Kafka's format: its name says so, or it says nothing and the first setting has a value that
+/// TOML would want quoted.
 fn is_properties(path: &Path, text: &str) -> bool {
     let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
     match extension.to_ascii_lowercase().as_str() {

@@ -83,7 +83,8 @@ fn value<'a>(pairs: &'a [Pair], key: &str) -> &'a str {
     set.or_else(|| broker_key(key)?.default).unwrap_or_default().trim()
 }
 
-/// The listeners with one called `name` at the port after that of the first; none if there is one, or the first is malformed.
+/// The listeners with one called `name` at the port after that of the first; none if there is one, or the first is
+/// malformed.
 fn with_listener(listeners: &str, name: &str) -> Option<String> {
     let named = listeners.split(',').map(|listener| listener.trim().split_once("://")).collect::<Option<Vec<_>>>()?;
     if named.iter().any(|(other, _)| other.eq_ignore_ascii_case(name)) {

@@ -42,7 +42,8 @@ impl SocketTimes {
         if slow_after.is_some_and(|limit| took > limit)
             && let Some(left_out) = self.repeats.count(tokio::time::Instant::now(), api.name().to_owned())
         {
-            warn!(self.log, "the response to a {} request took {:.1?} to send", api.name(), took; "left_out" => left_out);
+            warn!(self.log, "the response to a {} request took {:.1?} to send", api.name(), took;
+                "left_out" => left_out);
         }
     }
 }

@@ -152,8 +152,7 @@ impl OpenFile {
         Ok(Writing { file: self.file()?, is_written: &self.is_written })
     }
 
-    /// Begins to write what is not on the medium yet, without waiting for it: whoever syncs several files lets them be written
-    /// together. It makes nothing durable.
+    /// Starts writeback without waiting for it, if the file is open. It makes nothing durable.
     pub(super) fn begin_writeback(&self) -> io::Result<()> {
         let file = self.lock().file.clone();
         file.map_or(Ok(()), |file| super::begin_writeback(&file))

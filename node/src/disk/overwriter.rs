@@ -55,7 +55,8 @@ fn aligned<'a>(buffer: &'a mut Vec<u8>, bytes: &[u8]) -> &'a [u8] {
     blocks
 }
 
-/// Opens a file so that every write is durable when it returns; without the page cache, where the file system can do that.
+/// Opens a file so that every write is durable when it returns; without the page cache, where the file system can do
+/// that.
 fn open_direct(path: &Path) -> io::Result<File> {
     let open = |flags| File::options().write(true).custom_flags(libc::O_DSYNC | flags).open(path);
     let file = match open(libc::O_DIRECT) {

@@ -87,7 +87,8 @@ mod tests {
         }
     }
 
-    /// A topic of ten thousand partitions was made. Its directories were synced in one wait, and the broker took the disk for dead.
+    /// A topic of ten thousand partitions was made. Its directories were synced in one wait, and the broker took the
+    /// disk for dead.
     #[test]
     fn many_syncs_are_no_long_wait() {
         let waits = Arc::new(DiskWaits::default());

@@ -184,8 +184,8 @@ fn one_by_one(all: &[Contents]) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// The log's start moved again while a sync was under way that was to make the first move durable: files went that only the first
-    /// one had given up, and after a crash the log claimed to start before them.
+    /// The log's start moved again while a sync was under way that was to make the first move durable: files went that
+    /// only the first one had given up, and after a crash the log claimed to start before them.
     #[test]
     fn what_is_replaced_again_while_it_is_synced_is_durable_all_the_same() {
         let root = tempfile::tempdir().unwrap();

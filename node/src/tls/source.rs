@@ -60,7 +60,8 @@ struct Loaded {
     shown: Summary,
 }
 
-/// What changes when a file is written, or another takes its place: its inode, its length, and the time of its last change.
+/// What changes when a file is written, or another takes its place: its inode, its length, and the time of its last
+/// change.
 type Stamp = (u64, u64, i64, i64);
 
 impl Source {
@@ -123,7 +124,8 @@ impl Source {
             Err(reason) => return error!(self.log, "{}", KEPT; "reason" => %reason),
         };
         if shown.not_after < now() && self.shown.not_after >= now() {
-            return error!(self.log, "{}", KEPT; "reason" => format!("the new certificate expired on {}", shown.valid_until()));
+            return error!(self.log, "{}", KEPT;
+                "reason" => format!("the new certificate expired on {}", shown.valid_until()));
         }
         self.server.replace(server);
         if let Some((current, client)) = self.client.as_ref().zip(client) {

@@ -38,7 +38,8 @@ fn copy(from: &Path, to: &Path) {
     assert!(Command::new("cp").arg("-R").arg(from).arg(to).status().unwrap().success());
 }
 
-/// Writes the same records to a compacted topic before and after a crash, and crashes again. Returns what is left, and what it reads.
+/// Writes the same records to a compacted topic before and after a crash, and crashes again. Returns what is left, and
+/// what it reads.
 fn written_and_killed(encryption: &str, [key, value, header]: &[String; 3]) -> (tempfile::TempDir, Vec<String>) {
     let mut fixture = start(tempfile::tempdir().unwrap(), &[OLD]);
     let configs = [encryption, "cleanup.policy=compact", "internal.segment.bytes=400", "min.cleanable.dirty.ratio=0"];

@@ -135,7 +135,7 @@ fn receive(stream: &mut TcpStream) -> Vec<u8> {
     body
 }
 
-/// Has the page cache drop the files of all shards.
+/// Evicts the files of all shards from the page cache.
 fn evict(root: &Path) {
     for shard in 0..=DATA_SHARDS {
         let file = std::fs::File::open(root.join(format!("file-{shard}"))).unwrap();
@@ -153,7 +153,8 @@ fn is_closed(stream: &mut TcpStream) -> bool {
     }
 }
 
-/// A signal reaches every broker in the process, so this must stay the only test of this binary that runs one in-process.
+/// A signal reaches every broker in the process, so this must stay the only test of this binary that runs one
+/// in-process.
 #[test]
 fn a_machine_is_served_over_sockets_until_a_signal_stops_it() {
     let root = tempfile::tempdir().unwrap();
@@ -165,7 +166,8 @@ fn a_machine_is_served_over_sockets_until_a_signal_stops_it() {
     send(&mut first, b"ready");
     assert_eq!(receive(&mut first), b"ready");
 
-    // Bytes that must come from the disk first keep their place among the responses, with more of the file behind them or not.
+    // Bytes that must come from the disk first keep their place among the responses, with more of the file behind them
+    // or not.
     for (request, len) in [(b"half", FILE_BYTES / 2), (b"file", FILE_BYTES)] {
         evict(root.path());
         let mut behind = connect();

@@ -40,7 +40,8 @@ impl OpenSockets {
     /// Takes a connection that was accepted.
     ///
     /// # Errors
-    /// [`QuotaExceeded`](io::ErrorKind::QuotaExceeded) if it has got a descriptor that is kept for files; else it has ended.
+    /// [`QuotaExceeded`](io::ErrorKind::QuotaExceeded) if it has got a descriptor that is kept for files; else it has
+    /// ended.
     pub fn take(&self, stream: TcpStream) -> io::Result<Handed> {
         self.descriptors.admit_connection(&stream)?;
         stream.into_std().map(|socket| self.list(socket))

@@ -74,7 +74,8 @@ pub enum ManagedCertError {
     Tls(#[from] TlsError),
 }
 
-/// Every client has P-256, and each handshake signs with the key: the library's own choice, P-384, takes many times as long.
+/// Every client has P-256, and each handshake signs with the key: the library's own choice, P-384, takes many times as
+/// long.
 fn new_key() -> Result<KeyPair, rcgen::Error> {
     KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
