@@ -29,7 +29,7 @@ mod status;
 pub mod table;
 mod timestamp;
 mod token;
-pub mod topic;
+mod topic;
 mod transaction;
 mod user;
 
@@ -41,6 +41,7 @@ use highwater_environment::exit::Exit;
 
 use self::error::CliError;
 pub use self::properties::spell_out_config;
+pub use self::topic::metadata as topic_metadata;
 
 /// The subcommands that are clients of a cluster.
 #[derive(Debug, Subcommand)]

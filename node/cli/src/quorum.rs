@@ -33,6 +33,7 @@ const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(100);
 pub enum Command {
     /// Show the voters and learners of the quorum, and the lag of each.
     Status {
+        /// The connection flags.
         #[command(flatten)]
         client: ClientOptions,
     },
@@ -40,6 +41,7 @@ pub enum Command {
     Add {
         /// The node's node.id.
         node: i32,
+        /// The connection flags.
         #[command(flatten)]
         client: ClientOptions,
     },
@@ -49,6 +51,7 @@ pub enum Command {
     Remove {
         /// The node's node.id.
         node: i32,
+        /// The connection flags.
         #[command(flatten)]
         client: ClientOptions,
     },

@@ -6,7 +6,7 @@ use std::time::Instant;
 use highwater_cli::error::CliError;
 use highwater_cli::options::ClientOptions;
 use highwater_cli::table::print_line;
-use highwater_cli::{json, topic};
+use highwater_cli::{json, topic_metadata};
 use highwater_core::client::{Command, Completion, Position, TopicPartition};
 use highwater_core::ids::PartitionIndex;
 
@@ -32,7 +32,7 @@ struct Row {
 /// Runs the subcommand.
 pub async fn run(args: Args) -> Result<(), CliError> {
     let mut session = args.client.session();
-    let found = topic::metadata(&mut session, Some(vec![args.topic.clone()])).await?;
+    let found = topic_metadata(&mut session, Some(vec![args.topic.clone()])).await?;
     let indexes = found.iter().flat_map(|topic| &topic.partitions).map(|row| PartitionIndex(row.partition_index));
     let mut unread: BTreeSet<_> = indexes.map(|index| TopicPartition::new(&args.topic, index)).collect();
     let (began, mut records_in_all, mut bytes_in_all) = (Instant::now(), 0, 0);

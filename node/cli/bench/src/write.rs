@@ -13,7 +13,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::options::ClientOptions;
 use highwater_cli::produce::Delivery;
 use highwater_cli::table::print_line;
-use highwater_cli::{json, topic};
+use highwater_cli::{json, topic_metadata};
 use highwater_client::Session;
 use highwater_core::client::{Command, Completion, NewRecord};
 use highwater_core::ids::{CommandId, PartitionIndex};
@@ -108,7 +108,7 @@ struct Row {
 
 /// Runs the subcommand.
 pub async fn run(args: Args) -> Result<(), CliError> {
-    let found = topic::metadata(&mut args.client.session(), Some(vec![args.topic.clone()])).await?;
+    let found = topic_metadata(&mut args.client.session(), Some(vec![args.topic.clone()])).await?;
     let partitions = found.first().map_or(0, |topic| topic.partitions.len()).max(1);
     let (noise, began) = (noise()?, Instant::now());
     let from = began + Duration::from_secs(args.warm_up);
