@@ -1,6 +1,7 @@
-//! Writes the page of a made-up run: `cargo run --release -p highwater-jepsen --example timeline -- OUT.html [EVENTS]`.
+//! Writes the timeline page of a synthetic run, for the browser test: `cargo run -p highwater-jepsen --example timeline
+//! -- OUT.html [EVENTS]`.
 //!
-//! It has what the page must cope with: a violation, 100,000 events unless told otherwise, and names that are no harmless words.
+//! The run has what the page must cope with: a violation, 100,000 events by default, and names that contain markup.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -19,9 +20,9 @@ fn main() -> std::io::Result<()> {
     out.flush()
 }
 
-/// Three brokers, a leader that moves, and two clients that never rest.
+/// Three brokers, a changing leader, and two busy clients.
 fn run(events: u64) -> Timeline {
-    let mut timeline = Timeline::new("A made-up run");
+    let mut timeline = Timeline::new("A synthetic run");
     timeline.about = format!("3 brokers, 2 clients, {events} events");
     let mut lane = |name: &str, of| timeline.add_lane(Lane { name: name.to_owned(), of });
     let brokers = [1, 2, 3].map(|number| lane(&format!("broker {number}"), Who::Broker));
@@ -55,7 +56,7 @@ fn run(events: u64) -> Timeline {
 fn frequent(number: u64, at: u64, broker: LaneId, client: LaneId) -> Event {
     let until = Some(at + MS);
     match number % 4 {
-        0 => Event { until, other: Some(broker), ..Event::lasting_from(at, client, Kind::Message, "asks Produce") },
+        0 => Event { until, other: Some(broker), ..Event::lasting_from(at, client, Kind::Message, "sends Produce") },
         1 => Event { until, ..Event::lasting_from(at, broker, Kind::Sync, "syncs") },
         2 => {
             let result = Some(if number % 1000 == 2 { Outcome::Unclear } else { Outcome::Ok });

@@ -1,7 +1,7 @@
-//! Everything that a history is judged by. Each check has a file; `docs/contributing/histories.md` says what each anomaly means.
+//! The checks of a history, one per file. `docs/contributing/histories.md` defines the anomalies.
 //!
-//! All but the searches for an order are near-linear in the number of records. The searches take at most as many steps as
-//! [`Options`] give them.
+//! All checks but the linearizability searches are near-linear in the number of records. The searches take at most as
+//! many steps as [`Options`] allow.
 
 mod aborted_read;
 mod commit_regression;
@@ -25,11 +25,11 @@ use crate::history::History;
 use crate::report::{Findings, Report};
 use logs::Logs;
 
-/// How hard to try.
+/// Limits of the checks.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// How many steps the searches for an order of commits and of changes of topics may take together. Each step may take about
-    /// 20 bytes.
+    /// The total step limit of the linearizability searches over offset commits and topic metadata. Each step may take
+    /// about 20 bytes.
     pub steps_max: u64,
 }
 
@@ -39,7 +39,7 @@ impl Default for Options {
     }
 }
 
-/// Judges a history.
+/// Runs all checks on a history.
 pub fn check(history: &History, options: Options) -> Report {
     let logs = Logs::new(history);
     let mut findings = Findings::new(history);

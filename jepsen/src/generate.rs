@@ -1,23 +1,23 @@
-//! Makes histories of a log that works, as long as wished: to measure the checks, and to have something to break.
+//! Generates valid histories of any length, to benchmark the checks and to mutate in tests.
 
 use std::borrow::Cow;
 
 use crate::History;
 use crate::history::{
-    Action, Messages, Name, Offsets, OperationId, Outcome, Ownership, Refusal, Step, Topic, Value, Verb,
+    Action, HistoryError, Messages, Name, Offsets, OperationId, Outcome, Ownership, Step, Topic, Value, Verb,
 };
 use crate::random::Random;
 
 /// What a history is made of.
 #[derive(Clone, Copy, Debug)]
 pub struct Shape {
-    /// How many operations, but for those that read everything at the end.
+    /// The number of operations, not counting the final reads.
     pub operations: usize,
     /// How many partitions.
     pub partitions: usize,
     /// How many processes. Each reads partitions of its own, and writes to all.
     pub processes: usize,
-    /// What everything else depends on.
+    /// The seed.
     pub seed: u64,
 }
 
@@ -26,28 +26,28 @@ const TOPIC: Name<'static> = Cow::Borrowed("topic");
 const RECORDS_PER_POLL_MAX: usize = 10;
 const RECORDS_PER_SEND_MAX: usize = 3;
 
-/// Makes a history without anomalies. There must be a partition and a process.
-pub fn generate(shape: Shape) -> Result<History, Refusal> {
-    let mut world = World::new(shape);
+/// Generates a history without anomalies. It needs at least one partition and one process.
+pub fn generate(shape: Shape) -> Result<History, HistoryError> {
+    let mut cluster = IdealCluster::new(shape);
     for client in 0..shape.processes {
         let assign = Intent::Assign;
-        world.ask(client, assign)?;
+        cluster.invoke(client, assign)?;
     }
-    while world.history.len() < shape.operations {
-        let client = world.random.below(shape.processes);
-        if world.clients[client].open.is_some() {
-            world.answer(client)?;
+    while cluster.history.len() < shape.operations {
+        let client = cluster.random.below(shape.processes);
+        if cluster.clients[client].open.is_some() {
+            cluster.complete(client)?;
         } else {
-            let intent = world.intent();
-            world.ask(client, intent)?;
+            let intent = cluster.intent();
+            cluster.invoke(client, intent)?;
         }
     }
-    world.read_everything()?;
-    Ok(world.history)
+    cluster.read_everything()?;
+    Ok(cluster.history)
 }
 
-/// A cluster as its clients wish it to be: what they ask takes effect right before it is answered.
-struct World {
+/// An ideal cluster: each request takes effect immediately before its response.
+struct IdealCluster {
     history: History,
     random: Random,
     now: i64,
@@ -67,7 +67,7 @@ struct Client {
     open: Option<(OperationId, Intent)>,
 }
 
-/// What a client has asked for.
+/// A client's open request.
 #[derive(Clone)]
 enum Intent {
     Assign,
@@ -82,7 +82,7 @@ enum Intent {
     Topic(Verb),
 }
 
-impl World {
+impl IdealCluster {
     fn new(shape: Shape) -> Self {
         let client = |at: usize| Client {
             name: at.to_string(),
@@ -122,7 +122,7 @@ impl World {
         (first..self.values_made).map(|value| (self.random.below(self.logs.len()), value)).collect()
     }
 
-    fn ask(&mut self, client: usize, intent: Intent) -> Result<(), Refusal> {
+    fn invoke(&mut self, client: usize, intent: Intent) -> Result<(), HistoryError> {
         let action = self.action(client, &intent, Outcome::Info);
         self.now += self.random.below(100_000) as i64;
         let id = self.history.invoke(&self.clients[client].name, Some(self.now), &action)?;
@@ -130,7 +130,7 @@ impl World {
         Ok(())
     }
 
-    fn answer(&mut self, client: usize) -> Result<(), Refusal> {
+    fn complete(&mut self, client: usize) -> Result<(), HistoryError> {
         let Some((id, intent)) = self.clients[client].open.take() else { return Ok(()) };
         let outcome = self.outcome(&intent);
         let happens = outcome == Outcome::Ok || outcome == Outcome::Info && self.random.chance(50);
@@ -145,7 +145,7 @@ impl World {
         self.history.complete(id, Some(self.now), outcome, Some(&action))
     }
 
-    /// One send in a hundred is refused, and of as many nobody knows.
+    /// One send in a hundred is rejected, and as many have an unknown outcome.
     fn outcome(&mut self, intent: &Intent) -> Outcome {
         match intent {
             Intent::Topic(Verb::Create) if self.topic.is_some() => Outcome::Fail,
@@ -237,21 +237,21 @@ impl World {
         Action::Messages(Messages { steps, ..Messages::default() })
     }
 
-    /// Every client gets its last answer, then reads until nothing is left.
-    fn read_everything(&mut self) -> Result<(), Refusal> {
+    /// Completes every client's last operation, then reads all partitions to their ends.
+    fn read_everything(&mut self) -> Result<(), HistoryError> {
         for client in 0..self.clients.len() {
-            self.answer(client)?;
+            self.complete(client)?;
         }
         for client in 0..self.clients.len() {
             let keys = self.clients[client].keys.clone();
             let poll = Intent::Messages { sends: Vec::new(), polls: true };
             while keys.iter().any(|key| self.read[*key] < self.logs[*key].len()) {
-                self.ask(client, poll.clone())?;
-                self.answer(client)?;
+                self.invoke(client, poll.clone())?;
+                self.complete(client)?;
             }
             self.now += 1;
-            let asked = Action::poll(Vec::new());
-            let id = self.history.invoke(&self.clients[client].name, Some(self.now), &asked)?;
+            let invocation = Action::poll(Vec::new());
+            let id = self.history.invoke(&self.clients[client].name, Some(self.now), &invocation)?;
             let nothing = Messages { steps: vec![Step::Poll(Vec::new())], is_final: true, ..Messages::default() };
             self.history.complete(id, Some(self.now), Outcome::Ok, Some(&Action::Messages(nothing)))?;
         }

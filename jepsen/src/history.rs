@@ -1,17 +1,17 @@
-//! A history: what each client asked for and when, and what it heard and when.
+//! A history: the requests of each client and the responses that it received, with their times.
 //!
 //! Events are numbered as the lines of the file that the history is read from or would be written to, and that order is real time.
 //!
 //! Invariants:
 //! * Operations are in the order of their invocations.
-//! * A value is sent to a key once, so that a record tells who has written it.
+//! * A value is sent to a key once, so that a record identifies its writer.
 //! * Names and values are held once; operations are rows of numbers. A million of them take about a hundred megabytes.
 
 mod action;
+mod describe;
 mod interner;
 mod queries;
 mod rows;
-mod tell;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,11 +19,11 @@ use thiserror::Error;
 
 use crate::report::Anomaly;
 pub use action::{Action, Messages, Name, Offsets, Ownership, Polled, Step, Topic, Value, Verb};
+pub use describe::OperationSummary;
 use interner::Interner;
 pub use rows::Operation;
 use rows::UNKNOWN_OFFSET;
 pub(crate) use rows::{Detail, Entry, GroupOffset, NEVER, Owned, Span, TopicOperation};
-pub use tell::Told;
 
 macro_rules! number {
     ($name:ident, $what:literal) => {
@@ -32,7 +32,7 @@ macro_rules! number {
         pub struct $name(pub(crate) u32);
 
         impl $name {
-            /// Where what belongs to it stands in a table.
+            /// Its index in a table.
             pub(crate) fn at(self) -> usize {
                 self.0 as usize
             }
@@ -80,7 +80,7 @@ pub enum Outcome {
     Ok,
     /// It has certainly not happened, and never will.
     Fail,
-    /// Nobody knows: it may happen at any time after its invocation.
+    /// Unknown: it may take effect at any time after its invocation, or never.
     Info,
 }
 
@@ -92,7 +92,7 @@ const ENTRIES_MAX: usize = 1 << 31;
 
 /// Why an event does not fit into a history.
 #[derive(Debug, Error, PartialEq, Eq)]
-pub enum Refusal {
+pub enum HistoryError {
     /// Two sends of one value would make reads ambiguous.
     #[error("{value} was sent to {key} in line {line} already: values must be unique in their partition")]
     SentTwice {
@@ -103,8 +103,8 @@ pub enum Refusal {
         /// Where it was sent first.
         line: u32,
     },
-    /// A completion speaks of something else than its invocation.
-    #[error("this completes another operation than the {invoked} of line {line}")]
+    /// A completion does not match the kind of its invocation.
+    #[error("this completion does not match the {invoked} of line {line}")]
     OtherOperation {
         /// What was invoked.
         invoked: &'static str,
@@ -123,10 +123,10 @@ pub enum Refusal {
         /// Where it was invoked.
         line: u32,
     },
-    /// Clients know offsets from zero on.
-    #[error("{0} is no offset")]
+    /// Offsets are not negative.
+    #[error("{0} is not a valid offset")]
     NoOffset(i64),
-    /// The history is longer than its numbers reach.
+    /// The history exceeds its limits.
     #[error("a history has at most {EVENTS_MAX} events and {ENTRIES_MAX} records")]
     TooLong,
 }
@@ -137,10 +137,15 @@ impl History {
         Self::default()
     }
 
-    /// A process asks for something. `time` is in nanoseconds since any moment.
+    /// Records the invocation of an operation. `time` is in nanoseconds since any fixed moment.
     ///
-    /// Processes may have several operations open, if their order is the order in which they ask.
-    pub fn invoke(&mut self, process: &str, time: Option<i64>, action: &Action<'_>) -> Result<OperationId, Refusal> {
+    /// A process may have several operations open, if they take effect in the order of their invocations.
+    pub fn invoke(
+        &mut self,
+        process: &str,
+        time: Option<i64>,
+        action: &Action<'_>,
+    ) -> Result<OperationId, HistoryError> {
         let process = self.number_process(process);
         self.invoke_by(process, time, action)
     }
@@ -155,9 +160,9 @@ impl History {
         process: ProcessId,
         time: Option<i64>,
         action: &Action<'_>,
-    ) -> Result<OperationId, Refusal> {
+    ) -> Result<OperationId, HistoryError> {
         let invoked = self.next_line()?;
-        let operation = OperationId(u32::try_from(self.operations.len()).map_err(|_| Refusal::TooLong)?);
+        let operation = OperationId(u32::try_from(self.operations.len()).map_err(|_| HistoryError::TooLong)?);
         let detail = self.detail(operation, action)?;
         self.lacks_times |= time.is_none();
         self.operations.push(Operation {
@@ -172,20 +177,20 @@ impl History {
         Ok(operation)
     }
 
-    /// An operation ends. Without an `action` nothing more is known of it than how.
+    /// Records the completion of an operation. Without an `action`, only its outcome is known.
     pub fn complete(
         &mut self,
         id: OperationId,
         time: Option<i64>,
         outcome: Outcome,
         action: Option<&Action<'_>>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), HistoryError> {
         let completed = self.next_line()?;
         let (line, detail) = (self[id].invoked, self[id].detail);
         if self[id].completed != NEVER {
-            return Err(Refusal::CompletedTwice { line });
+            return Err(HistoryError::CompletedTwice { line });
         }
-        let detail = action.map_or(Ok(detail), |action| self.answered(id, detail, action))?;
+        let detail = action.map_or(Ok(detail), |action| self.completed_detail(id, detail, action))?;
         self.lacks_times |= time.is_none();
         let operation = &mut self.operations[id.at()];
         (operation.detail, operation.outcome, operation.completed) = (detail, outcome, completed);
@@ -193,7 +198,7 @@ impl History {
         Ok(())
     }
 
-    /// An anomaly is no fault here: of one partition, or of all. `because` is told to who reads the report.
+    /// Allows an anomaly in one partition, or in all. The report quotes `because`.
     pub fn allow(&mut self, anomaly: Anomaly, key: Option<&str>, because: &str) {
         let key = key.map(|key| self.name(key));
         self.allowed.insert((anomaly, key), because.to_owned());
@@ -215,7 +220,7 @@ impl History {
         self.operations.iter().enumerate().map(|(at, operation)| (OperationId(at as u32), operation))
     }
 
-    /// The offset behind the last record of each partition whose writer was told where it stands.
+    /// For each partition, the offset after the last record whose offset was returned to its writer.
     pub fn log_ends(&self) -> BTreeMap<String, i64> {
         let mut ends = BTreeMap::<KeyId, i64>::new();
         for entry in &self.sends {
@@ -242,9 +247,9 @@ impl History {
         self.line = line - 1;
     }
 
-    fn next_line(&mut self) -> Result<u32, Refusal> {
+    fn next_line(&mut self) -> Result<u32, HistoryError> {
         if self.line >= EVENTS_MAX {
-            return Err(Refusal::TooLong);
+            return Err(HistoryError::TooLong);
         }
         self.line += 1;
         Ok(self.line)
@@ -261,7 +266,7 @@ impl History {
         MessageId(number)
     }
 
-    fn detail(&mut self, id: OperationId, action: &Action<'_>) -> Result<Detail, Refusal> {
+    fn detail(&mut self, id: OperationId, action: &Action<'_>) -> Result<Detail, HistoryError> {
         let detail = match action {
             Action::Messages(messages) => {
                 let (sends, reads) = (self.sends(id, messages)?, self.reads(id, messages)?);
@@ -276,24 +281,29 @@ impl History {
             Action::Commit(offsets) => Detail::Commit(self.group_offsets(offsets)?),
             Action::FetchOffsets(offsets) => Detail::FetchOffsets(self.group_offsets(offsets)?),
             Action::Own(owned) => {
-                let asked = self.key_list(&owned.keys)?;
+                let request = self.key_list(&owned.keys)?;
                 let (group, member) = (self.name(&owned.group), self.name(&owned.member));
-                self.ownerships.push(Owned { group, member, epoch: owned.epoch, asked, answered: Span::default() });
+                self.ownerships.push(Owned { group, member, epoch: owned.epoch, request, response: Span::default() });
                 Detail::Own(number(self.ownerships.len())? - 1)
             }
             Action::Topic(verb, topic) => {
-                let (name, asked) = (self.name(&topic.name), topic.to_owned_topic());
-                self.topics.push(TopicOperation { topic: name, verb: *verb, asked, answered: None });
+                let (name, request) = (self.name(&topic.name), topic.to_owned_topic());
+                self.topics.push(TopicOperation { topic: name, verb: *verb, request, response: None });
                 Detail::Topic(number(self.topics.len())? - 1)
             }
         };
         Ok(detail)
     }
 
-    /// What an operation was about, once its answer is there.
-    fn answered(&mut self, id: OperationId, asked: Detail, action: &Action<'_>) -> Result<Detail, Refusal> {
+    /// The details of an operation, updated from its response.
+    fn completed_detail(
+        &mut self,
+        id: OperationId,
+        request: Detail,
+        action: &Action<'_>,
+    ) -> Result<Detail, HistoryError> {
         let line = self[id].invoked;
-        let detail = match (asked, action) {
+        let detail = match (request, action) {
             (Detail::Messages { sends, reads: _, polls, is_final }, Action::Messages(messages)) => {
                 self.offsets_of_sends(sends, messages, line)?;
                 let reads = self.reads(id, messages)?;
@@ -305,28 +315,28 @@ impl History {
                 Detail::FetchOffsets(self.group_offsets(offsets)?)
             }
             (Detail::Own(at), Action::Own(owned)) => {
-                let answered = self.key_list(&owned.keys)?;
+                let response = self.key_list(&owned.keys)?;
                 let member = self.name(&owned.member);
                 let known = &mut self.ownerships[at as usize];
-                (known.answered, known.member, known.epoch) = (answered, member, owned.epoch);
-                asked
+                (known.response, known.member, known.epoch) = (response, member, owned.epoch);
+                request
             }
             (Detail::Topic(at), Action::Topic(verb, topic)) if self.topics[at as usize].verb == *verb => {
-                self.topics[at as usize].answered = Some(topic.to_owned_topic());
-                asked
+                self.topics[at as usize].response = Some(topic.to_owned_topic());
+                request
             }
             (Detail::Assign { keys, from_beginning }, Action::Assign { from_beginning: and_so, .. }) => {
                 Detail::Assign { keys, from_beginning: from_beginning || *and_so }
             }
             (Detail::Subscribe { .. }, Action::Subscribe { .. })
             | (Detail::Crash, Action::Crash)
-            | (Detail::Commit(_), Action::Commit(_)) => asked,
-            _ => return Err(Refusal::OtherOperation { invoked: self.function(asked), line }),
+            | (Detail::Commit(_), Action::Commit(_)) => request,
+            _ => return Err(HistoryError::OtherOperation { invoked: self.function(request), line }),
         };
         Ok(detail)
     }
 
-    fn sends(&mut self, operation: OperationId, messages: &Messages<'_>) -> Result<Span, Refusal> {
+    fn sends(&mut self, operation: OperationId, messages: &Messages<'_>) -> Result<Span, HistoryError> {
         let start = self.sends.len();
         for step in &messages.steps {
             let Step::Send { key, value, offset } = step else { continue };
@@ -334,9 +344,9 @@ impl History {
             let message = self.message(key, value);
             if let Some(first) = self.writers[message.at()] {
                 let writer = self.sends[first as usize].operation;
-                // The operation that is refused is not in the list yet.
+                // The rejected operation is not in the list yet.
                 let line = self.operations.get(writer.at()).map_or(self.line, |writer| writer.invoked);
-                return Err(Refusal::SentTwice { key: self.key(key).into(), value: value.to_string(), line });
+                return Err(HistoryError::SentTwice { key: self.key(key).into(), value: value.to_string(), line });
             }
             self.writers[message.at()] = Some(number(self.sends.len())?);
             self.sends.push(Entry { offset: known(*offset)?, message, operation });
@@ -344,24 +354,24 @@ impl History {
         span(start, self.sends.len())
     }
 
-    /// Notes where records stand that an invocation has named.
-    fn offsets_of_sends(&mut self, sends: Span, messages: &Messages<'_>, line: u32) -> Result<(), Refusal> {
-        let mut asked = sends.range();
+    /// Stores the offsets of the records that an invocation named.
+    fn offsets_of_sends(&mut self, sends: Span, messages: &Messages<'_>, line: u32) -> Result<(), HistoryError> {
+        let mut request = sends.range();
         for step in &messages.steps {
             let Step::Send { key, value, offset } = step else { continue };
-            let at = asked.next().ok_or(Refusal::OtherRecords { line })?;
+            let at = request.next().ok_or(HistoryError::OtherRecords { line })?;
             let message = self.messages.item(self.sends[at].message.0);
             if *self.key(message.key) != **key || message.value != *value {
-                return Err(Refusal::OtherRecords { line });
+                return Err(HistoryError::OtherRecords { line });
             }
             if offset.is_some() {
                 self.sends[at].offset = known(*offset)?;
             }
         }
-        if asked.next().is_some() { Err(Refusal::OtherRecords { line }) } else { Ok(()) }
+        if request.next().is_some() { Err(HistoryError::OtherRecords { line }) } else { Ok(()) }
     }
 
-    fn reads(&mut self, operation: OperationId, messages: &Messages<'_>) -> Result<Span, Refusal> {
+    fn reads(&mut self, operation: OperationId, messages: &Messages<'_>) -> Result<Span, HistoryError> {
         let start = self.reads.len();
         for step in &messages.steps {
             let Step::Poll(partitions) = step else { continue };
@@ -376,7 +386,7 @@ impl History {
         span(start, self.reads.len())
     }
 
-    fn key_list(&mut self, keys: &[Name<'_>]) -> Result<Span, Refusal> {
+    fn key_list(&mut self, keys: &[Name<'_>]) -> Result<Span, HistoryError> {
         let start = self.keys.len();
         for key in keys {
             let key = self.name(key);
@@ -385,7 +395,7 @@ impl History {
         span(start, self.keys.len())
     }
 
-    fn group_offsets(&mut self, offsets: &Offsets<'_>) -> Result<Span, Refusal> {
+    fn group_offsets(&mut self, offsets: &Offsets<'_>) -> Result<Span, HistoryError> {
         let start = self.offsets.len();
         let group = self.name(&offsets.group);
         for (key, offset) in &offsets.offsets {
@@ -417,21 +427,21 @@ impl Topic<'_> {
     }
 }
 
-fn known(offset: Option<i64>) -> Result<i64, Refusal> {
+fn known(offset: Option<i64>) -> Result<i64, HistoryError> {
     match offset {
-        Some(offset) if offset < 0 => Err(Refusal::NoOffset(offset)),
+        Some(offset) if offset < 0 => Err(HistoryError::NoOffset(offset)),
         Some(offset) => Ok(offset),
         None => Ok(UNKNOWN_OFFSET),
     }
 }
 
-fn number(length: usize) -> Result<u32, Refusal> {
+fn number(length: usize) -> Result<u32, HistoryError> {
     if length > ENTRIES_MAX {
-        return Err(Refusal::TooLong);
+        return Err(HistoryError::TooLong);
     }
-    u32::try_from(length).map_err(|_| Refusal::TooLong)
+    u32::try_from(length).map_err(|_| HistoryError::TooLong)
 }
 
-fn span(start: usize, end: usize) -> Result<Span, Refusal> {
+fn span(start: usize, end: usize) -> Result<Span, HistoryError> {
     Ok(Span { start: number(start)?, end: number(end)? })
 }

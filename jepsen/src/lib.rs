@@ -1,9 +1,10 @@
-//! Histories of client operations, and the checks that judge them.
+//! Histories of client operations, and the checkers that verify them.
 //!
-//! A [`History`] says what clients of a broker asked for and what they heard, whoever wrote it down: the simulator fills one in
-//! memory, [`mod@format`] reads and writes it as JSON lines. [`check()`] looks for everything that a log, its transactions, its
-//! consumer groups and its metadata must never show to clients, and returns a [`Report`] that proves each anomaly by a few operations.
-//! [`timeline`] shows a run on one page.
+//! A [`History`] records the requests of a broker's clients and the responses that they received. The simulator fills
+//! one in memory, and [`mod@format`] reads and writes it as JSON lines. [`check()`] looks for anomalies of logs,
+//! transactions, consumer groups and metadata, and returns a [`Report`] that proves each by a few operations.
+//! [`timeline`] shows a run on one page. The `jepsen` command and its runs against real clusters are in
+//! `highwater-jepsen-live`.
 //!
 //! Sources: the Kafka workload of Jepsen, Adya's phenomena as Elle finds them, and Lowe's search for linearizations.
 

@@ -1,11 +1,11 @@
-//! A small source of numbers that a seed determines (SplitMix64, Steele and others 2014).
+//! A small seeded random number generator (SplitMix64, Steele and others 2014).
 
 /// See the [module](self).
 #[derive(Clone, Debug)]
 pub struct Random(u64);
 
 impl Random {
-    /// The source that belongs to a seed.
+    /// Creates the generator for a seed.
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }
@@ -22,7 +22,7 @@ impl Random {
         (self.any() % limit as u64) as usize
     }
 
-    /// Whether something happens that does so in `percent` of all cases.
+    /// Returns true with a probability of `percent` in 100.
     pub fn chance(&mut self, percent: usize) -> bool {
         self.below(100) < percent
     }

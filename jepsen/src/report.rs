@@ -1,4 +1,4 @@
-//! What the checks have found, for people and for programs.
+//! The results of the checks, as text and as JSON.
 
 mod anomaly;
 mod findings;
@@ -7,24 +7,24 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::history::Told;
+use crate::history::OperationSummary;
 pub use anomaly::Anomaly;
 pub(crate) use findings::{Finding, Findings};
 
-/// The judgement of a history.
+/// The verdict on a history.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    /// Whether the history shows no anomaly that counts. Nothing if a search was given up without one.
+    /// Whether the history has no disallowed anomaly. `None` if none was found but a search reached its step limit.
     pub valid: Option<bool>,
     /// How many operations there were.
     pub operations: usize,
-    /// What is wrong.
+    /// The anomalies that fail the check.
     pub anomalies: Vec<Tally>,
-    /// What is legal, or allowed in this history, and only counted.
+    /// The anomalies that are legal, or allowed in this history, and only counted.
     pub allowed: Vec<Tally>,
     /// How far polls were behind.
     pub stale: Stale,
-    /// What was not decided, because it would have taken more steps than were given.
+    /// The searches that reached the step limit without a result.
     pub gave_up: Vec<String>,
 }
 
@@ -36,7 +36,7 @@ pub struct Tally {
     pub anomaly: Anomaly,
     /// How many there are.
     pub count: usize,
-    /// Why they are allowed in this history, if it says so.
+    /// The reason that the history gives for allowing them, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub because: Option<String>,
     /// The first of them.
@@ -49,13 +49,13 @@ pub struct Example {
     /// What is wrong, in a sentence.
     pub what: String,
     /// The fewest operations that show it.
-    pub operations: Vec<Told>,
+    pub operations: Vec<OperationSummary>,
     /// For a cycle, why each operation comes before the next.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reasons: Vec<String>,
 }
 
-/// Polls that missed records of which somebody knew before they began. Legal, if it does not last.
+/// Polls that missed records which were known to some client before the poll began. Legal, if it does not last.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Stale {
     /// How many times a client fell behind in a partition.
@@ -93,10 +93,10 @@ impl fmt::Display for Report {
         writeln!(out, "{verdict}: {} operations", self.operations)?;
         self.anomalies.iter().try_for_each(|tally| write!(out, "\n{tally}"))?;
         for what in &self.gave_up {
-            writeln!(out, "\nNot decided: {what}")?;
+            writeln!(out, "\nUndecided (step limit reached): {what}")?;
         }
         if !self.allowed.is_empty() {
-            writeln!(out, "\nLegal here, only counted:")?;
+            writeln!(out, "\nAllowed, only counted:")?;
         }
         for tally in &self.allowed {
             let because = tally.because.as_ref().map(|because| format!(" ({because})")).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! A client whose user has a thread of its own, and waits there.
+//! A blocking client, for a workload that runs on its own thread.
 
 use std::time::{Duration, Instant};
 
@@ -9,8 +9,8 @@ use highwater_wire::{AnyRequest, RequestMessage};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{sleep, timeout_at};
 
-/// How long a client waits after it has reached no broker at all.
-const RESTS: Duration = Duration::from_millis(100);
+/// The backoff after no broker was reachable.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// See the [module](self).
 pub struct Client {
@@ -19,13 +19,13 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client that connects when it is given something to do.
+    /// Creates a client that connects on first use.
     pub fn new(config: &ClientConfig) -> Self {
         let runtime = Builder::new_current_thread().enable_all().build().expect("a thread may wait for sockets");
         Self { runtime, session: Session::new(config) }
     }
 
-    /// Gives a command, which gets an id of its own.
+    /// Submits a command under a new id.
     pub fn command(&mut self, make: impl FnOnce(CommandId) -> Command) -> CommandId {
         let _inside = self.runtime.enter();
         let id = self.session.next_id();
@@ -33,25 +33,25 @@ impl Client {
         id
     }
 
-    /// The next completion, if there is one before this moment.
+    /// Returns the next completion, or `None` if the deadline passes first.
     pub fn next(&mut self, until: Instant) -> Option<Completion> {
         let session = &mut self.session;
         self.runtime.block_on(async {
             loop {
                 match timeout_at(until.into(), session.next()).await {
                     Ok(Ok(completion)) => return Some(completion),
-                    // All brokers are down. They come back.
-                    Ok(Err(_)) => sleep(RESTS).await,
+                    // All brokers are down; retry until the deadline.
+                    Ok(Err(_)) => sleep(RETRY_BACKOFF).await,
                     Err(_) => return None,
                 }
             }
         })
     }
 
-    /// Sends a request and waits for its answer.
+    /// Sends a request and waits for its response.
     ///
     /// # Errors
-    /// Why there is no answer.
+    /// The reason why there is no response.
     pub fn call<R: RequestMessage + Into<AnyRequest>>(
         &mut self,
         target: Target,

@@ -1,4 +1,4 @@
-//! Brokers as processes of this machine. All of them end with the run, however that ends.
+//! Brokers as local processes. All of them are killed when the run ends, on any path.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Write};
@@ -13,24 +13,24 @@ use highwater_core::client::Address;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::network::{Network, Side};
-use crate::recorder::Chronicle;
+use crate::recorder::Recorder;
 
-/// All clusters that are started here have it.
+/// The id of every cluster that is started here.
 const CLUSTER_ID: &str = "jepsenClusterOfOneRun1";
 
-/// How long a broker may take until it accepts clients, or until it has stopped.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// How long a broker may take to accept connections after a start, or to exit after SIGTERM.
+const START_STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How big the file system of a broker is, where it has one of its own.
+/// The size of a broker's tmpfs, if it has one.
 const DISK_BYTES: u64 = 512 << 20;
 
-/// Takes up what room there is.
+/// The file that fills a disk.
 const BALLAST: &str = "ballast";
 
-/// What a broker runs.
+/// The broker executable.
 pub struct Program {
     pub path: PathBuf,
-    /// The bug that is planted in it.
+    /// The planted bug to enable.
     pub bug: Option<&'static str>,
 }
 
@@ -38,31 +38,31 @@ pub struct Program {
 pub struct Cluster {
     program: Program,
     folder: PathBuf,
-    /// Where the library is that bends clocks, if it is there.
+    /// The path of libfaketime, if it is installed.
     faketime: Option<PathBuf>,
     has_own_disks: bool,
     processes: Vec<Option<Process>>,
     network: Network,
-    chronicle: Chronicle,
+    recorder: Recorder,
 }
 
-/// A broker that runs.
+/// A running broker.
 struct Process {
     child: Child,
-    /// Copies what it writes to its log.
-    scribe: JoinHandle<()>,
+    /// Copies the broker's stderr to its log file.
+    log_copier: JoinHandle<()>,
 }
 
 impl Cluster {
-    /// Starts the brokers that a chronicle is about. Logs and data lie in a new `folder`.
+    /// Starts as many brokers as `recorder` has lanes for. Logs and data go to `folder`.
     ///
     /// # Errors
-    /// A broker does not start, or the folder is there already.
-    pub fn start(program: Program, folder: PathBuf, network: Network, chronicle: Chronicle) -> io::Result<Self> {
-        let brokers = chronicle.brokers();
+    /// A broker fails to start, or its files cannot be created.
+    pub fn start(program: Program, folder: PathBuf, network: Network, recorder: Recorder) -> io::Result<Self> {
+        let brokers = recorder.brokers();
         let (has_own_disks, faketime) = (matches!(network, Network::Namespaces { .. }), find_faketime());
         let processes = (0..brokers).map(|_| None).collect();
-        let mut cluster = Self { program, folder, faketime, has_own_disks, processes, network, chronicle };
+        let mut cluster = Self { program, folder, faketime, has_own_disks, processes, network, recorder };
         for broker in 0..brokers {
             fs::create_dir_all(cluster.disk(broker))?;
             if cluster.has_own_disks {
@@ -70,16 +70,16 @@ impl Cluster {
                 run(Command::new("mount").args(["-t", "tmpfs", "-o", &size, "jepsen"]).arg(cluster.disk(broker)))?;
             }
             fs::write(cluster.file(broker, "clock"), "+0")?;
-            // The first one founds the cluster that the others join.
+            // The first node bootstraps the cluster, and the others join it.
             fs::write(cluster.file(broker, "toml"), cluster.configuration(broker, broker == 0))?;
             cluster.launch(broker)?;
         }
         Ok(cluster)
     }
 
-    fn configuration(&self, broker: usize, founds: bool) -> String {
+    fn configuration(&self, broker: usize, bootstraps: bool) -> String {
         let [outside, inside] = [Side::Outside, Side::Inside].map(|side| self.network.address(broker, side));
-        let others = (0..self.len()).filter(|other| !founds && *other != broker);
+        let others = (0..self.len()).filter(|other| !bootstraps && *other != broker);
         let others: Vec<_> = others.map(|other| self.network.address(other, Side::Inside).to_string()).collect();
         let joins = match others.is_empty() {
             true => String::new(),
@@ -105,9 +105,9 @@ impl Cluster {
         (0..self.len()).map(|broker| self.network.address(broker, Side::Outside)).collect()
     }
 
-    /// Where everything is told that happens to the brokers.
-    pub fn chronicle(&self) -> &Chronicle {
-        &self.chronicle
+    /// The recorder of the brokers' timeline events.
+    pub fn recorder(&self) -> &Recorder {
+        &self.recorder
     }
 
     /// The links between the brokers.
@@ -118,7 +118,7 @@ impl Cluster {
     /// Starts a broker, and waits until it accepts clients.
     ///
     /// # Errors
-    /// It does not.
+    /// The broker exits or times out during startup.
     pub fn launch(&mut self, broker: usize) -> io::Result<()> {
         let log = OpenOptions::new().create(true).append(true).open(self.file(broker, "log"))?;
         let mut command = self.network.command(broker, &self.program.path);
@@ -130,100 +130,102 @@ impl Cluster {
         if let Some(bug) = &self.program.bug {
             command.env("PLANTED_BUG", bug);
         }
-        // In a group of its own it does not hear of Ctrl-C, after which everything is to be mended first.
+        // A separate process group shields the broker from Ctrl-C, so that the faults can be healed first.
         command.process_group(0).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(Stdio::piped());
         let mut child = command.spawn()?;
-        self.chronicle.started(broker);
-        let (errors, chronicle) = (child.stderr.take().expect("it is piped"), self.chronicle.clone());
-        let scribe = thread::spawn(move || write_down(errors, &log, |line| chronicle.wrote(broker, line)));
-        self.processes[broker] = Some(Process { child, scribe });
+        self.recorder.started(broker);
+        let (errors, recorder) = (child.stderr.take().expect("it is piped"), self.recorder.clone());
+        let log_copier = thread::spawn(move || copy_lines(errors, &log, |line| recorder.wrote(broker, line)));
+        self.processes[broker] = Some(Process { child, log_copier });
         let (address, begin) = (self.network.address(broker, Side::Outside), Instant::now());
         while TcpStream::connect((address.host.as_str(), address.port)).is_err() {
             if let Some(status) = self.ended(broker)? {
-                return Err(io::Error::other(format!("broker {} ends at its start: {status}", broker + 1)));
+                return Err(io::Error::other(format!("broker {} exited during startup: {status}", broker + 1)));
             }
-            if begin.elapsed() > PATIENCE {
-                return Err(io::Error::other(format!("broker {} does not answer", broker + 1)));
+            if begin.elapsed() > START_STOP_TIMEOUT {
+                return Err(io::Error::other(format!("broker {} does not accept connections", broker + 1)));
             }
             thread::sleep(Duration::from_millis(20));
         }
         Ok(())
     }
 
-    /// How a broker has ended by itself, if it has.
+    /// Returns the exit status of a broker that has exited.
     ///
     /// # Errors
-    /// The operating system does not say.
+    /// Querying the child process fails.
     pub fn ended(&mut self, broker: usize) -> io::Result<Option<ExitStatus>> {
         self.processes[broker].as_mut().map_or(Ok(None), |process| process.child.try_wait())
     }
 
-    /// Sends a signal to a broker that runs.
+    /// Sends a signal to a running broker.
     ///
     /// # Errors
-    /// It is gone.
+    /// The process no longer exists.
     pub fn signal(&self, broker: usize, signal: Signal) -> io::Result<()> {
         let process = self.processes[broker].as_ref().expect("only brokers that run get signals");
         let pid = Pid::from_child(&process.child);
         Ok(kill_process(pid, signal)?)
     }
 
-    /// Kills a broker, which has no time for anything.
+    /// Kills a broker with SIGKILL.
     ///
     /// # Errors
-    /// It is gone already.
+    /// The process no longer exists.
     pub fn kill(&mut self, broker: usize) -> io::Result<()> {
         self.signal(broker, Signal::KILL)?;
         self.reap(broker, "is killed")
     }
 
-    /// Waits for the end of a broker, which is near or past, and tells why that came.
+    /// Waits for a broker that is exiting or has exited, and records the reason.
     ///
     /// # Errors
-    /// The operating system does not say.
+    /// Waiting for the child process fails.
     pub fn reap(&mut self, broker: usize, why: &str) -> io::Result<()> {
-        let mut process = self.processes[broker].take().expect("it was there");
+        let mut process = self.processes[broker].take().expect("only running brokers are reaped");
         process.child.wait()?;
-        process.scribe.join().expect("copying lines does not panic");
-        self.chronicle.ended(broker, why);
+        process.log_copier.join().expect("copying lines does not panic");
+        self.recorder.ended(broker, why);
         Ok(())
     }
 
-    /// Takes a broker's machine away, and puts one with an empty disk in its place.
+    /// Kills a broker and deletes its data, as if its machine were replaced by an empty one.
     ///
     /// # Errors
-    /// The broker is gone already, or its disk cannot be emptied.
+    /// The process no longer exists, or its data cannot be deleted.
     pub fn replace(&mut self, broker: usize) -> io::Result<()> {
         self.signal(broker, Signal::KILL)?;
         self.reap(broker, "is lost with its disk")?;
         fs::remove_dir_all(self.data(broker))?;
-        // Whoever has founded the cluster joins it now.
+        // Even the node that bootstrapped the cluster must join it now.
         fs::write(self.file(broker, "toml"), self.configuration(broker, false))
     }
 
-    /// Asks a broker to stop, and waits until it has.
+    /// Sends SIGTERM to a broker and waits for it to exit.
     ///
     /// # Errors
-    /// It does not, or not well.
+    /// The broker times out, or exits with an error.
     pub fn stop(&mut self, broker: usize) -> io::Result<()> {
         self.signal(broker, Signal::TERM)?;
         let begin = Instant::now();
         loop {
             match self.ended(broker)? {
                 Some(status) if status.success() => return self.reap(broker, "has stopped on request"),
-                Some(status) => return Err(io::Error::other(format!("asked to stop, it ends with {status}"))),
-                None if begin.elapsed() > PATIENCE => return Err(io::Error::other("asked to stop, it does not")),
+                Some(status) => return Err(io::Error::other(format!("the broker exited with {status} after SIGTERM"))),
+                None if begin.elapsed() > START_STOP_TIMEOUT => {
+                    return Err(io::Error::other("the broker did not exit after SIGTERM"));
+                }
                 None => thread::sleep(Duration::from_millis(20)),
             }
         }
     }
 
-    /// Whether clocks can be bent.
-    pub fn bends_clocks(&self) -> bool {
+    /// Whether libfaketime is available to skew clocks.
+    pub fn can_skew_clocks(&self) -> bool {
         self.faketime.is_some()
     }
 
-    /// Sets a broker's wall clock off by so many seconds.
+    /// Offsets a broker's wall clock by `off_by` seconds.
     ///
     /// # Errors
     /// Its file cannot be written.
@@ -231,10 +233,10 @@ impl Cluster {
         fs::write(self.file(broker, "clock"), format!("{off_by:+}"))
     }
 
-    /// Leaves no byte free on a broker's disk.
+    /// Fills a broker's disk.
     ///
     /// # Errors
-    /// Another one than that the disk is full.
+    /// Any I/O error other than a full disk.
     pub fn fill_disk(&self, broker: usize) -> io::Result<()> {
         let mut ballast = File::create(self.disk(broker).join(BALLAST))?;
         match io::copy(&mut File::open("/dev/zero")?, &mut ballast) {
@@ -243,18 +245,18 @@ impl Cluster {
         }
     }
 
-    /// Makes room again.
+    /// Frees the space that [`Self::fill_disk`] took.
     ///
     /// # Errors
-    /// There was enough.
+    /// The disk was not filled.
     pub fn empty_disk(&self, broker: usize) -> io::Result<()> {
         fs::remove_file(self.disk(broker).join(BALLAST))
     }
 
-    /// Runs a command of the broker's program against the cluster.
+    /// Runs a `highwater` command against the cluster.
     ///
     /// # Errors
-    /// What it says.
+    /// The command's stderr, if it fails.
     pub fn administer(&self, words: &[&str]) -> io::Result<()> {
         let bootstrap: Vec<String> = self.bootstrap().iter().map(Address::to_string).collect();
         run(Command::new(&self.program.path).args(words).args(["--bootstrap", &bootstrap.join(",")]))
@@ -287,13 +289,13 @@ impl Drop for Cluster {
     }
 }
 
-/// Copies lines into a file, and tells each.
-fn write_down(from: impl io::Read, mut to: &File, tell: impl Fn(&str)) {
+/// Copies lines to a file, and passes each to `on_line`.
+fn copy_lines(from: impl io::Read, mut to: &File, on_line: impl Fn(&str)) {
     for line in BufReader::new(from).split(b'\n').map_while(Result::ok) {
         let line = String::from_utf8_lossy(&line);
-        // A full disk is no reason to stop the broker, which waits until somebody has read this.
+        // Keep reading on a full disk: the broker would block on a full pipe.
         let _ = writeln!(to, "{line}");
-        tell(&line);
+        on_line(&line);
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the clients of a live run share: whom to ask, what they note down, and whether it is over.
+//! State shared by the clients of a live run: bootstrap addresses, the history, and the stop flag.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,14 +19,14 @@ use crate::client::Client;
 pub const QUEUE: &str = "queue";
 pub const PARTITIONS: i32 = 6;
 
-/// After what time without an answer a client gives a broker up: a stopped process answers nothing.
+/// The request timeout. A paused broker accepts connections but never responds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a record may be on its way before its writer gives up.
+/// The producer's delivery timeout.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// See the [module](self).
-pub struct World {
+pub struct RunContext {
     bootstrap: Vec<Address>,
     seed: u64,
     history: Mutex<History>,
@@ -34,13 +34,13 @@ pub struct World {
     is_over: Arc<AtomicBool>,
 }
 
-impl World {
-    /// A world in which nothing has happened yet. Somebody else may say that it is over.
+impl RunContext {
+    /// Creates a context with an empty history. A signal handler may set `is_over`.
     pub fn new(bootstrap: Vec<Address>, seed: u64, is_over: Arc<AtomicBool>) -> Self {
         Self { bootstrap, seed, history: Mutex::default(), acknowledged: AtomicU64::new(0), is_over }
     }
 
-    /// A client of these brokers. `number` tells it from others in whatever it draws.
+    /// Creates a client of the cluster. `number` gives it its own client id and seed.
     pub fn client(&self, number: u64) -> Client {
         let mut config = ClientConfig::new(self.bootstrap.clone());
         config.client_id = format!("jepsen-{number}");
@@ -50,31 +50,31 @@ impl World {
         Client::new(&config)
     }
 
-    /// What this run draws everything from.
+    /// The seed of the run.
     pub fn seed(&self) -> u64 {
         self.seed
     }
 
-    /// A process asks for something.
-    pub fn asks(&self, who: &str, what: &Action<'_>) -> OperationId {
+    /// Records the invocation of an operation.
+    pub fn invoke(&self, who: &str, what: &Action<'_>) -> OperationId {
         let mut history = self.history();
-        history.invoke(who, Some(monotonic()), what).expect("clients send each record once, and not for ever")
+        history.invoke(who, Some(monotonic()), what).expect("each record is sent once, and the history is not full")
     }
 
-    /// It was done; the answer may say more.
-    pub fn is_done(&self, operation: OperationId, answer: Option<&Action<'_>>) {
+    /// Records that an operation succeeded, with the details of its response.
+    pub fn record_ok(&self, operation: OperationId, response: Option<&Action<'_>>) {
         self.acknowledged.fetch_add(1, Ordering::Relaxed);
-        self.ends(operation, Outcome::Ok, answer);
+        self.complete(operation, Outcome::Ok, response);
     }
 
-    /// It was not done, and never will be.
-    pub fn is_refused(&self, operation: OperationId, answer: Option<&Action<'_>>) {
-        self.ends(operation, Outcome::Fail, answer);
+    /// Records that an operation failed definitely: it had no effect and never will.
+    pub fn record_fail(&self, operation: OperationId, response: Option<&Action<'_>>) {
+        self.complete(operation, Outcome::Fail, response);
     }
 
-    fn ends(&self, operation: OperationId, outcome: Outcome, answer: Option<&Action<'_>>) {
+    fn complete(&self, operation: OperationId, outcome: Outcome, response: Option<&Action<'_>>) {
         let mut history = self.history();
-        history.complete(operation, Some(monotonic()), outcome, answer).expect("an answer is heard once");
+        history.complete(operation, Some(monotonic()), outcome, response).expect("an operation completes once");
     }
 
     /// How many operations were acknowledged so far.
@@ -82,21 +82,21 @@ impl World {
         self.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Clients finish what they have begun.
+    /// Signals the clients to finish their open operations and stop.
     pub fn end(&self) {
         self.is_over.store(true, Ordering::Relaxed);
     }
 
-    /// Whether clients begin nothing new.
+    /// Whether the clients should stop starting operations.
     pub fn is_over(&self) -> bool {
         self.is_over.load(Ordering::Relaxed)
     }
 
-    /// Takes in the histories that others have written down by the same clock.
+    /// Merges the histories of external clients, which use the same clock, into this one.
     ///
     /// # Errors
-    /// One is no history.
-    pub fn take_in(&self, files: &[PathBuf]) -> Result<(), Unreadable> {
+    /// A file is not a valid history.
+    pub fn merge_histories(&self, files: &[PathBuf]) -> Result<(), Unreadable> {
         if files.is_empty() {
             return Ok(());
         }
@@ -108,22 +108,22 @@ impl World {
         Ok(())
     }
 
-    /// The offsets behind the last record that was acknowledged in each partition.
+    /// For each partition, the offset after the last acknowledged record.
     pub fn log_ends(&self) -> BTreeMap<String, i64> {
         self.history().log_ends()
     }
 
-    /// Gives out everything that was noted.
+    /// Returns the recorded history.
     pub fn into_history(self) -> History {
-        self.history.into_inner().expect("nobody has panicked while writing")
+        self.history.into_inner().expect("no thread panics while holding the lock")
     }
 
     fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock().expect("nobody panics while writing")
+        self.history.lock().expect("no thread panics while holding the lock")
     }
 }
 
-/// The time by a clock that all processes of this machine share, in nanoseconds.
+/// `CLOCK_MONOTONIC` in nanoseconds, which all processes of this machine share.
 pub fn monotonic() -> i64 {
     let now = clock_gettime(ClockId::Monotonic);
     now.tv_sec * 1_000_000_000 + now.tv_nsec

@@ -1,4 +1,4 @@
-//! Clients that are programs of their own, with libraries that others have written.
+//! Clients that run as separate programs, so that third-party client libraries can take part.
 
 use std::fs::File;
 use std::io;
@@ -12,22 +12,22 @@ use highwater_core::client::Address;
 
 use crate::context::{PARTITIONS, QUEUE};
 
-/// How long a guest may take to finish what it has begun.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// How long a client may take to finish its open operations.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// See the [module](self).
-pub struct Guest {
+pub struct ExternalClient {
     program: PathBuf,
     process: Child,
     history: PathBuf,
 }
 
-impl Guest {
-    /// Lets a program use these brokers. `number` tells it from other guests; what it does comes into a file of `folder`.
+impl ExternalClient {
+    /// Starts a program against these brokers. `number` identifies it; its history goes to a file in `folder`.
     ///
     /// # Errors
-    /// It cannot be started.
-    pub fn invite(program: &Path, number: usize, brokers: &[Address], folder: &Path) -> io::Result<Self> {
+    /// The program cannot be started.
+    pub fn spawn(program: &Path, number: usize, brokers: &[Address], folder: &Path) -> io::Result<Self> {
         let history = folder.join(format!("client-{number}.jsonl"));
         let brokers: Vec<String> = brokers.iter().map(Address::to_string).collect();
         let mut command = Command::new(program);
@@ -39,18 +39,18 @@ impl Guest {
         Ok(Self { program: program.to_owned(), process, history })
     }
 
-    /// Tells it that it is over, waits until it has finished, and returns the file with its history.
+    /// Closes the client's stdin, waits for it to exit, and returns the file with its history.
     ///
     /// # Errors
-    /// It does not end, or not well.
-    pub fn see_off(mut self) -> io::Result<PathBuf> {
+    /// The client times out, or exits with an error.
+    pub fn finish(mut self) -> io::Result<PathBuf> {
         drop(self.process.stdin.take());
         let begin = Instant::now();
         let failed = loop {
             match self.process.try_wait()? {
                 Some(status) if status.success() => return Ok(std::mem::take(&mut self.history)),
-                Some(status) => break format!("ends with {status}"),
-                None if begin.elapsed() > PATIENCE => break "does not end".to_owned(),
+                Some(status) => break format!("exited with {status}"),
+                None if begin.elapsed() > EXIT_TIMEOUT => break "did not exit".to_owned(),
                 None => thread::sleep(Duration::from_millis(20)),
             }
         };
@@ -58,7 +58,7 @@ impl Guest {
     }
 }
 
-impl Drop for Guest {
+impl Drop for ExternalClient {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();

@@ -1,4 +1,4 @@
-//! Commits offsets of a group without members, and asks for them.
+//! The offsets workload: commits and fetches the offsets of a group without members.
 
 use std::thread;
 use std::time::Duration;
@@ -13,69 +13,69 @@ use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use highwater_wire::{ErrorCode, Uuid};
 
 use crate::client::Client;
-use crate::context::{PARTITIONS, QUEUE, World};
+use crate::context::{PARTITIONS, QUEUE, RunContext};
 
 const GROUP: &str = "jepsen";
 
-/// How long a client rests between two operations, at most.
-const RESTS_MS_MAX: usize = 20;
+/// The longest pause between two operations of a client.
+const PAUSE_MS_MAX: usize = 20;
 
-/// Who asks a coordinator.
+/// The identity under which an offset is committed.
 #[derive(Clone, Copy)]
-pub struct Asker<'a> {
+pub struct Committer<'a> {
     pub group: &'a str,
-    /// Empty where nobody is a member.
+    /// Empty for a commit from outside the group.
     pub member: &'a str,
     pub epoch: i32,
 }
 
-/// What became of an offset.
+/// Whether a commit was stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stored {
     Yes,
-    /// And it never will be.
+    /// Definitely rejected.
     No,
     Unclear,
 }
 
-const NOBODY: Asker<'static> = Asker { group: GROUP, member: "", epoch: -1 };
+const NON_MEMBER: Committer<'static> = Committer { group: GROUP, member: "", epoch: -1 };
 
-/// Commits and asks until it is over. `topic` is the id of the topic that the offsets are for.
-pub fn commit(world: &World, number: u64, topic: Uuid) {
-    let mut client = world.client(number);
-    let mut random = Random::new(world.seed() ^ number);
+/// Commits and fetches offsets until the run ends. `topic` is the id of the topic that they belong to.
+pub fn commit(context: &RunContext, number: u64, topic: Uuid) {
+    let mut client = context.client(number);
+    let mut random = Random::new(context.seed() ^ number);
     let who = format!("committer {number}");
     let (mut coordinator, mut last) = (None, 0);
-    while !world.is_over() {
-        thread::sleep(Duration::from_millis(random.below(RESTS_MS_MAX) as u64));
+    while !context.is_over() {
+        thread::sleep(Duration::from_millis(random.below(PAUSE_MS_MAX) as u64));
         let Some(known) = coordinator.or_else(|| find_coordinator(&mut client, GROUP)) else { continue };
         let partition = random.below(PARTITIONS as usize) as i32;
-        let is_answered = if random.chance(50) {
-            // Each commit has an offset of its own, so that whoever reads it knows which one it was.
+        let has_succeeded = if random.chance(50) {
+            // Each commit has a unique offset, so that a fetched offset identifies its commit.
             last += 1;
             let offset = ((number as i64) << 32) | last;
-            let commit = world.asks(&who, &Action::Commit(offsets(GROUP, [(partition, offset)])));
-            let is_done = store(&mut client, known, NOBODY, topic, (partition, offset)) == Stored::Yes;
+            let commit = context.invoke(&who, &Action::Commit(offsets(GROUP, [(partition, offset)])));
+            let is_done = store(&mut client, known, NON_MEMBER, topic, (partition, offset)) == Stored::Yes;
             if is_done {
-                world.is_done(commit, None);
+                context.record_ok(commit, None);
             }
             is_done
         } else {
-            let look_up = world.asks(&who, &Action::FetchOffsets(offsets(GROUP, [])));
+            let look_up = context.invoke(&who, &Action::FetchOffsets(offsets(GROUP, [])));
             let found = load(&mut client, known, topic);
             match &found {
                 Some(found) => {
-                    world.is_done(look_up, Some(&Action::FetchOffsets(offsets(GROUP, found.iter().copied()))));
+                    context.record_ok(look_up, Some(&Action::FetchOffsets(offsets(GROUP, found.iter().copied()))));
                 }
-                None => world.is_refused(look_up, None),
+                None => context.record_fail(look_up, None),
             }
             found.is_some()
         };
-        coordinator = is_answered.then_some(known);
+        coordinator = has_succeeded.then_some(known);
     }
 }
 
-/// Who coordinates a group, if somebody does.
+/// Returns the coordinator of a group, if it has one.
 pub fn find_coordinator(client: &mut Client, group: &str) -> Option<BrokerId> {
     let request = FindCoordinatorRequest { coordinator_keys: vec![group.to_owned()], ..Default::default() };
     let response = client.call(Target::Any, request).ok()?;
@@ -87,16 +87,16 @@ pub fn find_coordinator(client: &mut Client, group: &str) -> Option<BrokerId> {
 pub fn store(
     client: &mut Client,
     coordinator: BrokerId,
-    asker: Asker<'_>,
+    committer: Committer<'_>,
     topic: Uuid,
     (partition, offset): (i32, i64),
 ) -> Stored {
     let row =
         OffsetCommitRequestPartition { partition_index: partition, committed_offset: offset, ..Default::default() };
     let request = OffsetCommitRequest {
-        group_id: asker.group.to_owned(),
-        member_id: asker.member.to_owned(),
-        generation_id_or_member_epoch: asker.epoch,
+        group_id: committer.group.to_owned(),
+        member_id: committer.member.to_owned(),
+        generation_id_or_member_epoch: committer.epoch,
         topics: vec![OffsetCommitRequestTopic { name: QUEUE.to_owned(), topic_id: topic, partitions: vec![row] }],
         ..Default::default()
     };
@@ -115,7 +115,7 @@ pub fn store(
     }
 }
 
-/// What is stored, if the coordinator says so; an offset is negative where there is none.
+/// Fetches the committed offsets; `None` on any error. A partition without one has a negative offset.
 fn load(client: &mut Client, coordinator: BrokerId, topic: Uuid) -> Option<Vec<(i32, i64)>> {
     let group = OffsetFetchRequestGroup { group_id: GROUP.to_owned(), topics: None, ..Default::default() };
     let request = OffsetFetchRequest { groups: vec![group], require_stable: true, ..Default::default() };
@@ -133,7 +133,7 @@ fn load(client: &mut Client, coordinator: BrokerId, topic: Uuid) -> Option<Vec<(
     Some((0..).zip(found).collect())
 }
 
-/// Offsets of partitions, as a history has them; one is negative where there is none.
+/// Converts offsets to their form in a history. A negative offset stands for none.
 pub fn offsets(group: &'static str, offsets: impl IntoIterator<Item = (i32, i64)>) -> Offsets<'static> {
     let offset = |(partition, offset)| (format!("{QUEUE}-{partition}").into(), (offset >= 0).then_some(offset));
     Offsets { group: group.into(), offsets: offsets.into_iter().map(offset).collect() }

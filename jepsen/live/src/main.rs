@@ -1,4 +1,4 @@
-//! `jepsen`: judges what clients of a broker have seen, and has them see something.
+//! The `jepsen` command: checks histories, and records them from a real cluster under injected faults.
 
 mod client;
 mod cluster;
@@ -26,7 +26,7 @@ use highwater_jepsen::{History, Options, Report, check};
 use serde::Serialize;
 
 #[derive(Parser)]
-#[command(version, about = "Judges histories of what clients of a broker have seen")]
+#[command(version, about = "Checks histories of Kafka client operations for anomalies")]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -34,13 +34,14 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Looks for anomalies in histories; `docs/contributing/histories.md` describes both.
+    /// Checks histories for anomalies; `docs/contributing/histories.md` describes the format and the anomalies.
     ///
-    /// The exit code is 0 if there are none, 1 if there is one, and 2 if a file cannot be read or a search was given up.
+    /// The exit code is 0 without anomalies, 1 with an anomaly, and 2 if a file cannot be read or a search exceeds
+    /// `--steps`.
     Check(Check),
-    /// Starts a cluster, lets things go wrong while clients use it, and judges what they have seen.
+    /// Starts a cluster, injects faults while clients use it, and checks the history that they record.
     ///
-    /// The exit code is that of `check`. Root gets faults of the network and full disks too.
+    /// The exit code is that of `check`. Network faults and full disks need root.
     Run(run::Run),
     /// Writes a history without anomalies to the standard output.
     Generate(Generate),
@@ -54,17 +55,17 @@ struct Check {
     /// Writes one JSON object instead of text.
     #[arg(long)]
     json: bool,
-    /// Anomalies that are no fault in these histories.
+    /// Anomalies to count without failing the check.
     #[arg(long, value_name = "ANOMALY,...", value_delimiter = ',')]
     allow: Vec<Anomaly>,
-    /// How many steps the searches for an order of commits and metadata may take in a file.
+    /// The step limit, per file, of the linearizability searches over offset commits and topic metadata.
     #[arg(long, default_value_t = Options::default().steps_max)]
     steps: u64,
 }
 
 #[derive(Args)]
 struct Generate {
-    /// How many operations, but for those that read everything at the end.
+    /// The number of operations, not counting the final reads.
     #[arg(long, default_value_t = 1_000)]
     operations: usize,
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..))]
@@ -75,12 +76,12 @@ struct Generate {
     seed: u64,
 }
 
-/// How much is read from a file at once.
+/// The size of the read buffer.
 const READ_BYTES: usize = 1 << 20;
 
-/// What became of one file.
+/// The result for one file.
 #[derive(Serialize)]
-struct Judged {
+struct FileResult {
     file: PathBuf,
     #[serde(flatten)]
     report: Option<Report>,
@@ -95,7 +96,7 @@ fn main() -> ExitCode {
         Command::Generate(command) => command.run(),
     };
     done.unwrap_or_else(|error| {
-        // Whoever reads the output may have seen enough.
+        // The reader of the output may have closed it, as `head` does.
         if error.kind() != io::ErrorKind::BrokenPipe {
             eprintln!("jepsen: {error}");
         }
@@ -108,16 +109,16 @@ impl Check {
         let mut out = io::stdout().lock();
         let mut all = Vec::new();
         for file in &self.files {
-            let judged = self.judge(file);
+            let result = self.check_file(file);
             if !self.json {
                 if !all.is_empty() {
                     writeln!(out)?;
                 }
-                judged.tell(&mut out, self.files.len() > 1)?;
+                result.print(&mut out, self.files.len() > 1)?;
             }
-            all.push(judged);
+            all.push(result);
         }
-        let any = |valid| all.iter().any(|judged| judged.valid() == valid);
+        let any = |valid| all.iter().any(|result| result.valid() == valid);
         let valid = if any(Some(false)) { Some(false) } else { (!any(None)).then_some(true) };
         if self.json {
             serde_json::to_writer(&mut out, &serde_json::json!({ "valid": valid, "histories": all }))?;
@@ -130,16 +131,18 @@ impl Check {
         }))
     }
 
-    fn judge(&self, file: &Path) -> Judged {
+    fn check_file(&self, file: &Path) -> FileResult {
         let mut history = match read(file) {
             Ok(history) => history,
-            Err(error) => return Judged { file: file.to_owned(), report: None, unreadable: Some(error.to_string()) },
+            Err(error) => {
+                return FileResult { file: file.to_owned(), report: None, unreadable: Some(error.to_string()) };
+            }
         };
         for anomaly in &self.allow {
             history.allow(*anomaly, None, "--allow");
         }
         let report = check(&history, Options { steps_max: self.steps });
-        Judged { file: file.to_owned(), report: Some(report), unreadable: None }
+        FileResult { file: file.to_owned(), report: Some(report), unreadable: None }
     }
 }
 
@@ -149,12 +152,12 @@ fn read(file: &Path) -> Result<History, Unreadable> {
     format::read(BufReader::with_capacity(READ_BYTES, from))
 }
 
-impl Judged {
+impl FileResult {
     fn valid(&self) -> Option<bool> {
         self.report.as_ref()?.valid
     }
 
-    fn tell(&self, out: &mut impl Write, with_name: bool) -> io::Result<()> {
+    fn print(&self, out: &mut impl Write, with_name: bool) -> io::Result<()> {
         let name = self.file.display();
         if let Some(problem) = &self.unreadable {
             eprintln!("jepsen: {name}: {problem}");

@@ -1,5 +1,6 @@
-//! Members of one group, half of them on the classic protocol and half on the new one (KIP-848). Each says what it owns, commits offsets
-//! for that, and is told what it owns from then on. Now and then one leaves, or vanishes without a word.
+//! The group workload: members of one group, half on the classic protocol and half on the consumer protocol (KIP-848).
+//! Each reports the partitions that it owns, commits offsets for them, and receives its new assignment. Occasionally a
+//! member leaves, or disappears without leaving.
 
 mod classic;
 mod consumer;
@@ -14,22 +15,22 @@ use highwater_jepsen::random::Random;
 use highwater_wire::Uuid;
 
 use crate::client::Client;
-use crate::context::{QUEUE, World};
-use crate::groups::{self, Asker, Stored};
+use crate::context::{QUEUE, RunContext};
+use crate::groups::{self, Committer, Stored};
 
 const GROUP: &str = "members";
 
-/// How long a member may take to give partitions up: it waits no longer for an answer than a client does.
+/// The rebalance timeout. It is below the request timeout, since a join blocks until the rebalance ends.
 const REBALANCE_TIMEOUT_MS: i32 = 3_000;
 
-/// How long a member rests between two heartbeats, at most.
-const RESTS_MS_MAX: usize = 100;
+/// The longest pause between two heartbeats.
+const PAUSE_MS_MAX: usize = 100;
 
-/// Of a thousand heartbeats, after how many a member leaves, and after how many it vanishes.
+/// How many of a thousand heartbeats are followed by a clean leave, and how many by a disappearance.
 const LEAVES_PER_MILLE: usize = 5;
 const VANISHES_PER_MILLE: usize = 1;
 
-/// How a member talks to its coordinator.
+/// The group protocol that a member uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Protocol {
     Classic,
@@ -37,14 +38,14 @@ enum Protocol {
 }
 
 struct Member<'a> {
-    world: &'a World,
+    context: &'a RunContext,
     client: Client,
     random: Random,
     who: String,
     protocol: Protocol,
     topic: Uuid,
     coordinator: Option<BrokerId>,
-    /// Another one each time that it joins anew.
+    /// Changes whenever the client joins as a new member.
     id: String,
     /// Its generation, if the protocol is the classic one.
     epoch: i32,
@@ -52,12 +53,12 @@ struct Member<'a> {
     last_commit: i64,
 }
 
-/// Is a member again and again until it is over. `topic` is the id of the topic whose partitions are shared.
-pub fn be_one(world: &World, number: u64, topic: Uuid) {
+/// Joins and rejoins the group until the run ends. `topic` is the id of the subscribed topic.
+pub fn run_member(context: &RunContext, number: u64, topic: Uuid) {
     let mut member = Member {
-        world,
-        client: world.client(number),
-        random: Random::new(world.seed() ^ number),
+        context,
+        client: context.client(number),
+        random: Random::new(context.seed() ^ number),
         who: format!("member {number}"),
         protocol: if number.is_multiple_of(2) { Protocol::Classic } else { Protocol::Consumer },
         topic,
@@ -67,25 +68,25 @@ pub fn be_one(world: &World, number: u64, topic: Uuid) {
         owned: BTreeSet::new(),
         last_commit: (number as i64) << 32,
     };
-    member.begin_anew();
-    while !world.is_over() {
-        thread::sleep(Duration::from_millis(member.random.below(RESTS_MS_MAX) as u64));
+    member.reset();
+    while !context.is_over() {
+        thread::sleep(Duration::from_millis(member.random.below(PAUSE_MS_MAX) as u64));
         member.coordinator = member.coordinator.or_else(|| groups::find_coordinator(&mut member.client, GROUP));
         let Some(coordinator) = member.coordinator else { continue };
         match member.protocol {
-            Protocol::Classic => member.beat_classic(coordinator),
-            Protocol::Consumer => member.beat_consumer(coordinator),
+            Protocol::Classic => member.heartbeat_classic(coordinator),
+            Protocol::Consumer => member.heartbeat_consumer(coordinator),
         }
         member.commit(coordinator);
         match member.random.below(1000) {
-            draw if draw < VANISHES_PER_MILLE => member.begin_anew(),
+            draw if draw < VANISHES_PER_MILLE => member.reset(),
             draw if draw < VANISHES_PER_MILLE + LEAVES_PER_MILLE => {
-                // If nobody hears it, the coordinator misses it after a while.
+                // If the request is lost, the session timeout removes the member.
                 match member.protocol {
                     Protocol::Classic => member.leave_classic(coordinator),
                     Protocol::Consumer => member.leave_consumer(coordinator),
                 }
-                member.begin_anew();
+                member.reset();
             }
             _ => {}
         }
@@ -93,9 +94,9 @@ pub fn be_one(world: &World, number: u64, topic: Uuid) {
 }
 
 impl Member<'_> {
-    fn begin_anew(&mut self) {
+    fn reset(&mut self) {
         (self.id, self.epoch) = match self.protocol {
-            // The coordinator gives it one.
+            // The coordinator assigns the member id.
             Protocol::Classic => (String::new(), classic::NO_GENERATION),
             Protocol::Consumer => (
                 Uuid((u128::from(self.random.any()) << 64) | u128::from(self.random.any())).to_string(),
@@ -105,7 +106,7 @@ impl Member<'_> {
         self.owned.clear();
     }
 
-    /// Commits an offset for something that it owns, as only a member may.
+    /// Commits an offset for an owned partition, under the member's id and epoch.
     fn commit(&mut self, coordinator: BrokerId) {
         let owned: Vec<i32> = self.owned.iter().copied().collect();
         if owned.is_empty() {
@@ -114,16 +115,16 @@ impl Member<'_> {
         let partition = owned[self.random.below(owned.len())];
         self.last_commit += 1;
         let committed = (partition, self.last_commit);
-        let asked = self.world.asks(&self.who, &Action::Commit(groups::offsets(GROUP, [committed])));
-        let asker = Asker { group: GROUP, member: &self.id, epoch: self.epoch };
-        match groups::store(&mut self.client, coordinator, asker, self.topic, committed) {
-            Stored::Yes => self.world.is_done(asked, None),
-            Stored::No => self.world.is_refused(asked, None),
+        let operation = self.context.invoke(&self.who, &Action::Commit(groups::offsets(GROUP, [committed])));
+        let committer = Committer { group: GROUP, member: &self.id, epoch: self.epoch };
+        match groups::store(&mut self.client, coordinator, committer, self.topic, committed) {
+            Stored::Yes => self.context.record_ok(operation, None),
+            Stored::No => self.context.record_fail(operation, None),
             Stored::Unclear => self.coordinator = None,
         }
     }
 
-    /// What it tells, or is told, that it owns.
+    /// The member's current ownership, as an action of the history.
     fn ownership(&self) -> Action<'static> {
         let keys = self.owned.iter().map(|partition| format!("{QUEUE}-{partition}").into()).collect();
         let (group, member) = (GROUP.into(), self.id.clone().into());

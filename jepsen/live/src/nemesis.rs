@@ -1,4 +1,4 @@
-//! What goes wrong in a live run, one thing after the other.
+//! Injects the faults of a live run, one at a time.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,156 +18,157 @@ use rustix::process::Signal;
 
 use crate::client::Client;
 use crate::cluster::Cluster;
-use crate::context::{PARTITIONS, QUEUE, World};
+use crate::context::{PARTITIONS, QUEUE, RunContext};
 use crate::network::{Network, Side};
 
 /// One kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Fault {
-    /// A broker is killed.
+    /// A broker is killed with SIGKILL.
     Kill,
     /// All brokers are killed at once.
     KillAll,
-    /// A broker stands still.
+    /// A broker is paused with SIGSTOP.
     Pause,
-    /// A broker is asked to stop.
+    /// A broker is shut down with SIGTERM and restarted.
     Restart,
-    /// Other brokers cannot reach a broker, while clients can.
+    /// A network partition separates a broker from the other brokers; clients still reach it.
     Cut,
-    /// Nobody can reach a broker.
+    /// A network partition separates a broker from brokers and clients.
     Isolate,
-    /// What a broker sends to another one vanishes; the other direction works.
+    /// Packets from one broker to another are dropped; the other direction works.
     OneWay,
     /// A broker's wall clock jumps by up to a day.
     Clock,
-    /// A broker's disk has no byte left.
+    /// A broker's disk is full.
     FullDisk,
-    /// Partitions leave a broker, and come back.
+    /// Partitions are reassigned away from a broker, and back.
     Move,
-    /// A broker loses its vote in the quorum, and gets it back.
+    /// A broker is removed from the voters of the metadata quorum, and added again.
     Vote,
-    /// A broker's machine is lost with its disk, and an empty one takes its place.
+    /// A broker loses its disk and restarts empty.
     Replace,
 }
 
-/// How often something went wrong, and how many operations were acknowledged meanwhile.
+/// How often a fault was injected, and how many operations were acknowledged around it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tally {
-    pub strikes: u64,
-    /// From each strike to the next fault: this shows that the cluster has come back.
+    pub injections: u64,
+    /// From each injection to the next fault: shows that the cluster has recovered.
     pub acknowledged: u64,
-    /// Those of them before the fault was mended; none, where all brokers were dead.
+    /// The part of `acknowledged` before the fault was healed; zero if all brokers were down.
     pub meanwhile: u64,
 }
 
-/// How long a fault lasts, and how long nothing is wrong then, in milliseconds.
+/// The ranges of a fault's duration and of the pause after it, in milliseconds.
 const LASTS_MS: (u64, u64) = (500, 5_000);
 const CALM_MS: (u64, u64) = (500, 2_500);
 
 const DAY_S: usize = 24 * 60 * 60;
 
-/// How long an operator waits for the cluster to do what he asks for.
+/// The timeout of a reassignment request.
 const TIMEOUT_MS: i32 = 5_000;
 
-/// With so many brokers, two are left that have everything and agree when one is lost.
-const REPLACED_FROM: usize = 3;
+/// With this many brokers, a quorum with all the data survives the loss of one.
+const REPLACE_BROKERS_MIN: usize = 3;
 
-/// How long a cluster may take until each broker has what it should.
-const WHOLE_WITHIN: Duration = Duration::from_secs(30);
+/// How long the cluster may take to become fully replicated.
+const REPLICATED_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// See the [module](self).
 pub struct Nemesis<'a> {
     cluster: &'a mut Cluster,
-    operator: Client,
+    admin: Client,
     random: Random,
     faults: Vec<Fault>,
     tallies: BTreeMap<Fault, Tally>,
 }
 
 impl Fault {
-    /// Those that this cluster can be struck with.
+    /// The faults that can be injected into this cluster.
     pub fn possible(cluster: &Cluster) -> Vec<Self> {
         let is_possible = |fault: &Self| match fault {
             Self::Cut | Self::Isolate | Self::OneWay | Self::FullDisk => {
                 matches!(cluster.network(), Network::Namespaces { .. })
             }
-            Self::Clock => cluster.bends_clocks(),
-            Self::Replace => cluster.len() >= REPLACED_FROM,
+            Self::Clock => cluster.can_skew_clocks(),
+            Self::Replace => cluster.len() >= REPLACE_BROKERS_MIN,
             _ => true,
         };
         Self::value_variants().iter().copied().filter(is_possible).collect()
     }
 
-    /// What is wrong with a broker that it strikes, if that one runs on. `other` is somebody whom it may not reach.
+    /// The timeline's label for a fault that leaves the broker running. `other` is the peer of a one-way partition.
     fn describe(self, other: usize) -> Option<String> {
         let what = match self {
-            // Whoever ends its process says so.
+            // The cluster records the end of a process itself.
             Self::Kill | Self::KillAll | Self::Restart | Self::Replace => return None,
-            Self::Pause => "stands still",
-            Self::Cut => "cut off from the other brokers",
-            Self::Isolate => "cut off from everybody",
-            Self::OneWay => return Some(format!("does not reach broker {}", other + 1)),
+            Self::Pause => "is paused",
+            Self::Cut => "partitioned from the other brokers",
+            Self::Isolate => "partitioned from brokers and clients",
+            Self::OneWay => return Some(format!("cannot reach broker {}", other + 1)),
             Self::Clock => "wall clock is wrong",
             Self::FullDisk => "disk is full",
-            Self::Move => "its partitions are moved away",
-            Self::Vote => "has no vote",
+            Self::Move => "its partitions are reassigned",
+            Self::Vote => "is not a voter",
         };
         Some(what.to_owned())
     }
 
-    /// What it is called on the command line.
+    /// The fault's name on the command line.
     pub fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 }
 
 impl<'a> Nemesis<'a> {
-    /// Somebody who strikes a cluster with these faults.
-    pub fn new(cluster: &'a mut Cluster, world: &World, faults: Vec<Fault>) -> Self {
+    /// Creates a nemesis that injects these faults into a cluster.
+    pub fn new(cluster: &'a mut Cluster, context: &RunContext, faults: Vec<Fault>) -> Self {
         let tallies = faults.iter().map(|fault| (*fault, Tally::default())).collect();
-        Self { cluster, operator: world.client(0), random: Random::new(world.seed()), faults, tallies }
+        Self { cluster, admin: context.client(0), random: Random::new(context.seed()), faults, tallies }
     }
 
-    /// Strikes until then, or until it is over, each fault as often as the others. At the end nothing is broken.
+    /// Injects faults, each equally often, until the deadline or the end of the run. All are healed on success.
     ///
     /// # Errors
-    /// Something could not be mended, or a broker has ended by itself.
-    pub fn rage(mut self, world: &World, until: Instant) -> io::Result<BTreeMap<Fault, Tally>> {
+    /// A fault could not be healed, or a broker exited unexpectedly.
+    pub fn run(mut self, context: &RunContext, until: Instant) -> io::Result<BTreeMap<Fault, Tally>> {
         let begin = Instant::now();
         let mut due = Vec::new();
-        while Instant::now() < until && !world.is_over() {
+        while Instant::now() < until && !context.is_over() {
             if due.is_empty() {
                 due.clone_from(&self.faults);
             }
             let fault = due.swap_remove(self.random.below(due.len()));
             let broker = self.random.below(self.cluster.len());
             let other = (broker + 1 + self.random.below(self.cluster.len() - 1)) % self.cluster.len();
-            let (lasts, before) = (self.draw(LASTS_MS), world.acknowledged());
+            let (lasts, before) = (self.draw(LASTS_MS), context.acknowledged());
             eprintln!(
                 "{:6.1} s  {} at broker {} for {lasts:.1?}",
                 begin.elapsed().as_secs_f64(),
                 fault.name(),
                 broker + 1
             );
-            let struck_at = self.cluster.chronicle().now();
-            if let Err(error) = self.strike(fault, (broker, other)) {
-                eprintln!("          not done: {error}");
+            let injected_at = self.cluster.recorder().now();
+            if let Err(error) = self.inject(fault, (broker, other)) {
+                eprintln!("          not injected: {error}");
                 continue;
             }
-            let broken = fault.describe(other).map(|what| self.cluster.chronicle().broke(struck_at, broker, what));
+            let broken =
+                fault.describe(other).map(|what| self.cluster.recorder().fault_injected(injected_at, broker, what));
             thread::sleep(lasts);
-            let meanwhile = world.acknowledged() - before;
-            self.mend(fault, (broker, other))?;
-            broken.into_iter().for_each(|broken| self.cluster.chronicle().mended(broken));
+            let meanwhile = context.acknowledged() - before;
+            self.heal(fault, (broker, other))?;
+            broken.into_iter().for_each(|broken| self.cluster.recorder().fault_healed(broken));
             thread::sleep(self.draw(CALM_MS));
             let tally = self.tallies.entry(fault).or_default();
-            tally.strikes += 1;
+            tally.injections += 1;
             tally.meanwhile += meanwhile;
-            tally.acknowledged += world.acknowledged() - before;
+            tally.acknowledged += context.acknowledged() - before;
             for broker in 0..self.cluster.len() {
                 if let Some(status) = self.cluster.ended(broker)? {
-                    self.cluster.reap(broker, "has ended by itself")?;
-                    return Err(io::Error::other(format!("broker {} has ended by itself: {status}", broker + 1)));
+                    self.cluster.reap(broker, "exited unexpectedly")?;
+                    return Err(io::Error::other(format!("broker {} exited unexpectedly: {status}", broker + 1)));
                 }
             }
         }
@@ -178,9 +179,9 @@ impl<'a> Nemesis<'a> {
         Duration::from_millis(from + self.random.below((to - from) as usize) as u64)
     }
 
-    fn strike(&mut self, fault: Fault, (broker, other): (usize, usize)) -> io::Result<()> {
+    fn inject(&mut self, fault: Fault, (broker, other): (usize, usize)) -> io::Result<()> {
         if fault == Fault::Replace {
-            self.wait_until_whole()?;
+            self.wait_until_fully_replicated()?;
         }
         let (all, cluster) = (0..self.cluster.len(), &mut *self.cluster);
         match fault {
@@ -199,13 +200,13 @@ impl<'a> Nemesis<'a> {
                 cluster.set_clock(broker, off_by)
             }
             Fault::FullDisk => cluster.fill_disk(broker),
-            Fault::Move => self.place(|node| node != broker),
+            Fault::Move => self.reassign(|node| node != broker),
             Fault::Vote => cluster.administer(&["quorum", "remove", &(broker + 1).to_string()]),
             Fault::Replace => cluster.replace(broker),
         }
     }
 
-    fn mend(&mut self, fault: Fault, (broker, other): (usize, usize)) -> io::Result<()> {
+    fn heal(&mut self, fault: Fault, (broker, other): (usize, usize)) -> io::Result<()> {
         let (all, cluster) = (0..self.cluster.len(), &mut *self.cluster);
         match fault {
             Fault::Kill | Fault::Restart | Fault::Replace => cluster.launch(broker),
@@ -219,41 +220,41 @@ impl<'a> Nemesis<'a> {
             Fault::OneWay => cluster.network().set_route(broker, other, true),
             Fault::Clock => cluster.set_clock(broker, 0),
             Fault::FullDisk => cluster.empty_disk(broker),
-            Fault::Move => self.place(|_| true),
+            Fault::Move => self.reassign(|_| true),
             Fault::Vote => cluster.administer(&["quorum", "add", &(broker + 1).to_string()]),
         }
     }
 
-    /// Waits until no broker lacks anything: a disk that is lost before would be the second one.
-    fn wait_until_whole(&mut self) -> io::Result<()> {
+    /// Waits until the cluster is fully replicated: losing a disk any earlier would be a double fault.
+    fn wait_until_fully_replicated(&mut self) -> io::Result<()> {
         let begin = Instant::now();
-        while !self.is_whole() {
-            if begin.elapsed() > WHOLE_WITHIN {
-                return Err(io::Error::other("some broker has not caught up, or does not vote"));
+        while !self.is_fully_replicated() {
+            if begin.elapsed() > REPLICATED_TIMEOUT {
+                return Err(io::Error::other("a broker has not caught up, or is not a voter"));
             }
             thread::sleep(Duration::from_millis(100));
         }
         Ok(())
     }
 
-    fn is_whole(&mut self) -> bool {
-        let asked = MetadataRequest { topics: None, ..Default::default() };
-        let Ok(metadata) = self.operator.call(Target::Any, asked) else { return false };
+    fn is_fully_replicated(&mut self) -> bool {
+        let request = MetadataRequest { topics: None, ..Default::default() };
+        let Ok(metadata) = self.admin.call(Target::Any, request) else { return false };
         let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
-        let partitions_asked = vec![PartitionRequest { partition_index: 0 }];
-        let topic = TopicRequest { topic_name: "__cluster_metadata".to_owned(), partitions: partitions_asked };
-        let Ok(quorum) = self.operator.call(Target::Any, DescribeQuorumRequest { topics: vec![topic] }) else {
+        let requested = vec![PartitionRequest { partition_index: 0 }];
+        let topic = TopicRequest { topic_name: "__cluster_metadata".to_owned(), partitions: requested };
+        let Ok(quorum) = self.admin.call(Target::Any, DescribeQuorumRequest { topics: vec![topic] }) else {
             return false;
         };
         let voters =
             quorum.topics.iter().flat_map(|topic| &topic.partitions).map(|row| row.current_voters.len()).sum::<usize>();
-        // Nobody expects a record back that one broker alone had.
-        voters >= REPLACED_FROM
+        // A partition with a single replica is not expected to survive the loss of its disk.
+        voters >= REPLACE_BROKERS_MIN
             && partitions.all(|row| row.replica_nodes.len() == 1 || row.isr_nodes.len() == row.replica_nodes.len())
     }
 
-    /// Moves all partitions to these brokers.
-    fn place(&mut self, is_wanted: impl Fn(usize) -> bool) -> io::Result<()> {
+    /// Reassigns all partitions to the wanted brokers.
+    fn reassign(&mut self, is_wanted: impl Fn(usize) -> bool) -> io::Result<()> {
         let brokers: Vec<i32> =
             (0..self.cluster.len()).filter(|broker| is_wanted(*broker)).map(|at| at as i32 + 1).collect();
         let partition = |partition_index: i32| {
@@ -264,11 +265,11 @@ impl<'a> Nemesis<'a> {
         let topic = ReassignableTopic { name: QUEUE.to_owned(), partitions: (0..PARTITIONS).map(partition).collect() };
         let request =
             AlterPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics: vec![topic], ..Default::default() };
-        let response = self.operator.call(Target::Controller, request).map_err(io::Error::other)?;
-        let refused = response.responses.iter().flat_map(|topic| &topic.partitions).map(|row| row.error_code);
-        match refused.chain([response.error_code]).find(|code| *code != 0) {
+        let response = self.admin.call(Target::Controller, request).map_err(io::Error::other)?;
+        let codes = response.responses.iter().flat_map(|topic| &topic.partitions).map(|row| row.error_code);
+        match codes.chain([response.error_code]).find(|code| *code != 0) {
             Some(code) => {
-                Err(io::Error::other(ErrorCode::try_from(code).map_or("refused".into(), |code| code.to_string())))
+                Err(io::Error::other(ErrorCode::try_from(code).map_or("rejected".into(), |code| code.to_string())))
             }
             None => Ok(()),
         }

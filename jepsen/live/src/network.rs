@@ -1,7 +1,7 @@
-//! Where the brokers of a run live: each in a network namespace, whose links and routes can be taken away; or, for who is not root,
-//! all on the loopback interface.
+//! The network of a live run. Under root each broker has a network namespace, whose links and routes can be taken down;
+//! otherwise all brokers share the loopback interface.
 //!
-//! A namespace has two links: an inside one, over which brokers talk to each other, and an outside one for clients.
+//! A namespace has two links: an inside one for inter-broker traffic, and an outside one for clients.
 
 use std::io;
 use std::net::TcpListener;
@@ -14,16 +14,16 @@ use highwater_core::client::Address;
 pub enum Network {
     /// Ports of each broker: for clients, and for other brokers.
     Loopback(Vec<[u16; 2]>),
-    /// Namespaces of so many brokers, numbered by this process.
+    /// One namespace per broker. Names and subnets derive from the process id.
     Namespaces { name: String, subnets: [String; 2], brokers: usize },
 }
 
 /// One of the two links of a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
-    /// Clients come over it.
+    /// The link for clients.
     Outside,
-    /// Brokers talk over it.
+    /// The link for inter-broker traffic.
     Inside,
 }
 
@@ -36,7 +36,7 @@ impl Network {
     /// Free ports of the loopback interface.
     ///
     /// # Errors
-    /// There are none.
+    /// No port is free.
     pub fn loopback(brokers: usize) -> io::Result<Self> {
         let listeners: Vec<TcpListener> =
             (0..2 * brokers).map(|_| TcpListener::bind(("127.0.0.1", 0))).collect::<Result<_, _>>()?;
@@ -44,10 +44,10 @@ impl Network {
         Ok(Self::Loopback(ports.chunks_exact(2).map(|pair| [pair[0], pair[1]]).collect()))
     }
 
-    /// Namespaces, each connected with all others. Only root may make them.
+    /// Creates fully connected namespaces. Needs root.
     ///
     /// # Errors
-    /// `ip` fails, or is not there.
+    /// `ip` fails, or is not installed.
     pub fn namespaces(brokers: usize) -> io::Result<Self> {
         let number = std::process::id();
         let third = number % 120;
@@ -94,7 +94,7 @@ impl Network {
         }
     }
 
-    /// Runs a program where a broker lives.
+    /// A command that runs a program in a broker's namespace.
     pub fn command(&self, broker: usize, program: &Path) -> Command {
         match self {
             Self::Loopback(_) => Command::new(program),
@@ -106,7 +106,7 @@ impl Network {
         }
     }
 
-    /// Takes a link of a broker away, or brings it back.
+    /// Takes a broker's link down or up.
     ///
     /// # Errors
     /// As [`Self::namespaces`].
@@ -114,7 +114,7 @@ impl Network {
         ip(&["link", "set", &self.cable(broker, side), if is_up { "up" } else { "down" }])
     }
 
-    /// Lets vanish whatever a broker sends to another one, or no longer. The other direction works.
+    /// Adds or removes a blackhole route from one broker to another. The other direction is unaffected.
     ///
     /// # Errors
     /// As [`Self::namespaces`].
@@ -144,7 +144,7 @@ impl Network {
     }
 }
 
-/// Whatever was made goes, however far that had got.
+/// Deletes whatever was created, even after a partial setup.
 impl Drop for Network {
     fn drop(&mut self) {
         let brokers = match self {
@@ -178,5 +178,5 @@ fn ip(words: &[&str]) -> io::Result<()> {
         return Ok(());
     }
     let said = String::from_utf8_lossy(&output.stderr);
-    Err(io::Error::other(format!("`ip {}` fails: {}", words.join(" "), said.trim())))
+    Err(io::Error::other(format!("`ip {}` failed: {}", words.join(" "), said.trim())))
 }

@@ -1,4 +1,4 @@
-//! Writers and readers of one topic. Whatever is acknowledged is read in the end.
+//! The queue workload: producers and consumers of one topic. A final read must find every acknowledged record.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -10,35 +10,35 @@ use highwater_jepsen::random::Random;
 use highwater_wire::records::Record;
 
 use crate::client::Client;
-use crate::context::{PARTITIONS, QUEUE, World};
+use crate::context::{PARTITIONS, QUEUE, RunContext};
 
-/// Records that a writer makes at once, at most, and how long it rests then.
+/// The most records that a writer sends at once, and its longest pause afterwards.
 const RECORDS_MAX: usize = 10;
-const RESTS_MS_MAX: usize = 20;
+const PAUSE_MS_MAX: usize = 20;
 
-/// Records that wait for their acknowledgement, at most.
+/// The most records in flight per writer.
 const OPEN_MAX: usize = 1_000;
 
-/// How long a reader waits before it looks whether it is over.
-const LOOKS_EVERY: Duration = Duration::from_millis(100);
+/// How often a reader checks whether the run has ended.
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How long reading everything may take, once nothing is broken.
+/// The timeout of the final read.
 const AUDIT_MAX: Duration = Duration::from_secs(60);
 
-/// Writes until it is over.
-pub fn write(world: &World, number: u64) {
-    let mut client = world.client(number);
-    let mut random = Random::new(world.seed() ^ number);
+/// Produces records until the run ends.
+pub fn write(context: &RunContext, number: u64) {
+    let mut client = context.client(number);
+    let mut random = Random::new(context.seed() ^ number);
     let (mut open, mut last, mut failures) = (BTreeMap::new(), 0, 0);
-    while !world.is_over() || !open.is_empty() {
-        // After a failure a writer begins anew: only what it sends under one name stays in order.
+    while !context.is_over() || !open.is_empty() {
+        // A writer takes a new process name after a failure: order is guaranteed only under one name.
         let who = format!("writer {number}.{failures}");
         let partition = random.below(PARTITIONS as usize) as i32;
-        let count = if world.is_over() || open.len() >= OPEN_MAX { 0 } else { 1 + random.below(RECORDS_MAX) };
+        let count = if context.is_over() || open.len() >= OPEN_MAX { 0 } else { 1 + random.below(RECORDS_MAX) };
         for _ in 0..count {
             last += 1;
             let value = ((number as i64) << 40) | last;
-            let operation = world.asks(&who, &send(partition, value, None));
+            let operation = context.invoke(&who, &send(partition, value, None));
             let record = NewRecord {
                 topic: QUEUE.to_owned(),
                 partition: Some(PartitionIndex(partition)),
@@ -48,19 +48,19 @@ pub fn write(world: &World, number: u64) {
             let id = client.command(|id| Command::Produce { id, record });
             open.insert(id, (operation, partition, value));
         }
-        let until = Instant::now() + Duration::from_millis(1 + random.below(RESTS_MS_MAX) as u64);
+        let until = Instant::now() + Duration::from_millis(1 + random.below(PAUSE_MS_MAX) as u64);
         while let Some(completion) = client.next(until) {
             let Completion::Produced { id, outcome } = completion else { continue };
-            let (operation, partition, value) = open.remove(&id).expect("each record has one end");
+            let (operation, partition, value) = open.remove(&id).expect("each record completes once");
             match outcome {
                 Ok(produced) => {
                     let offset = produced.offset.map(|offset| offset.0);
-                    world.is_done(operation, Some(&send(partition, value, offset)));
+                    context.record_ok(operation, Some(&send(partition, value, offset)));
                 }
                 Err(error) => {
                     failures += 1;
                     if !error.maybe_written {
-                        world.is_refused(operation, None);
+                        context.record_fail(operation, None);
                     }
                 }
             }
@@ -68,22 +68,22 @@ pub fn write(world: &World, number: u64) {
     }
 }
 
-/// Reads everything from the beginning on until it is over.
-pub fn read(world: &World, number: u64) {
-    let mut reader = Reader::new(world, format!("reader {number}"), number);
-    while !world.is_over() {
-        reader.poll(Instant::now() + LOOKS_EVERY);
+/// Consumes from the earliest offset until the run ends.
+pub fn read(context: &RunContext, number: u64) {
+    let mut reader = Reader::new(context, format!("reader {number}"), number);
+    while !context.is_over() {
+        reader.poll(Instant::now() + STOP_CHECK_INTERVAL);
     }
 }
 
-/// Reads everything once more when nothing is written or broken any longer.
+/// Reads all partitions again, after writes and faults have stopped.
 ///
 /// # Errors
-/// A partition does not get there.
-pub fn audit(world: &World) -> Result<(), String> {
-    let ends = world.log_ends();
+/// A partition is not read to its end in time.
+pub fn audit(context: &RunContext) -> Result<(), String> {
+    let ends = context.log_ends();
     let end_of = |partition| ends.get(&key(partition)).copied().unwrap_or(0);
-    let mut reader = Reader::new(world, "auditor".to_owned(), 0);
+    let mut reader = Reader::new(context, "auditor".to_owned(), 0);
     let deadline = Instant::now() + AUDIT_MAX;
     let is_behind = |reader: &Reader<'_>| {
         (0..PARTITIONS)
@@ -92,44 +92,44 @@ pub fn audit(world: &World) -> Result<(), String> {
     while let Some(behind) = is_behind(&reader) {
         if Instant::now() > deadline {
             let (reached, end) = (reader.reached.get(&behind), end_of(behind));
-            return Err(format!("{QUEUE}-{behind} is read up to {reached:?} only, and {end} was acknowledged"));
+            return Err(format!("{QUEUE}-{behind} was read only up to {reached:?}, but acknowledged up to {end}"));
         }
-        reader.poll(Instant::now() + LOOKS_EVERY);
+        reader.poll(Instant::now() + STOP_CHECK_INTERVAL);
     }
-    reader.is_through();
+    reader.record_final_poll();
     Ok(())
 }
 
 struct Reader<'a> {
-    world: &'a World,
+    context: &'a RunContext,
     who: String,
     client: Client,
-    /// The poll that has brought nothing yet.
+    /// The open poll, which has returned no records yet.
     open: Option<OperationId>,
-    /// The ends that were reached.
+    /// The log end offset reached in each partition.
     reached: BTreeMap<i32, i64>,
 }
 
 impl<'a> Reader<'a> {
-    fn new(world: &'a World, who: String, number: u64) -> Self {
-        let mut reader = Self { world, who, client: world.client(number), open: None, reached: BTreeMap::new() };
+    fn new(context: &'a RunContext, who: String, number: u64) -> Self {
+        let mut reader = Self { context, who, client: context.client(number), open: None, reached: BTreeMap::new() };
         reader.begin();
         reader
     }
 
-    /// Reads everything from its beginning on. Nothing is known of a poll that was open.
+    /// Seeks to the beginning of all partitions. The outcome of an open poll stays unknown.
     fn begin(&mut self) {
         let keys: Vec<Name<'_>> = (0..PARTITIONS).map(|partition| key(partition).into()).collect();
-        let assigned = self.world.asks(&self.who, &Action::Assign { keys, from_beginning: true });
+        let assigned = self.context.invoke(&self.who, &Action::Assign { keys, from_beginning: true });
         for partition in 0..PARTITIONS {
             let partition = TopicPartition::new(QUEUE, PartitionIndex(partition));
             self.client.command(|_| Command::Assign { partition, from: Position::Earliest });
         }
-        self.world.is_done(assigned, None);
+        self.context.record_ok(assigned, None);
         self.open = None;
     }
 
-    /// Takes what comes until then.
+    /// Polls until the deadline.
     fn poll(&mut self, until: Instant) {
         let mut poll = self.begin_poll();
         while let Some(completion) = self.client.next(until) {
@@ -137,14 +137,14 @@ impl<'a> Reader<'a> {
                 Completion::Fetched { partition, records, .. } => {
                     let found = records.iter().map(polled).collect();
                     self.open = None;
-                    self.world.is_done(poll, Some(&Action::poll(vec![(key(partition.index.0).into(), found)])));
+                    self.context.record_ok(poll, Some(&Action::poll(vec![(key(partition.index.0).into(), found)])));
                     poll = self.begin_poll();
                 }
                 Completion::ReachedEnd { partition, offset } => {
                     self.reached.insert(partition.index.0, offset.0);
                 }
                 Completion::ConsumeFailed { partition, error } => {
-                    eprintln!("{} begins anew, since {partition} cannot be read: {error}", self.who);
+                    eprintln!("{} restarts from the beginning, since {partition} cannot be read: {error}", self.who);
                     self.begin();
                     poll = self.begin_poll();
                 }
@@ -154,14 +154,14 @@ impl<'a> Reader<'a> {
     }
 
     fn begin_poll(&mut self) -> OperationId {
-        *self.open.get_or_insert_with(|| self.world.asks(&self.who, &Action::poll(Vec::new())))
+        *self.open.get_or_insert_with(|| self.context.invoke(&self.who, &Action::poll(Vec::new())))
     }
 
-    /// Everything is read that was ever written.
-    fn is_through(&mut self) {
+    /// Records the `final` poll: every partition has been read to its end.
+    fn record_final_poll(&mut self) {
         let poll = self.begin_poll();
         let nothing = Messages { steps: vec![Step::Poll(Vec::new())], is_final: true, ..Messages::default() };
-        self.world.is_done(poll, Some(&Action::Messages(nothing)));
+        self.context.record_ok(poll, Some(&Action::Messages(nothing)));
     }
 }
 

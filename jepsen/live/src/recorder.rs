@@ -1,4 +1,4 @@
-//! What happens to the brokers of a run, for its timeline.
+//! Records the events of a run's brokers for its timeline.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -10,59 +10,59 @@ use highwater_jepsen::{History, Report};
 
 use crate::context::monotonic;
 
-/// See the [module](self). Clones write in the same one.
+/// See the [module](self). Clones share one timeline.
 #[derive(Clone)]
-pub struct Chronicle {
+pub struct Recorder {
     began: i64,
-    told: Arc<Mutex<Told>>,
+    state: Arc<Mutex<State>>,
 }
 
-struct Told {
+struct State {
     timeline: Timeline,
     brokers: Vec<BrokerLog>,
 }
 
-impl Chronicle {
-    /// One of so many brokers, none of which runs yet.
+impl Recorder {
+    /// Creates a recorder with a lane for each of `brokers` brokers.
     pub fn new(brokers: usize) -> Self {
         let mut timeline = Timeline::new("A live run");
         let brokers = (1..=brokers).map(|number| BrokerLog::new(&mut timeline, &format!("broker {number}"))).collect();
-        Self { began: monotonic(), told: Arc::new(Mutex::new(Told { timeline, brokers })) }
+        Self { began: monotonic(), state: Arc::new(Mutex::new(State { timeline, brokers })) }
     }
 
-    /// How many brokers it is about.
+    /// The number of brokers.
     pub fn brokers(&self) -> usize {
-        self.told().brokers.len()
+        self.state().brokers.len()
     }
 
-    /// A broker's process begins.
+    /// Records that a broker's process has started.
     pub fn started(&self, broker: usize) {
-        let (at, told) = (self.now(), &mut *self.told());
-        told.brokers[broker].started(at, &mut told.timeline);
+        let (at, state) = (self.now(), &mut *self.state());
+        state.brokers[broker].started(at, &mut state.timeline);
     }
 
-    /// A broker's process has ended: `is killed`.
+    /// Records that a broker's process has ended; `why` is a label such as `is killed`.
     pub fn ended(&self, broker: usize, why: &str) {
-        let (at, told) = (self.now(), &mut *self.told());
-        told.brokers[broker].ended(at, why, &mut told.timeline);
+        let (at, state) = (self.now(), &mut *self.state());
+        state.brokers[broker].ended(at, why, &mut state.timeline);
     }
 
-    /// A broker has written a line to its log.
+    /// Records a line of a broker's log.
     pub fn wrote(&self, broker: usize, line: &str) {
-        let (at, told) = (self.now(), &mut *self.told());
-        told.brokers[broker].wrote(at, line, &mut told.timeline);
+        let (at, state) = (self.now(), &mut *self.state());
+        state.brokers[broker].wrote(at, line, &mut state.timeline);
     }
 
-    /// Something is broken at a broker since a moment.
-    pub fn broke(&self, at: u64, broker: usize, what: String) -> Begun {
-        let told = &mut *self.told();
-        told.timeline.add(Event::lasting_from(at, told.brokers[broker].lane(), Kind::Fault, what))
+    /// Records the start of a fault at a broker.
+    pub fn fault_injected(&self, at: u64, broker: usize, what: String) -> Begun {
+        let state = &mut *self.state();
+        state.timeline.add(Event::lasting_from(at, state.brokers[broker].lane(), Kind::Fault, what))
     }
 
-    /// It is not any more.
-    pub fn mended(&self, begun: Begun) {
+    /// Records the end of a fault.
+    pub fn fault_healed(&self, begun: Begun) {
         let at = self.now();
-        self.told().timeline.end(begun, at);
+        self.state().timeline.end(begun, at);
     }
 
     /// How long the run has lasted, in nanoseconds.
@@ -70,26 +70,26 @@ impl Chronicle {
         u64::try_from(monotonic() - self.began).unwrap_or(0)
     }
 
-    /// Adds what clients have seen, and writes everything as a page.
+    /// Adds the clients' history and writes the timeline page.
     ///
     /// # Errors
     /// The file cannot be written.
     pub fn write_page(&self, path: &Path, (history, report): (&History, &Report), command: String) -> io::Result<()> {
-        let timeline = &mut self.told().timeline;
+        let timeline = &mut self.state().timeline;
         timeline.command = command;
-        timeline.about = format!("{} operations of clients", history.len());
+        timeline.about = format!("{} client operations", history.len());
         timeline.add_history((history, report), self.began, client_of);
         let mut out = BufWriter::new(File::create(path)?);
         timeline.write_html(&mut out)?;
         out.flush()
     }
 
-    fn told(&self) -> MutexGuard<'_, Told> {
-        self.told.lock().expect("nobody panics while writing")
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no thread panics while holding the lock")
     }
 }
 
-/// Who goes by the name of a process: after a failure, `writer 1.0` calls itself `writer 1.1`.
+/// The client behind a process name: after a failure, `writer 1.0` continues as `writer 1.1`.
 fn client_of(process: &str) -> &str {
     match process.rsplit_once('.') {
         Some((client, failures)) if failures.bytes().all(|digit| digit.is_ascii_digit()) => client,

@@ -14,7 +14,7 @@ fn jepsen(arguments: &[&str], input: &[u8]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_jepsen"));
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
-    // A command that does not read its input has ended by now, maybe.
+    // A command that does not read its input may have exited already.
     let _ = child.stdin.take().unwrap().write_all(input);
     child.wait_with_output().unwrap()
 }
@@ -31,7 +31,7 @@ fn only_brokers_of_this_machine_are_put_under_load() {
 }
 
 #[test]
-fn the_exit_code_tells_the_verdict() {
+fn the_exit_code_gives_the_verdict() {
     let (good, bad) = (history("lost-write.not.jsonl"), history("lost-write.jsonl"));
     let (good, bad) = (good.to_str().unwrap(), bad.to_str().unwrap());
     let cases: [(&[&str], i32, &str); 6] = [
@@ -53,7 +53,7 @@ fn the_exit_code_tells_the_verdict() {
 fn a_broken_line_is_named() {
     let output = jepsen(&["check", "-"], b"{\"process\":0,\"type\":\"invoke\",\"f\":\"crash\"}\n{\"process\":0,");
     assert_eq!(output.status.code(), Some(2));
-    assert!(text(&output.stderr).starts_with("jepsen: -: line 2: no JSON object"), "{output:?}");
+    assert!(text(&output.stderr).starts_with("jepsen: -: line 2: not a JSON object"), "{output:?}");
 }
 
 #[test]
@@ -61,11 +61,11 @@ fn programs_get_one_json_object() {
     let bad = history("duplicate.jsonl");
     let output = jepsen(&["check", "--json", bad.to_str().unwrap(), "no such file"], b"");
     assert_eq!(output.status.code(), Some(1));
-    let judged: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!(judged["valid"], false);
-    assert_eq!(judged["histories"][0]["anomalies"][0]["anomaly"], "duplicate");
-    assert!(judged["histories"][0]["anomalies"][0]["examples"][0]["operations"][0]["lines"].is_array());
-    assert!(judged["histories"][1]["unreadable"].is_string());
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(report["valid"], false);
+    assert_eq!(report["histories"][0]["anomalies"][0]["anomaly"], "duplicate");
+    assert!(report["histories"][0]["anomalies"][0]["examples"][0]["operations"][0]["lines"].is_array());
+    assert!(report["histories"][1]["unreadable"].is_string());
 }
 
 #[test]

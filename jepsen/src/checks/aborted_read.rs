@@ -12,7 +12,7 @@ pub fn check(logs: &Logs<'_>, findings: &mut Findings<'_>) {
             continue;
         };
         findings.add(Anomaly::AbortedRead, Some(history.key_of(read.message)), || {
-            let what = format!("{} is read, whose send has failed", logs.told(read.message));
+            let what = format!("{} is read although its send failed", logs.describe(read.message));
             Finding::new(what, vec![writer, read.operation]).about([read.message])
         });
     }

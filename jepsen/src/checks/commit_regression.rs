@@ -1,6 +1,6 @@
-//! A group gets an offset back that is neither the last acknowledged one nor one committed at the same time or later.
+//! A group fetches an offset that is neither the last acknowledged one nor one committed concurrently or later.
 //!
-//! Seeking back is legal, so an older *offset* is none of the signs; an older *commit* is.
+//! Seeking back is legal, so a lower *offset* proves nothing; an older *commit* does.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ struct Committed {
     fetches: Vec<(Option<i64>, OperationId)>,
 }
 
-/// Returns the groups and partitions where it is so.
+/// Returns the groups and partitions whose offset regressed.
 pub fn check(history: &History, findings: &mut Findings<'_>) -> BTreeSet<(KeyId, KeyId)> {
     let mut places: BTreeMap<(KeyId, KeyId), Committed> = BTreeMap::new();
     for (id, operation) in history.operations() {
@@ -58,14 +58,14 @@ impl Committed {
             }
             regresses = true;
             findings.add(Anomaly::CommitRegression, Some(key), || {
-                let told = |offset: Option<i64>| offset.map_or("no offset".to_owned(), |offset| offset.to_string());
+                let describe = |offset: Option<i64>| offset.map_or("no offset".to_owned(), |offset| offset.to_string());
                 let committed = self.commits.iter().find(|(_, id)| *id == last).and_then(|(offset, _)| *offset);
                 let what = format!(
-                    "{} gets {} for {}, although {} was acknowledged since",
+                    "{} fetches {} for {}, although {} was acknowledged since",
                     history.key(group),
-                    told(*offset),
+                    describe(*offset),
                     history.key(key),
-                    told(committed),
+                    describe(committed),
                 );
                 let operations = [last, *fetch].into_iter().chain(newest.map(|newest| newest.by));
                 Finding::new(what, operations.collect())
@@ -121,6 +121,6 @@ fn never_committed(
 ) {
     findings.add(Anomaly::CommitRegression, Some(key), || {
         let (group, key, offset) = (history.key(group), history.key(key), offset.unwrap_or_default());
-        Finding::new(format!("{group} gets {offset} for {key}, which nobody has committed"), vec![fetch])
+        Finding::new(format!("{group} fetches {offset} for {key}, which was never committed"), vec![fetch])
     });
 }

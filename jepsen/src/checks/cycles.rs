@@ -1,15 +1,16 @@
 //! Cycles: operations of which each must have come before the next, and the last before the first.
 //!
-//! * **ww**: one has sent the record right before that of the other.
+//! * **ww**: one sent the record directly before that of the other.
 //! * **wr**: one has sent what the other has read.
 //! * **rw**: one has read up to a record, and the other has sent the next.
-//! * **time**: one has ended before the other began, be it of the same process or not.
+//! * **time**: one completed before the other was invoked, in the same process or not.
 //!
-//! Transactions of a log do not keep writes apart, and a reader may be late. So G0, cycles of ww, and G1c with ww are legal and
-//! counted, and so are all that need rw: with one it is G-single, with more G2. What no log may show is G1c without ww.
+//! Kafka's transactions do not isolate writes, and a reader may lag. So G0 (cycles of ww) and G1c with ww are legal and
+//! only counted, as are all cycles that need rw: G-single with one such edge, G2 with more. Only G1c without ww is an
+//! error.
 //!
-//! What is counted are strongly connected components. Of the first of them a cycle is told, the shortest that is found within
-//! [`VISITS_MAX`]; a component where no cycle with a single rw is found until then counts as G2.
+//! The counts are of strongly connected components. For the first few, the report shows the shortest cycle found within
+//! [`VISITS_MAX`]; a component in which no cycle with a single rw is found by then counts as G2.
 //!
 //! Sources: Adya 1999, and Elle (Kingsbury and Alvaro 2020), whose names these are.
 
@@ -24,7 +25,7 @@ use components::Components;
 use graph::{Graph, RW, TIME, WR, WW};
 use path::Search;
 
-/// How many operations and completions the searches for short cycles may look at, before each takes what it has.
+/// How many nodes the searches for short cycles may visit before each returns its best result.
 const VISITS_MAX: usize = 4_000_000;
 
 pub fn check(logs: &Logs<'_>, findings: &mut Findings<'_>) {

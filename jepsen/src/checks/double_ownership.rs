@@ -1,8 +1,9 @@
 //! Two members of one group own a partition at the same time, and both are members.
 //!
-//! A member tells what it owns whenever it asks the coordinator, and hears whether it still is a member. So between two answers
-//! that say so it was one all the time, and what it had after the first and before the second it owned all the time. What it did
-//! after the last such answer does not count: it may have been fenced and not know.
+//! A member reports what it owns in every request to the coordinator, and the response says whether it is still a
+//! member. Between two successful responses it was therefore a member throughout, and it owned throughout what it had
+//! both after the first and before the second. The time after the last successful response does not count: the member
+//! may have been fenced without knowing.
 
 use std::collections::BTreeMap;
 
@@ -22,14 +23,14 @@ struct Tenure {
 pub fn check(history: &History, findings: &mut Findings<'_>) {
     let mut tenures: BTreeMap<(KeyId, KeyId), Vec<Tenure>> = BTreeMap::new();
     let mut last: HashMap<(KeyId, KeyId), (OperationId, &Owned)> = HashMap::new();
-    // By partition: the last operation in which somebody has said that he owns it.
+    // By partition: the last operation in which a member claimed it.
     let mut claimed_in = vec![None; history.names()];
     for (id, operation) in history.operations() {
         let Detail::Own(at) = operation.detail else { continue };
         let owned = history.ownership(at);
         match operation.outcome {
             Outcome::Ok => {}
-            // Whoever is fenced was not a member all the time since its last answer.
+            // A fenced member may have lost its membership at any time since its last response.
             Outcome::Fail => {
                 last.remove(&(owned.group, owned.member));
                 continue;
@@ -37,8 +38,8 @@ pub fn check(history: &History, findings: &mut Findings<'_>) {
             Outcome::Info => continue,
         }
         let Some((from, before)) = last.insert((owned.group, owned.member), (id, owned)) else { continue };
-        history.keys_in(owned.asked).iter().for_each(|key| claimed_in[key.at()] = Some(id));
-        for key in history.keys_in(before.answered).iter().filter(|key| claimed_in[key.at()] == Some(id)) {
+        history.keys_in(owned.request).iter().for_each(|key| claimed_in[key.at()] = Some(id));
+        for key in history.keys_in(before.response).iter().filter(|key| claimed_in[key.at()] == Some(id)) {
             let tenures = tenures.entry((owned.group, *key)).or_default();
             match tenures.last_mut().filter(|tenure| tenure.member == owned.member && tenure.to == from) {
                 Some(tenure) => tenure.to = id,

@@ -1,4 +1,4 @@
-//! One record stands at two offsets of its partition.
+//! One record appears at two offsets of its partition.
 
 use super::logs::Logs;
 use crate::report::{Anomaly, Finding, Findings};
@@ -14,7 +14,7 @@ pub fn check(logs: &Logs<'_>, findings: &mut Findings<'_>) {
             continue;
         };
         findings.add(Anomaly::Duplicate, Some(sighting.key), || {
-            let what = format!("{} stands at {offset} and at {}", logs.told(message), sighting.offset);
+            let what = format!("{} appears at {offset} and at {}", logs.describe(message), sighting.offset);
             let operations = logs.history.writer(message).into_iter().chain([operation, sighting.operation]);
             Finding::new(what, operations.collect()).about([message])
         });

@@ -12,7 +12,7 @@ pub fn check(logs: &Logs<'_>, findings: &mut Findings<'_>) {
         findings.add(Anomaly::InconsistentOffsets, Some(one.key), || {
             let (history, key) = (logs.history, logs.history.key(one.key));
             let (first, second) = (history.value(one.message), history.value(other.message));
-            let what = format!("offset {} of {key} is {first}, and it is {second}", one.offset);
+            let what = format!("offset {} of {key} holds both {first} and {second}", one.offset);
             Finding::new(what, vec![one.operation, other.operation]).about([one.message, other.message])
         });
     }

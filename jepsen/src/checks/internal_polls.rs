@@ -1,6 +1,6 @@
 //! Within one operation, the records of a partition must come in the order of its log, without a gap.
 //!
-//! Partitions that came or went meanwhile are exempt.
+//! Partitions that were assigned or revoked during the operation are exempt.
 
 use super::logs::{Logs, Position};
 use crate::history::{KeyId, MessageId, OperationId};
@@ -33,19 +33,19 @@ fn misplaced(
     let value = |message| logs.history.value(message);
     if position <= at {
         return findings.add(Anomaly::IntNonmonotonicPoll, Some(key), || {
-            let what = format!("one operation reads {} behind {}", logs.told(next), value(last));
+            let what = format!("one operation reads {} after {}", logs.describe(next), value(last));
             Finding::new(what, vec![id]).about([last, next])
         });
     }
     findings.add(Anomaly::IntPollSkip, Some(key), || {
         let skipped = logs.at(at + 1);
-        let what = format!("one operation reads over {}, from {} to {}", logs.told(skipped), value(last), value(next));
+        let what = format!("one operation skips {}, from {} to {}", logs.describe(skipped), value(last), value(next));
         let operations = [id].into_iter().chain(witness(logs, skipped));
         Finding::new(what, operations.collect()).about([last, next, skipped])
     });
 }
 
-/// Who shows that a record is there.
+/// An operation that proves that a record exists.
 pub(super) fn witness(logs: &Logs<'_>, record: MessageId) -> Option<OperationId> {
     let writer = logs.history.writer(record);
     writer.filter(|writer| logs.must_have_committed(&logs.history[*writer])).or_else(|| logs.reader(record))

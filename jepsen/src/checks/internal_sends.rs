@@ -1,4 +1,4 @@
-//! Records that one operation sends to a partition must stand there in that order. Those of others may stand between them.
+//! Records that one operation sends to a partition must be stored in that order. Other records may be interleaved.
 
 use super::logs::{Logs, Position};
 use crate::history::{MessageId, OperationId, Outcome};
@@ -16,12 +16,12 @@ pub fn check(logs: &Logs<'_>, findings: &mut Findings<'_>) {
             if position <= at {
                 findings.add(Anomaly::IntNonmonotonicSend, Some(key), || {
                     let what =
-                        format!("{} does not stand behind {value}, after which it was sent", logs.told(send.message));
+                        format!("{} was sent after {value}, but is not stored after it", logs.describe(send.message));
                     Finding::new(what, vec![id]).about([last, send.message])
                 });
             } else if position > at + 1 {
                 findings.add_legal(Anomaly::IntSendSkip, || {
-                    let what = format!("{} stands between records of one operation", logs.told(logs.at(at + 1)));
+                    let what = format!("{} is stored between records of one operation", logs.describe(logs.at(at + 1)));
                     Finding::new(what, vec![id]).about([last, send.message])
                 });
             }

@@ -1,8 +1,8 @@
-//! Whether there is an order of operations that explains what each of them saw, and in which each takes effect between its
-//! invocation and its completion.
+//! Linearizability: whether some order of the operations explains all their results, with each taking effect between
+//! its invocation and its completion.
 //!
-//! That is asked of the offset of each group in each partition, and of each topic. An operation of which nobody knows whether it has
-//! happened may take effect at any time after its invocation, or never.
+//! It is checked for the offset of each group in each partition, and for each topic. An operation with an unknown
+//! outcome may take effect at any time after its invocation, or never.
 
 mod offsets;
 mod search;
@@ -15,10 +15,10 @@ use crate::history::{History, KeyId, OperationId};
 use crate::report::{Anomaly, Finding, Findings};
 use search::{Call, Model, Verdict, search};
 
-/// Steps that every operation gets, before the search lives on those that all share.
+/// The step budget of each operation, used before the shared budget.
 const STEPS_EACH: u64 = 4;
 
-/// Returns what it has not decided within so many steps.
+/// Returns the searches that reached the step limit.
 ///
 /// Where the offset of a group in a partition has regressed already, no order can explain it.
 pub fn check(
@@ -40,7 +40,8 @@ struct Judge<'a> {
 }
 
 impl Judge<'_> {
-    /// Judges the operations on one thing, which are in the order of their invocations. `calls` and the model number them alike.
+    /// Checks the operations on one object, given in the order of their invocations. `calls` and the model number them
+    /// alike.
     fn judge(
         &mut self,
         (anomaly, key, name): (Anomaly, KeyId, String),
@@ -58,7 +59,7 @@ impl Judge<'_> {
             Verdict::Stuck(last) => findings.add(anomaly, Some(key), || {
                 let witness = smallest::witness(calls, last, model);
                 let operations = witness.into_iter().map(|call| operations[call]).collect();
-                Finding::new(format!("no order of these operations on {name} explains what they saw"), operations)
+                Finding::new(format!("no order of these operations on {name} explains their results"), operations)
             }),
         }
     }

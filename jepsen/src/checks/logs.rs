@@ -1,7 +1,8 @@
-//! What a history tells of each partition's log: which records stand there, in which order, and who has read them.
+//! Each partition's log as reconstructed from a history: its records, their order, and their readers.
 //!
-//! Every poll counts, and every send that must have been committed: it was acknowledged, or something of it was read. Offsets of
-//! which nothing is known are left out, since markers of transactions take some; so a *position* is a place among known records.
+//! Every poll counts, and every send that must have been committed: it was acknowledged, or part of it was read.
+//! Offsets without a known record are left out, since transaction markers occupy some; a *position* is thus an index
+//! among the known records.
 
 use crate::history::{Detail, Entry, History, KeyId, MessageId, Operation, OperationId, Outcome};
 
@@ -10,7 +11,7 @@ pub(crate) struct Logs<'a> {
     pub history: &'a History,
     /// Each record at each of its offsets, in the order of partitions and offsets.
     pub sightings: Vec<Sighting>,
-    /// By position: a record that stands there.
+    /// By position: a record stored there.
     order: Vec<MessageId>,
     /// By record.
     records: Vec<Record>,
@@ -19,7 +20,7 @@ pub(crate) struct Logs<'a> {
     reads: Vec<Position>,
 }
 
-/// Somebody has seen a record at an offset.
+/// An operation has observed a record at an offset.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Sighting {
     pub key: KeyId,
@@ -103,7 +104,7 @@ impl<'a> Logs<'a> {
         self.sightings.dedup_by_key(|sighting| (sighting.key, sighting.offset, sighting.message));
     }
 
-    /// Whether an operation has certainly happened: it is `ok`, or nobody knows but somebody has read what it sent.
+    /// Whether an operation certainly took effect: it is `ok`, or it is `info` and one of its records was read.
     pub fn must_have_committed(&self, operation: &Operation) -> bool {
         match operation.outcome {
             Outcome::Ok => true,
@@ -117,17 +118,17 @@ impl<'a> Logs<'a> {
         self.records[message.at()].reader
     }
 
-    /// The first place at which a record stands.
+    /// The first position of a record.
     pub fn first(&self, message: MessageId) -> Option<Position> {
         Some(self.records[message.at()].first).filter(|first| *first != UNKNOWN)
     }
 
-    /// The last place at which a record stands.
+    /// The last position of a record.
     pub fn last(&self, message: MessageId) -> Option<Position> {
         self.first(message).map(|_| self.records[message.at()].last)
     }
 
-    /// What an operation has sent, and where it stands.
+    /// The records that an operation sent, with their positions.
     pub fn sends_of(&self, operation: &Operation) -> impl Iterator<Item = (&Entry, Option<Position>)> {
         let places = match operation.detail {
             Detail::Messages { sends, .. } => sends.range(),
@@ -136,7 +137,7 @@ impl<'a> Logs<'a> {
         self.positioned(&self.history.sends[places.clone()], &self.sends[places])
     }
 
-    /// What an operation has read, and where it stands.
+    /// The records that an operation read, with their positions.
     pub fn reads_of(&self, operation: &Operation) -> impl Iterator<Item = (&Entry, Option<Position>)> {
         let places = match operation.detail {
             Detail::Messages { reads, .. } => reads.range(),
@@ -156,7 +157,7 @@ impl<'a> Logs<'a> {
         entries.iter().zip(positions).map(position)
     }
 
-    /// A record that stands at a position.
+    /// A record at a position.
     pub fn at(&self, position: Position) -> MessageId {
         self.order[position as usize]
     }
@@ -166,14 +167,14 @@ impl<'a> Logs<'a> {
         self.order.len() as Position
     }
 
-    /// The record behind a position in the same partition.
-    pub fn behind(&self, position: Position) -> Option<MessageId> {
+    /// The record after a position in the same partition.
+    pub fn after(&self, position: Position) -> Option<MessageId> {
         let next = *self.order.get(position as usize + 1)?;
         (self.history.key_of(next) == self.history.key_of(self.at(position))).then_some(next)
     }
 
-    /// A record, for a sentence: `7 in orders-0`.
-    pub fn told(&self, message: MessageId) -> String {
+    /// Describes a record: `7 in orders-0`.
+    pub fn describe(&self, message: MessageId) -> String {
         format!("{} in {}", self.history.value(message), self.history.key(self.history.key_of(message)))
     }
 }

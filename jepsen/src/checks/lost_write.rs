@@ -1,6 +1,6 @@
-//! A record that must have been written is read by nobody, although somebody has read a later one of its partition.
+//! A record that must have been written is never read, although a later record of its partition is.
 //!
-//! It counts as lost if even the last place at which it stands is not behind the first place of a record that was read.
+//! A record counts as lost if even its last position is not after the first position of a record that was read.
 
 use super::logs::{Logs, Position};
 use crate::history::MessageId;
@@ -22,7 +22,7 @@ pub fn check(logs: &Logs<'_>, findings: &mut Findings<'_>) {
             continue;
         }
         findings.add(Anomaly::LostWrite, Some(key), || {
-            let what = format!("nobody has read {}, although {} was read", logs.told(message), history.value(later));
+            let what = format!("{} was never read, although {} was", logs.describe(message), history.value(later));
             let operations = [writer].into_iter().chain(logs.reader(later));
             Finding::new(what, operations.collect()).about([message, later])
         });

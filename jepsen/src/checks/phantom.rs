@@ -1,4 +1,4 @@
-//! A record is read that nobody has sent.
+//! A record is read that was never sent.
 
 use super::logs::Logs;
 use crate::report::{Anomaly, Finding, Findings};
@@ -7,7 +7,7 @@ pub fn check(logs: &Logs<'_>, findings: &mut Findings<'_>) {
     let history = logs.history;
     for read in history.reads.iter().filter(|read| history.writer(read.message).is_none()) {
         findings.add(Anomaly::Phantom, Some(history.key_of(read.message)), || {
-            let what = format!("nobody has sent {}", logs.told(read.message));
+            let what = format!("{} was never sent", logs.describe(read.message));
             Finding::new(what, vec![read.operation]).about([read.message])
         });
     }

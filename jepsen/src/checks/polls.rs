@@ -1,7 +1,7 @@
-//! A process goes on reading where it has stopped, until it is assigned something else or begins anew.
+//! A process must continue reading where it stopped, until its assignment changes or it restarts.
 //!
-//! Where the group decides what a process reads (`subscribe`), partitions come and go, and with them positions: skips and
-//! repetitions are legal then, and counted.
+//! Under `subscribe`, rebalances assign and revoke partitions and reset positions, so skips and repetitions are legal
+//! and only counted.
 
 use hashbrown::{HashMap, HashSet};
 
@@ -53,7 +53,7 @@ pub fn check(logs: &Logs<'_>, findings: &mut Findings<'_>) {
 }
 
 impl Reader {
-    /// Positions stay only where the process goes on with a partition.
+    /// Positions are kept only for partitions that stay assigned.
     fn turn(&mut self, detail: Detail, history: &History) {
         match detail {
             Detail::Assign { from_beginning: true, .. } | Detail::Crash => *self = Self::default(),
@@ -75,13 +75,13 @@ fn misplaced(logs: &Logs<'_>, (key, is_legal): (KeyId, bool), last: Read, next: 
     let value = |message| logs.history.value(message);
     let both = vec![last.operation, next.operation];
     let (anomaly, finding): (_, Box<dyn FnOnce() -> Finding>) = if next.position <= last.position {
-        let what = || format!("a process reads {} after {}", logs.told(next.message), value(last.message));
+        let what = || format!("a process reads {} after {}", logs.describe(next.message), value(last.message));
         (Anomaly::NonmonotonicPoll, Box::new(move || Finding::new(what(), both).about([last.message, next.message])))
     } else {
         let skipped = logs.at(last.position + 1);
         let what = move || {
             let (from, to) = (value(last.message), value(next.message));
-            format!("a process reads over {}, from {from} to {to}", logs.told(skipped))
+            format!("a process skips {}, from {from} to {to}", logs.describe(skipped))
         };
         let records = [last.message, next.message, skipped];
         let finding =

@@ -1,6 +1,6 @@
-//! What a process sends to a partition must stand there in the order in which it was sent.
+//! Records that a process sends to a partition must be stored in the order in which they were sent.
 //!
-//! That is so for idempotent writers, and for those that wait for each answer and never send anything twice.
+//! This holds for idempotent producers, and for those that wait for each response and never retry.
 
 use hashbrown::HashMap;
 
@@ -20,8 +20,8 @@ pub fn check(logs: &Logs<'_>, findings: &mut Findings<'_>) {
                 continue;
             }
             findings.add(Anomaly::NonmonotonicSend, Some(key), || {
-                let (record, value) = (logs.told(send.message), history.value(last));
-                let what = format!("{record} does not stand behind {value}, which the same process has sent before");
+                let (record, value) = (logs.describe(send.message), history.value(last));
+                let what = format!("{record} is not stored after {value}, which the same process sent earlier");
                 Finding::new(what, vec![by, id]).about([last, send.message])
             });
         }

@@ -1,10 +1,11 @@
-//! How far readers are behind in real time: a poll misses a record of which somebody knew before it began.
+//! Stale reads: a poll misses a record that some client knew of before the poll began.
 //!
-//! Who begins at the first record of a long log is behind because he has not read it yet. So a reader counts from when it has caught up
-//! for the first time, and a member of a group, which goes on where others were, at once.
+//! A reader that starts at the first record of a long log is behind only because it has not caught up yet. So a reader
+//! counts from the first time that it catches up; a group member, which continues from committed offsets, counts at
+//! once.
 //!
-//! That is legal, so it is a measure. Of a client that stays behind for several polls, only the last of them counts, which is the
-//! worst; so the work grows with the number of records, not with polls times partitions.
+//! Stale reads are legal, so this is a measurement. If a client stays behind for several polls, only the last and worst
+//! of them counts; the work thus grows with the number of records, not with polls times partitions.
 
 use hashbrown::HashMap;
 
@@ -34,7 +35,7 @@ struct Place {
     offset: i64,
     /// What has brought the reader there.
     by: OperationId,
-    /// Whether nothing was missing once.
+    /// Whether the reader has caught up at least once.
     has_caught_up: bool,
 }
 
@@ -115,7 +116,7 @@ impl Lags<'_> {
         }
         reader.last_poll = Some(id);
         if reader.is_subscribed {
-            // Its partitions may be somebody else's by the next poll.
+            // Its partitions may be reassigned before the next poll.
             self.all_of(reader);
             reader.places.clear();
         }
@@ -142,7 +143,7 @@ impl Lags<'_> {
         } else {
             i64::from(events)
         };
-        // Readers are kept in no order: of two that are equally late, the one whose poll came first is told.
+        // Readers are unordered: of two that are equally late, report the one whose poll came first.
         let rank = |lag, poll, key| (lag, std::cmp::Reverse((poll, key)));
         let worst = self.worst.map(|(key, _, poll)| rank(self.worst_lag(), poll, key));
         if worst.is_none_or(|worst| rank(lag, poll, key) > worst) {
@@ -160,7 +161,7 @@ impl Lags<'_> {
         self.stale.worst = self.worst.map(|(key, missed, poll)| {
             let key = self.history.key(key);
             let what = format!("a poll of {key} has missed offset {}, which was known before", missed.offset);
-            Finding::new(what, vec![missed.by, poll]).tell(self.history)
+            Finding::new(what, vec![missed.by, poll]).into_example(self.history)
         });
         self.stale
     }

@@ -1,6 +1,6 @@
-//! An acknowledged record is read by nobody, although a client has read its partition to the end after that.
+//! An acknowledged record is never read, although a client later read its partition to the end.
 //!
-//! Which operations read to the end, the history marks as `final`: they speak for every partition that their process is assigned.
+//! The history marks operations that read to the end as `final`. They cover every partition assigned to their process.
 
 use super::logs::Logs;
 use crate::history::{Detail, History, MessageId, OperationId, Outcome};
@@ -16,7 +16,7 @@ pub fn check(logs: &Logs<'_>, findings: &mut Findings<'_>) {
             continue;
         }
         findings.add(Anomaly::Unseen, Some(key), || {
-            let what = format!("{} was acknowledged, but was not there at the end", logs.told(message));
+            let what = format!("{} was acknowledged, but is missing from the final read", logs.describe(message));
             Finding::new(what, vec![writer, reader]).about([message])
         });
     }

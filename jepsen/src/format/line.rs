@@ -1,4 +1,4 @@
-//! One line of a file, and the operation that it speaks of.
+//! One line of a file, and the operation that it describes.
 
 use std::borrow::Cow;
 
@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 use super::value::{FileStep, Members, Named};
 use crate::history::{Action, Messages, Name, Offsets, Ownership, Step, Topic, Verb};
 
-/// An event as it stands in a file. Members with other names are somebody else's and are passed over.
+/// An event as stored in a file. Unknown members are ignored.
 #[derive(Debug, Deserialize)]
 pub struct Line<'a> {
     #[serde(borrow)]
@@ -21,7 +21,7 @@ pub struct Line<'a> {
     pub value: Option<&'a RawValue>,
     /// Nanoseconds since any moment.
     pub time: Option<i64>,
-    /// Tells operations of one process apart that are open at the same time.
+    /// Distinguishes concurrent operations of one process.
     pub op: Option<i64>,
     #[serde(default, rename = "final")]
     pub is_final: bool,
@@ -47,7 +47,7 @@ struct Rebalance<'a> {
     keys: Vec<Named<'a>>,
 }
 
-/// What is no fault in this history.
+/// An anomaly that this history allows.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Allowance<'a> {
@@ -116,16 +116,16 @@ impl<'a> Line<'a> {
             "delete" => self.topic(Verb::Delete)?,
             "configure" => self.topic(Verb::Configure)?,
             "describe" => self.topic(Verb::Describe)?,
-            other => return Err(format!("no operation is called {other:?}: `f` is {FUNCTIONS}")),
+            other => return Err(format!("unknown operation {other:?}: `f` must be {FUNCTIONS}")),
         };
-        let answers = matches!(&*self.f, "poll" | "txn" | "fetch-offsets" | "own") && self.kind == Some(Kind::Ok);
+        let needs_value = matches!(&*self.f, "poll" | "txn" | "fetch-offsets" | "own") && self.kind == Some(Kind::Ok);
         match action {
-            None if answers || self.kind == Some(Kind::Invoke) => Err(format!("the {} has no `value`", self.f)),
+            None if needs_value || self.kind == Some(Kind::Invoke) => Err(format!("the {} has no `value`", self.f)),
             action => Ok(action),
         }
     }
 
-    /// What stands under `value`.
+    /// Parses `value`.
     pub fn value<T: Deserialize<'a>>(&self) -> Result<Option<T>, String> {
         let Some(raw) = self.value else { return Ok(None) };
         serde_json::from_str(raw.get()).map_err(|error| format!("`value` of {}: {}", self.f, without_place(&error)))
@@ -142,7 +142,7 @@ impl<'a> Line<'a> {
             Step::Poll(_) => self.f == "send",
         });
         if strange {
-            return Err(format!("a {} does only that: what sends and polls is a txn", self.f));
+            return Err(format!("a {} has a step of the other kind: use txn to mix sends and polls", self.f));
         }
         let rebalanced = self.rebalance_log.iter().flatten().flat_map(|event| &event.keys);
         let rebalanced = rebalanced.map(|key| key.0.clone()).collect();
@@ -172,7 +172,7 @@ fn names(names: Vec<Named<'_>>) -> Vec<Name<'_>> {
     names.into_iter().map(|Named(name)| name).collect()
 }
 
-/// What is wrong, without the place in a text that only the parser has seen.
+/// The error's message without its line and column, which refer to a fragment that only the parser has seen.
 pub fn without_place(error: &serde_json::Error) -> String {
     let text = error.to_string();
     text.rsplit_once(" at line ").map_or(text.clone(), |(what, _)| what.to_owned())

@@ -10,16 +10,16 @@ use thiserror::Error;
 
 use super::line::{Allowance, Kind, Line, without_place};
 use super::value::Named;
-use crate::history::{EVENTS_MAX, History, OperationId, Outcome, ProcessId, Refusal};
+use crate::history::{EVENTS_MAX, History, HistoryError, OperationId, Outcome, ProcessId};
 use crate::report::Anomaly;
 
 /// How long a line may be.
 const LINE_BYTES_MAX: u64 = 64 << 20;
 
-/// Whose events are of no interest here: it breaks things, and a history is judged by what clients saw.
+/// The process that injects faults. Its events are ignored, since only what clients observed is checked.
 const NEMESIS: &str = "nemesis";
 
-/// Why a file is no history.
+/// Why a file is not a valid history.
 #[derive(Debug, Error)]
 pub enum Unreadable {
     /// A line is not what it should be.
@@ -42,9 +42,10 @@ pub fn read(from: impl BufRead) -> Result<History, Unreadable> {
     Ok(reader.history)
 }
 
-/// Reads several histories as one, in the order of their times, which must come from one clock. Their processes have names of their own.
+/// Merges several histories in the order of their times, which must come from one clock. Their process names must be
+/// distinct.
 ///
-/// What is wrong with an event is told with its place in the order of all.
+/// An error in an event is reported with the event's position in the merged order.
 pub fn join(all: impl IntoIterator<Item = impl BufRead>) -> Result<History, Unreadable> {
     let mut events = Vec::new();
     for from in all {
@@ -61,7 +62,7 @@ pub fn join(all: impl IntoIterator<Item = impl BufRead>) -> Result<History, Unre
     Ok(reader.history)
 }
 
-/// When an event was. What is allowed has no time, and comes last.
+/// The time of an event. `allow` lines have none and come last.
 fn time_of(text: &str) -> Result<i64, String> {
     #[derive(Deserialize)]
     struct When<'a> {
@@ -76,7 +77,7 @@ fn time_of(text: &str) -> Result<i64, String> {
     }
 }
 
-/// Hands out the lines that are not empty, with their numbers.
+/// Visits the non-empty lines, with their numbers.
 fn each_line(mut from: impl BufRead, mut take: impl FnMut(u32, &str) -> Result<(), String>) -> Result<(), Unreadable> {
     let mut bytes = Vec::new();
     for line in 1..=EVENTS_MAX {
@@ -84,17 +85,17 @@ fn each_line(mut from: impl BufRead, mut take: impl FnMut(u32, &str) -> Result<(
         if (&mut from).take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes)? == 0 {
             return Ok(());
         }
-        let refuse = |problem| Unreadable::Line { line, problem };
+        let invalid = |problem| Unreadable::Line { line, problem };
         if bytes.len() as u64 == LINE_BYTES_MAX {
-            return Err(refuse(format!("it is longer than {} MiB", LINE_BYTES_MAX >> 20)));
+            return Err(invalid(format!("it is longer than {} MiB", LINE_BYTES_MAX >> 20)));
         }
         let text = bytes.strip_prefix(b"\xEF\xBB\xBF").filter(|_| line == 1).unwrap_or(&bytes).trim_ascii();
         if !text.is_empty() {
-            let text = std::str::from_utf8(text).map_err(|_| refuse("it is not UTF-8".to_owned()))?;
-            take(line, text).map_err(refuse)?;
+            let text = std::str::from_utf8(text).map_err(|_| invalid("it is not UTF-8".to_owned()))?;
+            take(line, text).map_err(invalid)?;
         }
     }
-    Err(Unreadable::Line { line: EVENTS_MAX, problem: Refusal::TooLong.to_string() })
+    Err(Unreadable::Line { line: EVENTS_MAX, problem: HistoryError::TooLong.to_string() })
 }
 
 #[derive(Default)]
@@ -108,7 +109,7 @@ impl Reader {
     fn line(&mut self, number: u32, text: &str) -> Result<(), String> {
         let line: Line<'_> = serde_json::from_str(text).map_err(|error| match error.classify() {
             serde_json::error::Category::Data => without_place(&error),
-            _ => format!("no JSON object: {} in column {}", without_place(&error), error.column()),
+            _ => format!("not a JSON object: {} in column {}", without_place(&error), error.column()),
         })?;
         if line.f == "allow" {
             return self.allow(&line);
@@ -128,10 +129,10 @@ impl Reader {
         };
         let open = self.open.remove(&(process, line.op));
         let Some(operation) = open else {
-            return Err(format!("process {name} has invoked nothing that this completes"));
+            return Err(format!("process {name} has no open operation that this completes"));
         };
         let action = line.action()?;
-        self.history.complete(operation, line.time, outcome, action.as_ref()).map_err(|refusal| refusal.to_string())
+        self.history.complete(operation, line.time, outcome, action.as_ref()).map_err(|error| error.to_string())
     }
 
     fn invoke(&mut self, process: ProcessId, line: &Line<'_>) -> Result<(), String> {
@@ -140,12 +141,12 @@ impl Reader {
             Entry::Occupied(open) => {
                 let (name, since) = (self.history.process(process), self.history[*open.get()].invoked);
                 Err(format!(
-                    "process {name} has not completed what it invoked in line {since}: operations at the same time need an `op`"
+                    "process {name} has not completed what it invoked in line {since}: concurrent operations need an `op`"
                 ))
             }
             Entry::Vacant(place) => {
                 let invoked = self.history.invoke_by(process, line.time, &action);
-                place.insert(invoked.map_err(|refusal| refusal.to_string())?);
+                place.insert(invoked.map_err(|error| error.to_string())?);
                 Ok(())
             }
         }

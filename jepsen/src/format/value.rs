@@ -1,4 +1,4 @@
-//! The value of an event: what JSON may stand there, and what it means.
+//! The JSON forms of an event's value, and their meaning.
 
 use std::borrow::Cow;
 use std::fmt;

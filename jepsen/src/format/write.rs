@@ -31,7 +31,7 @@ fn is_false(flag: &bool) -> bool {
 
 /// Writes a history, one event a line.
 ///
-/// Events keep their order. The lines that allow anomalies come last, so that an event stands in the line that the checks name.
+/// Events keep their order. `allow` lines come last, so that each event is on the line that reports name.
 pub fn write(history: &History, mut to: impl Write) -> io::Result<()> {
     for (id, is_invocation) in events(history) {
         serde_json::to_writer(&mut to, &line(history, id, is_invocation))?;
@@ -70,7 +70,7 @@ fn line(history: &History, id: OperationId, is_invocation: bool) -> Line<'_> {
         process: history.process(operation.process),
         r#type: if is_invocation { "invoke" } else { operation.outcome.name() },
         f: history.function(operation.detail),
-        value: if is_invocation { asked(history, operation) } else { answered(history, operation) },
+        value: if is_invocation { invocation_value(history, operation) } else { completion_value(history, operation) },
         time: history.has_times().then_some(time),
         op: id.0,
         is_final: is_final && !is_invocation,
@@ -83,7 +83,7 @@ fn line(history: &History, id: OperationId, is_invocation: bool) -> Line<'_> {
     }
 }
 
-fn asked(history: &History, operation: &Operation) -> Json {
+fn invocation_value(history: &History, operation: &Operation) -> Json {
     match operation.detail {
         Detail::Messages { sends, polls, .. } => {
             let send = |entry: &Entry| json!(["send", key(history, entry), value(history, entry)]);
@@ -95,13 +95,13 @@ fn asked(history: &History, operation: &Operation) -> Json {
         Detail::Commit(offsets) | Detail::FetchOffsets(offsets) => group_offsets(history, offsets),
         Detail::Own(at) => {
             let owned = history.ownership(at);
-            ownership(history, owned, history.keys_in(owned.asked))
+            ownership(history, owned, history.keys_in(owned.request))
         }
-        Detail::Topic(at) => topic(&history.topic(at).asked),
+        Detail::Topic(at) => topic(&history.topic(at).request),
     }
 }
 
-fn answered(history: &History, operation: &Operation) -> Json {
+fn completion_value(history: &History, operation: &Operation) -> Json {
     match operation.detail {
         Detail::Messages { sends, polls, .. } => {
             let send = |entry: &Entry| match entry.offset() {
@@ -113,14 +113,14 @@ fn answered(history: &History, operation: &Operation) -> Json {
         }
         Detail::Own(at) => {
             let owned = history.ownership(at);
-            ownership(history, owned, history.keys_in(owned.answered))
+            ownership(history, owned, history.keys_in(owned.response))
         }
-        Detail::Topic(at) => history.topic(at).answered.as_ref().map_or(Json::Null, topic),
+        Detail::Topic(at) => history.topic(at).response.as_ref().map_or(Json::Null, topic),
         Detail::Assign { .. }
         | Detail::Subscribe { .. }
         | Detail::Crash
         | Detail::Commit(_)
-        | Detail::FetchOffsets(_) => asked(history, operation),
+        | Detail::FetchOffsets(_) => invocation_value(history, operation),
     }
 }
 

@@ -1,4 +1,4 @@
-//! What clients do: the vocabulary in which a history is filled.
+//! The client operations that a history can record.
 
 use std::borrow::Cow;
 
@@ -56,13 +56,13 @@ pub enum Action<'a> {
         /// Partitions of the topics.
         keys: Vec<Name<'a>>,
     },
-    /// The client ends without a word, and forgets where it was.
+    /// The client crashes and loses its positions.
     Crash,
     /// A group's offsets are committed; none deletes one.
     Commit(Offsets<'a>),
     /// A group's offsets are read.
     FetchOffsets(Offsets<'a>),
-    /// A member of a group hears from the coordinator whether it is one, and what it owns.
+    /// A member learns from the coordinator whether it is still a member, and what it owns.
     Own(Ownership<'a>),
     /// Something is done with a topic.
     Topic(Verb, Topic<'a>),
@@ -73,7 +73,7 @@ pub enum Action<'a> {
 pub struct Messages<'a> {
     /// What is done.
     pub steps: Vec<Step<'a>>,
-    /// Partitions that came or went while the operation lasted.
+    /// Partitions that were assigned or revoked during the operation.
     pub rebalanced: Vec<Name<'a>>,
     /// Whether the client has read each of its partitions to the end with this operation, after the last send.
     pub is_final: bool,
@@ -88,14 +88,14 @@ pub enum Step<'a> {
         key: Name<'a>,
         /// What the record holds.
         value: Value<'a>,
-        /// Where it stands, if the client was told.
+        /// Its offset, if the client received one.
         offset: Option<i64>,
     },
-    /// Records come back: for each partition, where they stand and what they hold. Empty in an invocation.
+    /// The returned records of each partition, with their offsets and values. Empty in an invocation.
     Poll(Vec<(Name<'a>, Vec<Polled<'a>>)>),
 }
 
-/// A record that was read: where it stands, if that is known, and what it holds.
+/// A record that was read: its offset, if known, and its value.
 pub type Polled<'a> = (Option<i64>, Value<'a>);
 
 /// Committed offsets of a group.
@@ -123,22 +123,22 @@ pub struct Ownership<'a> {
 /// What is done with a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
-    /// It is made.
+    /// The topic is created.
     Create,
-    /// It goes.
+    /// The topic is deleted.
     Delete,
-    /// It gets other settings or more partitions.
+    /// Its configuration is altered, or partitions are added.
     Configure,
-    /// It is read.
+    /// The topic is described.
     Describe,
 }
 
-/// A topic, as far as an operation speaks of it.
+/// A topic, as far as an operation describes it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Topic<'a> {
     /// Its name.
     pub name: Name<'a>,
-    /// Whether it exists: the answer to a description, or why something was refused.
+    /// Whether it exists: the result of a describe, or the reason for a rejection.
     pub exists: Option<bool>,
     /// How many partitions it has.
     pub partitions: Option<i64>,

@@ -38,7 +38,7 @@ impl<T: Hash> Interner<T> {
         match place {
             Entry::Occupied(known) => *known.get(),
             Entry::Vacant(free) => {
-                let number = u32::try_from(items.len()).expect("a history is refused before it has so many names");
+                let number = u32::try_from(items.len()).expect("a history is rejected before it has so many names");
                 free.insert(number);
                 items.push(make());
                 number

@@ -1,4 +1,4 @@
-//! What checks ask a history.
+//! The queries that checks run on a history.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +36,7 @@ impl History {
         &self.messages.item(message.0).value
     }
 
-    /// Who has sent a record, if anybody has.
+    /// The operation that sent a record, if any.
     pub(crate) fn writer(&self, message: MessageId) -> Option<OperationId> {
         self.writers[message.at()].map(|send| self.sends[send as usize].operation)
     }
@@ -82,13 +82,13 @@ impl History {
             Detail::Commit(offsets) | Detail::FetchOffsets(offsets) => {
                 self.offsets_in(offsets).iter().map(|committed| committed.key).collect()
             }
-            Detail::Own(at) => self.keys_in(self.ownership(at).answered).to_vec(),
+            Detail::Own(at) => self.keys_in(self.ownership(at).response).to_vec(),
             Detail::Messages { .. } | Detail::Crash | Detail::Topic(_) => Vec::new(),
         };
         records.chain(others).map(|key| self.key(key)).collect()
     }
 
-    /// Whether a partition came or went while an operation lasted.
+    /// Whether a partition was assigned or revoked during an operation.
     pub(crate) fn is_rebalanced(&self, operation: OperationId, key: KeyId) -> bool {
         !self.rebalanced.is_empty() && self.rebalanced.contains(&(operation, key))
     }

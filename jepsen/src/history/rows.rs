@@ -58,7 +58,7 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    /// Where the record stands, if the client was told.
+    /// The record's offset, if the client received one.
     pub(crate) fn offset(&self) -> Option<i64> {
         (self.offset >= 0).then_some(self.offset)
     }
@@ -79,17 +79,17 @@ pub(crate) struct Owned {
     pub(crate) group: KeyId,
     pub(crate) member: KeyId,
     pub(crate) epoch: i64,
-    /// What the member owned as it asked, and what it owned when it was answered.
-    pub(crate) asked: Span,
-    pub(crate) answered: Span,
+    /// What the member owned at the invocation, and at the completion.
+    pub(crate) request: Span,
+    pub(crate) response: Span,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct TopicOperation {
     pub(crate) topic: KeyId,
     pub(crate) verb: Verb,
-    pub(crate) asked: Topic<'static>,
-    pub(crate) answered: Option<Topic<'static>>,
+    pub(crate) request: Topic<'static>,
+    pub(crate) response: Option<Topic<'static>>,
 }
 
 impl Operation {

@@ -14,12 +14,12 @@ macro_rules! anomalies {
             /// All of them.
             pub const ALL: &[Anomaly] = &[$(Anomaly::$kind),*];
 
-            /// What it is called.
+            /// The anomaly's name in reports and on the command line.
             pub fn name(self) -> &'static str {
                 match self { $(Anomaly::$kind => $name),* }
             }
 
-            /// What it means.
+            /// A one-line description.
             pub fn meaning(self) -> &'static str {
                 match self { $(Anomaly::$kind => $meaning),* }
             }
@@ -29,27 +29,27 @@ macro_rules! anomalies {
 
 anomalies! {
     InconsistentOffsets "inconsistent-offsets" "one offset holds two different records"
-    Duplicate "duplicate" "a record stands at two offsets"
-    LostWrite "lost-write" "a record that was written is read by nobody, although later ones are"
-    AbortedRead "aborted-read" "a record is read whose send has failed"
-    PrecommittedRead "precommitted-read" "a transaction reads what it has not committed yet"
-    Phantom "phantom" "a record is read that nobody has sent"
-    Unseen "unseen" "an acknowledged record is not there when partitions are read to their ends"
-    IntPollSkip "int-poll-skip" "one operation reads over records of a partition"
+    Duplicate "duplicate" "a record appears at two offsets"
+    LostWrite "lost-write" "a written record is never read, although later ones are"
+    AbortedRead "aborted-read" "a record is read although its send failed"
+    PrecommittedRead "precommitted-read" "a transaction reads its own uncommitted write"
+    Phantom "phantom" "a record is read that was never sent"
+    Unseen "unseen" "an acknowledged record is missing from the final read"
+    IntPollSkip "int-poll-skip" "one operation skips records of a partition"
     IntNonmonotonicPoll "int-nonmonotonic-poll" "one operation reads a partition backwards"
-    PollSkip "poll-skip" "a process goes on behind records that it has not read"
-    NonmonotonicPoll "nonmonotonic-poll" "a process reads again what it has read"
-    IntNonmonotonicSend "int-nonmonotonic-send" "records of one operation stand in another order than they were sent"
-    NonmonotonicSend "nonmonotonic-send" "records of a process stand in another order than they were sent"
-    IntSendSkip "int-send-skip" "records of others stand between those of one operation"
-    G0 "G0" "operations write before each other"
-    G1c "G1c" "operations learn from each other in a circle"
-    GSingle "G-single" "an operation does not see one that another has seen"
-    G2 "G2" "operations do not see each other"
-    CommitRegression "commit-regression" "a group gets an offset back that was replaced before"
-    OffsetsOutOfOrder "offsets-out-of-order" "no order of commits explains the offsets that a group got"
+    PollSkip "poll-skip" "a process skips records between two polls"
+    NonmonotonicPoll "nonmonotonic-poll" "a process reads records again that it has already read"
+    IntNonmonotonicSend "int-nonmonotonic-send" "records of one operation are not stored in the order in which they were sent"
+    NonmonotonicSend "nonmonotonic-send" "records of one process are not stored in the order in which they were sent"
+    IntSendSkip "int-send-skip" "records of one operation are interleaved with those of others"
+    G0 "G0" "operations form a cycle of write-write dependencies"
+    G1c "G1c" "information flows between operations in a cycle"
+    GSingle "G-single" "operations form a cycle with one read-write anti-dependency"
+    G2 "G2" "operations form a cycle with several read-write anti-dependencies"
+    CommitRegression "commit-regression" "a group fetches an offset that a later commit had already replaced"
+    OffsetsOutOfOrder "offsets-out-of-order" "the offset commits and fetches of a group are not linearizable"
     DoubleOwnership "double-ownership" "two members of a group own a partition at the same time"
-    MetadataOutOfOrder "metadata-out-of-order" "no order of its changes explains what was seen of a topic"
+    MetadataOutOfOrder "metadata-out-of-order" "the metadata operations on a topic are not linearizable"
 }
 
 impl FromStr for Anomaly {
@@ -58,6 +58,6 @@ impl FromStr for Anomaly {
     fn from_str(name: &str) -> Result<Self, String> {
         let known = Self::ALL.iter().find(|anomaly| anomaly.name() == name);
         let names = || Self::ALL.iter().map(|anomaly| anomaly.name()).collect::<Vec<_>>().join(", ");
-        known.copied().ok_or_else(|| format!("no anomaly is called {name:?}: there are {}", names()))
+        known.copied().ok_or_else(|| format!("unknown anomaly {name:?}: expected one of {}", names()))
     }
 }

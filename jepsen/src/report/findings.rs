@@ -1,11 +1,11 @@
-//! Where checks put what they find.
+//! Collects the findings of the checks.
 
 use std::collections::BTreeMap;
 
 use super::{Anomaly, Example, Tally};
 use crate::history::{History, KeyId, MessageId, OperationId};
 
-/// One anomaly, told only if the report has room for it.
+/// One anomaly. It is built only if the report keeps it as an example.
 pub(crate) struct Finding {
     what: String,
     operations: Vec<OperationId>,
@@ -17,20 +17,20 @@ pub(crate) struct Finding {
 /// See the [module](self). Counts all, keeps the first few of each kind.
 pub(crate) struct Findings<'a> {
     history: &'a History,
-    /// By kind and by why it is no fault, if it is none.
+    /// By kind and, for allowed anomalies, by reason.
     tallies: BTreeMap<(Anomaly, Option<Because<'a>>), Tally>,
 }
 
-/// Why something is no fault.
+/// Why an anomaly does not fail the check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Because<'a> {
-    /// It never is.
+    /// It is always legal.
     Legal,
-    /// The history says so.
+    /// The history allows it, for this reason.
     Allowed(&'a str),
 }
 
-/// How many anomalies of a kind are told in full.
+/// How many examples of each kind are kept.
 const EXAMPLES_MAX: usize = 3;
 
 impl<'a> Findings<'a> {
@@ -38,13 +38,13 @@ impl<'a> Findings<'a> {
         Self { history, tallies: BTreeMap::new() }
     }
 
-    /// Something is wrong, unless the history allows it.
+    /// Adds an anomaly, which fails the check unless the history allows it.
     pub fn add(&mut self, anomaly: Anomaly, key: Option<KeyId>, finding: impl FnOnce() -> Finding) {
         let because = self.history.allows(anomaly, key).map(Because::Allowed);
         self.count(anomaly, because, finding);
     }
 
-    /// Something is worth counting, but legal.
+    /// Adds an anomaly that is legal and only counted.
     pub fn add_legal(&mut self, anomaly: Anomaly, finding: impl FnOnce() -> Finding) {
         self.count(anomaly, Some(Because::Legal), finding);
     }
@@ -59,11 +59,11 @@ impl<'a> Findings<'a> {
         });
         tally.count += 1;
         if tally.examples.len() < EXAMPLES_MAX {
-            tally.examples.push(finding().tell(self.history));
+            tally.examples.push(finding().into_example(self.history));
         }
     }
 
-    /// What is wrong, and what is only counted.
+    /// Returns the disallowed anomalies and the allowed ones.
     pub fn into_tallies(self) -> (Vec<Tally>, Vec<Tally>) {
         let (wrong, allowed): (Vec<_>, Vec<_>) =
             self.tallies.into_iter().partition(|((_, because), _)| because.is_none());
@@ -89,13 +89,13 @@ impl Finding {
         self
     }
 
-    pub fn tell(mut self, history: &History) -> Example {
+    pub fn into_example(mut self, history: &History) -> Example {
         // The order of operations in a cycle has a meaning.
         if self.reasons.is_empty() {
             self.operations.sort_unstable();
             self.operations.dedup();
         }
-        let operations = self.operations.iter().map(|id| history.tell(*id, &self.records)).collect();
+        let operations = self.operations.iter().map(|id| history.describe(*id, &self.records)).collect();
         Example { what: self.what, operations, reasons: self.reasons }
     }
 }

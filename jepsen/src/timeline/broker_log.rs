@@ -1,7 +1,7 @@
-//! What a broker of Highwater writes to its log, as events on its lane.
+//! Turns the log of a Highwater broker into events on its lane.
 //!
-//! It writes JSON (`log.format = json`) and everything that it does (`log.level = debug`): who leads and who follows is no news in
-//! a healthy cluster. A line that is no JSON, such as a panic, is told as it is.
+//! The broker must run with `log.format = json` and `log.level = debug`, the level at which leadership changes are
+//! logged. A line that is not JSON, such as a panic, is shown verbatim.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +9,14 @@ use serde_json::{Map, Value};
 
 use super::{Begun, Event, Kind, Lane, LaneId, Timeline, Who};
 
-/// The log of one broker. Somebody else says when its lines were written, since the broker's own clock may be wrong.
+/// The log of one broker. The caller supplies the time of each line, since the broker's clock may be skewed.
 #[derive(Debug)]
 pub struct BrokerLog {
     lane: LaneId,
     /// Its process does not run.
     down: Option<Begun>,
     controls: Option<Begun>,
-    /// What it is to each partition.
+    /// Its current role in each partition.
     roles: BTreeMap<String, Begun>,
 }
 
@@ -56,13 +56,15 @@ impl BrokerLog {
         let subject = (!topic.is_empty()).then(|| format!("{topic}-{partition}"));
         let moment = |kind, text: String| Event::moment(at, self.lane, kind, text).about(subject.clone());
         match &*message {
-            "became leader" => self.plays(at, subject, (Kind::Leads, format!("leads in epoch {epoch}")), timeline),
+            "became leader" => {
+                self.assume_role(at, subject, (Kind::Leads, format!("leads in epoch {epoch}")), timeline)
+            }
             "became follower" => {
                 let text = match &*take("leader") {
                     "null" | "" => format!("has no leader in epoch {epoch}"),
                     leader => format!("follows broker {leader} in epoch {epoch}"),
                 };
-                self.plays(at, subject, (Kind::Follows, text), timeline);
+                self.assume_role(at, subject, (Kind::Follows, text), timeline);
             }
             "replica has left this broker" => {
                 let role = subject.and_then(|subject| self.roles.remove(&subject));
@@ -70,11 +72,11 @@ impl BrokerLog {
             }
             "ISR changed" => _ = timeline.add(moment(Kind::IsrChange, format!("in sync: {}", take("isr")))),
             "log cut back to where it agrees with the leader's" => {
-                let text = format!("log is cut: it ended at {}, and ends at {}", take("from"), take("to"));
+                let text = format!("log is truncated from {} to {}", take("from"), take("to"));
                 timeline.add(moment(Kind::Truncation, text));
             }
             "replica begins again where the leader's log starts" => {
-                let text = format!("log is emptied, and begins again at {}", take("offset"));
+                let text = format!("log is emptied and restarts at {}", take("offset"));
                 timeline.add(moment(Kind::Truncation, text));
             }
             "leads the metadata quorum" | "follows the metadata quorum" | "wants to lead the metadata quorum" => {
@@ -93,7 +95,7 @@ impl BrokerLog {
         }
     }
 
-    fn plays(&mut self, at: u64, subject: Option<String>, (kind, text): (Kind, String), timeline: &mut Timeline) {
+    fn assume_role(&mut self, at: u64, subject: Option<String>, (kind, text): (Kind, String), timeline: &mut Timeline) {
         let Some(subject) = subject else { return };
         let event = Event::lasting_from(at, self.lane, kind, text).about([subject.clone()]);
         let before = self.roles.insert(subject, timeline.add(event));

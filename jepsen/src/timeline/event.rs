@@ -9,19 +9,19 @@ use super::tables::Tables;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LaneId(pub(super) usize);
 
-/// Somebody to whom things happen.
+/// One row of the page: a broker, a client, or the whole cluster.
 #[derive(Clone, Debug)]
 pub struct Lane {
-    /// The name that stands before the lane.
+    /// The lane's label.
     pub name: String,
-    /// Whether it is a broker's, a client's, or that of everybody.
+    /// What the lane belongs to.
     pub of: Who,
 }
 
 /// Whose lane it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Who {
-    /// What concerns everybody.
+    /// The whole cluster.
     World,
     /// A broker.
     Broker,
@@ -36,9 +36,9 @@ pub struct Event {
     pub at: u64,
     /// When it was over; `None` if it was not yet.
     pub until: Option<u64>,
-    /// To whom.
+    /// The lane that it belongs to.
     pub lane: LaneId,
-    /// What kind of thing.
+    /// Its kind.
     pub kind: Kind,
     /// A short sentence without its subject, which is the lane: `loses power`.
     pub text: String,
@@ -46,18 +46,18 @@ pub struct Event {
     pub subjects: Vec<String>,
     /// The lane that a message goes to.
     pub other: Option<LaneId>,
-    /// What came of an operation.
+    /// The outcome of an operation.
     pub result: Option<Outcome>,
 }
 
 /// What an event is, which decides how it is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// What the whole run is doing.
+    /// A phase of the whole run.
     Phase,
-    /// Something is broken: a network, a disk, a clock.
+    /// An injected fault: of the network, a disk or a clock.
     Fault,
-    /// A broker does not run.
+    /// A broker is down.
     Down,
     /// A broker is the active controller.
     Controller,
@@ -65,23 +65,23 @@ pub enum Kind {
     Leads,
     /// A broker follows the leader of a partition.
     Follows,
-    /// The in-sync replicas of a partition are others.
+    /// The ISR of a partition changes.
     IsrChange,
-    /// A log is cut to where it agrees with its leader's.
+    /// A log is truncated to where it matches its leader's.
     Truncation,
     /// A high watermark or the end of a log has moved.
     Watermark,
-    /// Something is being made durable.
+    /// An fsync.
     Sync,
-    /// Somebody tells somebody else something.
+    /// A request or a response.
     Message,
-    /// A client wants something.
+    /// A client operation.
     Operation,
     /// Anything else that is worth knowing.
     Note,
 }
 
-/// What came of an operation.
+/// The outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// It was done.
@@ -99,11 +99,11 @@ pub struct Violation {
     pub at: u64,
     /// What is wrong, in a few words: `Idempotence does not hold`, or the name of an anomaly.
     pub property: String,
-    /// What it promises, for somebody who does not know it.
+    /// What the property guarantees, for a reader who does not know it.
     pub meaning: String,
     /// What shows that it does not hold.
     pub witness: String,
-    /// More of that, for somebody who knows the code.
+    /// Further details, for a reader who knows the code.
     pub details: String,
     /// Whom it concerns.
     pub lanes: Vec<LaneId>,

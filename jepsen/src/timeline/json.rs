@@ -1,4 +1,4 @@
-//! Writes JSON that may stand inside a page's script element.
+//! Writes JSON that is safe inside a page's script element.
 //!
 //! A browser looks there for `</script` and `<!--` only, whatever the JSON says: no string has a `<`. What ends a line in some
 //! versions of JavaScript (U+2028, U+2029) is escaped too.

@@ -1,11 +1,11 @@
-//! What happened to a cluster, on one page that a browser shows without any other file.
+//! The timeline of a run, as a self-contained HTML page.
 //!
-//! Somebody who has watched a cluster, a simulator or the judge of a live one, adds [`Event`]s to a [`Timeline`] and lets it
-//! [write](Timeline::write_html) the page: lanes for brokers and clients, and on them what happened, from the violation backwards.
+//! The simulator or a live run adds [`Event`]s to a [`Timeline`] and [writes](Timeline::write_html) the page. It has a
+//! lane for each broker and client, and opens at the violation.
 //!
 //! Invariants:
-//! * Text of the run is text: it stands only in the page's block of JSON, where every `<` is escaped, and the page's script never
-//!   makes markup of it.
+//! * Text from the run appears only in the page's JSON block, where every `<` is escaped, and the page's script never
+//!   turns it into markup.
 //! * The page loads nothing. Its own policy (CSP) forbids it to.
 //! * A timeline is bounded ([`RARE_MAX`], [`OPERATIONS_MAX`], [`FREQUENT_MAX`]): the oldest events of a class go first, and the page
 //!   says so.
@@ -29,26 +29,26 @@
 
 mod broker_log;
 mod event;
+mod event_buffer;
 mod json;
 mod operations;
-mod ring;
 mod tables;
 
 use std::io::{self, Write};
 
 pub use broker_log::BrokerLog;
 pub use event::{Event, Kind, Lane, LaneId, Outcome, Violation, Who};
+use event_buffer::EventBuffer;
 use json::Json;
-use ring::Ring;
 use tables::Tables;
 
-/// Events that happen now and then are kept up to this number.
+/// The most infrequent events that are kept.
 pub const RARE_MAX: usize = 100_000;
 
-/// And so many operations of clients.
+/// The most client operations that are kept.
 pub const OPERATIONS_MAX: usize = 100_000;
 
-/// And so many messages, syncs and moves of high watermarks.
+/// The most messages, syncs and high watermark changes that are kept.
 pub const FREQUENT_MAX: usize = 200_000;
 
 /// See the [module](self).
@@ -58,22 +58,22 @@ pub struct Timeline {
     pub title: String,
     /// How large it was, in a few words.
     pub about: String,
-    /// What somebody types to see it again.
+    /// The command that reproduces it.
     pub command: String,
     lanes: Vec<Lane>,
-    rings: [Ring; 3],
+    buffers: [EventBuffer; 3],
     violation: Option<Violation>,
     ends_at: u64,
 }
 
-/// Names something that lasts, until it ends.
+/// A handle to an event with a duration, used to end it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Begun {
     class: Class,
     number: u64,
 }
 
-/// Events that drive out each other only.
+/// An event evicts only older events of its own class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Class {
     Rare,
@@ -89,7 +89,7 @@ impl Timeline {
             about: String::new(),
             command: String::new(),
             lanes: Vec::new(),
-            rings: [RARE_MAX, OPERATIONS_MAX, FREQUENT_MAX].map(Ring::new),
+            buffers: [RARE_MAX, OPERATIONS_MAX, FREQUENT_MAX].map(EventBuffer::new),
             violation: None,
             ends_at: 0,
         }
@@ -111,7 +111,7 @@ impl Timeline {
         self.lanes.iter().enumerate().map(|(index, lane)| (LaneId(index), lane))
     }
 
-    /// Something happens. What has no end yet lasts until [`Self::end`], or until the run is over.
+    /// Adds an event. One without an end lasts until [`Self::end`], or until the run is over.
     pub fn add(&mut self, event: Event) -> Begun {
         self.add_to(Class::of(event.kind), event)
     }
@@ -119,28 +119,28 @@ impl Timeline {
     fn add_to(&mut self, class: Class, event: Event) -> Begun {
         assert!(event.lane.0 < self.lanes.len(), "an event happens on a lane of its timeline");
         self.ends_at = self.ends_at.max(event.at);
-        Begun { class, number: self.rings[class as usize].push(event) }
+        Begun { class, number: self.buffers[class as usize].push(event) }
     }
 
-    /// Something that has lasted is over at a time, which may be yet to come. Returns its event, to which more may be said, unless
-    /// that was left out.
+    /// Ends an event at a time, which may be in the future. Returns the event for further changes, unless it was
+    /// evicted.
     pub fn end(&mut self, begun: Begun, at: u64) -> Option<&mut Event> {
-        let event = self.rings[begun.class as usize].find(begun.number)?;
+        let event = self.buffers[begun.class as usize].find(begun.number)?;
         event.until = Some(at.max(event.at));
         Some(event)
     }
 
-    /// The run was over at a time, if not later.
+    /// Extends the run to at least this time.
     pub fn ended(&mut self, at: u64) {
         self.ends_at = self.ends_at.max(at);
     }
 
-    /// When the run was over, as far as anybody has said.
+    /// The latest time of the run so far.
     pub fn ends_at(&self) -> u64 {
         self.ends_at
     }
 
-    /// Something does not hold. The page opens there.
+    /// Records a violation. The page opens there.
     pub fn violated(&mut self, violation: Violation) {
         self.ended(violation.at);
         self.violation = Some(violation);
@@ -159,7 +159,7 @@ impl Timeline {
     }
 
     fn write_json<W: Write>(&self, json: &mut Json<W>) -> io::Result<()> {
-        let mut events: Vec<&Event> = self.rings.iter().flat_map(Ring::events).collect();
+        let mut events: Vec<&Event> = self.buffers.iter().flat_map(EventBuffer::events).collect();
         events.sort_by_key(|event| event.at);
         let tables = Tables::new(&events, self.violation.as_ref());
         json.open("{")?;
@@ -173,8 +173,8 @@ impl Timeline {
         json.field("events")?;
         self.write_columns(json, &events, &tables)?;
         json.field("left_out")?.open("{")?;
-        json.field("count")?.number(self.rings.iter().map(Ring::dropped).sum())?;
-        json.field("before")?.number(self.rings.iter().map(Ring::whole_since).max().unwrap_or(0))?;
+        json.field("count")?.number(self.buffers.iter().map(EventBuffer::dropped).sum())?;
+        json.field("before")?.number(self.buffers.iter().map(EventBuffer::whole_since).max().unwrap_or(0))?;
         json.close("}")?;
         json.field("ends_at")?.number(self.ends_at)?;
         json.field("violation")?;
@@ -218,7 +218,7 @@ impl Class {
     }
 }
 
-/// Nothing may be loaded from anywhere, by the page or by what somebody might get into it.
+/// The policy forbids loading any resource, by the page or by injected content.
 const HEAD: &str = r#"<!doctype html>
 <html lang="en">
 <meta charset="utf-8">

@@ -1,4 +1,4 @@
-//! What clients have done, by their history, and the first thing that is wrong with it.
+//! Adds the operations of a history, and its first anomaly, to a timeline.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +10,10 @@ use crate::report::{Example, Report, Tally};
 const EVENT_NS: i64 = 1_000_000;
 
 impl Timeline {
-    /// Adds what the clients of a history have done, and what a report of it finds wrong first.
+    /// Adds the client operations of a history, and the first anomaly of its report.
     ///
-    /// The run began at `began`, by the clock of the history. `client_of` tells to whom a process belongs: some take another name after
-    /// a failure.
+    /// The run began at `began`, by the clock of the history. `client_of` maps a process to its client, since some
+    /// clients take a new process name after a failure.
     pub fn add_history(
         &mut self,
         (history, report): (&History, &Report),
@@ -24,24 +24,24 @@ impl Timeline {
         let proof: BTreeSet<u32> = wrong
             .iter()
             .flat_map(|(_, example)| &example.operations)
-            .flat_map(|told| told.lines.first().copied())
+            .flat_map(|operation| operation.lines.first().copied())
             .collect();
         let mut lanes = BTreeMap::new();
         let (mut ends_at, mut concerned, mut subjects) = (0, BTreeSet::new(), BTreeSet::new());
         for (id, operation) in history.operations() {
-            if operation.completed == NEVER && asks_only(operation) {
+            if operation.completed == NEVER && is_read_only(operation) {
                 continue;
             }
             let name = client_of(history.process(operation.process));
             let lane =
                 *lanes.entry(name).or_insert_with(|| self.add_lane(Lane { name: name.to_owned(), of: Who::Client }));
             let mut event = event_of(history, operation, lane, began);
-            event.text = history.tell(id, &[]).what;
+            event.text = history.describe(id, &[]).what;
             if proof.contains(&operation.invoked) {
                 ends_at = ends_at.max(event.until.unwrap_or(event.at));
                 concerned.insert(lane);
                 subjects.extend(event.subjects.iter().cloned());
-                // However many others there are.
+                // The operations of the proof must not be evicted by the others.
                 self.add_to(Class::Rare, event);
             } else {
                 self.add(event);
@@ -51,7 +51,7 @@ impl Timeline {
             self.violated(Violation {
                 lanes: concerned.into_iter().collect(),
                 subjects: subjects.into_iter().collect(),
-                ..told(ends_at, tally, example)
+                ..violation_of(ends_at, tally, example)
             });
         }
     }
@@ -69,15 +69,15 @@ fn event_of(history: &History, operation: &Operation, lane: LaneId, began: i64) 
         history::Outcome::Info => Outcome::Unclear,
     };
     let at = since(invoked);
-    // Nobody knows how long something has lasted that was never answered.
+    // An operation without a response has no known duration.
     let until = if operation.completed == NEVER { at } else { since(completed).max(at) };
     let event = Event::lasting_from(at, lane, Kind::Operation, "");
     let subjects = history.partitions_of(operation).into_iter().map(str::to_owned).collect();
     Event { until: Some(until), result: Some(result), subjects, ..event }
 }
 
-/// Whether nothing can come of an operation without an answer.
-fn asks_only(operation: &Operation) -> bool {
+/// Whether an operation only reads, and so has no effect without a response.
+fn is_read_only(operation: &Operation) -> bool {
     match operation.detail {
         Detail::Messages { sends, .. } => sends.is_empty(),
         Detail::FetchOffsets(_) => true,
@@ -85,7 +85,7 @@ fn asks_only(operation: &Operation) -> bool {
     }
 }
 
-fn told(at: u64, tally: &Tally, example: &Example) -> Violation {
+fn violation_of(at: u64, tally: &Tally, example: &Example) -> Violation {
     let operations: Vec<String> = example.operations.iter().map(ToString::to_string).collect();
     Violation {
         at,

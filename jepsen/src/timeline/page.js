@@ -5,17 +5,17 @@ const $ = (id) => document.getElementById(id);
 
 /// Kinds as people switch them on and off, each with its colour and what it means.
 const SWITCHES = [
-  ["Faults", "fault", [KIND.fault], "What is broken on purpose: networks, disks, clocks"],
-  ["Down", "down", [KIND.down], "The broker does not run"],
-  ["Controller", "controller", [KIND.controller], "The broker that decides who leads what"],
-  ["Leaders", "leads", [KIND.leads, KIND.follows], "Who takes the records of a partition, and who copies them"],
-  ["ISR", "isr", [KIND.isr], "The in-sync replicas are others: the copies that a record must reach"],
-  ["Truncations", "truncation", [KIND.truncation], "The end of a log is cut off, because its leader has something else there"],
-  ["High watermarks", "watermark", [KIND.watermark], "Up to where records are safe and may be read, and where the log ends"],
-  ["Syncs", "sync", [KIND.sync], "What was written is made durable"],
-  ["Messages", "message", [KIND.message], "Requests and answers, if there is room to draw them"],
-  ["Operations", "ok", [KIND.operation], "What clients ask for: green is done, red has failed, yellow is unclear"],
-  ["Notes", "note", [KIND.note], "Whatever else somebody has reported"],
+  ["Faults", "fault", [KIND.fault], "Injected faults: network, disk, clock"],
+  ["Down", "down", [KIND.down], "The broker is down"],
+  ["Controller", "controller", [KIND.controller], "The active controller, which elects partition leaders"],
+  ["Leaders", "leads", [KIND.leads, KIND.follows], "The leader and the followers of a partition"],
+  ["ISR", "isr", [KIND.isr], "Changes of the in-sync replicas, which a record must reach to be committed"],
+  ["Truncations", "truncation", [KIND.truncation], "A follower truncates its log where it diverges from the leader's"],
+  ["High watermarks", "watermark", [KIND.watermark], "The high watermark, below which records are committed, and the log end offset"],
+  ["Syncs", "sync", [KIND.sync], "fsync: written data becomes durable"],
+  ["Messages", "message", [KIND.message], "Requests and responses, drawn when zoomed in far enough"],
+  ["Operations", "ok", [KIND.operation], "Client operations: green succeeded, red failed, yellow has an unknown outcome"],
+  ["Notes", "note", [KIND.note], "Other reported events"],
 ];
 const NARROWEST = 1000;
 

@@ -17,7 +17,7 @@ function showVerdict() {
   const verdict = document.getElementById("verdict");
   const { violation } = run;
   if (!violation) {
-    verdict.replaceChildren(make("h2", "", "Every property held."), make("p", "", "What went wrong on the way, and who led, is listed below."));
+    verdict.replaceChildren(make("h2", "", "Every property held."), make("p", "", "The last faults and leader changes are listed below."));
     return;
   }
   verdict.className = "violated";
@@ -28,7 +28,7 @@ function showVerdict() {
     make("p", "witness", violation.witness),
   ];
   if (marked.length > 0) lines.push(make("p", "", `Marked red: ${marked.join(", ")}.`));
-  if (violation.details) lines.push(make("details", "", make("summary", "", "As the checker has put it"), make("pre", "", violation.details)));
+  if (violation.details) lines.push(make("details", "", make("summary", "", "Checker output"), make("pre", "", violation.details)));
   verdict.replaceChildren(...lines);
 }
 
@@ -108,7 +108,7 @@ function showStanding() {
   const rows = brokers.map(({ index, name }) =>
     make("tr", "", make("th", marked.has(index) ? "marked" : "", name), make("td", "", standingOf(index, time, sets))));
   const when = run.violation?.at === time ? "at the violation" : `at ${seconds(time, 1e8)} s`;
-  section.replaceChildren(make("h2", "", `The copies of ${run.subjects[view.subject]} `, make("span", "", when)), make("table", "", make("tbody", "", ...rows)));
+  section.replaceChildren(make("h2", "", `Replicas of ${run.subjects[view.subject]} `, make("span", "", when)), make("table", "", make("tbody", "", ...rows)));
 }
 
 function showEvent() {
@@ -118,7 +118,7 @@ function showEvent() {
   if (event === NONE) {
     const { first, end, areDrawn } = messagesInView();
     const hint = areDrawn || view.kindsOff.has(KIND.message) ? "" : ` Zoom in to see the messages: ${(end - first).toLocaleString("en")} are in view.`;
-    text.replaceChildren(make("span", "", `Click something, or press N, to read what it is.${hint}${leftOut()}`));
+    text.replaceChildren(make("span", "", `Click an event, or press N, for its details.${hint}${leftOut()}`));
     return;
   }
   const lasting = run.ends[event] - run.starts[event];
@@ -134,5 +134,5 @@ function showEvent() {
 
 function leftOut() {
   const { count, before } = run.left_out;
-  return count > 0 ? ` ${count.toLocaleString("en")} events before ${seconds(before, 1e9)} s were too many to be kept.` : "";
+  return count > 0 ? ` ${count.toLocaleString("en")} events before ${seconds(before, 1e9)} s were dropped to limit the page's size.` : "";
 }

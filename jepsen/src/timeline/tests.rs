@@ -1,6 +1,6 @@
 use super::*;
 
-/// What somebody could try to get into the page, or what a browser would trip over.
+/// Injection attempts, and characters that a browser would trip over.
 const HOSTILE: &str = "</script><script>alert(1)</script><!--<script> & \"quoted\" \\ \u{2028}\u{2029}\u{0} ]]> é 漢";
 
 fn page(timeline: &Timeline) -> String {
@@ -66,18 +66,18 @@ fn events_are_written_by_time_with_what_they_share_once() {
     let mut timeline = Timeline::new("a run");
     let lane = broker(&mut timeline);
     let subject = || ["topic-0/1".to_owned()];
-    timeline.add(Event::moment(70, lane, Kind::Truncation, "cuts its log").about(subject()));
+    timeline.add(Event::moment(70, lane, Kind::Truncation, "truncates its log").about(subject()));
     let down = timeline.add(Event::lasting_from(50, lane, Kind::Down, "is killed"));
     timeline.add(Event::lasting_from(60, lane, Kind::Leads, "leads").about(subject()));
-    timeline.add(Event::moment(80, lane, Kind::Truncation, "cuts its log").about(subject()));
+    timeline.add(Event::moment(80, lane, Kind::Truncation, "truncates its log").about(subject()));
     timeline.end(down, 55);
     let page = page(&timeline);
-    let expected = r#""subjects":["topic-0/1"],"about_subjects":[[],[0]],"texts":["is killed","leads","cuts its log"],"events":{"at":[50,10,10,10],"lasting":[5,20,0,0],"lane":[0,0,0,0],"kind":[2,4,7,7],"text":[0,1,2,2],"subjects":[0,1,1,1],"other":[-1,-1,-1,-1],"result":[0,0,0,0]},"left_out":{"count":0,"before":0},"ends_at":80,"violation":null}"#;
+    let expected = r#""subjects":["topic-0/1"],"about_subjects":[[],[0]],"texts":["is killed","leads","truncates its log"],"events":{"at":[50,10,10,10],"lasting":[5,20,0,0],"lane":[0,0,0,0],"kind":[2,4,7,7],"text":[0,1,2,2],"subjects":[0,1,1,1],"other":[-1,-1,-1,-1],"result":[0,0,0,0]},"left_out":{"count":0,"before":0},"ends_at":80,"violation":null}"#;
     assert!(json(&page).ends_with(expected), "{}", json(&page));
 }
 
 #[test]
-fn events_drive_out_those_of_their_class_only() {
+fn events_evict_those_of_their_class_only() {
     let mut timeline = Timeline::new("a run");
     let lane = broker(&mut timeline);
     let down = timeline.add(Event::lasting_from(0, lane, Kind::Down, "is killed"));
@@ -85,9 +85,9 @@ fn events_drive_out_those_of_their_class_only() {
     for at in 2..=FREQUENT_MAX as u64 {
         timeline.add(Event::moment(at, lane, Kind::Sync, "syncs"));
     }
-    assert!(timeline.end(first, 5).is_some(), "there is room for all so far");
+    assert!(timeline.end(first, 5).is_some(), "nothing is evicted yet");
     let last = timeline.add(Event::lasting_from(900_000, lane, Kind::Sync, "syncs"));
-    assert!(timeline.end(first, 6).is_none(), "the oldest has made room");
+    assert!(timeline.end(first, 6).is_none(), "the oldest is evicted");
     assert!(timeline.end(last, 900_007).is_some_and(|event| event.at == 900_000));
     assert!(timeline.end(down, 7).is_some_and(|event| event.kind == Kind::Down));
     assert!(json(&page(&timeline)).contains(r#""left_out":{"count":1,"before":2}"#));
@@ -110,7 +110,7 @@ fn the_page_of_a_history_opens_at_its_first_anomaly() {
     let page = page(&timeline);
     for expected in [
         r#""lanes":[["writer 1","client"],["reader","client"]]"#,
-        // The poll without an answer is not there.
+        // The poll without a response is omitted.
         r#""at":[0,15,5],"lasting":[10,0,10],"lane":[0,0,1]"#,
         r#""result":[1,3,1]"#,
         r#""violation":{"at":30,"property":"inconsistent-offsets""#,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use highwater_jepsen::report::Anomaly;
 use highwater_jepsen::{Options, Report, check, format};
 
-/// What is never a fault.
+/// Anomalies that are always legal.
 const LEGAL: [Anomaly; 4] = [Anomaly::IntSendSkip, Anomaly::G0, Anomaly::GSingle, Anomaly::G2];
 
 fn histories() -> Vec<(String, PathBuf)> {
@@ -17,7 +17,7 @@ fn histories() -> Vec<(String, PathBuf)> {
     files
 }
 
-fn judge(file: &Path) -> Report {
+fn check_file(file: &Path) -> Report {
     let history = format::read(std::fs::read(file).unwrap().as_slice()).unwrap();
     check(&history, Options::default())
 }
@@ -26,7 +26,7 @@ fn judge(file: &Path) -> Report {
 fn every_anomaly_is_found_where_it_is_and_alone() {
     for (name, file) in histories().into_iter().filter(|(name, _)| !name.contains(".not")) {
         let anomaly: Anomaly = name.split('.').next().unwrap().parse().unwrap();
-        let report = judge(&file);
+        let report = check_file(&file);
         let wrong: Vec<Anomaly> = report.anomalies.iter().map(|tally| tally.anomaly).collect();
         if LEGAL.contains(&anomaly) {
             assert!(wrong.is_empty() && report.count(anomaly).1 > 0, "{name}:\n{report}");
@@ -40,7 +40,7 @@ fn every_anomaly_is_found_where_it_is_and_alone() {
 fn no_anomaly_is_found_in_the_nearest_history_without_it() {
     for (name, file) in histories().into_iter().filter(|(name, _)| name.contains(".not")) {
         let anomaly: Anomaly = name.split('.').next().unwrap().parse().unwrap();
-        let report = judge(&file);
+        let report = check_file(&file);
         assert_eq!(report.valid, Some(true), "{name}:\n{report}");
         let (wrong, allowed) = report.count(anomaly);
         let is_legal = name.contains(".not-");
@@ -48,7 +48,7 @@ fn no_anomaly_is_found_in_the_nearest_history_without_it() {
     }
 }
 
-/// The slowest of those who read a long log from its first record was told to be minutes late.
+/// A reader that is still working through a long log from its first record must not be reported as minutes late.
 #[test]
 fn a_reader_is_late_only_once_it_has_caught_up() {
     let sends = |offset: i64| {

@@ -1,4 +1,4 @@
-//! What may stand in a file, and what happens if something else does.
+//! Valid and invalid history files.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use highwater_jepsen::generate::{Shape, generate};
 use highwater_jepsen::random::Random;
 use highwater_jepsen::{Options, check, format};
 
-/// All hand-made histories, as bytes.
+/// All example histories, as bytes.
 fn histories() -> Vec<Vec<u8>> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories");
     let mut files: Vec<_> = folder.read_dir().unwrap().map(|file| file.unwrap().path()).collect();
@@ -48,34 +48,34 @@ fn byte_order_marks_blank_lines_and_any_line_ends_are_read() {
 }
 
 #[test]
-fn a_line_that_is_wrong_is_refused_with_its_number() {
+fn an_invalid_line_is_rejected_with_its_number() {
     let first = r#"{"process":0,"type":"invoke","f":"send","value":[["send","a",1]]}"#;
     let cases = [
-        ("nonsense", "no JSON object"),
-        (r#"{"process":0,"type":"ok","f":"send""#, "no JSON object"),
-        ("{\"process\":0,\"type\":\"ok\",\"f\":\"send\",\"value\":[[\"send\",\"a\",\"\u{1}\"]]}", "no JSON object"),
+        ("nonsense", "not a JSON object"),
+        (r#"{"process":0,"type":"ok","f":"send""#, "not a JSON object"),
+        ("{\"process\":0,\"type\":\"ok\",\"f\":\"send\",\"value\":[[\"send\",\"a\",\"\u{1}\"]]}", "not a JSON object"),
         ("[]", "invalid length 0"),
         (r#"{"type":"ok","f":"send"}"#, "it has no `process`"),
         (r#"{"process":0,"f":"send"}"#, "it has no `type`"),
-        (r#"{"process":0,"type":"ok","f":"steal"}"#, "no operation is called \"steal\""),
-        (r#"{"process":1,"type":"ok","f":"send"}"#, "process 1 has invoked nothing"),
+        (r#"{"process":0,"type":"ok","f":"steal"}"#, "unknown operation \"steal\""),
+        (r#"{"process":1,"type":"ok","f":"send"}"#, "process 1 has no open operation"),
         (
             r#"{"process":0,"type":"invoke","f":"poll","value":[["poll"]]}"#,
             "has not completed what it invoked in line 1",
         ),
         (r#"{"process":0,"type":"ok","f":"poll","value":[["poll",{}]]}"#, "completes the sends of line 1"),
-        (r#"{"process":0,"type":"ok","f":"crash"}"#, "completes another operation than the send of line 1"),
+        (r#"{"process":0,"type":"ok","f":"crash"}"#, "does not match the send of line 1"),
         (r#"{"process":0,"type":"ok","f":"send","value":[["send","a",[0,2]]]}"#, "does not name the same records"),
-        (r#"{"process":0,"type":"ok","f":"send","value":[["send","a",[-1,1]]]}"#, "-1 is no offset"),
+        (r#"{"process":0,"type":"ok","f":"send","value":[["send","a",[-1,1]]]}"#, "-1 is not a valid offset"),
         (r#"{"process":0,"type":"ok","f":"send","value":[["send","a",1.5]]}"#, "floating point"),
         (r#"{"process":0,"type":"ok","f":"send","value":[["send","a",18446744073709551615]]}"#, "too large"),
         (r#"{"process":1,"type":"invoke","f":"send","value":[["send","a",1]]}"#, "sent to a in line 1 already"),
         (r#"{"process":1,"type":"invoke","f":"poll"}"#, "the poll has no `value`"),
-        (r#"{"f":"allow","value":{"anomaly":"sloth","because":"it is hot"}}"#, "no anomaly is called \"sloth\""),
+        (r#"{"f":"allow","value":{"anomaly":"sloth","because":"it is hot"}}"#, "unknown anomaly \"sloth\""),
     ];
     for (second, problem) in cases {
         let error = format::read(format!("{first}\n{second}\n").as_bytes()).unwrap_err().to_string();
-        assert!(error.starts_with("line 2: ") && error.contains(problem), "{second}\nis refused with: {error}");
+        assert!(error.starts_with("line 2: ") && error.contains(problem), "{second}\nis rejected with: {error}");
     }
     let error = format::read(&b"\n\n{\"process\":\"\xFF\"}"[..]).unwrap_err().to_string();
     assert_eq!(error, "line 3: it is not UTF-8");
@@ -131,7 +131,7 @@ fn damage(text: &mut Vec<u8>, random: &mut Random) {
 fn no_file_makes_the_checks_panic() {
     const TRIES: u64 = 60_000;
     let histories = histories();
-    let mut judged = 0;
+    let mut checked = 0;
     for seed in 0..TRIES {
         let random = &mut Random::new(seed);
         let mut text = histories[random.below(histories.len())].clone();
@@ -139,12 +139,12 @@ fn no_file_makes_the_checks_panic() {
             damage(&mut text, random);
         }
         if let Ok(history) = format::read(text.as_slice()) {
-            judged += 1;
+            checked += 1;
             let report = check(&history, Options { steps_max: 1_000 });
             assert!(!report.to_string().is_empty());
         }
     }
-    assert!(judged > TRIES / 20, "{judged} damaged histories can still be read: too few to test the checks");
+    assert!(checked > TRIES / 20, "{checked} damaged histories can still be read: too few to test the checks");
 }
 
 #[test]
@@ -163,6 +163,6 @@ fn histories_of_several_clients_with_one_clock_are_read_as_one() {
     format::write(&format::join(parts.iter().map(|part| part.as_bytes())).unwrap(), &mut joined).unwrap();
     assert_eq!(String::from_utf8(joined).unwrap(), text);
     let without_time = r#"{"process":0,"type":"invoke","f":"send","value":[["send","a",1]]}"#;
-    let refused = format::join([text.as_bytes(), without_time.as_bytes()]).unwrap_err().to_string();
-    assert!(refused.starts_with("line 1: it has no `time`"), "{refused}");
+    let error = format::join([text.as_bytes(), without_time.as_bytes()]).unwrap_err().to_string();
+    assert!(error.starts_with("line 1: it has no `time`"), "{error}");
 }

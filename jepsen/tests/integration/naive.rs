@@ -11,7 +11,7 @@ const SEEDS: u64 = 20_000;
 const KEYS: [&str; 2] = ["a", "b"];
 const PROCESSES: usize = 3;
 
-/// A record: its partition and its value. Where it stands, as somebody believes.
+/// A record: its partition and its value. `Seen` also has the offset at which a client observed it.
 type Record = (usize, i64);
 type Seen = (usize, i64, i64);
 
@@ -21,7 +21,7 @@ struct Operation {
     invoked: usize,
     completed: usize,
     outcome: Outcome,
-    /// Partition, offset if it was told, value.
+    /// Partition, offset if the client received one, value.
     sends: Vec<(usize, Option<i64>, i64)>,
     reads: Vec<Seen>,
 }
@@ -59,7 +59,7 @@ fn draw(seed: u64) -> Vec<Operation> {
         let mut place = random.below(known + 1);
         for _ in 0..random.below(4) {
             let Some((key, offset, value)) = records[..known].get(place) else { break };
-            // Now and then a reader sees it elsewhere, or something that nobody has sent.
+            // Occasionally a reader sees it at another offset, or sees a record that was never sent.
             let offset = if random.chance(5) { random.below(4) as i64 } else { *offset };
             let value = if random.chance(2) { 100 + random.below(2) as i64 } else { *value };
             operation.reads.push((*key, offset, value));
@@ -102,15 +102,15 @@ fn history(operations: &[Operation]) -> History {
     history
 }
 
-fn action(operation: &Operation, is_answer: bool) -> Action<'static> {
+fn action(operation: &Operation, is_completion: bool) -> Action<'static> {
     let send = |(key, offset, value): &(usize, Option<i64>, i64)| Step::Send {
         key: KEYS[*key].into(),
         value: (*value).into(),
-        offset: offset.filter(|_| is_answer),
+        offset: offset.filter(|_| is_completion),
     };
     let mut steps: Vec<Step<'_>> = operation.sends.iter().map(send).collect();
     let read = |(key, offset, value): &Seen| (KEYS[*key].into(), vec![(Some(*offset), (*value).into())]);
-    steps.push(Step::Poll(operation.reads.iter().filter(|_| is_answer).map(read).collect()));
+    steps.push(Step::Poll(operation.reads.iter().filter(|_| is_completion).map(read).collect()));
     Action::Messages(Messages { steps, ..Messages::default() })
 }
 

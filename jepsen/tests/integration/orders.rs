@@ -11,7 +11,7 @@ const OPERATIONS_MAX: usize = 7;
 /// A committed offset, or how many partitions a topic has; none if there is none.
 type State = Option<i64>;
 
-/// What is done to it, and what was heard.
+/// An operation on it, with its result.
 #[derive(Clone, Copy, Debug)]
 enum What {
     Sets(State),
@@ -20,8 +20,8 @@ enum What {
     Creates(i64),
     /// Only where there is something.
     Deletes,
-    /// Something was refused, because there was something or because there was nothing.
-    IsRefused {
+    /// A request was rejected because the topic existed, or because it did not.
+    IsRejected {
         exists: bool,
     },
 }
@@ -42,13 +42,13 @@ impl Operation {
             What::Sees(state) => (state == before).then_some(before),
             What::Creates(partitions) => before.is_none().then_some(Some(partitions)),
             What::Deletes => before.is_some().then_some(None),
-            What::IsRefused { exists } => (exists == before.is_some()).then_some(before),
+            What::IsRejected { exists } => (exists == before.is_some()).then_some(before),
         }
     }
 
     /// Whether an order without it explains nothing.
     fn must_be_there(&self) -> bool {
-        self.outcome == Outcome::Ok || matches!(self.what, What::IsRefused { .. })
+        self.outcome == Outcome::Ok || matches!(self.what, What::IsRejected { .. })
     }
 }
 
@@ -129,7 +129,7 @@ fn committed_offsets_are_wrong_only_if_no_order_explains_them() {
     let anomalies = [Anomaly::CommitRegression, Anomaly::OffsetsOutOfOrder];
     let explained = (0..SEEDS).filter(|seed| {
         let mut operations = operations(*seed, draw);
-        // Nobody knows what an answer would have said that never came.
+        // The content of a response that never arrived is unknown.
         operations.retain(|operation| operation.outcome == Outcome::Ok || matches!(operation.what, What::Sets(_)));
         renumber(&mut operations);
         compare(&operations, action, &anomalies)
@@ -143,7 +143,7 @@ fn metadata_are_wrong_only_if_no_order_explains_them() {
     let draw = |random: &mut Random| match random.below(5) {
         0 | 1 => (any_outcome(random), What::Creates(1 + random.below(2) as i64)),
         2 => (any_outcome(random), What::Deletes),
-        3 => (Outcome::Fail, What::IsRefused { exists: random.chance(50) }),
+        3 => (Outcome::Fail, What::IsRejected { exists: random.chance(50) }),
         _ => (Outcome::Ok, What::Sees(random.below(3).checked_sub(1).map(|partitions| partitions as i64 + 1))),
     };
     let action = |operation: &Operation| {
@@ -151,8 +151,8 @@ fn metadata_are_wrong_only_if_no_order_explains_them() {
         match operation.what {
             What::Creates(partitions) => Action::Topic(Verb::Create, topic(None, Some(partitions))),
             What::Deletes => Action::Topic(Verb::Delete, topic(None, None)),
-            What::IsRefused { exists: true } => Action::Topic(Verb::Create, topic(Some(true), None)),
-            What::IsRefused { exists: false } => Action::Topic(Verb::Delete, topic(Some(false), None)),
+            What::IsRejected { exists: true } => Action::Topic(Verb::Create, topic(Some(true), None)),
+            What::IsRejected { exists: false } => Action::Topic(Verb::Delete, topic(Some(false), None)),
             What::Sees(partitions) => Action::Topic(Verb::Describe, topic(Some(partitions.is_some()), partitions)),
             What::Sets(_) => panic!("nobody sets a topic"),
         }

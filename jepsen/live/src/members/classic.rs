@@ -1,4 +1,5 @@
-//! The classic protocol: members join a generation, give up everything before the next one, and one of them shares the partitions out.
+//! The classic protocol with eager rebalancing: members revoke all partitions before joining the next generation, and
+//! the group leader computes the assignment.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +16,7 @@ use highwater_wire::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, E
 use super::{GROUP, Member, REBALANCE_TIMEOUT_MS};
 use crate::context::{PARTITIONS, QUEUE};
 
-/// What a member has that waits for one.
+/// The generation of a member that has yet to join.
 pub const NO_GENERATION: i32 = -1;
 
 const PROTOCOL_TYPE: &str = "consumer";
@@ -24,16 +25,16 @@ const ASSIGNOR: &str = "range";
 /// The version of subscriptions and assignments that every consumer can read.
 const VERSION: i16 = 1;
 
-/// The shortest that brokers allow by default.
+/// The shortest session timeout that brokers allow by default.
 const SESSION_TIMEOUT_MS: i32 = 6_000;
 
 impl Member<'_> {
-    /// Says that it is alive, or joins the next generation.
-    pub(super) fn beat_classic(&mut self, coordinator: BrokerId) {
+    /// Sends a heartbeat, or joins the next generation.
+    pub(super) fn heartbeat_classic(&mut self, coordinator: BrokerId) {
         if self.epoch == NO_GENERATION {
             return self.join(coordinator);
         }
-        let asked = self.world.asks(&self.who, &self.ownership());
+        let operation = self.context.invoke(&self.who, &self.ownership());
         let request = HeartbeatRequest {
             group_id: GROUP.to_owned(),
             generation_id: self.epoch,
@@ -42,15 +43,15 @@ impl Member<'_> {
         };
         let response = self.client.call(Target::Broker(coordinator), request).ok();
         match response.and_then(|response| ErrorCode::try_from(response.error_code).ok()) {
-            Some(ErrorCode::None) => self.world.is_done(asked, Some(&self.ownership())),
+            Some(ErrorCode::None) => self.context.record_ok(operation, Some(&self.ownership())),
             Some(ErrorCode::RebalanceInProgress) => {
-                // What it has is its own until it joins again.
-                self.world.is_done(asked, Some(&self.ownership()));
-                self.give_up();
+                // The member keeps its partitions until it rejoins.
+                self.context.record_ok(operation, Some(&self.ownership()));
+                self.revoke_all();
             }
             Some(ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration) => {
-                self.world.is_refused(asked, None);
-                self.begin_anew();
+                self.context.record_fail(operation, None);
+                self.reset();
             }
             _ => self.coordinator = None,
         }
@@ -62,7 +63,7 @@ impl Member<'_> {
         let _ = self.client.call(Target::Broker(coordinator), request);
     }
 
-    fn give_up(&mut self) {
+    fn revoke_all(&mut self) {
         self.owned.clear();
         self.epoch = NO_GENERATION;
     }
@@ -87,23 +88,23 @@ impl Member<'_> {
                 (self.id, self.epoch) = (joined.member_id.clone(), joined.generation_id);
                 self.sync(coordinator, &joined);
             }
-            // It joins with that next time.
+            // The next join uses this id.
             Ok(ErrorCode::MemberIdRequired) => self.id = joined.member_id,
-            Ok(ErrorCode::UnknownMemberId) => self.begin_anew(),
+            Ok(ErrorCode::UnknownMemberId) => self.reset(),
             _ => self.coordinator = None,
         }
     }
 
-    /// Hears what it owns in a generation. Before that it has nothing.
+    /// Receives the member's assignment for a generation. Until then it owns nothing.
     fn sync(&mut self, coordinator: BrokerId, joined: &JoinGroupResponse) {
-        let asked = self.world.asks(&self.who, &self.ownership());
+        let operation = self.context.invoke(&self.who, &self.ownership());
         let request = SyncGroupRequest {
             group_id: GROUP.to_owned(),
             generation_id: self.epoch,
             member_id: self.id.clone(),
             protocol_type: Some(PROTOCOL_TYPE.to_owned()),
             protocol_name: Some(ASSIGNOR.to_owned()),
-            assignments: if joined.leader == joined.member_id { share_out(joined) } else { Vec::new() },
+            assignments: if joined.leader == joined.member_id { assign(joined) } else { Vec::new() },
             ..Default::default()
         };
         let synced = self.client.call(Target::Broker(coordinator), request).ok();
@@ -111,24 +112,24 @@ impl Member<'_> {
         match (code, synced) {
             (Some(ErrorCode::None), Some(synced)) => {
                 self.owned = partitions_of(&synced.assignment);
-                self.world.is_done(asked, Some(&self.ownership()));
+                self.context.record_ok(operation, Some(&self.ownership()));
             }
             (Some(ErrorCode::UnknownMemberId), _) => {
-                self.world.is_refused(asked, None);
-                self.begin_anew();
+                self.context.record_fail(operation, None);
+                self.reset();
             }
             (code, _) => {
                 if code != Some(ErrorCode::RebalanceInProgress) {
                     self.coordinator = None;
                 }
-                self.give_up();
+                self.revoke_all();
             }
         }
     }
 }
 
-/// Each member gets as many partitions as the others, or one more.
-fn share_out(joined: &JoinGroupResponse) -> Vec<SyncGroupRequestAssignment> {
+/// Spreads the partitions evenly over the members.
+fn assign(joined: &JoinGroupResponse) -> Vec<SyncGroupRequestAssignment> {
     let count = joined.members.len();
     let assignment = |(at, member_id): (usize, &String)| {
         let partitions = (0..PARTITIONS).filter(|partition| *partition as usize % count == at).collect();

@@ -1,4 +1,4 @@
-//! The new protocol: one request says everything.
+//! The consumer protocol (KIP-848), in which the heartbeat carries everything.
 
 use highwater_core::client::Target;
 use highwater_core::ids::BrokerId;
@@ -13,9 +13,9 @@ pub const JOINS: i32 = 0;
 const LEAVES: i32 = -1;
 
 impl Member<'_> {
-    /// Says what it owns, and hears what it owns from now on.
-    pub(super) fn beat_consumer(&mut self, coordinator: BrokerId) {
-        let asked = self.world.asks(&self.who, &self.ownership());
+    /// Reports the owned partitions, and receives the new assignment.
+    pub(super) fn heartbeat_consumer(&mut self, coordinator: BrokerId) {
+        let operation = self.context.invoke(&self.who, &self.ownership());
         let owned = TopicPartitions { topic_id: self.topic, partitions: self.owned.iter().copied().collect() };
         let request = ConsumerGroupHeartbeatRequest {
             rebalance_timeout_ms: REBALANCE_TIMEOUT_MS,
@@ -26,19 +26,19 @@ impl Member<'_> {
         let response = self.client.call(Target::Broker(coordinator), request).ok();
         match response.as_ref().and_then(|response| ErrorCode::try_from(response.error_code).ok()) {
             Some(ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch) => {
-                self.world.is_refused(asked, None);
-                return self.begin_anew();
+                self.context.record_fail(operation, None);
+                return self.reset();
             }
             Some(ErrorCode::None) => {}
-            // Whether it was heard is unknown.
+            // The coordinator may or may not have processed the request.
             _ => return self.coordinator = None,
         }
-        let response = response.expect("it has a code");
+        let response = response.expect("an error code was read from it");
         self.epoch = response.member_epoch;
         if let Some(assignment) = response.assignment {
             self.owned = assignment.topic_partitions.into_iter().flat_map(|topic| topic.partitions).collect();
         }
-        self.world.is_done(asked, Some(&self.ownership()));
+        self.context.record_ok(operation, Some(&self.ownership()));
     }
 
     pub(super) fn leave_consumer(&mut self, coordinator: BrokerId) {

@@ -5,7 +5,7 @@ use crate::checks::logs::{Logs, Position};
 use crate::history::{Entry, MessageId, OperationId};
 use crate::report::Finding;
 
-/// Tells a cycle of operations.
+/// Describes a cycle of operations.
 pub fn cycle(logs: &Logs<'_>, cycle: Vec<Node>) -> Finding {
     let operations: Vec<OperationId> = cycle.into_iter().map(OperationId).collect();
     let what = format!("each of {} operations comes before the next, and the last before the first", operations.len());
@@ -21,18 +21,18 @@ pub fn cycle(logs: &Logs<'_>, cycle: Vec<Node>) -> Finding {
 
 fn edge(logs: &Logs<'_>, one: OperationId, other: OperationId, name: &str) -> (String, Vec<MessageId>) {
     let history = logs.history;
-    let told = |record| logs.told(record);
+    let describe = |record| logs.describe(record);
     if let Some(read) = history.reads_of(&history[other]).iter().find(|read| history.writer(read.message) == Some(one))
     {
-        return (format!("it has sent {}, which {name} has read (wr)", told(read.message)), vec![read.message]);
+        return (format!("it has sent {}, which {name} has read (wr)", describe(read.message)), vec![read.message]);
     }
-    // A record of the one, and the record of the other that stands behind it.
+    // A record of `one`, and the record of `other` that follows it.
     let neighbours = |(_, position): (&Entry, Option<Position>)| {
-        let (record, next) = (logs.at(position?), logs.behind(position?)?);
+        let (record, next) = (logs.at(position?), logs.after(position?)?);
         (history.writer(next) == Some(other)).then_some((record, next))
     };
     if let Some((record, next)) = logs.sends_of(&history[one]).find_map(neighbours) {
-        let what = format!("it has sent {}, and {name} {} behind it (ww)", told(record), history.value(next));
+        let what = format!("it has sent {}, and {name} {} after it (ww)", describe(record), history.value(next));
         return (what, vec![record, next]);
     }
     if history[one].ended() < history[other].invoked {
@@ -41,10 +41,11 @@ fn edge(logs: &Logs<'_>, one: OperationId, other: OperationId, name: &str) -> (S
     match logs.reads_of(&history[one]).filter_map(neighbours).last() {
         Some((record, next)) => {
             let next_value = history.value(next);
-            let what = format!("it has read up to {}, and {name} has sent {next_value} behind it (rw)", told(record));
+            let what =
+                format!("it has read up to {}, and {name} has sent {next_value} after it (rw)", describe(record));
             (what, vec![record, next])
         }
-        // A record that stands in several places.
-        None => (format!("a record of it stands before one of {name}"), vec![]),
+        // A record that appears at several offsets.
+        None => (format!("one of its records precedes one of {name}"), vec![]),
     }
 }

@@ -1,7 +1,7 @@
 //! Which operation must have come before which.
 //!
-//! Nodes are operations, and behind them completions in their order. Each completion leads to the next and to the operations that
-//! were invoked right after it, so that the order in time, which relates nearly all pairs, takes no memory.
+//! The nodes are the operations, followed by their completions in order. Each completion leads to the next one and to
+//! the operations invoked directly after it, so the real-time order, which relates nearly all pairs, takes no memory.
 
 use super::components::Components;
 use crate::checks::logs::{Logs, Position};
@@ -26,7 +26,7 @@ pub struct Edge {
 /// See the [module](self).
 pub struct Graph<'a> {
     logs: &'a Logs<'a>,
-    /// Edges between operations that records tell, and where those of each operation begin.
+    /// Edges between operations that follow from records, and the index of each operation's first edge.
     edges: Vec<Edge>,
     starts: Vec<u32>,
     /// By operation: its completion's node, if it has certainly happened by then.
@@ -128,7 +128,7 @@ impl<'a> Graph<'a> {
     }
 }
 
-/// Calls for every edge that records tell.
+/// Visits every edge that follows from records.
 fn each_edge(logs: &Logs<'_>, mut call: impl FnMut(OperationId, Edge)) {
     let history = logs.history;
     let writer = |message| history.writer(message).filter(|writer| history[*writer].outcome != Outcome::Fail);
@@ -140,7 +140,7 @@ fn each_edge(logs: &Logs<'_>, mut call: impl FnMut(OperationId, Edge)) {
         }
     };
     for position in 0..logs.positions() {
-        if let Some(next) = logs.behind(position) {
+        if let Some(next) = logs.after(position) {
             edge(writer(logs.at(position)), writer(next), WW);
         }
     }
@@ -160,7 +160,7 @@ fn each_edge(logs: &Logs<'_>, mut call: impl FnMut(OperationId, Edge)) {
         for (read, _) in logs.reads_of(operation) {
             // Taken, so that a partition counts once for each operation.
             let furthest = furthest[history.key_of(read.message).at()].take_if(|(by, _)| *by == id);
-            if let Some(next) = furthest.and_then(|(_, position)| logs.behind(position)) {
+            if let Some(next) = furthest.and_then(|(_, position)| logs.after(position)) {
                 edge(Some(id), writer(next), RW);
             }
         }

@@ -65,7 +65,7 @@ pub(super) fn check(judge: &mut Judge<'_>, regressed: &BTreeSet<(KeyId, KeyId)>,
 }
 
 impl Place {
-    /// Leaves out commits that may not have happened and whose offset nobody has seen: they explain nothing.
+    /// Drops commits with an unknown outcome whose offset was never fetched: they explain nothing.
     fn forget_unseen(&mut self) {
         let seen: HashSet<State> = self
             .effects

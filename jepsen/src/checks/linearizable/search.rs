@@ -1,4 +1,4 @@
-//! The search for an order, by Wing and Gong, with the linked list and the memory of Lowe, as in Porcupine.
+//! The linearizability search of Wing and Gong, with Lowe's linked list and memoization, as in Porcupine.
 //!
 //! Operations that may never have happened are tried only when no other can come next: orders that differ in nothing but those are
 //! what makes such searches long.
@@ -39,7 +39,7 @@ pub enum Verdict {
     Ordered,
     /// No order gets beyond the end of this call.
     Stuck(usize),
-    /// Nobody knows: the steps are used up.
+    /// Undecided: the step limit is reached.
     GaveUp,
 }
 
@@ -70,8 +70,8 @@ pub fn search(calls: &[Call], model: &mut impl Model, steps_left: &mut u64) -> V
 /// Calls in the order that is tried, and events of all others in the order of time.
 struct Order<'a> {
     calls: &'a [Call],
-    /// The neighbours of each event: invocations by the number of their calls, completions behind them, then the ends of two
-    /// rings: one of calls that have completed, one of invocations that have not.
+    /// The neighbours of each event: invocations by the number of their calls, then completions, then the sentinels of
+    /// two circular lists: one of calls that have completed, one of invocations that have not.
     next: Vec<u32>,
     previous: Vec<u32>,
     /// What was taken, with the state before it.
@@ -97,7 +97,7 @@ impl<'a> Order<'a> {
         let mut order =
             Self { calls, next: ends.clone(), previous: ends, taken: vec![], tried: HashSet::new(), set: 0, state };
         for (_, event) in events {
-            let end = order.ring(event as usize % count);
+            let end = order.sentinel(event as usize % count);
             let before = order.previous[end as usize];
             (order.next[event as usize], order.previous[event as usize]) = (end, before);
             order.link(event);
@@ -105,8 +105,8 @@ impl<'a> Order<'a> {
         order
     }
 
-    /// The end of the ring in which a call's events are.
-    fn ring(&self, call: usize) -> u32 {
+    /// The sentinel of the list that holds a call's events.
+    fn sentinel(&self, call: usize) -> u32 {
         self.calls.len() as u32 * 2 + u32::from(self.calls[call].ended == NEVER)
     }
 
@@ -129,7 +129,7 @@ impl<'a> Order<'a> {
         let count = self.calls.len() as u32;
         let (completed, open) = (count * 2, count * 2 + 1);
         let mut event = self.next[last.unwrap_or(completed as usize)];
-        if last.is_none_or(|last| self.ring(last) == completed) {
+        if last.is_none_or(|last| self.sentinel(last) == completed) {
             if event < count {
                 return Some(event as usize);
             }
@@ -153,7 +153,7 @@ impl<'a> Order<'a> {
         true
     }
 
-    /// Gives up the last call that was ordered, and says which it was.
+    /// Backtracks over the last call that was ordered, and returns it.
     fn take_back(&mut self) -> Option<usize> {
         let (call, state) = self.taken.pop()?;
         (self.set, self.state) = (self.set ^ spread(call as u64), state);

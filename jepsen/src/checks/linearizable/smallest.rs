@@ -1,7 +1,7 @@
 //! The fewest operations that prove that there is no order.
 //!
-//! Whether a call is needed shows by making it say less: if there is no order even when it may take effect at any time after its
-//! invocation or never, its answer proves nothing. What saw something then saw nothing.
+//! A call is tested by weakening it: if there is still no order when it may take effect at any time after its
+//! invocation, or never, its response is not needed for the proof. A weakened read observes nothing.
 
 use super::search::{Call, Model, Verdict, search};
 use crate::history::NEVER;

@@ -1,6 +1,7 @@
-//! The metadata of a topic: it is there or not, has partitions and settings.
+//! The metadata of a topic: its existence, partition count and configuration.
 //!
-//! No topic exists before the history begins. What its creator has left to the broker, the first description tells.
+//! No topic exists before the history begins. Values left to the broker's defaults are taken from the first
+//! description.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +36,7 @@ impl Model for TopicModel<'_> {
     fn step(&mut self, state: State, call: usize) -> Option<State> {
         let (operation, outcome) = self.operations[call];
         let before = &self.states[state as usize];
-        let after = if outcome == Outcome::Fail { refused(before, operation)? } else { happened(before, operation)? };
+        let after = if outcome == Outcome::Fail { rejected(before, operation)? } else { happened(before, operation)? };
         let next = self.states.len() as State;
         let number = *self.numbers.entry(after).or_insert_with_key(|after| {
             self.states.push(after.clone());
@@ -50,24 +51,24 @@ fn happened(before: &Option<Metadata>, operation: &TopicOperation) -> Option<Opt
     match (operation.verb, before) {
         (Verb::Create, None) => {
             let mut topic = Metadata::default();
-            topic.set(&operation.asked);
-            topic.partitions = operation.answered.as_ref().and_then(|topic| topic.partitions).or(topic.partitions);
+            topic.set(&operation.request);
+            topic.partitions = operation.response.as_ref().and_then(|topic| topic.partitions).or(topic.partitions);
             Some(Some(topic))
         }
         (Verb::Delete, Some(_)) => Some(None),
         (Verb::Configure, Some(topic)) => {
             let mut topic = topic.clone();
-            topic.set(&operation.asked);
+            topic.set(&operation.request);
             Some(Some(topic))
         }
-        (Verb::Describe, topic) => described(topic, operation.answered.as_ref()?),
+        (Verb::Describe, topic) => described(topic, operation.response.as_ref()?),
         (Verb::Create, Some(_)) | (Verb::Delete | Verb::Configure, None) => None,
     }
 }
 
-/// A refusal may say whether the topic existed.
-fn refused(before: &Option<Metadata>, operation: &TopicOperation) -> Option<Option<Metadata>> {
-    let exists = operation.answered.as_ref().and_then(|topic| topic.exists);
+/// A rejection may say whether the topic existed.
+fn rejected(before: &Option<Metadata>, operation: &TopicOperation) -> Option<Option<Metadata>> {
+    let exists = operation.response.as_ref().and_then(|topic| topic.exists);
     exists.is_none_or(|exists| exists == before.is_some()).then(|| before.clone())
 }
 
@@ -83,9 +84,9 @@ fn described(before: &Option<Metadata>, seen: &Topic<'static>) -> Option<Option<
 }
 
 impl Metadata {
-    fn set(&mut self, asked: &Topic<'static>) {
-        self.partitions = asked.partitions.or(self.partitions);
-        for (key, value) in &asked.config {
+    fn set(&mut self, request: &Topic<'static>) {
+        self.partitions = request.partitions.or(self.partitions);
+        for (key, value) in &request.config {
             match value {
                 Some(value) => self.config.insert(key.clone(), value.clone()),
                 None => self.config.remove(key),
@@ -99,7 +100,7 @@ pub(super) fn check(judge: &mut Judge<'_>, findings: &mut Findings<'_>) {
     let mut topics: BTreeMap<KeyId, Vec<(OperationId, &TopicOperation)>> = BTreeMap::new();
     for (id, operation) in history.operations() {
         if let Detail::Topic(at) = operation.detail
-            && tells_something(history, id, history.topic(at))
+            && is_informative(history, id, history.topic(at))
         {
             topics.entry(history.topic(at).topic).or_default().push((id, history.topic(at)));
         }
@@ -121,10 +122,10 @@ pub(super) fn check(judge: &mut Judge<'_>, findings: &mut Findings<'_>) {
 }
 
 /// Whether an operation has changed a topic, may have, or has seen something of it.
-fn tells_something(history: &History, id: OperationId, topic: &TopicOperation) -> bool {
+fn is_informative(history: &History, id: OperationId, topic: &TopicOperation) -> bool {
     match history[id].outcome {
-        Outcome::Ok => topic.verb != Verb::Describe || topic.answered.is_some(),
-        Outcome::Fail => topic.answered.as_ref().is_some_and(|answer| answer.exists.is_some()),
+        Outcome::Ok => topic.verb != Verb::Describe || topic.response.is_some(),
+        Outcome::Fail => topic.response.as_ref().is_some_and(|response| response.exists.is_some()),
         Outcome::Info => topic.verb != Verb::Describe,
     }
 }

@@ -7,12 +7,12 @@ use super::{
     Verb,
 };
 
-/// An operation, for a person: where it stands in the file, and what it was.
+/// A readable description of an operation, with its lines in the file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Told {
+pub struct OperationSummary {
     /// The lines of its invocation and, if there is one, its completion.
     pub lines: Vec<u32>,
-    /// Who did it.
+    /// The process that invoked it.
     pub process: String,
     /// How it ended: `ok`, `fail` or `info`.
     pub outcome: &'static str,
@@ -24,66 +24,66 @@ pub struct Told {
 const NAMED_MAX: usize = 6;
 
 impl History {
-    /// Tells an operation. If it is about many records, those that matter are named first.
-    pub(crate) fn tell(&self, id: OperationId, matter: &[MessageId]) -> Told {
+    /// Describes an operation. Of its records, those in `relevant` are named if there are any.
+    pub(crate) fn describe(&self, id: OperationId, relevant: &[MessageId]) -> OperationSummary {
         let operation = &self[id];
         let lines = [operation.invoked, operation.completed];
-        Told {
+        OperationSummary {
             lines: lines.into_iter().filter(|line| *line != NEVER).collect(),
             process: self.process(operation.process).to_owned(),
             outcome: operation.outcome.name(),
-            what: self.what(operation, matter),
+            what: self.what(operation, relevant),
         }
     }
 
-    fn what(&self, operation: &Operation, matter: &[MessageId]) -> String {
+    fn what(&self, operation: &Operation, relevant: &[MessageId]) -> String {
         match operation.detail {
-            Detail::Messages { .. } => self.messages_told(operation, matter),
+            Detail::Messages { .. } => self.describe_messages(operation, relevant),
             Detail::Assign { keys, from_beginning } => {
                 let from = if from_beginning { " from their beginning" } else { "" };
-                format!("is assigned {}{from}", self.keys_told(self.keys_in(keys)))
+                format!("is assigned {}{from}", self.describe_keys(self.keys_in(keys)))
             }
-            Detail::Subscribe { keys } => format!("subscribes to {}", self.keys_told(self.keys_in(keys))),
+            Detail::Subscribe { keys } => format!("subscribes to {}", self.describe_keys(self.keys_in(keys))),
             Detail::Crash => "crashes".to_owned(),
-            Detail::Commit(offsets) => format!("commits {}", self.offsets_told(offsets)),
-            Detail::FetchOffsets(offsets) => format!("fetches {}", self.offsets_told(offsets)),
-            Detail::Own(at) => self.ownership_told(self.ownership(at)),
-            Detail::Topic(at) => topic_operation_told(self.topic(at)),
+            Detail::Commit(offsets) => format!("commits {}", self.describe_offsets(offsets)),
+            Detail::FetchOffsets(offsets) => format!("fetches {}", self.describe_offsets(offsets)),
+            Detail::Own(at) => self.describe_ownership(self.ownership(at)),
+            Detail::Topic(at) => describe_topic_operation(self.topic(at)),
         }
     }
 
-    fn messages_told(&self, operation: &Operation, matter: &[MessageId]) -> String {
+    fn describe_messages(&self, operation: &Operation, relevant: &[MessageId]) -> String {
         let (sends, reads) = (self.sends_of(operation), self.reads_of(operation));
         let polls =
-            if reads.is_empty() { "polls nothing".to_owned() } else { self.entries_told("polls", reads, matter) };
+            if reads.is_empty() { "polls nothing".to_owned() } else { self.describe_entries("polls", reads, relevant) };
         match (sends.is_empty(), reads.is_empty()) {
             (true, _) => polls,
-            (false, true) => self.entries_told("sends", sends, matter),
-            (false, false) => format!("{}; {polls}", self.entries_told("sends", sends, matter)),
+            (false, true) => self.describe_entries("sends", sends, relevant),
+            (false, false) => format!("{}; {polls}", self.describe_entries("sends", sends, relevant)),
         }
     }
 
     /// Such as `sends 7 to orders-0 at 3`.
-    fn entries_told(&self, verb: &str, entries: &[Entry], matter: &[MessageId]) -> String {
-        let matters = |entry: &&Entry| matter.contains(&entry.message);
-        let mut named: Vec<&Entry> = entries.iter().filter(matters).take(NAMED_MAX).collect();
+    fn describe_entries(&self, verb: &str, entries: &[Entry], relevant: &[MessageId]) -> String {
+        let is_relevant = |entry: &&Entry| relevant.contains(&entry.message);
+        let mut named: Vec<&Entry> = entries.iter().filter(is_relevant).take(NAMED_MAX).collect();
         if named.is_empty() {
             named = entries.iter().take(NAMED_MAX).collect();
         }
-        let mut told = verb.to_owned();
+        let mut text = verb.to_owned();
         let mut key = None;
         for (at, entry) in named.iter().enumerate() {
             let of = self.key_of(entry.message);
             let comma = if at > 0 { "," } else { "" };
             let partition = if key == Some(of) { String::new() } else { format!(" {}:", self.key(of)) };
             let offset = entry.offset().map(|offset| format!(" at {offset}")).unwrap_or_default();
-            told += &format!("{comma}{partition} {}{offset}", self.value(entry.message));
+            text += &format!("{comma}{partition} {}{offset}", self.value(entry.message));
             key = Some(of);
         }
-        told + &more(entries.len() - named.len())
+        text + &more(entries.len() - named.len())
     }
 
-    fn keys_told(&self, keys: &[KeyId]) -> String {
+    fn describe_keys(&self, keys: &[KeyId]) -> String {
         if keys.is_empty() {
             return "nothing".to_owned();
         }
@@ -91,31 +91,31 @@ impl History {
         named.join(", ") + &more(keys.len().saturating_sub(NAMED_MAX))
     }
 
-    fn offsets_told(&self, offsets: super::Span) -> String {
+    fn describe_offsets(&self, offsets: super::Span) -> String {
         let offsets = self.offsets_in(offsets);
         let Some(first) = offsets.first() else { return "no offsets".to_owned() };
-        let told = offsets.iter().take(NAMED_MAX).map(|committed| {
+        let text = offsets.iter().take(NAMED_MAX).map(|committed| {
             let offset = committed.offset.map_or("none".to_owned(), |offset| offset.to_string());
             format!("{}: {offset}", self.key(committed.key))
         });
-        let told: Vec<String> = told.collect();
-        format!("{} of {}{}", told.join(", "), self.key(first.group), more(offsets.len().saturating_sub(NAMED_MAX)))
+        let text: Vec<String> = text.collect();
+        format!("{} of {}{}", text.join(", "), self.key(first.group), more(offsets.len().saturating_sub(NAMED_MAX)))
     }
 
-    fn ownership_told(&self, owned: &Owned) -> String {
+    fn describe_ownership(&self, owned: &Owned) -> String {
         format!(
             "is {} of {} in epoch {}, had {}, has {}",
             self.key(owned.member),
             self.key(owned.group),
             owned.epoch,
-            self.keys_told(self.keys_in(owned.asked)),
-            self.keys_told(self.keys_in(owned.answered)),
+            self.describe_keys(self.keys_in(owned.request)),
+            self.describe_keys(self.keys_in(owned.response)),
         )
     }
 }
 
 impl Outcome {
-    /// What it is called in a file.
+    /// The outcome's name in a file.
     pub fn name(self) -> &'static str {
         match self {
             Outcome::Ok => "ok",
@@ -125,34 +125,35 @@ impl Outcome {
     }
 }
 
-fn topic_operation_told(topic: &TopicOperation) -> String {
-    let asked = if topic.verb == Verb::Describe { String::new() } else { topic_told(&topic.asked) };
-    let answer = topic.answered.as_ref().map(topic_told).filter(|answer| *answer != asked).unwrap_or_default();
-    let told = match (asked.is_empty(), answer.is_empty()) {
+fn describe_topic_operation(topic: &TopicOperation) -> String {
+    let request = if topic.verb == Verb::Describe { String::new() } else { describe_topic(&topic.request) };
+    let response =
+        topic.response.as_ref().map(describe_topic).filter(|response| *response != request).unwrap_or_default();
+    let text = match (request.is_empty(), response.is_empty()) {
         (true, true) => String::new(),
-        (false, true) => format!(": {asked}"),
-        (true, false) => format!(": {answer}"),
-        (false, false) => format!(": {asked}; is told: {answer}"),
+        (false, true) => format!(": {request}"),
+        (true, false) => format!(": {response}"),
+        (false, false) => format!(": {request}; response: {response}"),
     };
-    format!("{}s topic {}{told}", topic.verb.function(), topic.asked.name)
+    format!("{}s topic {}{text}", topic.verb.function(), topic.request.name)
 }
 
-fn topic_told(topic: &Topic<'_>) -> String {
+fn describe_topic(topic: &Topic<'_>) -> String {
     let exists = topic.exists.map(|exists| if exists { "it exists" } else { "it does not exist" });
     let partitions = topic.partitions.map(|partitions| format!("{partitions} partitions"));
     let config = topic.config.iter().map(|(key, value)| match value {
         Some(value) => format!("{key}={value}"),
         None => format!("no {key}"),
     });
-    let told: Vec<String> = exists.map(str::to_owned).into_iter().chain(partitions).chain(config).collect();
-    told.join(", ")
+    let text: Vec<String> = exists.map(str::to_owned).into_iter().chain(partitions).chain(config).collect();
+    text.join(", ")
 }
 
 fn more(count: usize) -> String {
     if count == 0 { String::new() } else { format!(" and {count} more") }
 }
 
-impl std::fmt::Display for Told {
+impl std::fmt::Display for OperationSummary {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let lines: Vec<String> = self.lines.iter().map(u32::to_string).collect();
         let word = if lines.len() > 1 { "lines" } else { "line" };

@@ -1,11 +1,11 @@
-//! The newest events, up to a number.
+//! A bounded buffer that keeps the newest events.
 
 use std::collections::VecDeque;
 
 use super::Event;
 
 #[derive(Debug)]
-pub struct Ring {
+pub struct EventBuffer {
     events: VecDeque<Event>,
     events_max: usize,
     dropped: u64,
@@ -13,7 +13,7 @@ pub struct Ring {
     dropped_at: Option<u64>,
 }
 
-impl Ring {
+impl EventBuffer {
     pub fn new(events_max: usize) -> Self {
         Self { events: VecDeque::new(), events_max, dropped: 0, dropped_at: None }
     }
