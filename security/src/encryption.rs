@@ -1,13 +1,14 @@
-//! The keys that keep records secret on a disk.
+//! The keys for encryption at rest.
 //!
-//! An operator holds *master keys*. Each encrypted topic has *data keys* of its own, which are stored only wrapped by a master key. What
-//! encrypts records is a [`Cipher`], derived from a data key for some of a partition's batches.
+//! An operator holds *master keys*. Each encrypted topic has its own *data keys*, which are stored only wrapped by a
+//! master key. Records are encrypted by a [`Cipher`], derived from a data key for some of a partition's batches.
 //!
 //! Invariants:
 //! * No key has a `Display`, and every `Debug` hides its bytes.
 //! * Keys for different purposes are derived under different labels.
 //!
-//! Sources: RFC 5869 (HKDF), NIST SP 800-38D (AES-GCM), Rogaway and Shrimpton's SIV (a nonce made of what is wrapped).
+//! Sources: RFC 5869 (HKDF), NIST SP 800-38D (AES-GCM), Rogaway and Shrimpton's SIV (a nonce derived from the
+//! plaintext).
 
 use std::fmt;
 
@@ -18,12 +19,12 @@ use ring::hkdf::{HKDF_SHA256, Prk};
 
 use crate::HIDDEN;
 
-/// Bytes of what proves that a ciphertext is as it was made.
+/// The length of the authentication tag, in bytes.
 pub const TAG_LEN: usize = 16;
 
 const KEY_LEN: usize = 32;
 
-/// Master keys that a node may have at once.
+/// The most master keys that a node may have at once.
 const MASTER_KEYS_MAX: usize = 16;
 
 /// 256 secret bits, from which keys are derived.
@@ -50,7 +51,7 @@ impl fmt::Debug for Seed {
     }
 }
 
-/// Names a master key, and tells nothing of it.
+/// Identifies a master key without revealing anything about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MasterKeyId(pub u64);
 
@@ -72,21 +73,21 @@ impl MasterKey {
         Self { id: MasterKeyId(u64::from_be_bytes(secret.derive("master key id", &[]).front())), secret }
     }
 
-    /// Its name.
+    /// The key's id.
     pub fn id(&self) -> MasterKeyId {
         self.id
     }
 
-    /// A data key as it may be stored. It unwraps under the same `name` only.
+    /// Wraps a data key for storage. It can be unwrapped only under the same `name`.
     pub fn wrap(&self, name: &[u8], key: &DataKey) -> Vec<u8> {
         let mut secret = key.0.0;
-        // A nonce that depends on the key repeats only with it, so wrapping needs no chance.
+        // A nonce derived from the key repeats only with that key, so wrapping needs no randomness.
         let nonce = self.secret.derive("wrapping nonce", &[&secret, name]).front();
         let tag = self.wrapping().seal(nonce, name, &mut secret);
         [&nonce[..], &secret, &tag].concat()
     }
 
-    /// The data key that this key has wrapped under `name`; none if it has not.
+    /// Unwraps a data key; `None` unless this master key wrapped it under `name`.
     pub fn unwrap(&self, name: &[u8], wrapped: &[u8]) -> Option<DataKey> {
         let (nonce, rest) = wrapped.split_first_chunk()?;
         let (secret, tag) = rest.split_first_chunk()?;
@@ -99,7 +100,7 @@ impl MasterKey {
     }
 }
 
-/// The master keys of a node, the one that it prefers first.
+/// The master keys of a node, the preferred one first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MasterKeys(Vec<MasterKey>);
 
@@ -107,7 +108,7 @@ impl MasterKeys {
     /// Reads keys of 32 bytes, in base64 or hexadecimal, with commas or white space between them. `#` begins a comment.
     ///
     /// # Errors
-    /// What is wrong, without a word of the text itself.
+    /// A description of the problem that quotes nothing of the text.
     pub fn parse(text: &str) -> Result<Self, String> {
         let lines = text.lines().map(|line| line.split_once('#').map_or(line, |(before, _)| before));
         let words = lines.flat_map(|line| line.split(|c: char| c == ',' || c == '"' || c.is_whitespace()));
@@ -131,7 +132,7 @@ impl MasterKeys {
         self.0.iter()
     }
 
-    /// The one of this name.
+    /// The key with this id.
     pub fn find(&self, id: MasterKeyId) -> Option<&MasterKey> {
         self.iter().find(|key| key.id == id)
     }
@@ -153,12 +154,12 @@ fn decode(word: &str) -> Option<Seed> {
 pub struct DataKey(Seed);
 
 impl DataKey {
-    /// The key of this name, of those that one seed makes. Nobody keeps the seed.
+    /// Derives the key of this name from a seed. The seed is never stored.
     pub fn new(seed: &Seed, name: &[u8]) -> Self {
         Self(seed.derive("data key", &[name]))
     }
 
-    /// The cipher for one `context`, which has nothing in common with that for another.
+    /// The cipher for one `context`, independent of that for any other.
     pub fn cipher(&self, context: &[&[u8]]) -> Cipher {
         Cipher::new(&self.0.derive("cipher", context))
     }
@@ -173,13 +174,14 @@ impl Cipher {
         Self(LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &key.0).expect("it has 256 bits")))
     }
 
-    /// Encrypts `secret` in place; the tag vouches for it and for `public`. No nonce may come twice with different bytes.
+    /// Encrypts `secret` in place; the tag authenticates it and `public`. A nonce must never be reused for different
+    /// bytes.
     pub fn seal(&self, nonce: [u8; NONCE_LEN], public: &[u8], secret: &mut [u8]) -> [u8; TAG_LEN] {
         let tag = self.0.seal_in_place_separate_tag(Nonce::assume_unique_for_key(nonce), Aad::from(public), secret);
         tag.expect("nothing has 64 GiB").as_ref().try_into().expect("that is the length of a tag")
     }
 
-    /// Decrypts `secret` in place. False if anything is not as it was sealed; `secret` is of no use then.
+    /// Decrypts `secret` in place. Returns false if authentication fails; `secret` is unusable then.
     #[must_use]
     pub fn open(&self, nonce: [u8; NONCE_LEN], public: &[u8], secret: &mut [u8], tag: [u8; TAG_LEN]) -> bool {
         let nonce = Nonce::assume_unique_for_key(nonce);
@@ -209,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_key_is_refused_and_not_repeated() {
+    fn an_invalid_key_is_rejected_and_not_quoted() {
         let many = [BASE64; MASTER_KEYS_MAX + 1].join(",");
         for (text, reason) in [
             ("# none", "no key"),
@@ -239,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn no_key_shows_itself() {
+    fn debug_output_shows_no_key() {
         let key = DataKey(Seed([123; KEY_LEN]));
         let shown = format!("{:?} {key:?} {:?}", master(123).secret, key.cipher(&[]));
         assert!(!shown.contains("123"), "{shown}");

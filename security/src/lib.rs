@@ -1,7 +1,7 @@
-//! Who somebody is, and what they may do: SASL exchanges, principals, access control lists; and the keys that keep records secret.
+//! Authentication and authorization (SASL exchanges, principals, ACLs), and the keys for encryption at rest.
 //!
-//! Nothing in here has a clock, a socket or entropy: time and random bytes are arguments. So the broker's core can use all of it, and a
-//! simulated login repeats bit for bit.
+//! This crate has no clock, socket or entropy: time and random bytes are arguments. So the broker's core can use all of
+//! it, and a simulated authentication repeats bit for bit.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

@@ -1,13 +1,13 @@
-//! From the subject of a certificate to the name of a user: `ssl.principal.mapping.rules`.
+//! Maps the subject of a certificate to a user name: `ssl.principal.mapping.rules`.
 //!
-//! Rules stand between commas, and the first that matches the whole subject counts. `RULE:^CN=([^,]*),OU=shop$/$1/L` makes
-//! `alice` of `CN=Alice,OU=shop`; `DEFAULT` takes any subject as it is.
+//! Mapping rules are separated by commas, and the first that matches the whole subject applies.
+//! `RULE:^CN=([^,]*),OU=shop$/$1/L` maps `CN=Alice,OU=shop` to `alice`; `DEFAULT` keeps any subject unchanged.
 //!
 //! Source: KIP-371. Deliberately absent: look-around and back-references, which Java's expressions have.
 
 use regex_lite::{Captures, Regex};
 
-/// What `ssl.principal.mapping.rules` says.
+/// The parsed value of `ssl.principal.mapping.rules`.
 #[derive(Clone, Debug)]
 pub struct MappingRules {
     text: String,
@@ -61,7 +61,7 @@ impl PartialEq for MappingRules {
 }
 
 impl Rule {
-    /// The first rule of a text, and what is behind it.
+    /// Parses the first rule of a text, and returns it with the rest.
     fn parse(text: &str) -> Result<(Self, &str), String> {
         if let Some(rest) = text.strip_prefix("DEFAULT") {
             return Ok((Self::Default, rest));
@@ -90,7 +90,7 @@ impl Rule {
     }
 }
 
-/// The text before and behind the first slash that no backslash escapes.
+/// Splits the text at the first slash that no backslash escapes.
 fn until_slash(text: &str) -> Option<(&str, &str)> {
     let mut is_escaped = false;
     let at = text.find(|letter| {
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_rule_is_refused() {
+    fn a_malformed_rule_is_rejected() {
         for rules in ["RULE:a/b", "RULE:(/b/", "default", "RULE:a/b/X", "DEFAULT DEFAULT"] {
             assert!(MappingRules::parse(rules).is_err(), "{rules}");
         }

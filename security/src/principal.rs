@@ -1,19 +1,19 @@
-//! Who asks.
+//! The identity behind a request.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// Who a request comes from, whether over a socket, over HTTP or from inside.
+/// The sender of a request, whether it arrives over a socket, over HTTP or from inside the broker.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Principal {
-    /// A node of the cluster. It may do everything, and no user can be mistaken for it.
+    /// A node of the cluster. It has every permission, and no user can be mistaken for it.
     Node,
     /// A user, by name.
     User(Arc<str>),
 }
 
 impl Principal {
-    /// The only type of principals that users have, as Kafka writes it in front of a name.
+    /// The principal type of users, which Kafka writes in front of the name.
     pub const USER_TYPE: &str = "User";
 
     /// The user of this name.
@@ -21,7 +21,7 @@ impl Principal {
         Self::User(name.into())
     }
 
-    /// Whoever has not said who they are.
+    /// The principal of an unauthenticated client.
     pub fn anonymous() -> Self {
         Self::user("ANONYMOUS")
     }

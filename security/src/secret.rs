@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// What stands where a secret would.
+/// The placeholder that is shown instead of a secret.
 pub const HIDDEN: &str = "[hidden]";
 
 /// A password, key or token. It has no `Display`, and its `Debug` hides it.

@@ -1,7 +1,7 @@
 //! Bearer tokens: JSON Web Tokens, signed by a key of a JSON Web Key Set.
 //!
-//! Only signatures by public keys count, and only of a kind that fits the key: a token cannot choose to be checked by a shared secret,
-//! or not at all.
+//! Only public-key signatures are accepted, with an algorithm that fits the key: a token cannot choose to be verified
+//! with a shared secret, or not at all.
 //!
 //! Sources: RFC 7519, RFC 7517, RFC 8725.
 
@@ -16,16 +16,16 @@ use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, PublicKeyUse};
 use jsonwebtoken::{DecodingKey, Validation};
 use serde_json::{Map, Value};
 
-/// How many keys of a set are looked at.
+/// The most keys of a set that are used.
 const KEYS_MAX: usize = 100;
 
-/// The public keys of those who issue tokens.
+/// The public keys of the token issuers.
 pub struct KeySet(Vec<(Option<String>, DecodingKey)>);
 
-/// Why a text gives no keys.
+/// Why a text yields no keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeySetError {
-    /// It is something else.
+    /// The text is not a key set.
     #[error("it is no JSON Web Key Set: a JSON object with a list \"keys\"")]
     Malformed,
     /// None of its keys can be used.
@@ -34,7 +34,7 @@ pub enum KeySetError {
 }
 
 impl KeySet {
-    /// Reads a key set. Keys of other kinds and for other uses are passed over: issuers publish those too.
+    /// Parses a key set. Keys of other types and for other uses are ignored, since issuers publish those too.
     ///
     /// # Errors
     /// There is no key to use.
@@ -57,7 +57,7 @@ impl KeySet {
         let header = jsonwebtoken::decode_header(token).map_err(|_| TokenError::Malformed)?;
         let is_meant = |id: &Option<String>| *id == header.kid || header.kid.is_none() && self.0.len() == 1;
         let (_, key) = self.0.iter().find(|(id, _)| is_meant(id)).ok_or(TokenError::UnknownKey)?;
-        // The library would judge times by a clock of its own.
+        // The library would validate times against the system clock.
         let mut signature_only = Validation::new(header.alg);
         signature_only.required_spec_claims.clear();
         (signature_only.validate_exp, signature_only.validate_aud) = (false, false);
@@ -105,7 +105,7 @@ impl SigningKeys for KeySet {
     }
 }
 
-/// A claim that is one text, or a list of them.
+/// A claim that is a string or a list of strings.
 fn texts(claim: &Value) -> impl Iterator<Item = &str> {
     claim.as_array().map_or(std::slice::from_ref(claim), Vec::as_slice).iter().filter_map(Value::as_str)
 }
@@ -127,7 +127,7 @@ mod tests {
         Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap()
     }
 
-    /// Checks a token that is right but for the claims in `changes`, where null leaves one out.
+    /// Checks a token that is valid except for the claims in `changes`, where null removes a claim.
     fn check(header: &Value, signer: u8, changes: &Value) -> Result<(String, i64), TokenError> {
         let mut claims =
             json!({"iss": "issuer", "aud": ["x", "brokers"], "scp": "read kafka", "email": "a@b", "exp": NOW_S + 60});
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_must_say_what_the_rules_want() {
+    fn a_token_must_have_the_required_claims() {
         let header = json!({"alg": "EdDSA", "kid": "one"});
         let identity = ("a@b".to_owned(), (NOW_S + 90) * 1000);
         assert_eq!(check(&header, 1, &json!({"aud": "brokers", "scp": ["kafka"], "nbf": NOW_S + 30})), Ok(identity));

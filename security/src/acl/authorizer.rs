@@ -1,4 +1,4 @@
-//! The one place that says yes or no, to a socket, an HTTP caller or a node alike.
+//! The single place that authorizes requests, from a socket, an HTTP caller or a node alike.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use super::{Acl, AclSet, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
 use crate::Principal;
 
-/// What a broker's configuration says beside the rules.
+/// The broker settings that apply in addition to the ACLs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Policy {
     /// `super.users`.
@@ -16,32 +16,32 @@ pub struct Policy {
     pub is_open_without_rules: bool,
 }
 
-/// Rules and policy together.
+/// The ACLs and the policy together.
 #[derive(Clone, Copy, Debug)]
 pub struct Authorizer<'a> {
-    /// What the configuration says.
+    /// The broker's settings.
     pub policy: &'a Policy,
-    /// The user that the cluster was founded with, who is a super user too.
+    /// The user that the cluster was bootstrapped with, who is also a super user.
     pub administrator: Option<&'a str>,
-    /// The rules.
+    /// The ACLs.
     pub acls: &'a AclSet,
 }
 
-/// Yes or no, and what has decided.
+/// An authorization decision and its reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict<'a> {
-    /// Yes: no rule binds this principal.
+    /// Allowed: ACLs do not apply to this principal.
     SuperUser,
-    /// As this rule says.
+    /// Allowed or denied by this ACL.
     Rule(&'a Acl),
-    /// Yes: no rule is about the resource, and the policy opens such resources.
+    /// Allowed: the resource has no ACL, and `allow.everyone.if.no.acl.found` is set.
     Open,
-    /// No: no rule allows it.
+    /// Denied: no ACL allows it.
     NotAllowed,
 }
 
 impl<'a> Authorizer<'a> {
-    /// Whether a principal at an address may do something. A rule that denies is stronger than all that allow.
+    /// Decides whether a principal at an address may perform an operation. A Deny ACL takes precedence over any Allow.
     pub fn decide(&self, who: &Principal, host: IpAddr, operation: Operation, resource: Resource<'_>) -> Verdict<'a> {
         let Some(user) = self.bound_user(who) else { return Verdict::SuperUser };
         let mut verdict = if self.policy.is_open_without_rules { Verdict::Open } else { Verdict::NotAllowed };
@@ -60,10 +60,10 @@ impl<'a> Authorizer<'a> {
         verdict
     }
 
-    /// Whether there is any resource of a type to which a principal may do something (KIP-679).
+    /// Whether a principal may perform an operation on at least one resource of a type (KIP-679).
     pub fn allows_some(&self, who: &Principal, host: IpAddr, operation: Operation, kind: ResourceType) -> bool {
         let Some(user) = self.bound_user(who) else { return true };
-        // No topic can be called so, hence only the wildcard and the policy speak of it.
+        // No topic can have this name, so only the wildcard and the policy apply to it.
         if self.decide(who, host, operation, Resource { kind, name: "" }).is_allowed() {
             return true;
         }
@@ -82,7 +82,7 @@ impl<'a> Authorizer<'a> {
         self.acls.of_type(kind).any(|acl| says(acl, Permission::Allow) && !is_in_vain(acl))
     }
 
-    /// Whether no rule binds a principal.
+    /// Whether a principal is exempt from ACLs.
     pub fn is_super_user(&self, who: &Principal) -> bool {
         self.bound_user(who).is_none()
     }
@@ -94,7 +94,7 @@ impl<'a> Authorizer<'a> {
 }
 
 impl Verdict<'_> {
-    /// Whether it is a yes.
+    /// Whether the operation is allowed.
     pub fn is_allowed(self) -> bool {
         match self {
             Self::SuperUser | Self::Open => true,
@@ -119,8 +119,8 @@ impl fmt::Display for Verdict<'_> {
 mod tests {
     use super::*;
 
-    /// Rules about topics, as `Allow alice Read orders`, `Deny * All pre…` or `Allow alice@::1 Read *`.
-    fn rules(lines: &[&str]) -> AclSet {
+    /// Parses topic ACLs such as `Allow alice Read orders`, `Deny * All pre…` or `Allow alice@::1 Read *`.
+    fn acls(lines: &[&str]) -> AclSet {
         let mut set = AclSet::default();
         for line in lines {
             let [permission, who, operation, name] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
@@ -143,12 +143,12 @@ mod tests {
 
     /// Whether alice may do something to the topic `orders`.
     fn may(policy: &Policy, lines: &[&str], operation: Operation) -> bool {
-        let authorizer = Authorizer { policy, administrator: Some("admin"), acls: &rules(lines) };
+        let authorizer = Authorizer { policy, administrator: Some("admin"), acls: &acls(lines) };
         authorizer.decide(&Principal::user("alice"), HERE, operation, Resource::topic("orders")).is_allowed()
     }
 
     #[test]
-    fn only_a_rule_about_user_host_operation_and_resource_allows() {
+    fn only_an_acl_that_matches_user_host_operation_and_resource_allows() {
         let reads = |line| may(&Policy::default(), &[line], Operation::Read);
         for line in
             ["Allow alice Read orders", "Allow * All *", "Allow alice Read ord…", "Allow alice@0:0:0:0:0:0:0:1 Read *"]
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_that_denies_wins_wherever_it_stands() {
+    fn a_deny_acl_takes_precedence() {
         for denying in ["Deny alice Read orders", "Deny * All *", "Deny alice Read o…"] {
             for allowing in ["Allow alice Read orders", "Allow alice All *", "Allow * Read order…"] {
                 assert!(!may(&Policy::default(), &[allowing, denying], Operation::Read), "{allowing}, {denying}");
@@ -185,16 +185,16 @@ mod tests {
     }
 
     #[test]
-    fn an_open_policy_opens_only_what_no_rule_is_about() {
+    fn an_open_policy_opens_only_resources_without_acls() {
         let policy = Policy { is_open_without_rules: true, ..Policy::default() };
         assert!(may(&policy, &["Allow bob Read other"], Operation::Read));
         assert!(!may(&policy, &["Allow bob Write ord…"], Operation::Read));
     }
 
     #[test]
-    fn no_rule_binds_super_users_the_administrator_and_nodes() {
+    fn super_users_the_administrator_and_nodes_are_exempt_from_acls() {
         let policy = Policy { super_users: [Principal::user("root")].into(), ..Policy::default() };
-        let authorizer = Authorizer { policy: &policy, administrator: Some("admin"), acls: &rules(&["Deny * All *"]) };
+        let authorizer = Authorizer { policy: &policy, administrator: Some("admin"), acls: &acls(&["Deny * All *"]) };
         for who in [Principal::user("root"), Principal::user("admin"), Principal::Node] {
             assert_eq!(authorizer.decide(&who, HERE, Operation::Read, Resource::topic("t")), Verdict::SuperUser);
         }
@@ -203,7 +203,7 @@ mod tests {
     #[test]
     fn some_topic_is_allowed_unless_all_that_is_allowed_is_denied_too() {
         let check = |lines: &[&str], expected| {
-            let authorizer = Authorizer { policy: &Policy::default(), administrator: None, acls: &rules(lines) };
+            let authorizer = Authorizer { policy: &Policy::default(), administrator: None, acls: &acls(lines) };
             let allowed =
                 authorizer.allows_some(&Principal::user("alice"), HERE, Operation::Write, ResourceType::Topic);
             assert_eq!(allowed, expected, "{lines:?}");

@@ -1,34 +1,34 @@
-//! Which rules are meant, when somebody lists or deletes them.
+//! Filters that select ACLs to list or delete.
 
 use super::{Acl, Operation, PatternType, Permission, ResourceType};
 
-/// What a rule must have. `None` takes anything.
+/// The values that an ACL must have. `None` matches anything.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AclFilter<'a> {
-    /// The kind of resources.
+    /// The resource type.
     pub resource_type: Option<ResourceType>,
-    /// Their name.
+    /// The resource name.
     pub name: Option<&'a str>,
     /// How that name is compared.
     pub name_match: NameMatch,
-    /// The principal as the rule has it: `User:*` finds only the rules that say `User:*`.
+    /// The principal, compared literally: `User:*` matches only the ACLs that name `User:*`.
     pub principal: Option<&'a str>,
     /// The host, likewise.
     pub host: Option<&'a str>,
     /// The operation, likewise.
     pub operation: Option<Operation>,
-    /// Yes or no.
+    /// Allow or deny.
     pub permission: Option<Permission>,
 }
 
-/// How a filter's name is compared with a rule's.
+/// How a filter's name is compared with an ACL's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameMatch {
     /// They are equal.
     Equal,
-    /// They are equal, and the rule means its name in this way.
+    /// They are equal, and the ACL has this pattern type.
     EqualAs(PatternType),
-    /// The rule is about the resource of that name, be it by a wildcard or a prefix.
+    /// The ACL applies to the resource of that name, including by wildcard or prefix.
     Covering,
 }
 
@@ -42,7 +42,7 @@ impl NameMatch {
         }
     }
 
-    /// What has this code.
+    /// The variant with this code.
     pub fn from_code(code: i8) -> Option<Self> {
         let own = [Self::Equal, Self::Covering].into_iter().find(|known| known.code() == code);
         own.or(PatternType::from_code(code).map(Self::EqualAs))
@@ -53,7 +53,7 @@ impl AclFilter<'_> {
     /// In Kafka's protocol: any type of resource, any operation, any permission.
     pub const ANY: i8 = 1;
 
-    /// Whether a rule is meant.
+    /// Whether the filter matches an ACL.
     pub fn matches(&self, acl: &Acl) -> bool {
         let is_equal = self.name.is_none_or(|name| *name == *acl.name);
         let has_name = match self.name_match {

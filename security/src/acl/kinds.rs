@@ -1,4 +1,4 @@
-//! The words that access control lists are made of, with their codes in Kafka's protocol.
+//! The enumerations that ACLs consist of, with their codes in Kafka's protocol.
 
 use std::fmt;
 use std::str::FromStr;
@@ -18,7 +18,7 @@ macro_rules! coded {
                 self as i8
             }
 
-            /// What has this code.
+            /// The variant with this code.
             pub fn from_code(code: i8) -> Option<Self> {
                 [$(Self::$variant),+].into_iter().find(|known| known.code() == code)
             }
@@ -43,7 +43,7 @@ macro_rules! coded {
 }
 
 coded! {
-    /// What kind of thing a rule is about.
+    /// The type of resource that an ACL applies to.
     ResourceType {
         /// A topic.
         Topic = 2,
@@ -61,9 +61,9 @@ coded! {
 }
 
 coded! {
-    /// How the name in a rule is meant.
+    /// How the resource name in an ACL is matched.
     PatternType {
-        /// As it stands; `*` is every name.
+        /// Literally; `*` matches every name.
         Literal = 3,
         /// Every name that begins with it.
         Prefixed = 4,
@@ -71,51 +71,51 @@ coded! {
 }
 
 coded! {
-    /// What a rule says.
+    /// Whether an ACL allows or denies.
     Permission {
-        /// No, whatever other rules say.
+        /// Denies, whatever other ACLs allow.
         Deny = 2,
-        /// Yes, unless another rule says no.
+        /// Allows, unless another ACL denies.
         Allow = 3,
     }
 }
 
 coded! {
-    /// What somebody does.
+    /// An operation on a resource.
     Operation {
-        /// In a rule: every operation.
+        /// In an ACL: every operation.
         All = 2,
         /// Consume from a topic, or as a member of a group.
         Read = 3,
         /// Produce to a topic, or under a transactional id.
         Write = 4,
-        /// Make topics.
+        /// Create topics.
         Create = 5,
         /// Delete a topic, records, a group or offsets.
         Delete = 6,
-        /// Add partitions; on the cluster: change rules, users, replicas and votes.
+        /// Add partitions; on the cluster: change ACLs, users, replica assignments and voters.
         Alter = 7,
-        /// See that something exists, and how it stands.
+        /// See that a resource exists, and its state.
         Describe = 8,
-        /// What brokers do among themselves.
+        /// Send inter-broker requests.
         ClusterAction = 9,
         /// Read a configuration.
         DescribeConfigs = 10,
         /// Change a configuration.
         AlterConfigs = 11,
-        /// Get a producer id without the right to write to any topic.
+        /// Get a producer id without permission to write to any topic.
         IdempotentWrite = 12,
-        /// Make delegation tokens for another user.
+        /// Create delegation tokens for another user.
         CreateTokens = 13,
         /// See the delegation tokens of another user.
         DescribeTokens = 14,
-        /// Leave a transaction's outcome to somebody else (KIP-939), which Highwater does not serve.
+        /// Take part in an external two-phase commit (KIP-939), which Highwater does not support.
         TwoPhaseCommit = 15,
     }
 }
 
 impl ResourceType {
-    /// What can be done to such a resource.
+    /// The operations that apply to this resource type.
     pub fn operations(self) -> &'static [Operation] {
         use Operation::*;
         match self {
@@ -130,7 +130,7 @@ impl ResourceType {
 }
 
 impl Operation {
-    /// Whether a user who is allowed this is allowed `other` along with it: a reader of a topic may see that it exists.
+    /// Whether permission for this operation implies `other`: a reader of a topic may also describe it.
     pub(super) fn implies(self, other: Self) -> bool {
         matches!(
             (self, other),

@@ -1,4 +1,4 @@
-//! Access control lists: rules about who may do what, and the [`Authorizer`] that goes by them.
+//! Access control lists (ACLs), and the [`Authorizer`] that enforces them.
 //!
 //! Sources: KIP-11, KIP-290 (prefixes), KIP-801 (StandardAuthorizer).
 
@@ -17,16 +17,16 @@ pub use self::kinds::{Operation, PatternType, Permission, ResourceType};
 pub use self::set::AclSet;
 use crate::principal::user_name;
 
-/// In a rule: every resource of its type, every user, or every host.
+/// In an ACL: every resource of its type, every user, or every host.
 pub const WILDCARD: &str = "*";
 
-/// The longest name, principal or host in a rule.
+/// The longest name, principal or host in an ACL.
 pub const TEXT_BYTES_MAX: usize = 4096;
 
-/// Something that can be asked for.
+/// A resource that a request accesses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Resource<'a> {
-    /// What kind of thing it is.
+    /// Its type.
     pub kind: ResourceType,
     /// Its name.
     pub name: &'a str,
@@ -52,32 +52,32 @@ impl<'a> Resource<'a> {
     }
 }
 
-/// One rule.
+/// One ACL.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Acl {
-    /// What kind of resources it is about.
+    /// The type of the resources that it applies to.
     pub resource_type: ResourceType,
-    /// How their name is meant.
+    /// How their name is matched.
     pub pattern_type: PatternType,
     /// Their name.
     pub name: Arc<str>,
-    /// Whom it is about: `User:NAME` or `User:*`. A principal of another type is kept, and is nobody.
+    /// The principal: `User:NAME` or `User:*`. A principal of another type is stored, but matches no user.
     pub principal: Arc<str>,
-    /// From where: an IP address or `*`.
+    /// The client's host: an IP address or `*`.
     pub host: Arc<str>,
     /// Which operation.
     pub operation: Operation,
-    /// Yes or no.
+    /// Allow or deny.
     pub permission: Permission,
 }
 
-/// Why a rule is not taken.
+/// Why an ACL is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AclError {
     /// It names no resource.
     #[error("the resource's name is empty")]
     NoName,
-    /// It names a cluster that there is not.
+    /// It names a cluster that does not exist.
     #[error("the only name of the cluster is {}", Resource::CLUSTER.name)]
     OtherCluster,
     /// Its principal has no type.
@@ -89,7 +89,7 @@ pub enum AclError {
 }
 
 impl Acl {
-    /// Checks a rule that somebody wants to add.
+    /// Validates a new ACL.
     ///
     /// # Errors
     /// What is wrong with it.
@@ -107,7 +107,7 @@ impl Acl {
         }
     }
 
-    /// Whether it is about a resource of its type with this name.
+    /// Whether it applies to the resource of its type with this name.
     fn covers(&self, name: &str) -> bool {
         match self.pattern_type {
             PatternType::Literal => *self.name == *name || *self.name == *WILDCARD,
@@ -115,7 +115,8 @@ impl Acl {
         }
     }
 
-    /// Whether it is about this user at this address. Addresses are compared as such: Java writes `::1` as `0:0:0:0:0:0:0:1`.
+    /// Whether it applies to this user at this address. Addresses are compared parsed: Java writes `::1` as
+    /// `0:0:0:0:0:0:0:1`.
     fn is_about(&self, user: &str, host: IpAddr) -> bool {
         user_name(&self.principal).is_some_and(|name| name == user || name == WILDCARD)
             && (*self.host == *WILDCARD || self.host.parse().is_ok_and(|own: IpAddr| own.to_canonical() == host))

@@ -1,21 +1,21 @@
-//! Bearer tokens: what they must say, and the seam to whoever can read them. JSON Web Tokens are read in a crate of their own, which
-//! the broker's core does not depend on.
+//! Bearer tokens: their required claims, and the trait that verifies them. JSON Web Tokens are parsed in a separate
+//! crate, which the broker's core does not depend on.
 
 use std::fmt::Debug;
 use std::time::Duration;
 
 use crate::Secret;
 
-/// The keys of those who issue tokens.
+/// The keys of the token issuers.
 pub trait SigningKeys: Debug + Send + Sync {
-    /// The user that a token names, and until when it counts, in milliseconds since 1970.
+    /// The user that a token names, and its expiry in milliseconds since 1970.
     ///
     /// # Errors
-    /// None of the keys has signed it, or it does not say what the rules want.
+    /// None of the keys signed the token, or its claims do not satisfy the [`BearerRules`].
     fn check(&self, token: &Secret, rules: &BearerRules, now_ms: i64) -> Result<(String, i64), TokenError>;
 }
 
-/// What a token must say. The fields are the keys that begin with `sasl.oauthbearer.`.
+/// The claims that a token must have. The fields are the keys that begin with `sasl.oauthbearer.`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BearerRules {
     /// `expected.issuer`.
@@ -32,13 +32,13 @@ pub struct BearerRules {
     pub clock_skew: Duration,
 }
 
-/// Why a token is refused. Only what its issuer has signed is quoted.
+/// Why a token is rejected. Only content signed by its issuer is quoted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     /// The broker has no keys yet.
     #[error("the keys of sasl.oauthbearer.jwks.endpoint.url have not been read yet")]
     NoKeys,
-    /// It is no signed token.
+    /// It is not a signed token.
     #[error("it is no signed JSON Web Token")]
     Malformed,
     /// Its key is not in the set.
@@ -50,18 +50,18 @@ pub enum TokenError {
     /// It lacks a claim.
     #[error("it has no claim {0:?}")]
     Lacks(String),
-    /// A claim says something else than it must.
+    /// A claim has the wrong value.
     #[error("its claim {claim:?} is {value}")]
     Other {
-        /// Which.
+        /// The claim's name.
         claim: String,
-        /// What, as JSON.
+        /// Its value, as JSON.
         value: String,
     },
-    /// Its time is over.
+    /// It has expired.
     #[error("it expired {0} s ago")]
     Expired(i64),
-    /// Its time has not come.
+    /// It is not valid yet.
     #[error("it is valid only in {0} s")]
     Early(i64),
 }

@@ -1,4 +1,4 @@
-//! The client's side of a login.
+//! The client's side of SASL authentication.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,13 +9,14 @@ use super::scram::{self, ClientFinal, ClientFirst, PLAIN_HEADER, ServerFirst};
 use super::{Credential, Hash, Mechanism};
 use crate::Secret;
 
-/// How many iterations a broker may ask for. With fewer, an impostor could guess the password cheaply; more would keep the client busy.
+/// The iteration counts that a broker may request. With fewer, an impostor could guess the password cheaply; more would
+/// keep the client busy.
 const ITERATIONS: RangeInclusive<u32> = 4096..=1_000_000;
 
-/// What a client logs in with.
+/// The credentials that a client authenticates with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Login {
-    /// How.
+    /// The SASL mechanism.
     pub mechanism: Mechanism,
     /// The user's name, or the id of a delegation token. A bearer token names its user itself.
     pub user: String,
@@ -25,24 +26,24 @@ pub struct Login {
     pub is_token: bool,
 }
 
-/// Why a client gives a login up.
+/// Why a client aborts authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoginError {
-    /// The broker's message is not what the mechanism has in that place.
+    /// The broker's message is not valid at this step of the mechanism.
     #[error("the broker's answer does not follow the mechanism")]
     Malformed,
     /// The broker asks for too few or too many iterations.
     #[error("the broker asks for {0} iterations")]
     Iterations(u32),
-    /// The broker cannot show that it knows the user.
+    /// The broker cannot prove that it has the user's credential.
     #[error("the broker cannot prove that it knows the credential")]
     Impostor,
-    /// The broker refuses a bearer token in the way of RFC 7628.
+    /// The broker rejects a bearer token as RFC 7628 specifies.
     #[error("the broker refuses the token")]
     TokenRefused,
 }
 
-/// A login that waits for the broker's next message.
+/// An authentication that waits for the broker's next message.
 pub struct Attempt(Awaits);
 
 enum Awaits {
@@ -52,7 +53,8 @@ enum Awaits {
 }
 
 impl Login {
-    /// The login that the [options](super::jaas_options) `username`, `password` and `tokenauth` make; none without the first two.
+    /// Credentials from the [options](super::jaas_options) `username`, `password` and `tokenauth`; `None` without the
+    /// first two.
     pub fn of_options(mechanism: Mechanism, options: &BTreeMap<String, Secret>) -> Option<Self> {
         Some(Self {
             mechanism,
@@ -62,7 +64,7 @@ impl Login {
         })
     }
 
-    /// The login with a delegation token.
+    /// Credentials from a delegation token.
     pub fn of_token(mechanism: Mechanism, id: &str, hmac: &[u8]) -> Self {
         Self { mechanism, user: id.to_owned(), secret: token_password(hmac), is_token: true }
     }
@@ -84,10 +86,10 @@ impl Login {
 }
 
 impl Attempt {
-    /// Takes the broker's message, and returns the next one for it; none once the login is done.
+    /// Takes the broker's message, and returns the next one to send; `None` once authentication is complete.
     ///
     /// # Errors
-    /// The broker is not to be talked to.
+    /// Authentication failed, and the connection must not be used.
     pub fn step(self, message: &[u8]) -> Result<Option<(Self, Vec<u8>)>, LoginError> {
         let text = str::from_utf8(message).map_err(|_| LoginError::Malformed)?;
         match self.0 {

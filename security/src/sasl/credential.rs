@@ -1,4 +1,4 @@
-//! What a broker keeps of a password: enough to check a proof of it, too little to log in with.
+//! What a broker stores of a password: enough to verify a proof of it, too little to authenticate with.
 
 use std::fmt;
 use std::num::NonZeroU32;
@@ -29,7 +29,7 @@ impl Hash {
         self as i8
     }
 
-    /// What has this code.
+    /// The hash with this code.
     pub fn from_code(code: i8) -> Option<Self> {
         Self::ALL.into_iter().find(|hash| hash.code() == code)
     }
@@ -83,7 +83,8 @@ pub struct Credential {
 }
 
 impl Credential {
-    /// How many iterations a credential may have, as in Kafka. The upper end bounds what a login by PLAIN costs the broker.
+    /// The iteration counts that a credential may have, as in Kafka. The upper end bounds the cost of a PLAIN
+    /// authentication.
     pub const ITERATIONS: RangeInclusive<u32> = 4096..=16_384;
 
     /// The credential of a password, with the fewest iterations.
@@ -103,7 +104,7 @@ impl Credential {
         self.has_client_key(&client_key(self.hash, &self.hash.salted(password, &self.salt, self.iterations)))
     }
 
-    /// Whether `proof` was made for this transcript by somebody who knows the password.
+    /// Whether `proof` was computed for this transcript with knowledge of the password.
     pub(super) fn is_proven(&self, transcript: &str, proof: &[u8]) -> bool {
         proof.len() == self.hash.output_bytes() && self.has_client_key(&self.masked(transcript, proof))
     }
@@ -114,7 +115,7 @@ impl Credential {
         signature.iter().zip(bytes).map(|(mask, byte)| mask ^ byte).collect()
     }
 
-    /// What shows the client that the broker knows this credential.
+    /// The server signature, which proves to the client that the broker has this credential.
     pub(super) fn server_signature(&self, transcript: &str) -> Vec<u8> {
         self.hash.hmac(&self.server_key, transcript.as_bytes())
     }
@@ -148,7 +149,7 @@ pub fn is_token_hmac(key: &Secret, token_id: &str, bytes: &[u8]) -> bool {
     token_hmac(key, token_id).ct_eq(bytes).into()
 }
 
-/// What a token's holder logs in with: its secret in base64.
+/// The password of a token's holder: its secret in base64.
 pub fn token_password(hmac: &[u8]) -> Secret {
     BASE64.encode(hmac).into()
 }

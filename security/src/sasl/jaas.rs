@@ -23,7 +23,7 @@ pub fn jaas_options(line: &str) -> Result<BTreeMap<String, Secret>, &'static str
     Ok(options)
 }
 
-/// The next word, bare or in quotes, and what is behind it.
+/// The next word, bare or in quotes, and the rest of the text.
 fn word(text: &str) -> Option<(String, &str)> {
     let text = text.trim_start();
     let Some(quote) = text.chars().next().filter(|first| matches!(first, '"' | '\'')) else {
@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_of_another_form_is_refused() {
+    fn a_line_of_another_form_is_rejected() {
         for line in
             ["", "a.Module", "a.Module required password;", "a.Module required password=\"open;", "m r a=b; m r;"]
         {

@@ -1,8 +1,8 @@
-//! SASL: how a client proves who it is, in a few messages. [`Exchange`] is the broker's side, [`Attempt`] the client's.
+//! SASL authentication. [`Exchange`] is the broker's side, [`Attempt`] the client's.
 //!
 //! Invariants:
-//! * A client that fails learns nothing from the messages: a user who does not exist has a salt like any other. Only the operator
-//!   is told the [`Failure`].
+//! * A client that fails learns nothing from the messages: a user who does not exist has a salt like any other. Only
+//!   the operator sees the [`Failure`].
 //! * Passwords count byte by byte as they were typed, as in Kafka; nothing is normalized.
 //!
 //! Sources: RFC 4616 (PLAIN), RFC 5802 and KIP-84 (SCRAM), RFC 7628 and KIP-768 (OAUTHBEARER), KIP-48 (delegation tokens).
@@ -30,14 +30,14 @@ pub use self::server::{Account, Accounts, Check, Exchange, Failure, Identity, Pr
 /// The longest name of a user.
 pub const USER_BYTES_MAX: usize = 1024;
 
-/// A way to log in.
+/// A SASL mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mechanism {
-    /// Name and password as they are.
+    /// The user name and password in clear text.
     Plain,
     /// A proof that the client knows the password.
     Scram(Hash),
-    /// A token that somebody else has signed.
+    /// A token signed by an external issuer.
     OAuthBearer,
 }
 

@@ -1,4 +1,4 @@
-//! Texts that nobody can guess and that never repeat, all from one seed.
+//! Unpredictable, non-repeating strings, all derived from one seed.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -12,7 +12,7 @@ pub struct Nonces {
 }
 
 impl Nonces {
-    /// The seed must be secret, and another one every time.
+    /// The seed must be secret, and different every time.
     pub fn new(seed: &[u8]) -> Self {
         Self { key: hmac::Key::new(hmac::HMAC_SHA256, seed), drawn: 0 }
     }

@@ -23,7 +23,7 @@ pub(super) fn split_header(message: &str) -> Option<(&str, Option<String>, &str)
     Some((&message[..message.len() - rest.len()], acting_as, rest))
 }
 
-/// The first message, behind its header.
+/// The first message, after its header.
 pub(super) struct ClientFirst<'a> {
     pub user: String,
     pub nonce: &'a str,

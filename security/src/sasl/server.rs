@@ -1,4 +1,4 @@
-//! The broker's side of a login.
+//! The broker's side of SASL authentication.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,39 +7,41 @@ use super::scram::{self, ClientFinal, ClientFirst, ServerFirst};
 use super::{BearerRules, Credential, Hash, Mechanism, Nonces, SigningKeys, TokenError, USER_BYTES_MAX};
 use crate::{Principal, Secret};
 
-/// The longest message of a login by password. It is kept until it is checked, so this bounds what a stranger can make the broker hold.
+/// The longest message of a password mechanism. It is held until it is verified, so this bounds the memory that an
+/// unauthenticated client can take.
 const MESSAGE_BYTES_MAX: usize = 4096;
 
-/// Whom a listener knows.
+/// The accounts that a listener can authenticate.
 pub trait Accounts {
-    /// The account of a user who logs in with a password.
+    /// The account of a user who authenticates with a password.
     fn user(&self, name: &str, hash: Hash) -> Option<Account>;
 
     /// The account of a delegation token that has not expired.
     fn token(&self, id: &str) -> Option<Account>;
 
-    /// What bearer tokens must say, and the keys that sign them, once those are known.
+    /// The required claims of bearer tokens, and the keys that sign them, once those are loaded.
     fn bearer(&self) -> Option<(Arc<BearerRules>, Arc<dyn SigningKeys>)>;
 
-    /// A salt for a name that has no credential: the same on every broker and every time, like a real one, and not to be foreseen.
+    /// A salt for a name that has no credential: unpredictable, but the same on every broker and every time, like a
+    /// real one.
     fn salt(&self, name: &str, hash: Hash) -> Vec<u8>;
 }
 
-/// Somebody who can log in.
+/// An account that can authenticate.
 #[derive(Clone, Debug)]
 pub struct Account {
-    /// Who they are then.
+    /// The identity that it authenticates as.
     pub identity: Identity,
-    /// What they must know.
+    /// The secret that the client must prove.
     pub proof: Proof,
 }
 
 /// What a password is checked against.
 #[derive(Clone, Debug)]
 pub enum Proof {
-    /// What was kept of it.
+    /// The stored credential.
     Credential(Credential),
-    /// The password itself, which is salted anew for each login.
+    /// The password itself, which is salted anew for each authentication.
     Password(Secret),
 }
 
@@ -52,34 +54,34 @@ impl Proof {
     }
 }
 
-/// Who has logged in.
+/// An authenticated identity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// In whose name they act.
+    /// The principal that the client acts as.
     pub principal: Principal,
-    /// Whether they have shown a delegation token, which gives no right to make more.
+    /// Whether it authenticated with a delegation token, which does not permit creating more tokens.
     pub has_token: bool,
-    /// When what they have shown expires, in milliseconds since 1970.
+    /// When its token expires, in milliseconds since 1970.
     pub expires_ms: Option<i64>,
 }
 
 impl Identity {
-    /// Somebody whose proof does not expire.
+    /// An identity whose credential does not expire.
     pub fn of(principal: Principal) -> Self {
         Self { principal, has_token: false, expires_ms: None }
     }
 }
 
-/// Why a login has failed. For the operator alone.
+/// Why authentication failed. Shown only to the operator.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
-    /// A message is not what the mechanism has in that place.
+    /// A message is not valid at this step of the mechanism.
     #[error("a message does not follow the mechanism")]
     Malformed,
     /// The client wants to act as another user.
     #[error("{0:?} wants to act in another user's name")]
     Impersonation(String),
-    /// Nobody of that name can log in so.
+    /// The user has no credential for this mechanism.
     #[error("there is no credential of this mechanism for the user {0:?}")]
     UnknownUser(String),
     /// There is no such delegation token.
@@ -93,7 +95,7 @@ pub enum Failure {
     Bearer(#[from] TokenError),
 }
 
-/// A login that waits for the client's next message.
+/// An authentication that waits for the client's next message.
 pub struct Exchange(Stage);
 
 enum Stage {
@@ -101,7 +103,7 @@ enum Stage {
     ScramFinal(Box<Challenged>),
 }
 
-/// A client of SCRAM that has been told how to salt its password.
+/// A SCRAM exchange after the salt was sent.
 struct Challenged {
     hash: Hash,
     user: String,
@@ -112,33 +114,33 @@ struct Challenged {
     transcript: String,
 }
 
-/// What comes of a message.
+/// The result of handling a message.
 #[derive(Debug)]
 pub enum Step {
-    /// The client gets these bytes, and must go on.
+    /// Send these bytes, and wait for the client's next message.
     Challenge(Exchange, Vec<u8>),
     /// The next step takes a millisecond or more: too long for a thread that serves others.
     Slow(Check),
-    /// The client is in, and gets these bytes.
+    /// The client is authenticated; send these bytes.
     Done(Identity, Vec<u8>),
-    /// The client stays out.
+    /// Authentication failed.
     Failed(Failure),
 }
 
-/// The slow part of a login. It needs nothing but itself.
+/// The slow part of an authentication. It is self-contained, so any thread can run it.
 pub struct Check(Box<dyn FnOnce() -> Outcome + Send>);
 
 type Outcome = Result<(Identity, Vec<u8>), Failure>;
 
 impl Check {
-    /// Does it: the login is done, or has failed.
+    /// Runs the check, which completes or fails the authentication.
     pub fn run(self) -> Step {
         (self.0)().into()
     }
 }
 
 impl Exchange {
-    /// A login of which nothing is known but the mechanism.
+    /// Starts an authentication with this mechanism.
     pub fn new(mechanism: Mechanism) -> Self {
         Self(Stage::First(mechanism))
     }

@@ -1,4 +1,4 @@
-//! Both sides of a login, against each other and against the RFCs.
+//! Both sides of SASL authentication, against each other and against the RFCs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +62,7 @@ fn login(mechanism: Mechanism, user: &str, secret: &str) -> Login {
     Login { mechanism, user: user.into(), secret: secret.into(), is_token: false }
 }
 
-fn log_in(login: &Login) -> Result<Identity, Failure> {
+fn authenticate(login: &Login) -> Result<Identity, Failure> {
     let (mut attempt, mut message) = login.begin("nonce".into());
     let mut exchange = Exchange::new(login.mechanism);
     loop {
@@ -75,19 +75,19 @@ fn log_in(login: &Login) -> Result<Identity, Failure> {
                 return Ok(identity);
             }
             Step::Failed(failure) => return Err(failure),
-            Step::Slow(_) => panic!("a check ends the login"),
+            Step::Slow(_) => panic!("a check ends the authentication"),
         }
     }
 }
 
 #[test]
-fn only_the_password_as_it_was_typed_lets_a_user_in() {
+fn only_the_password_as_it_was_typed_authenticates() {
     for mechanism in [Mechanism::Plain, SHA_256, SHA_512] {
-        assert_eq!(log_in(&login(mechanism, USER, PASSWORD)), Ok(Identity::of(Principal::user(USER))));
+        assert_eq!(authenticate(&login(mechanism, USER, PASSWORD)), Ok(Identity::of(Principal::user(USER))));
         for wrong in ["", "cafe\u{301}"] {
-            assert_eq!(log_in(&login(mechanism, USER, wrong)), Err(Failure::WrongPassword(USER.into())));
+            assert_eq!(authenticate(&login(mechanism, USER, wrong)), Err(Failure::WrongPassword(USER.into())));
         }
-        assert_eq!(log_in(&login(mechanism, "bob", PASSWORD)), Err(Failure::UnknownUser("bob".into())));
+        assert_eq!(authenticate(&login(mechanism, "bob", PASSWORD)), Err(Failure::UnknownUser("bob".into())));
     }
 }
 
@@ -113,12 +113,12 @@ fn the_client_trusts_no_broker_that_lacks_the_credential() {
 
 #[test]
 fn an_unknown_user_is_challenged_like_a_known_one() {
-    let Step::Challenge(_, challenge) = step(Exchange::new(SHA_256), b"n,,n=bob,r=a") else { panic!("it is refused") };
+    let Step::Challenge(_, challenge) = step(Exchange::new(SHA_256), b"n,,n=bob,r=a") else { panic!("it is rejected") };
     assert!(challenge.ends_with(b",s=Ym9i,i=4096"));
 }
 
 #[test]
-fn a_proof_of_one_login_is_worth_nothing_in_another() {
+fn a_proof_cannot_be_replayed_in_another_exchange() {
     let (attempt, first) = login(SHA_256, USER, PASSWORD).begin("a".into());
     let mut nonces = Nonces::new(b"broker");
     let mut challenge = || match Exchange::new(SHA_256).step(&first, &Known, &mut nonces, 0) {
@@ -131,14 +131,14 @@ fn a_proof_of_one_login_is_worth_nothing_in_another() {
 
 #[test]
 fn a_delegation_token_acts_for_its_owner() {
-    let token = |id, hmac: &str| log_in(&Login::of_token(SHA_512, id, hmac.as_bytes()));
+    let token = |id, hmac: &str| authenticate(&Login::of_token(SHA_512, id, hmac.as_bytes()));
     assert_eq!(token("id", "hmac"), Ok(Known.token("id").unwrap().identity));
     assert_eq!(token("id", "guess"), Err(Failure::WrongPassword("id".into())));
     assert_eq!(token(USER, "hmac"), Err(Failure::UnknownToken(USER.into())));
 }
 
 #[test]
-fn messages_that_follow_no_mechanism_are_refused() {
+fn messages_that_follow_no_mechanism_are_rejected() {
     let long = format!("n,,n=a,r={}", "x".repeat(5000));
     for mechanism in [Mechanism::Plain, SHA_256, Mechanism::OAuthBearer] {
         for message in [&b""[..], b"\xff", b"\0\0", b"n,,", b"p=tls-unique,,n=a,r=b", b"n,,n=,r=b", long.as_bytes()] {
@@ -153,6 +153,6 @@ fn messages_that_follow_no_mechanism_are_refused() {
 #[test]
 fn a_bearer_token_names_its_user_and_ends_its_session() {
     let identity = Identity { expires_ms: Some(7), ..Identity::of(Principal::user("bearer")) };
-    assert_eq!(log_in(&login(Mechanism::OAuthBearer, "root", "signed")), Ok(identity));
-    assert_eq!(log_in(&login(Mechanism::OAuthBearer, "", "forged")), Err(TokenError::Signature.into()));
+    assert_eq!(authenticate(&login(Mechanism::OAuthBearer, "root", "signed")), Ok(identity));
+    assert_eq!(authenticate(&login(Mechanism::OAuthBearer, "", "forged")), Err(TokenError::Signature.into()));
 }
