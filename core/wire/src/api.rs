@@ -7,8 +7,8 @@ use crate::decoder::{DecodeError, Decoder};
 use crate::encoder::{EncodeError, Encoder};
 use crate::message::{Message, RequestMessage, ResponseMessage};
 
-/// Hands the table of Kafka's APIs to a macro of the caller's: name, key, module, request, response, who may ask ([`Asker`]),
-/// and who answers: any broker, or the controller, to which the brokers pass it on.
+/// Passes the table of Kafka's APIs to the caller's macro: name, key, module, request, response, who may send it
+/// ([`Asker`]), and who handles it: any broker, or the controller, to which brokers forward it.
 #[macro_export]
 macro_rules! with_kafka_apis {
     ($callback:ident $($own:tt)*) => {
@@ -82,7 +82,7 @@ macro_rules! with_kafka_apis {
     };
 }
 
-/// Hands the table of all APIs, Kafka's and Highwater's own, to a macro of the caller's.
+/// Passes the table of all APIs, Kafka's and Highwater's own, to the caller's macro.
 #[macro_export]
 macro_rules! with_apis {
     ($callback:ident) => {
@@ -97,10 +97,10 @@ macro_rules! with_apis {
     };
 }
 
-/// Who may ask for an API.
+/// Who may send an API's requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Asker {
-    /// Everybody.
+    /// Any client.
     Clients,
     /// Only brokers of the same cluster.
     Brokers,
@@ -129,7 +129,7 @@ macro_rules! define_apis {
                 }
             }
 
-            /// Who may ask for it.
+            /// Who may send its requests.
             pub const fn asker(self) -> Asker {
                 match self {
                     $(Self::$name => Asker::$asker,)+
@@ -201,7 +201,7 @@ macro_rules! define_apis {
         );
 
         impl AnyRequest {
-            /// Reads the body. Bytes behind it are ignored, as Kafka does: librdkafka writes the null array of topics in
+            /// Reads the body. Trailing bytes are ignored, as in Kafka: librdkafka writes the null array of topics in
             /// Metadata 13 with three bytes too many.
             ///
             /// # Errors
@@ -269,7 +269,7 @@ macro_rules! define_any {
                 }
             }
 
-            /// Writes the body behind what was written before.
+            /// Appends the body to the encoder.
             ///
             /// # Errors
             /// There is no such version, or it cannot represent the message.

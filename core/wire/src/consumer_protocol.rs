@@ -1,7 +1,7 @@
 //! What consumers put into the opaque bytes of a classic group of protocol type `consumer`.
 //!
-//! The bytes are a version and a message. A newer version begins like the newest that is known here, so it is read as
-//! that, and bytes behind it are ignored.
+//! The bytes are a version and a message. A newer version begins like the newest one known here, so it is read as that
+//! one, and trailing bytes are ignored.
 //!
 //! Sources: KIP-429 (owned partitions), KIP-792 (generation), KIP-881 (racks).
 
@@ -11,11 +11,11 @@ use crate::decoder::{DecodeError, Decoder};
 use crate::encoder::{EncodeError, Encoder};
 use crate::{Field, Message, Part};
 
-/// What a consumer says of itself when it joins a classic group.
+/// The metadata that a consumer sends when it joins a classic group.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=3)]
 pub struct ConsumerProtocolSubscription {
-    /// The topics that the member wants.
+    /// The subscribed topics.
     pub topics: Vec<String>,
     /// The assignor's own bytes.
     pub user_data: Option<Bytes>,
@@ -25,7 +25,7 @@ pub struct ConsumerProtocolSubscription {
     /// The generation in which it got them, -1 if unknown.
     #[field(versions = 2.., default = -1, ignorable)]
     pub generation_id: i32,
-    /// The member's rack, null if it does not say.
+    /// The member's rack, null if it has none.
     #[field(versions = 3.., ignorable)]
     pub rack_id: Option<String>,
 }
@@ -39,11 +39,11 @@ pub struct TopicPartition {
     pub partitions: Vec<i32>,
 }
 
-/// What a consumer gets in a classic group.
+/// A consumer's assignment in a classic group.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=3)]
 pub struct ConsumerProtocolAssignment {
-    /// What the member gets.
+    /// The assigned partitions.
     pub assigned_partitions: Vec<TopicPartition>,
     /// The assignor's own bytes.
     pub user_data: Option<Bytes>,

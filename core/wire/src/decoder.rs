@@ -1,4 +1,4 @@
-//! Turns bytes into messages, whoever sent them.
+//! Decodes messages from untrusted bytes.
 //!
 //! Invariants:
 //! * Nothing here panics, whatever the bytes are.
@@ -115,7 +115,7 @@ impl<'a> Decoder<'a> {
         self.flexible = flexible;
     }
 
-    /// Accepts any number of elements: for what a client reads, from a broker that it has chosen itself.
+    /// Lifts the limit on array elements, for a client that reads from a broker it chose itself.
     pub(crate) fn lift_element_limit(&mut self) {
         self.elements_left = usize::MAX;
     }

@@ -13,7 +13,7 @@ use crate::field::{Field, Nullable};
 /// The longest string that Kafka accepts, in bytes, compact or not.
 pub(crate) const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
-/// Room for a small response; larger ones grow.
+/// The initial capacity: enough for a small response.
 const FIRST_RESERVE_BYTES: usize = 256;
 
 /// A message that cannot be written in the version asked for: a bug of the caller, never of a peer.
@@ -218,15 +218,15 @@ impl Encoder {
         }
     }
 
-    /// Writes a text for people to read, without its end if it is too long: an error message may repeat what a client has
-    /// sent, so its length is not ours to choose.
+    /// Writes a human-readable text, truncated if it is too long: an error message may repeat what a client sent, so
+    /// its length is not under the broker's control.
     pub fn text_field(&mut self, value: &Option<String>) {
         let text = value.as_deref().map(|text| &text[..text.floor_char_boundary(STRING_BYTES_MAX)]);
-        self.put_string_len(text.map(str::len)).expect("the text was cut to what a string may have");
+        self.put_string_len(text.map(str::len)).expect("the text was truncated to the longest string");
         self.put(text.unwrap_or_default().as_bytes());
     }
 
-    /// Refuses a field that the version has no place for, unless it holds its default.
+    /// Rejects a field that the version does not have, unless it holds its default.
     ///
     /// # Errors
     /// It holds something else.
@@ -264,7 +264,7 @@ impl Encoder {
         self.tagged(tag, name, |out| T::encode_tagged(value.as_ref(), out))
     }
 
-    /// Writes a tag, and what `encode` writes behind its length.
+    /// Writes a tag, a length, and what `encode` writes.
     fn tagged(
         &mut self,
         tag: u32,
@@ -387,14 +387,14 @@ mod tests {
     }
 
     #[test]
-    fn null_is_refused_where_the_version_has_none() {
+    fn null_is_rejected_where_the_version_has_none() {
         let request = metadata::MetadataRequest { topics: None, ..Default::default() };
         assert!(encode(&request, 1).is_ok());
         assert_eq!(encode(&request, 0), Err(("MetadataRequest.topics", EncodeErrorKind::Null)));
     }
 
     #[test]
-    fn a_version_that_does_not_exist_is_refused() {
+    fn a_version_that_does_not_exist_is_rejected() {
         assert_eq!(encode(&ProduceRequest::default(), 2), Err(("ProduceRequest", EncodeErrorKind::Version)));
         assert_eq!(encode(&ProduceRequest::default(), 14), Err(("ProduceRequest", EncodeErrorKind::Version)));
     }

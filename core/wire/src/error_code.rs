@@ -6,7 +6,7 @@ use std::fmt;
 
 macro_rules! error_codes {
     ($($variant:ident = $code:literal, $name:literal, $kind:ident, $description:literal;)+) => {
-        /// What went wrong with a request or a part of it.
+        /// The error of a request or of a part of it.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
         pub enum ErrorCode {
@@ -27,7 +27,7 @@ macro_rules! error_codes {
                 }
             }
 
-            /// What it means, in words that fit behind a colon.
+            /// A description that can follow a colon in a message.
             pub const fn description(self) -> &'static str {
                 match self {
                     $(Self::$variant => $description,)+

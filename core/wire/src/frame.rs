@@ -1,7 +1,7 @@
 //! Whole frames: headers in front of bodies.
 //!
-//! A frame on a connection is a 4-byte length and as many bytes. What is encoded here has the length in front, since it
-//! is ready to be sent; what is decoded here has not, since whoever cut the frame has used it up.
+//! A frame on a connection is a 4-byte length and that many bytes. Encoded frames include the length, ready to be sent;
+//! frames to decode do not, since the code that split the stream has consumed it.
 //!
 //! Sources: KIP-482 (headers of flexible versions), KIP-511 (why the ApiVersions response keeps its first header).
 
@@ -15,7 +15,7 @@ use crate::message::{Message, RequestMessage, ResponseMessage};
 
 const LENGTH_PREFIX_BYTES: usize = 4;
 
-/// What stands in front of every request.
+/// The header of every request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestHeader {
     /// The API.
@@ -24,11 +24,11 @@ pub struct RequestHeader {
     pub version: i16,
     /// Chosen by the client, repeated in the response.
     pub correlation_id: i32,
-    /// What the client calls itself.
+    /// The client's `client.id`.
     pub client_id: Option<String>,
 }
 
-/// A frame that is no request.
+/// A frame that is not a valid request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
     /// The API key is not known, so neither is the header's form.
@@ -181,7 +181,7 @@ impl AnyResponse {
 }
 
 /// Whether the header of a response ends with tagged fields. That of ApiVersions never does: a client reads it before
-/// it can know which version the broker has answered in.
+/// it knows the version of the response.
 fn has_flexible_response_header(api: ApiKey, version: i16) -> bool {
     api != ApiKey::ApiVersions && version >= api.flexible_from()
 }
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_api_is_told_apart_from_a_malformed_header() {
+    fn an_unknown_api_is_distinguished_from_a_malformed_header() {
         let unknown = Bytes::from_static(&[0x12, 0x34, 0, 5]);
         let error = HeaderError::UnknownApi { key: 0x1234, version: 5 };
         assert_eq!(RequestHeader::decode(&mut Decoder::new(&unknown)), Err(error));

@@ -1,10 +1,9 @@
 //! Kafka's wire protocol: messages and record batches.
 //!
-//! A message is a plain struct, one module for each API; what its fields look like in which version stands in their
-//! attributes, and the [`Message`] derive writes the encoding and the decoding. [`frame`] puts headers around bodies.
-//! Everything that is decoded comes from someone else: lengths are checked before anything is allocated, and bad bytes
-//! are a [`DecodeError`], never a panic. Records are neither copied nor looked at here; [`records`] does that for those
-//! who must.
+//! A message is a plain struct, with one module for each API. Attributes give the versions of its fields, and the
+//! [`Message`] derive generates the encoding and decoding. [`frame`] adds the headers. All decoded input is untrusted:
+//! lengths are checked before anything is allocated, and bad bytes are a [`DecodeError`], never a panic. Messages
+//! neither copy nor parse their records; [`records`] parses them on demand.
 //!
 //! Facts about the messages come from Kafka 4.3's schemas. To add an API: one line in [`with_apis`], one module.
 

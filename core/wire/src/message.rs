@@ -18,10 +18,10 @@ pub trait Message: Field {
     /// The first flexible version; `i16::MAX` if there is none.
     const FLEXIBLE_FROM: i16;
 
-    /// Tells the client how long to pause because of a quota, if the message has a `throttle_time_ms` in this version.
+    /// Sets the quota throttle time, if the message has a `throttle_time_ms` in this version.
     fn set_throttle_time(&mut self, _version: i16, _millis: i32) {}
 
-    /// Writes the message behind what was written before.
+    /// Appends the message to the encoder.
     ///
     /// # Errors
     /// There is no such version, or it cannot represent the message.
@@ -60,14 +60,14 @@ pub trait Message: Field {
 pub trait RequestMessage: Message {
     /// The API it belongs to.
     const KEY: ApiKey;
-    /// What answers it, in the same version.
+    /// Its response, in the same version.
     type Response: ResponseMessage<Request = Self>;
 }
 
-/// A message that a broker answers with.
+/// A message that a broker responds with.
 pub trait ResponseMessage: Message {
     /// The API it belongs to.
     const KEY: ApiKey;
-    /// What it answers.
+    /// Its request.
     type Request: RequestMessage<Response = Self>;
 }

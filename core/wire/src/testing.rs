@@ -13,7 +13,7 @@ use crate::message::Message;
 use crate::payload::Records;
 use crate::uuid::Uuid;
 
-/// A type that can be drawn at random.
+/// A type that can be generated at random.
 pub trait Sample: Sized {
     /// Draws a value that the source's version can represent.
     fn sample(source: &mut Source) -> Self;

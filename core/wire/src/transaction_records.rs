@@ -10,7 +10,7 @@ use crate::{DecodeError, Decoder, EncodeError, Field, Message, Part};
 /// The only type of record.
 const TYPE: i16 = 0;
 
-/// A transactional id, and its state unless it is forgotten.
+/// A transactional id and its state; no state is a tombstone.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TransactionRecord(pub TransactionLogKey, pub Option<TransactionLogValue>);
 
@@ -38,7 +38,7 @@ pub struct TransactionLogValue {
     pub producer_epoch: i16,
     /// How long a transaction may be open, in milliseconds.
     pub transaction_timeout_ms: i32,
-    /// How far the last transaction is.
+    /// The state of the last transaction.
     pub transaction_status: i8,
     /// Its partitions; null before the first transaction of an epoch.
     pub transaction_partitions: Option<Vec<PartitionsSchema>>,
@@ -52,7 +52,7 @@ pub struct TransactionLogValue {
     /// For two-phase commits, which are not served.
     #[field(versions = 1.., tag = 3, default = -1)]
     pub next_producer_epoch: i16,
-    /// The epoch before, while its producer may still ask for this one. Kafka forgets it in a failover.
+    /// The previous epoch, while the producer may still retry the request that bumped it. Kafka loses it in a failover.
     #[field(versions = 1.., tag = 10_000, default = -1, ignorable, own)]
     pub last_producer_epoch: i16,
 }

@@ -111,7 +111,7 @@ pub fn part(part: &Part) -> TokenStream {
 }
 
 fn encode(part: &Part) -> TokenStream {
-    let ordered = part.fields.iter().map(|field| encode_or_refuse(part, field));
+    let ordered = part.fields.iter().map(|field| encode_or_reject(part, field));
     let tagged: Vec<_> = part.fields.iter().filter(|field| field.tag.is_some()).collect();
     let present = tagged.iter().map(|field| {
         let name = &field.name;
@@ -144,8 +144,8 @@ fn encode(part: &Part) -> TokenStream {
     }
 }
 
-/// Writes an untagged field where the version has it; refuses one that the version lacks and that must not be lost.
-fn encode_or_refuse(part: &Part, field: &PartField) -> TokenStream {
+/// Writes an untagged field if the version has it; rejects a non-ignorable one that the version lacks.
+fn encode_or_reject(part: &Part, field: &PartField) -> TokenStream {
     let (name, label) = (&field.name, label(part, field));
     let write = match (field.tag, field.nullable) {
         (Some(_), _) => quote! {},

@@ -14,14 +14,14 @@
 //! ```
 //!
 //! `Message` is for the top level; the structs inside it derive `Part` and follow the version of their message. Fields
-//! stand in the order of the wire. What a field may say:
+//! are in wire order. Their attributes are:
 //! * `versions = A..=B`: the versions that have the field, all of them if it does not say. In the others it decodes to
 //!   its default, and it encodes only if it holds its default or is `ignorable`: it may be lost.
 //! * `nullable = A..=B`: the versions in which an `Option` may be `None`, all of them if it does not say.
 //! * `tag = N`: the field is tagged. It is written only if it differs from its default.
 //! * `own`: the field is not Kafka's but Highwater's own; others skip its tag. What is compared with Kafka, random messages
 //!   and trees, does without it.
-//! * `text`: an `Option<String>` for people to read. What is longer than a string may be is cut off.
+//! * `text`: a human-readable `Option<String>`, truncated if it exceeds the longest string.
 //! * `default = EXPRESSION`: instead of the type's own. Both derives implement `Default`.
 
 mod expand;

@@ -140,18 +140,18 @@ fn for_each_key(
 
 fn check(fields: &[PartField]) -> Result<()> {
     for (index, field) in fields.iter().enumerate() {
-        let refuse = |reason| Err(Error::new_spanned(&field.name, reason));
+        let reject = |reason| Err(Error::new_spanned(&field.name, reason));
         if field.tag.is_some() && fields[..index].iter().any(|earlier| earlier.tag == field.tag) {
-            return refuse("another field has the same tag");
+            return reject("another field has the same tag");
         }
         if field.tag.is_some() && field.nullable.is_some() {
-            return refuse("a tagged field is nullable in all of its versions or in none");
+            return reject("a tagged field is nullable in all of its versions or in none");
         }
         if field.text && (field.tag.is_some() || field.nullable.is_some()) {
-            return refuse("a text is neither tagged nor nullable in some versions only");
+            return reject("a text is neither tagged nor nullable in some versions only");
         }
         if field.own && (field.tag.is_none() || !field.ignorable) {
-            return refuse("a field of our own is tagged and ignorable: others do not know it");
+            return reject("a field of our own is tagged and ignorable: others do not know it");
         }
     }
     Ok(())
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_struct_that_cannot_be_a_message_is_refused_with_the_reason() {
+    fn a_struct_that_cannot_be_a_message_is_rejected_with_the_reason() {
         check(quote! { struct M {} }, "a message says `#[message(versions = A..=B)]`");
         check(quote! { #[message(versions = 1..)] struct M {} }, "a message says `#[message(versions = A..=B)]`");
         check(quote! { #[message(version = 1..=2)] struct M {} }, "a message has `versions` and `flexible`");
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_that_contradicts_itself_is_refused_with_the_reason() {
+    fn a_field_that_contradicts_itself_is_rejected_with_the_reason() {
         let check_field = |fields: proc_macro2::TokenStream, expected: &str| {
             check(quote! { #[message(versions = 1..=2)] struct M { #fields } }, expected);
         };

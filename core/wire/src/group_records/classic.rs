@@ -16,11 +16,11 @@ pub struct GroupMetadataKey {
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=4, flexible = 4..)]
 pub struct GroupMetadataValue {
-    /// The kind of group, `consumer` for consumers; empty if nobody has joined yet.
+    /// The protocol type, `consumer` for consumers; empty if no member has joined yet.
     pub protocol_type: String,
     /// The group's generation.
     pub generation: i32,
-    /// The way of assigning that was chosen, null if none is.
+    /// The selected assignment protocol, null if there is none.
     pub protocol: Option<String>,
     /// The leader's member id, null if there is none.
     pub leader: Option<String>,
@@ -43,13 +43,13 @@ pub struct MemberMetadata {
     pub client_id: String,
     /// The member's address.
     pub client_host: String,
-    /// How long the member may take to join again in a rebalance, in milliseconds; -1 is the session time-out.
+    /// The member's rebalance timeout, in milliseconds; -1 means the session timeout.
     #[field(versions = 1.., default = -1, ignorable)]
     pub rebalance_timeout: i32,
-    /// After how long without a heartbeat it is removed, in milliseconds.
+    /// Its session timeout, in milliseconds.
     pub session_timeout: i32,
-    /// What it said for the chosen protocol.
+    /// Its metadata for the selected protocol.
     pub subscription: Bytes,
-    /// What it got, in the group's own format.
+    /// Its assignment, in the group's own format.
     pub assignment: Bytes,
 }

@@ -101,7 +101,7 @@ pub struct ConsumerGroupMemberMetadataValue {
 /// What a member that speaks the classic protocol has said.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct ClassicMemberMetadata {
-    /// After how long without a heartbeat it is removed, in milliseconds.
+    /// Its session timeout, in milliseconds.
     pub session_timeout_ms: i32,
     /// The ways of assigning that it supports, the best first.
     pub supported_protocols: Vec<ClassicProtocol>,
@@ -178,7 +178,7 @@ pub struct ConsumerGroupCurrentMemberAssignmentKey {
 pub struct ConsumerGroupCurrentMemberAssignmentValue {
     /// The member's epoch.
     pub member_epoch: i32,
-    /// The epoch before: a member that missed an answer repeats itself with it.
+    /// The previous epoch, which a member repeats if it missed a response.
     pub previous_member_epoch: i32,
     /// The member's state: 0 stable, 1 it must give partitions up, 2 it waits for partitions of others.
     pub state: i8,

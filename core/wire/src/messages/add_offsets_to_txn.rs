@@ -4,7 +4,7 @@
 
 use crate::Message;
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=4, flexible = 3..)]
 pub struct AddOffsetsToTxnRequest {
@@ -18,12 +18,12 @@ pub struct AddOffsetsToTxnRequest {
     pub group_id: String,
 }
 
-/// What [`AddOffsetsToTxnRequest`] is answered with.
+/// The response to [`AddOffsetsToTxnRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=4, flexible = 3..)]
 pub struct AddOffsetsToTxnResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
 }

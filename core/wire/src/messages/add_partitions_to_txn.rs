@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 3..)]
 pub struct AddPartitionsToTxnRequest {
@@ -49,24 +49,24 @@ pub struct AddPartitionsToTxnTopic {
     pub partitions: Vec<i32>,
 }
 
-/// What [`AddPartitionsToTxnRequest`] is answered with.
+/// The response to [`AddPartitionsToTxnRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 3..)]
 pub struct AddPartitionsToTxnResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong with the whole request, 0 if nothing did.
+    /// The top-level error code, 0 on success.
     #[field(versions = 4.., ignorable)]
     pub error_code: i16,
-    /// The answer to a broker.
+    /// The response to a broker.
     #[field(versions = 4..)]
     pub results_by_transaction: Vec<AddPartitionsToTxnResult>,
-    /// The answer to a producer.
+    /// The response to a producer.
     #[field(versions = ..=3)]
     pub results_by_topic_v3_and_below: Vec<AddPartitionsToTxnTopicResult>,
 }
 
-/// The answer for one producer.
+/// The result for one producer.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct AddPartitionsToTxnResult {
     /// The producer's transactional id.
@@ -75,7 +75,7 @@ pub struct AddPartitionsToTxnResult {
     pub topic_results: Vec<AddPartitionsToTxnTopicResult>,
 }
 
-/// The answer for one topic.
+/// The result for one topic.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct AddPartitionsToTxnTopicResult {
     /// The topic's name.
@@ -84,11 +84,11 @@ pub struct AddPartitionsToTxnTopicResult {
     pub results_by_partition: Vec<AddPartitionsToTxnPartitionResult>,
 }
 
-/// The answer for one partition.
+/// The result for one partition.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct AddPartitionsToTxnPartitionResult {
     /// The partition's index.
     pub partition_index: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub partition_error_code: i16,
 }

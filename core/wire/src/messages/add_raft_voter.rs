@@ -1,10 +1,10 @@
-//! Gives a node a vote in the quorum that keeps the metadata.
+//! Adds a node to the voters of the metadata quorum.
 //!
-//! Sources: KIP-853, KIP-1186 (answering before the change is committed).
+//! Sources: KIP-853, KIP-1186 (responding before the change is committed).
 
 use crate::{Message, Part, Uuid};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 0..)]
 pub struct AddRaftVoterRequest {
@@ -18,7 +18,7 @@ pub struct AddRaftVoterRequest {
     pub voter_directory_id: Uuid,
     /// Where other voters reach it.
     pub listeners: Vec<Listener>,
-    /// Whether the answer waits until the new voters are committed.
+    /// Whether the response waits until the new voters are committed.
     #[field(versions = 1.., default = true)]
     pub ack_when_committed: bool,
 }
@@ -34,15 +34,15 @@ pub struct Listener {
     pub port: u16,
 }
 
-/// What [`AddRaftVoterRequest`] is answered with.
+/// The response to [`AddRaftVoterRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 0..)]
 pub struct AddRaftVoterResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text, ignorable)]
     pub error_message: Option<String>,
 }

@@ -1,11 +1,11 @@
-//! Puts a key on the roster of a cluster's nodes. Highwater's own: a node asks it for a machine that has shown it the secret of an
-//! invitation, or the first node for itself.
+//! Adds a key to the roster of a cluster's nodes. Highwater's own: a node sends it for a machine that has presented the
+//! secret of an invitation, and the first node sends it for itself.
 
 use bytes::Bytes;
 
 use crate::Message;
 
-/// Who is to be let in. See the [module](self).
+/// The node to admit. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct AdmitNodeRequest {
@@ -13,19 +13,19 @@ pub struct AdmitNodeRequest {
     pub node_id: i32,
     /// SHA-256 of its public key.
     pub key_hash: Bytes,
-    /// SHA-256 of the secret that it has shown; empty for the first node.
+    /// SHA-256 of the secret that it presented; empty for the first node.
     pub secret_hash: Bytes,
-    /// Whether it is meant for the active controller. If not, the node that gets it passes it on.
+    /// Whether it is meant for the active controller. If not, the receiving node forwards it.
     pub is_passed_on: bool,
 }
 
-/// What [`AdmitNodeRequest`] is answered with.
+/// The response to [`AdmitNodeRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct AdmitNodeResponse {
-    /// What went wrong, 0 if nothing did. Only CLUSTER_AUTHORIZATION_FAILED is final.
+    /// The error code, 0 on success. Only CLUSTER_AUTHORIZATION_FAILED is final.
     pub error_code: i16,
-    /// What went wrong, in words: for the operator, not for the machine.
+    /// The error message, for the operator and not for the joining machine.
     #[field(text)]
     pub error_message: Option<String>,
     /// The version of the roster, with the key on it.

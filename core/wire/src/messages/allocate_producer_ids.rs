@@ -15,13 +15,13 @@ pub struct AllocateProducerIdsRequest {
     pub broker_epoch: i64,
 }
 
-/// What [`AllocateProducerIdsRequest`] is answered with.
+/// The response to [`AllocateProducerIdsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct AllocateProducerIdsResponse {
     /// How long the broker should pause because of a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The first of the ids that the broker may hand out.
     pub producer_id_start: i64,

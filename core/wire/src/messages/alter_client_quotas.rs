@@ -5,7 +5,7 @@
 use super::describe_client_quotas::EntityData;
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 1..)]
 pub struct AlterClientQuotasRequest {
@@ -35,11 +35,11 @@ pub struct OpData {
     pub remove: bool,
 }
 
-/// What [`AlterClientQuotasRequest`] is answered with.
+/// The response to [`AlterClientQuotasRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 1..)]
 pub struct AlterClientQuotasResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// One for each entity.
     pub entries: Vec<QuotaChangeResult>,
@@ -48,9 +48,9 @@ pub struct AlterClientQuotasResponse {
 /// What became of one entity.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct QuotaChangeResult {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
     /// Whom the quotas are for.

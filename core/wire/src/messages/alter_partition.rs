@@ -58,13 +58,13 @@ pub struct BrokerState {
     pub broker_epoch: i64,
 }
 
-/// What [`AlterPartitionRequest`] is answered with.
+/// The response to [`AlterPartitionRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 2..=3, flexible = 0..)]
 pub struct AlterPartitionResponse {
     /// How long the asking broker should pause because of a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong with the whole request, 0 if nothing did.
+    /// The top-level error code, 0 on success.
     pub error_code: i16,
     /// The partitions, by topic.
     pub topics: Vec<TopicResult>,
@@ -84,7 +84,7 @@ pub struct TopicResult {
 pub struct PartitionResult {
     /// The partition's index.
     pub partition_index: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The leader's broker id, -1 if there is none.
     pub leader_id: i32,

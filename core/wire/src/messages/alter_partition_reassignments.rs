@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 0..)]
 pub struct AlterPartitionReassignmentsRequest {
@@ -36,18 +36,18 @@ pub struct ReassignablePartition {
     pub replicas: Option<Vec<i32>>,
 }
 
-/// What [`AlterPartitionReassignmentsRequest`] is answered with.
+/// The response to [`AlterPartitionReassignmentsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 0..)]
 pub struct AlterPartitionReassignmentsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// Whether partitions were allowed to get another number of replicas.
     #[field(versions = 1.., default = true, ignorable)]
     pub allow_replication_factor_change: bool,
-    /// What went wrong with the whole request, 0 if nothing did.
+    /// The top-level error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong with the whole request, in words.
+    /// The top-level error message.
     #[field(text)]
     pub error_message: Option<String>,
     /// The results, by topic.
@@ -68,9 +68,9 @@ pub struct ReassignableTopicResponse {
 pub struct ReassignablePartitionResponse {
     /// The partition's index.
     pub partition_index: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
 }

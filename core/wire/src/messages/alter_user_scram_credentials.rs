@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct AlterUserScramCredentialsRequest {
@@ -42,11 +42,11 @@ pub struct ScramCredentialUpsertion {
 
 debug_without_fields!(ScramCredentialUpsertion);
 
-/// What [`AlterUserScramCredentialsRequest`] is answered with.
+/// The response to [`AlterUserScramCredentialsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct AlterUserScramCredentialsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// One for each user.
     pub results: Vec<AlterUserScramCredentialsResult>,
@@ -57,9 +57,9 @@ pub struct AlterUserScramCredentialsResponse {
 pub struct AlterUserScramCredentialsResult {
     /// The name.
     pub user: String,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
 }

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=4, flexible = 3..)]
 pub struct ApiVersionsRequest {
@@ -16,15 +16,15 @@ pub struct ApiVersionsRequest {
     pub client_software_version: String,
 }
 
-/// What [`ApiVersionsRequest`] is answered with.
+/// The response to [`ApiVersionsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=4, flexible = 3..)]
 pub struct ApiVersionsResponse {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The APIs that are served.
     pub api_keys: Vec<ApiVersion>,
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     #[field(versions = 1.., ignorable)]
     pub throttle_time_ms: i32,
     /// The features that this broker knows.

@@ -1,4 +1,4 @@
-//! A broker tells the controller that it lives.
+//! A broker's heartbeat to the controller.
 //!
 //! Sources: KIP-631, KIP-858 (failed directories), KIP-1066 (cordoned directories).
 
@@ -30,13 +30,13 @@ pub struct BrokerHeartbeatRequest {
     pub knowledge: i8,
 }
 
-/// What [`BrokerHeartbeatRequest`] is answered with.
+/// The response to [`BrokerHeartbeatRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 0..)]
 pub struct BrokerHeartbeatResponse {
     /// How long the broker should pause because of a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// Whether it is about as far in the metadata log as the controller.
     pub is_caught_up: bool,

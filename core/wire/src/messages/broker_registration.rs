@@ -1,4 +1,4 @@
-//! A broker that has started tells the controller of itself.
+//! Registers a starting broker with the controller.
 //!
 //! Sources: KIP-631, KIP-858 (log directories), KIP-966 (clean shutdown).
 
@@ -84,15 +84,15 @@ pub struct Feature {
     pub max_supported_version: i16,
 }
 
-/// What [`BrokerRegistrationRequest`] is answered with.
+/// The response to [`BrokerRegistrationRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=4, flexible = 0..)]
 pub struct BrokerRegistrationResponse {
     /// How long the broker should pause because of a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// The broker's epoch, -1 if it was refused.
+    /// The broker's epoch, -1 if it was rejected.
     #[field(default = -1)]
     pub broker_epoch: i64,
 }

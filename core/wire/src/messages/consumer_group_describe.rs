@@ -5,7 +5,7 @@
 use crate::describe_groups::LastRebalance;
 use crate::{Message, Part, Uuid};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 0..)]
 pub struct ConsumerGroupDescribeRequest {
@@ -15,11 +15,11 @@ pub struct ConsumerGroupDescribeRequest {
     pub include_authorized_operations: bool,
 }
 
-/// What [`ConsumerGroupDescribeRequest`] is answered with.
+/// The response to [`ConsumerGroupDescribeRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 0..)]
 pub struct ConsumerGroupDescribeResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// The groups.
     pub groups: Vec<DescribedGroup>,
@@ -28,9 +28,9 @@ pub struct ConsumerGroupDescribeResponse {
 /// A group.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct DescribedGroup {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
     /// The group's id.

@@ -1,10 +1,10 @@
-//! Joins, keeps and leaves a consumer group, tells what the member owns, and what it shall own.
+//! Joins, stays in or leaves a consumer group. The request reports the owned partitions, the response the assignment.
 //!
 //! Sources: KIP-848, KIP-1082 (member ids are the client's).
 
 use crate::{Message, Part, Uuid};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 0..)]
 pub struct ConsumerGroupHeartbeatRequest {
@@ -41,15 +41,15 @@ pub struct TopicPartitions {
     pub partitions: Vec<i32>,
 }
 
-/// What [`ConsumerGroupHeartbeatRequest`] is answered with.
+/// The response to [`ConsumerGroupHeartbeatRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 0..)]
 pub struct ConsumerGroupHeartbeatResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
     /// The member's id, null after an error.

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=3, flexible = 2..)]
 pub struct CreateAclsRequest {
@@ -32,11 +32,11 @@ pub struct AclCreation {
     pub permission_type: i8,
 }
 
-/// What [`CreateAclsRequest`] is answered with.
+/// The response to [`CreateAclsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=3, flexible = 2..)]
 pub struct CreateAclsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// What became of each entry, in the request's order.
     pub results: Vec<AclCreationResult>,
@@ -45,9 +45,9 @@ pub struct CreateAclsResponse {
 /// What became of one entry.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct AclCreationResult {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
 }

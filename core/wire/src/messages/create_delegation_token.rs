@@ -1,4 +1,4 @@
-//! Makes a token with which others can log in for a user, for a while.
+//! Creates a token with which others can authenticate as a user for a limited time.
 //!
 //! Sources: KIP-48, KIP-373 (for other users).
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=3, flexible = 2..)]
 pub struct CreateDelegationTokenRequest {
@@ -25,7 +25,7 @@ pub struct CreateDelegationTokenRequest {
     pub requester: String,
 }
 
-/// Somebody who has to do with a token.
+/// A principal that is associated with a token.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct TokenPrincipal {
     /// The type: `User`.
@@ -34,11 +34,11 @@ pub struct TokenPrincipal {
     pub principal_name: String,
 }
 
-/// What [`CreateDelegationTokenRequest`] is answered with.
+/// The response to [`CreateDelegationTokenRequest`].
 #[derive(Message, Clone, PartialEq)]
 #[message(versions = 1..=3, flexible = 2..)]
 pub struct CreateDelegationTokenResponse {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The type of the owner.
     pub principal_type: String,
@@ -50,17 +50,17 @@ pub struct CreateDelegationTokenResponse {
     /// Who has asked for it.
     #[field(versions = 3.., ignorable)]
     pub token_requester_principal_name: String,
-    /// When it was made, in milliseconds since 1970.
+    /// When it was created, in milliseconds since 1970.
     pub issue_timestamp_ms: i64,
     /// When it expires unless it is renewed.
     pub expiry_timestamp_ms: i64,
     /// When it expires at the latest.
     pub max_timestamp_ms: i64,
-    /// Its id, which is the name to log in with.
+    /// Its id, which is the user name to authenticate with.
     pub token_id: String,
     /// Its secret, which in base64 is the password.
     pub hmac: Bytes,
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
 }
 

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=3, flexible = 2..)]
 pub struct CreatePartitionsRequest {
@@ -34,11 +34,11 @@ pub struct CreatePartitionsAssignment {
     pub broker_ids: Vec<i32>,
 }
 
-/// What [`CreatePartitionsRequest`] is answered with.
+/// The response to [`CreatePartitionsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=3, flexible = 2..)]
 pub struct CreatePartitionsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// The results, by topic.
     pub results: Vec<CreatePartitionsTopicResult>,
@@ -49,9 +49,9 @@ pub struct CreatePartitionsResponse {
 pub struct CreatePartitionsTopicResult {
     /// The topic's name.
     pub name: String,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
 }

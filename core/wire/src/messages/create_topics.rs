@@ -1,10 +1,10 @@
 //! Creates topics.
 //!
-//! Sources: KIP-4, KIP-525 (the configuration in the answer), KIP-516 (topic ids).
+//! Sources: KIP-4, KIP-525 (the configuration in the response), KIP-516 (topic ids).
 
 use crate::{Message, Part, Uuid};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 2..=7, flexible = 5..)]
 pub struct CreateTopicsRequest {
@@ -50,11 +50,11 @@ pub struct CreatableTopicConfig {
     pub value: Option<String>,
 }
 
-/// What [`CreateTopicsRequest`] is answered with.
+/// The response to [`CreateTopicsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 2..=7, flexible = 5..)]
 pub struct CreateTopicsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// The results, by topic.
     pub topics: Vec<CreatableTopicResult>,
@@ -68,12 +68,12 @@ pub struct CreatableTopicResult {
     /// The id of the new topic.
     #[field(versions = 7.., ignorable)]
     pub topic_id: Uuid,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
-    /// Why the configuration is not told, 0 if it is.
+    /// The error that kept the configuration from being returned, or 0.
     #[field(versions = 5.., tag = 0, ignorable)]
     pub topic_config_error_code: i16,
     /// How many partitions it got, -1 after an error.
@@ -82,7 +82,7 @@ pub struct CreatableTopicResult {
     /// How many replicas they got, -1 after an error.
     #[field(versions = 5.., default = -1, ignorable)]
     pub replication_factor: i16,
-    /// Its configuration, defaults included; null if it is not told.
+    /// Its configuration, defaults included; null if it is not returned.
     #[field(versions = 5.., ignorable)]
     pub configs: Option<Vec<CreatableTopicConfigs>>,
 }

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=3, flexible = 2..)]
 pub struct DeleteAclsRequest {
@@ -32,11 +32,11 @@ pub struct DeleteAclsFilter {
     pub permission_type: i8,
 }
 
-/// What [`DeleteAclsRequest`] is answered with.
+/// The response to [`DeleteAclsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=3, flexible = 2..)]
 pub struct DeleteAclsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// What became of each filter, in the request's order.
     pub filter_results: Vec<DeleteAclsFilterResult>,
@@ -45,9 +45,9 @@ pub struct DeleteAclsResponse {
 /// What became of one filter.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct DeleteAclsFilterResult {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
     /// The entries that matched.
@@ -57,9 +57,9 @@ pub struct DeleteAclsFilterResult {
 /// An entry that matched.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct DeleteAclsMatchingAcl {
-    /// What went wrong with its removal, 0 if nothing did.
+    /// The error code of its removal, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
     /// The resource's type.

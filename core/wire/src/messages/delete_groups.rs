@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 2..)]
 pub struct DeleteGroupsRequest {
@@ -12,11 +12,11 @@ pub struct DeleteGroupsRequest {
     pub groups_names: Vec<String>,
 }
 
-/// What [`DeleteGroupsRequest`] is answered with.
+/// The response to [`DeleteGroupsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 2..)]
 pub struct DeleteGroupsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// The results, by group.
     pub results: Vec<DeletableGroupResult>,
@@ -27,6 +27,6 @@ pub struct DeleteGroupsResponse {
 pub struct DeletableGroupResult {
     /// The group's id.
     pub group_id: String,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
 }

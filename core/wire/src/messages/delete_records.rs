@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 2..)]
 pub struct DeleteRecordsRequest {
@@ -32,11 +32,11 @@ pub struct DeleteRecordsPartition {
     pub offset: i64,
 }
 
-/// What [`DeleteRecordsRequest`] is answered with.
+/// The response to [`DeleteRecordsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 2..)]
 pub struct DeleteRecordsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// The results, by topic.
     pub topics: Vec<DeleteRecordsTopicResult>,
@@ -58,6 +58,6 @@ pub struct DeleteRecordsPartitionResult {
     pub partition_index: i32,
     /// The first offset that is left, -1 after an error.
     pub low_watermark: i64,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
 }

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=6, flexible = 4..)]
 pub struct DeleteTopicsRequest {
@@ -27,11 +27,11 @@ pub struct DeleteTopicState {
     pub topic_id: Uuid,
 }
 
-/// What [`DeleteTopicsRequest`] is answered with.
+/// The response to [`DeleteTopicsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=6, flexible = 4..)]
 pub struct DeleteTopicsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// The results, by topic.
     pub responses: Vec<DeletableTopicResult>,
@@ -46,9 +46,9 @@ pub struct DeletableTopicResult {
     /// The topic's id.
     #[field(versions = 6.., ignorable)]
     pub topic_id: Uuid,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(versions = 5.., text, ignorable)]
     pub error_message: Option<String>,
 }

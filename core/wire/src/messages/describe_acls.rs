@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=3, flexible = 2..)]
 pub struct DescribeAclsRequest {
@@ -25,15 +25,15 @@ pub struct DescribeAclsRequest {
     pub permission_type: i8,
 }
 
-/// What [`DescribeAclsRequest`] is answered with.
+/// The response to [`DescribeAclsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=3, flexible = 2..)]
 pub struct DescribeAclsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
     /// The lists, by resource.

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 1..)]
 pub struct DescribeClientQuotasRequest {
@@ -25,15 +25,15 @@ pub struct ComponentData {
     pub r#match: Option<String>,
 }
 
-/// What [`DescribeClientQuotasRequest`] is answered with.
+/// The response to [`DescribeClientQuotasRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 1..)]
 pub struct DescribeClientQuotasResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
     /// The entities that match; null after an error.

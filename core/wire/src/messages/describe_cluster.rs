@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 0..)]
 pub struct DescribeClusterRequest {
@@ -18,15 +18,15 @@ pub struct DescribeClusterRequest {
     pub include_fenced_brokers: bool,
 }
 
-/// What [`DescribeClusterRequest`] is answered with.
+/// The response to [`DescribeClusterRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 0..)]
 pub struct DescribeClusterResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
     /// Which endpoints are meant: 1 brokers, 2 controllers.

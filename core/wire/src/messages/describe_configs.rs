@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=4, flexible = 4..)]
 pub struct DescribeConfigsRequest {
@@ -28,11 +28,11 @@ pub struct DescribeConfigsResource {
     pub configuration_keys: Option<Vec<String>>,
 }
 
-/// What [`DescribeConfigsRequest`] is answered with.
+/// The response to [`DescribeConfigsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=4, flexible = 4..)]
 pub struct DescribeConfigsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// The results, by resource.
     pub results: Vec<DescribeConfigsResult>,
@@ -41,9 +41,9 @@ pub struct DescribeConfigsResponse {
 /// The configuration of one resource.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct DescribeConfigsResult {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
     /// The kind of resource: 2 a topic, 4 a broker, 8 the logger levels of a broker, 16 client metrics, 32 a group.

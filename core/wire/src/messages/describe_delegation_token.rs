@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::create_delegation_token::TokenPrincipal;
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=3, flexible = 2..)]
 pub struct DescribeDelegationTokenRequest {
@@ -15,15 +15,15 @@ pub struct DescribeDelegationTokenRequest {
     pub owners: Option<Vec<TokenPrincipal>>,
 }
 
-/// What [`DescribeDelegationTokenRequest`] is answered with.
+/// The response to [`DescribeDelegationTokenRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=3, flexible = 2..)]
 pub struct DescribeDelegationTokenResponse {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// Those that the client may see.
     pub tokens: Vec<DescribedDelegationToken>,
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
 }
 
@@ -40,13 +40,13 @@ pub struct DescribedDelegationToken {
     /// Who has asked for it.
     #[field(versions = 3.., ignorable)]
     pub token_requester_principal_name: String,
-    /// When it was made, in milliseconds since 1970.
+    /// When it was created, in milliseconds since 1970.
     pub issue_timestamp: i64,
     /// When it expires unless it is renewed.
     pub expiry_timestamp: i64,
     /// When it expires at the latest.
     pub max_timestamp: i64,
-    /// Its id, which is the name to log in with.
+    /// Its id, which is the user name to authenticate with.
     pub token_id: String,
     /// Its secret, which in base64 is the password.
     pub hmac: Bytes,

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=6, flexible = 5..)]
 pub struct DescribeGroupsRequest {
@@ -18,11 +18,11 @@ pub struct DescribeGroupsRequest {
     pub include_authorized_operations: bool,
 }
 
-/// What [`DescribeGroupsRequest`] is answered with.
+/// The response to [`DescribeGroupsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=6, flexible = 5..)]
 pub struct DescribeGroupsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     #[field(versions = 1.., ignorable)]
     pub throttle_time_ms: i32,
     /// The groups.
@@ -32,16 +32,16 @@ pub struct DescribeGroupsResponse {
 /// A group.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct DescribedGroup {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(versions = 6.., text)]
     pub error_message: Option<String>,
     /// The group's id.
     pub group_id: String,
     /// The group's state, as Kafka names it.
     pub group_state: String,
-    /// The kind of group, empty if nobody has joined yet.
+    /// The kind of group, empty if no member has joined yet.
     pub protocol_type: String,
     /// The protocol that was chosen, empty if none is.
     pub protocol_data: String,

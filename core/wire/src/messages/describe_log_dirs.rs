@@ -1,10 +1,10 @@
-//! Says how much room partitions take in the log directories.
+//! Reports the disk space that partitions use in the log directories.
 //!
 //! Sources: KIP-113, KIP-827 (total and usable bytes).
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=5, flexible = 2..)]
 pub struct DescribeLogDirsRequest {
@@ -21,13 +21,13 @@ pub struct DescribableLogDirTopic {
     pub partitions: Vec<i32>,
 }
 
-/// What [`DescribeLogDirsRequest`] is answered with.
+/// The response to [`DescribeLogDirsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=5, flexible = 2..)]
 pub struct DescribeLogDirsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     #[field(versions = 3.., ignorable)]
     pub error_code: i16,
     /// The log directories.
@@ -37,7 +37,7 @@ pub struct DescribeLogDirsResponse {
 /// One log directory.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct DescribeLogDirsResult {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// Its absolute path.
     pub log_dir: String,

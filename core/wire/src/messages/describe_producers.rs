@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct DescribeProducersRequest {
@@ -21,17 +21,17 @@ pub struct TopicRequest {
     pub partition_indexes: Vec<i32>,
 }
 
-/// What [`DescribeProducersRequest`] is answered with.
+/// The response to [`DescribeProducersRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct DescribeProducersResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// By topic.
     pub topics: Vec<TopicResponse>,
 }
 
-/// The answer for one topic.
+/// The result for one topic.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct TopicResponse {
     /// The topic's name.
@@ -40,17 +40,17 @@ pub struct TopicResponse {
     pub partitions: Vec<PartitionResponse>,
 }
 
-/// The answer for one partition.
+/// The result for one partition.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct PartitionResponse {
     /// The partition's index.
     pub partition_index: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// The same in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
-    /// The producers that it has not forgotten.
+    /// The producers whose state has not expired.
     pub active_producers: Vec<ProducerState>,
 }
 

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 0..)]
 pub struct DescribeQuorumRequest {
@@ -28,13 +28,13 @@ pub struct PartitionRequest {
     pub partition_index: i32,
 }
 
-/// What [`DescribeQuorumRequest`] is answered with.
+/// The response to [`DescribeQuorumRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 0..)]
 pub struct DescribeQuorumResponse {
-    /// What went wrong with the whole request, 0 if nothing did.
+    /// The top-level error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong with the whole request, in words.
+    /// The top-level error message.
     #[field(versions = 2.., text, ignorable)]
     pub error_message: Option<String>,
     /// The partitions, by topic.
@@ -58,9 +58,9 @@ pub struct TopicData {
 pub struct PartitionData {
     /// The partition's index.
     pub partition_index: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(versions = 2.., text, ignorable)]
     pub error_message: Option<String>,
     /// The leader's node id, -1 if unknown.

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct DescribeTopicPartitionsRequest {
@@ -33,11 +33,11 @@ pub struct Cursor {
     pub partition_index: i32,
 }
 
-/// What [`DescribeTopicPartitionsRequest`] is answered with.
+/// The response to [`DescribeTopicPartitionsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct DescribeTopicPartitionsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// The topics.
     pub topics: Vec<DescribeTopicPartitionsResponseTopic>,
@@ -48,7 +48,7 @@ pub struct DescribeTopicPartitionsResponse {
 /// A topic.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct DescribeTopicPartitionsResponseTopic {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The topic's name.
     pub name: Option<String>,
@@ -66,7 +66,7 @@ pub struct DescribeTopicPartitionsResponseTopic {
 /// A partition.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct DescribeTopicPartitionsResponsePartition {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The partition's index.
     pub partition_index: i32,

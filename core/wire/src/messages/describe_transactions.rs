@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct DescribeTransactionsRequest {
@@ -12,11 +12,11 @@ pub struct DescribeTransactionsRequest {
     pub transactional_ids: Vec<String>,
 }
 
-/// What [`DescribeTransactionsRequest`] is answered with.
+/// The response to [`DescribeTransactionsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct DescribeTransactionsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// One for each id.
     pub transaction_states: Vec<TransactionState>,
@@ -25,7 +25,7 @@ pub struct DescribeTransactionsResponse {
 /// One transactional id.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct TransactionState {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The producer's transactional id.
     pub transactional_id: String,

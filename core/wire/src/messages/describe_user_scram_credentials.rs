@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct DescribeUserScramCredentialsRequest {
@@ -19,15 +19,15 @@ pub struct UserName {
     pub name: String,
 }
 
-/// What [`DescribeUserScramCredentialsRequest`] is answered with.
+/// The response to [`DescribeUserScramCredentialsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct DescribeUserScramCredentialsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
     /// One for each user.
@@ -39,16 +39,16 @@ pub struct DescribeUserScramCredentialsResponse {
 pub struct DescribeUserScramCredentialsResult {
     /// The name.
     pub user: String,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
     /// One for each mechanism.
     pub credential_infos: Vec<CredentialInfo>,
 }
 
-/// What may be told of a credential.
+/// The non-secret part of a credential.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct CredentialInfo {
     /// 1 is SCRAM-SHA-256, 2 is SCRAM-SHA-512.

@@ -1,24 +1,25 @@
-//! Has a broker get rid of its replicas, or no longer. Highwater's own; how far it has got, the metadata says.
+//! Starts or cancels the reassignment of all replicas away from a broker. Highwater's own; the metadata shows the
+//! progress.
 
 use crate::Message;
 
-/// What an operator asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct DrainBrokerRequest {
     /// The broker.
     pub broker_id: i32,
-    /// Whether it is to get rid of its replicas.
+    /// Whether the broker is to be drained.
     pub is_drained: bool,
 }
 
-/// What [`DrainBrokerRequest`] is answered with.
+/// The response to [`DrainBrokerRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct DrainBrokerResponse {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
 }

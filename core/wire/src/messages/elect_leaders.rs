@@ -4,11 +4,11 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 2..)]
 pub struct ElectLeadersRequest {
-    /// 0 elects the preferred replica, 1 any live replica where nobody in sync lives.
+    /// 0 elects the preferred replica, 1 any live replica if no in-sync replica is alive.
     #[field(versions = 1..)]
     pub election_type: i8,
     /// The partitions, by topic; null is all of them.
@@ -27,13 +27,13 @@ pub struct TopicPartitions {
     pub partitions: Vec<i32>,
 }
 
-/// What [`ElectLeadersRequest`] is answered with.
+/// The response to [`ElectLeadersRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 2..)]
 pub struct ElectLeadersResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong with the whole request, 0 if nothing did.
+    /// The top-level error code, 0 on success.
     #[field(versions = 1.., ignorable)]
     pub error_code: i16,
     /// The results, by topic.
@@ -54,9 +54,9 @@ pub struct ReplicaElectionResult {
 pub struct PartitionResult {
     /// The partition.
     pub partition_id: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
 }

@@ -4,7 +4,7 @@
 
 use crate::Message;
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 3..)]
 pub struct EndTxnRequest {
@@ -18,13 +18,13 @@ pub struct EndTxnRequest {
     pub committed: bool,
 }
 
-/// What [`EndTxnRequest`] is answered with.
+/// The response to [`EndTxnRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 3..)]
 pub struct EndTxnResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The id for the next transaction.
     #[field(versions = 5.., default = -1, ignorable)]

@@ -18,13 +18,13 @@ pub struct EnvelopeRequest {
     pub client_host_address: Bytes,
 }
 
-/// What [`EnvelopeRequest`] is answered with.
+/// The response to [`EnvelopeRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct EnvelopeResponse {
     /// The response for the client, header and body; null if there is none.
     pub response_data: Option<Bytes>,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The offset in the metadata log from which on the response is true.
     #[field(tag = 10_000, default = -1, ignorable, own)]

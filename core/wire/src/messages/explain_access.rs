@@ -1,35 +1,35 @@
-//! Asks whether somebody may do something, and what decides that. Highwater's own.
+//! Asks whether a principal is authorized for an operation, and why. Highwater's own.
 
 use crate::Message;
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct ExplainAccessRequest {
-    /// Who: `User:NAME`.
+    /// The principal: `User:NAME`.
     pub principal: String,
-    /// From which IP address.
+    /// The client's IP address.
     pub host: String,
-    /// What, by the codes of AclOperation.
+    /// The operation, as an AclOperation code.
     pub operation: i8,
-    /// To what kind of thing, by the codes of ResourceType.
+    /// The resource type, as a ResourceType code.
     pub resource_type: i8,
-    /// To which one.
+    /// The resource name.
     pub resource_name: String,
 }
 
-/// What [`ExplainAccessRequest`] is answered with.
+/// The response to [`ExplainAccessRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct ExplainAccessResponse {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
-    /// Whether they may.
+    /// Whether the operation is allowed.
     pub is_allowed: bool,
-    /// What decides, in words.
+    /// The reason for the decision.
     #[field(text)]
     pub reason: Option<String>,
 }

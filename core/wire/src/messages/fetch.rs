@@ -1,11 +1,11 @@
 //! Reads records, for consumers and for followers.
 //!
 //! Sources: KIP-227 (sessions), KIP-320 (fencing, divergence), KIP-392 (reading from followers), KIP-516 (topic ids),
-//! KIP-903 (broker epochs), KIP-951 (new leaders in the answer).
+//! KIP-903 (broker epochs), KIP-951 (new leaders in the response).
 
 use crate::{Message, Part, Records, Uuid};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 4..=18, flexible = 12..)]
 pub struct FetchRequest {
@@ -20,9 +20,9 @@ pub struct FetchRequest {
     pub replica_state: ReplicaState,
     /// How long to wait for `min_bytes`, in milliseconds.
     pub max_wait_ms: i32,
-    /// How many bytes are worth an answer before that.
+    /// The fewest bytes for which the broker responds before that time.
     pub min_bytes: i32,
-    /// How many bytes the answer should have at most. A first batch that is larger comes all the same.
+    /// How many bytes the response should have at most. A first batch that is larger comes all the same.
     #[field(default = i32::MAX)]
     pub max_bytes: i32,
     /// 0 to read everything below the high watermark, 1 to read only what is committed.
@@ -109,13 +109,13 @@ pub struct ForgottenTopic {
     pub partitions: Vec<i32>,
 }
 
-/// What [`FetchRequest`] is answered with.
+/// The response to [`FetchRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 4..=18, flexible = 12..)]
 pub struct FetchResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     #[field(versions = 7.., ignorable)]
     pub error_code: i16,
     /// The session, 0 for none.
@@ -146,7 +146,7 @@ pub struct FetchableTopicResponse {
 pub struct PartitionData {
     /// The partition's index.
     pub partition_index: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The end of what all members of the ISR have, -1 after an error.
     pub high_watermark: i64,
@@ -177,7 +177,7 @@ pub struct PartitionData {
     pub history: Option<LogHistory>,
 }
 
-/// What the batches of a log do not tell, for a replica that copies them.
+/// State that a follower cannot derive from the batches that it replicates.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct LogHistory {
     /// The leader epochs after the replica's last one, in order.

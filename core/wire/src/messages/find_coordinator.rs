@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=6, flexible = 3..)]
 pub struct FindCoordinatorRequest {
@@ -19,17 +19,17 @@ pub struct FindCoordinatorRequest {
     pub coordinator_keys: Vec<String>,
 }
 
-/// What [`FindCoordinatorRequest`] is answered with.
+/// The response to [`FindCoordinatorRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=6, flexible = 3..)]
 pub struct FindCoordinatorResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     #[field(versions = 1.., ignorable)]
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     #[field(versions = ..=3)]
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(versions = 1..=3, text, ignorable)]
     pub error_message: Option<String>,
     /// The coordinator's broker id, -1 after an error.
@@ -57,9 +57,9 @@ pub struct Coordinator {
     pub host: String,
     /// The port that clients connect to.
     pub port: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
 }

@@ -4,7 +4,7 @@
 
 use crate::Message;
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=4, flexible = 4..)]
 pub struct HeartbeatRequest {
@@ -19,13 +19,13 @@ pub struct HeartbeatRequest {
     pub group_instance_id: Option<String>,
 }
 
-/// What [`HeartbeatRequest`] is answered with.
+/// The response to [`HeartbeatRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=4, flexible = 4..)]
 pub struct HeartbeatResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     #[field(versions = 1.., ignorable)]
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
 }

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 1..)]
 pub struct IncrementalAlterConfigsRequest {
@@ -36,11 +36,11 @@ pub struct AlterableConfig {
     pub value: Option<String>,
 }
 
-/// What [`IncrementalAlterConfigsRequest`] is answered with.
+/// The response to [`IncrementalAlterConfigsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 1..)]
 pub struct IncrementalAlterConfigsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// The results, by resource.
     pub responses: Vec<AlterConfigsResourceResponse>,
@@ -49,9 +49,9 @@ pub struct IncrementalAlterConfigsResponse {
 /// What became of one resource.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct AlterConfigsResourceResponse {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
     /// The kind of resource: 2 a topic, 4 a broker, 8 the logger levels of a broker, 16 client metrics, 32 a group.

@@ -4,7 +4,7 @@
 
 use crate::Message;
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 2..)]
 pub struct InitProducerIdRequest {
@@ -20,13 +20,13 @@ pub struct InitProducerIdRequest {
     pub producer_epoch: i16,
 }
 
-/// What [`InitProducerIdRequest`] is answered with.
+/// The response to [`InitProducerIdRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 2..)]
 pub struct InitProducerIdResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The id to use, -1 after an error.
     #[field(default = -1)]

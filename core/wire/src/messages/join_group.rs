@@ -1,21 +1,21 @@
 //! Makes the sender a member of a classic group, and waits for the next generation.
 //!
-//! Sources: KIP-62 (rebalance time-out), KIP-345 (static members), KIP-394 (member ids first), KIP-559 (protocol type),
+//! Sources: KIP-62 (rebalance timeout), KIP-345 (static members), KIP-394 (member ids first), KIP-559 (protocol type),
 //! KIP-800 (reasons), KIP-814 (assignments that stay).
 
 use bytes::Bytes;
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=9, flexible = 6..)]
 pub struct JoinGroupRequest {
     /// The group's id.
     pub group_id: String,
-    /// After how long without a heartbeat the member is removed, in milliseconds.
+    /// The session timeout: the time without a heartbeat after which the member is removed, in milliseconds.
     pub session_timeout_ms: i32,
-    /// How long the member may take to join again in a rebalance, in milliseconds; -1 is the session time-out.
+    /// How long the member may take to join again in a rebalance, in milliseconds; -1 is the session timeout.
     #[field(versions = 1.., default = -1, ignorable)]
     pub rebalance_timeout_ms: i32,
     /// The member's id, empty from who has none yet.
@@ -27,7 +27,7 @@ pub struct JoinGroupRequest {
     pub protocol_type: String,
     /// The ways of assigning that the member supports, the best first.
     pub protocols: Vec<JoinGroupRequestProtocol>,
-    /// Why the member joins, in words.
+    /// Why the member joins, as text.
     #[field(versions = 8.., ignorable)]
     pub reason: Option<String>,
 }
@@ -41,14 +41,14 @@ pub struct JoinGroupRequestProtocol {
     pub metadata: Bytes,
 }
 
-/// What [`JoinGroupRequest`] is answered with.
+/// The response to [`JoinGroupRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=9, flexible = 6..)]
 pub struct JoinGroupResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     #[field(versions = 2.., ignorable)]
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The group's new generation, -1 after an error.
     #[field(default = -1)]

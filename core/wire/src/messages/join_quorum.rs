@@ -3,7 +3,7 @@
 
 use crate::{Message, Uuid};
 
-/// Who wants to join. See the [module](self).
+/// The joining node. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct JoinQuorumRequest {
@@ -19,26 +19,27 @@ pub struct JoinQuorumRequest {
     pub host: String,
     /// The port of the same.
     pub port: i32,
-    /// Whether it may be made a voter.
+    /// Whether it may become a voter.
     pub is_controller: bool,
-    /// The raft id, as bits, of the member whose place it takes: none other's. 0 if it was told of none, -1 if its version
-    /// does not say.
+    /// The raft id, as bits, of the only member that it may replace. 0 if none was reported to it, -1 if its version
+    /// lacks the field.
     #[field(tag = 0, default = -1)]
     pub replaced_raft_id: i64,
-    /// Who has founded the cluster that its log is of, by raft id, as bits; 0 if it has no log, or does not know.
+    /// The raft id, as bits, of the node that bootstrapped the cluster of its log; 0 if it has no log, or does not
+    /// know.
     #[field(tag = 1)]
     pub founder_raft_id: i64,
 }
 
-/// What [`JoinQuorumRequest`] is answered with.
+/// The response to [`JoinQuorumRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct JoinQuorumResponse {
-    /// What went wrong, 0 if nothing did: NOT_CONTROLLER, with whom to ask instead if that is known,
-    /// INCONSISTENT_CLUSTER_ID, DUPLICATE_BROKER_REGISTRATION, or DUPLICATE_VOTER, which is no refusal: the node is to ask
-    /// again and name the member that has its id.
+    /// The error code, 0 on success: NOT_CONTROLLER, with the leader if that is known, INCONSISTENT_CLUSTER_ID,
+    /// DUPLICATE_BROKER_REGISTRATION, or DUPLICATE_VOTER, which is not final: the node must retry and name the member
+    /// that has its id.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
     /// The node that leads the quorum, -1 if that is not known.
@@ -48,7 +49,7 @@ pub struct JoinQuorumResponse {
     pub leader_host: String,
     /// The port of the same.
     pub leader_port: i32,
-    /// The raft id, as bits, of the member that has the node's id; 0 if that is not what keeps the node out.
+    /// The raft id, as bits, of the member that has the node's id; 0 if that is not why the request is rejected.
     #[field(tag = 0)]
     pub member_raft_id: i64,
 }

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 4..)]
 pub struct LeaveGroupRequest {
@@ -25,19 +25,19 @@ pub struct MemberIdentity {
     pub member_id: String,
     /// The name of a static member, null for one that is not static.
     pub group_instance_id: Option<String>,
-    /// Why it leaves, in words.
+    /// Why it leaves, as text.
     #[field(versions = 5.., ignorable)]
     pub reason: Option<String>,
 }
 
-/// What [`LeaveGroupRequest`] is answered with.
+/// The response to [`LeaveGroupRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 4..)]
 pub struct LeaveGroupResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     #[field(versions = 1.., ignorable)]
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The results, by member.
     #[field(versions = 3..)]
@@ -51,6 +51,6 @@ pub struct MemberResponse {
     pub member_id: String,
     /// The name of a static member, null for one that is not static.
     pub group_instance_id: Option<String>,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
 }

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 3..)]
 pub struct ListGroupsRequest {
@@ -16,14 +16,14 @@ pub struct ListGroupsRequest {
     pub types_filter: Vec<String>,
 }
 
-/// What [`ListGroupsRequest`] is answered with.
+/// The response to [`ListGroupsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 3..)]
 pub struct ListGroupsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     #[field(versions = 1.., ignorable)]
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The groups.
     pub groups: Vec<ListedGroup>,

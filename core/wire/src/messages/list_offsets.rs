@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=11, flexible = 6..)]
 pub struct ListOffsetsRequest {
@@ -42,11 +42,11 @@ pub struct ListOffsetsPartition {
     pub timestamp: i64,
 }
 
-/// What [`ListOffsetsRequest`] is answered with.
+/// The response to [`ListOffsetsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=11, flexible = 6..)]
 pub struct ListOffsetsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     #[field(versions = 2.., ignorable)]
     pub throttle_time_ms: i32,
     /// The results, by topic.
@@ -67,7 +67,7 @@ pub struct ListOffsetsTopicResponse {
 pub struct ListOffsetsPartitionResponse {
     /// The partition's index.
     pub partition_index: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The timestamp of the record at the offset, -1 if there is none.
     #[field(default = -1)]

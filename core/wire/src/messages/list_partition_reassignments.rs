@@ -1,10 +1,10 @@
-//! Lists the partitions whose replicas are being moved.
+//! Lists the partitions whose replicas are being reassigned.
 //!
 //! Sources: KIP-455.
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct ListPartitionReassignmentsRequest {
@@ -24,18 +24,18 @@ pub struct ListPartitionReassignmentsTopics {
     pub partition_indexes: Vec<i32>,
 }
 
-/// What [`ListPartitionReassignmentsRequest`] is answered with.
+/// The response to [`ListPartitionReassignmentsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct ListPartitionReassignmentsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
-    /// The partitions that are being moved, by topic.
+    /// The partitions that are being reassigned, by topic.
     pub topics: Vec<OngoingTopicReassignment>,
 }
 
@@ -48,7 +48,7 @@ pub struct OngoingTopicReassignment {
     pub partitions: Vec<OngoingPartitionReassignment>,
 }
 
-/// A partition that is being moved.
+/// A partition that is being reassigned.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct OngoingPartitionReassignment {
     /// The partition's index.

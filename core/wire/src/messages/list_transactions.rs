@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 0..)]
 pub struct ListTransactionsRequest {
@@ -20,13 +20,13 @@ pub struct ListTransactionsRequest {
     pub transactional_id_pattern: Option<String>,
 }
 
-/// What [`ListTransactionsRequest`] is answered with.
+/// The response to [`ListTransactionsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 0..)]
 pub struct ListTransactionsResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The filters that name no state.
     pub unknown_state_filters: Vec<String>,

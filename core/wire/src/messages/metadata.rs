@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=13, flexible = 9..)]
 pub struct MetadataRequest {
@@ -33,11 +33,11 @@ pub struct MetadataRequestTopic {
     pub name: Option<String>,
 }
 
-/// What [`MetadataRequest`] is answered with.
+/// The response to [`MetadataRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=13, flexible = 9..)]
 pub struct MetadataResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     #[field(versions = 3.., ignorable)]
     pub throttle_time_ms: i32,
     /// The brokers.
@@ -53,7 +53,7 @@ pub struct MetadataResponse {
     /// What the client may do to the cluster, as bits; the minimum if it was not asked for.
     #[field(versions = 8..=10, default = i32::MIN)]
     pub cluster_authorized_operations: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     #[field(versions = 13.., ignorable)]
     pub error_code: i16,
 }
@@ -75,7 +75,7 @@ pub struct MetadataResponseBroker {
 /// A topic.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct MetadataResponseTopic {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The topic's name; null if an id was given that is unknown.
     #[field(nullable = 12..)]
@@ -96,7 +96,7 @@ pub struct MetadataResponseTopic {
 /// A partition.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct MetadataResponsePartition {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The partition's index.
     pub partition_index: i32,

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 2..=10, flexible = 8..)]
 pub struct OffsetCommitRequest {
@@ -52,11 +52,11 @@ pub struct OffsetCommitRequestPartition {
     pub committed_metadata: Option<String>,
 }
 
-/// What [`OffsetCommitRequest`] is answered with.
+/// The response to [`OffsetCommitRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 2..=10, flexible = 8..)]
 pub struct OffsetCommitResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     #[field(versions = 3.., ignorable)]
     pub throttle_time_ms: i32,
     /// The results, by topic.
@@ -81,6 +81,6 @@ pub struct OffsetCommitResponseTopic {
 pub struct OffsetCommitResponsePartition {
     /// The partition's index.
     pub partition_index: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
 }

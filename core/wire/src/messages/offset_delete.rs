@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0)]
 pub struct OffsetDeleteRequest {
@@ -30,13 +30,13 @@ pub struct OffsetDeleteRequestPartition {
     pub partition_index: i32,
 }
 
-/// What [`OffsetDeleteRequest`] is answered with.
+/// The response to [`OffsetDeleteRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0)]
 pub struct OffsetDeleteResponse {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// The results, by topic.
     pub topics: Vec<OffsetDeleteResponseTopic>,
@@ -56,6 +56,6 @@ pub struct OffsetDeleteResponseTopic {
 pub struct OffsetDeleteResponsePartition {
     /// The partition's index.
     pub partition_index: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
 }

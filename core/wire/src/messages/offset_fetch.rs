@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=10, flexible = 6..)]
 pub struct OffsetFetchRequest {
@@ -17,7 +17,7 @@ pub struct OffsetFetchRequest {
     /// What to look up, by group.
     #[field(versions = 8..)]
     pub groups: Vec<OffsetFetchRequestGroup>,
-    /// Whether to refuse while a transaction may still change the offsets.
+    /// Whether to return an error while a transaction may still change the offsets.
     #[field(versions = 7..)]
     pub require_stable: bool,
 }
@@ -59,17 +59,17 @@ pub struct OffsetFetchRequestTopics {
     pub partition_indexes: Vec<i32>,
 }
 
-/// What [`OffsetFetchRequest`] is answered with.
+/// The response to [`OffsetFetchRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=10, flexible = 6..)]
 pub struct OffsetFetchResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     #[field(versions = 3.., ignorable)]
     pub throttle_time_ms: i32,
     /// The results, by topic.
     #[field(versions = ..=7)]
     pub topics: Vec<OffsetFetchResponseTopic>,
-    /// What went wrong with the group, 0 if nothing did.
+    /// The error code of the group, 0 on success.
     #[field(versions = 2..=7, ignorable)]
     pub error_code: i16,
     /// The results, by group.
@@ -98,7 +98,7 @@ pub struct OffsetFetchResponsePartition {
     pub committed_leader_epoch: i32,
     /// The client's own note.
     pub metadata: Option<String>,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
 }
 
@@ -109,7 +109,7 @@ pub struct OffsetFetchResponseGroup {
     pub group_id: String,
     /// The results, by topic.
     pub topics: Vec<OffsetFetchResponseTopics>,
-    /// What went wrong with the group, 0 if nothing did.
+    /// The error code of the group, 0 on success.
     pub error_code: i16,
 }
 
@@ -138,6 +138,6 @@ pub struct OffsetFetchResponsePartitions {
     pub committed_leader_epoch: i32,
     /// The client's own note.
     pub metadata: Option<String>,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
 }

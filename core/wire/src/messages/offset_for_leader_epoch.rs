@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 2..=4, flexible = 4..)]
 pub struct OffsetForLeaderEpochRequest {
@@ -36,11 +36,11 @@ pub struct OffsetForLeaderPartition {
     pub leader_epoch: i32,
 }
 
-/// What [`OffsetForLeaderEpochRequest`] is answered with.
+/// The response to [`OffsetForLeaderEpochRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 2..=4, flexible = 4..)]
 pub struct OffsetForLeaderEpochResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// The results, by topic.
     pub topics: Vec<OffsetForLeaderTopicResult>,
@@ -58,7 +58,7 @@ pub struct OffsetForLeaderTopicResult {
 /// Where an epoch ends in one partition.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct EpochEndOffset {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The partition's index.
     pub partition: i32,

@@ -1,23 +1,23 @@
 //! Appends records to partitions.
 //!
 //! Sources: KIP-98 (idempotence), KIP-467 (errors by record), KIP-482 (tagged fields, which a reader may skip), KIP-516 (topic ids),
-//! KIP-951 (new leaders in the answer).
+//! KIP-951 (new leaders in the response).
 
 use crate::{Message, Part, Records, Uuid};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 3..=13, flexible = 9..)]
 pub struct ProduceRequest {
     /// The transaction that the records belong to; null outside of transactions.
     pub transactional_id: Option<String>,
-    /// How many replicas must have the records before the answer: 0 (no answer), 1 (the leader), -1 (the whole ISR).
+    /// The replicas that must have the records before the response: 0 (no response), 1 (leader), -1 (whole ISR).
     pub acks: i16,
     /// How long to wait for the result, in milliseconds.
     pub timeout_ms: i32,
     /// The records, by topic.
     pub topic_data: Vec<TopicProduceData>,
-    /// Whether the answer is to say where the request's time went.
+    /// Whether the response is to say where the request's time went.
     #[field(versions = 9.., tag = 10_000, ignorable, own)]
     pub wants_parts: bool,
 }
@@ -44,13 +44,13 @@ pub struct PartitionProduceData {
     pub records: Records,
 }
 
-/// What [`ProduceRequest`] is answered with.
+/// The response to [`ProduceRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 3..=13, flexible = 9..)]
 pub struct ProduceResponse {
     /// The results, by topic.
     pub responses: Vec<TopicProduceResponse>,
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// Where the new leaders in this response listen.
     #[field(versions = 10.., tag = 0)]
@@ -78,7 +78,7 @@ pub struct TopicProduceResponse {
 pub struct PartitionProduceResponse {
     /// The partition's index.
     pub index: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The offset of the first record, -1 after an error.
     pub base_offset: i64,
@@ -88,10 +88,10 @@ pub struct PartitionProduceResponse {
     /// The first offset of the leader's log, -1 if unknown.
     #[field(versions = 5.., default = -1, ignorable)]
     pub log_start_offset: i64,
-    /// The records because of which the batch was refused.
+    /// The records because of which the batch was rejected.
     #[field(versions = 8.., ignorable)]
     pub record_errors: Vec<BatchIndexAndErrorMessage>,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(versions = 8.., text, ignorable)]
     pub error_message: Option<String>,
     /// The leader, if the request did not reach it.
@@ -99,12 +99,12 @@ pub struct PartitionProduceResponse {
     pub current_leader: LeaderIdAndEpoch,
 }
 
-/// A record that was refused, and why.
+/// A record that was rejected, and why.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct BatchIndexAndErrorMessage {
     /// The record's index in the batch.
     pub batch_index: i32,
-    /// Why it was refused, in words.
+    /// Why it was rejected, as text.
     #[field(text)]
     pub batch_index_error_message: Option<String>,
 }

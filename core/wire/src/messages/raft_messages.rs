@@ -1,8 +1,8 @@
 //! Raft's messages from one member of the controller's quorum to another. Highwater's own: only brokers of one cluster
 //! send it to each other, on the internal listener.
 //!
-//! A message that is lost is sent again by raft itself. The answer carries what the other member has to say at once, which
-//! saves a request for each heartbeat; what must be durable first comes in a request of its own.
+//! Raft itself resends lost messages. The response carries the messages that the recipient can send at once, which
+//! saves a request for each heartbeat; those that must wait for durability come in a request of their own.
 
 use bytes::Bytes;
 
@@ -18,20 +18,20 @@ pub struct RaftMessagesRequest {
     pub sender_node_id: i32,
     /// The sender's raft id, as bits.
     pub sender_raft_id: i64,
-    /// Where the sender's internal listener is: who has fallen behind may not have heard of it yet.
+    /// The host of the sender's internal listener, which a lagging member may not know yet.
     pub sender_host: String,
     /// The port of the same.
     pub sender_port: i32,
-    /// The raft id of whom they are for, as bits: a node that lost its directory is somebody else.
+    /// The recipient's raft id, as bits: a node that lost its data directory has a new one.
     pub recipient_raft_id: i64,
     /// The messages, in raft's own encoding.
     pub messages: Vec<Bytes>,
-    /// The `node.id` of whom they are for: another node may have had the same address. -1 if the sender does not say.
+    /// The recipient's `node.id`, since another node may have had the same address. -1 if the sender omits it.
     #[field(tag = 0, default = -1)]
     pub recipient_node_id: i32,
 }
 
-/// What [`RaftMessagesRequest`] is answered with.
+/// The response to [`RaftMessagesRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct RaftMessagesResponse {

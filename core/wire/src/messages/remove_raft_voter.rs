@@ -1,10 +1,10 @@
-//! Takes a node's vote in the quorum that keeps the metadata.
+//! Removes a node from the voters of the metadata quorum.
 //!
 //! Source: KIP-853.
 
 use crate::{Message, Uuid};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct RemoveRaftVoterRequest {
@@ -16,15 +16,15 @@ pub struct RemoveRaftVoterRequest {
     pub voter_directory_id: Uuid,
 }
 
-/// What [`RemoveRaftVoterRequest`] is answered with.
+/// The response to [`RemoveRaftVoterRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct RemoveRaftVoterResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text, ignorable)]
     pub error_message: Option<String>,
 }

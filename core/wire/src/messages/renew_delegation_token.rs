@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::Message;
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, PartialEq)]
 #[message(versions = 1..=2, flexible = 2..)]
 pub struct RenewDelegationTokenRequest {
@@ -21,14 +21,14 @@ pub struct RenewDelegationTokenRequest {
 
 debug_without_fields!(RenewDelegationTokenRequest);
 
-/// What [`RenewDelegationTokenRequest`] is answered with.
+/// The response to [`RenewDelegationTokenRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=2, flexible = 2..)]
 pub struct RenewDelegationTokenResponse {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// When it expires now, in milliseconds since 1970.
     pub expiry_timestamp_ms: i64,
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
 }

@@ -1,4 +1,4 @@
-//! Carries one message of a login.
+//! Carries one message of a SASL authentication.
 //!
 //! Sources: KIP-152, KIP-368.
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::Message;
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, PartialEq)]
 #[message(versions = 0..=2, flexible = 2..)]
 pub struct SaslAuthenticateRequest {
@@ -16,18 +16,18 @@ pub struct SaslAuthenticateRequest {
 
 debug_without_fields!(SaslAuthenticateRequest);
 
-/// What [`SaslAuthenticateRequest`] is answered with.
+/// The response to [`SaslAuthenticateRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 2..)]
 pub struct SaslAuthenticateResponse {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// What went wrong, in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
-    /// The answer, as the mechanism has it.
+    /// The broker's message, in the mechanism's format.
     pub auth_bytes: Bytes,
-    /// Within how many milliseconds the connection must log in again; 0 is never.
+    /// The time within which the connection must re-authenticate, in milliseconds; 0 is never.
     #[field(versions = 1.., ignorable)]
     pub session_lifetime_ms: i64,
 }

@@ -1,10 +1,11 @@
-//! Chooses how a connection logs in. After version 0 the messages of the login follow bare, after version 1 in SaslAuthenticate.
+//! Selects the SASL mechanism. After version 0 the SASL messages follow without Kafka headers, after version 1 in
+//! SaslAuthenticate.
 //!
 //! Sources: KIP-43, KIP-152.
 
 use crate::Message;
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1)]
 pub struct SaslHandshakeRequest {
@@ -12,11 +13,11 @@ pub struct SaslHandshakeRequest {
     pub mechanism: String,
 }
 
-/// What [`SaslHandshakeRequest`] is answered with.
+/// The response to [`SaslHandshakeRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1)]
 pub struct SaslHandshakeResponse {
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// Those that the listener has.
     pub mechanisms: Vec<String>,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 4..)]
 pub struct SyncGroupRequest {
@@ -38,14 +38,14 @@ pub struct SyncGroupRequestAssignment {
     pub assignment: Bytes,
 }
 
-/// What [`SyncGroupRequest`] is answered with.
+/// The response to [`SyncGroupRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 4..)]
 pub struct SyncGroupResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     #[field(versions = 1.., ignorable)]
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
     /// The kind of group, `consumer` for consumers.
     #[field(versions = 5.., ignorable)]

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 3..)]
 pub struct TxnOffsetCommitRequest {
@@ -52,17 +52,17 @@ pub struct TxnOffsetCommitRequestPartition {
     pub committed_metadata: Option<String>,
 }
 
-/// What [`TxnOffsetCommitRequest`] is answered with.
+/// The response to [`TxnOffsetCommitRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 3..)]
 pub struct TxnOffsetCommitResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
     /// By topic.
     pub topics: Vec<TxnOffsetCommitResponseTopic>,
 }
 
-/// The answer for one topic.
+/// The result for one topic.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct TxnOffsetCommitResponseTopic {
     /// The topic's name.
@@ -71,11 +71,11 @@ pub struct TxnOffsetCommitResponseTopic {
     pub partitions: Vec<TxnOffsetCommitResponsePartition>,
 }
 
-/// The answer for one partition.
+/// The result for one partition.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct TxnOffsetCommitResponsePartition {
     /// The partition's index.
     pub partition_index: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
 }

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 0..)]
 pub struct UpdateFeaturesRequest {
@@ -13,7 +13,7 @@ pub struct UpdateFeaturesRequest {
     pub timeout_ms: i32,
     /// The changes.
     pub feature_updates: Vec<FeatureUpdateKey>,
-    /// Whether only to say if they would be made.
+    /// Whether to validate the updates without applying them.
     #[field(versions = 1..)]
     pub validate_only: bool,
 }
@@ -33,15 +33,15 @@ pub struct FeatureUpdateKey {
     pub upgrade_type: i8,
 }
 
-/// What [`UpdateFeaturesRequest`] is answered with.
+/// The response to [`UpdateFeaturesRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 0..)]
 pub struct UpdateFeaturesResponse {
-    /// How long the client should pause because of a quota, in milliseconds.
+    /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// The same in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
     /// By feature.
@@ -49,14 +49,14 @@ pub struct UpdateFeaturesResponse {
     pub results: Vec<UpdatableFeatureResult>,
 }
 
-/// The answer for one feature.
+/// The result for one feature.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct UpdatableFeatureResult {
     /// The feature's name.
     pub feature: String,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
-    /// The same in words.
+    /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
 }

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// What a client asks for. See the [module](self).
+/// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=2, flexible = 1..)]
 pub struct WriteTxnMarkersRequest {
@@ -45,7 +45,7 @@ pub struct WritableTxnMarkerTopic {
     pub leader_epochs: Vec<i32>,
 }
 
-/// What [`WriteTxnMarkersRequest`] is answered with.
+/// The response to [`WriteTxnMarkersRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=2, flexible = 1..)]
 pub struct WriteTxnMarkersResponse {
@@ -53,7 +53,7 @@ pub struct WriteTxnMarkersResponse {
     pub markers: Vec<WritableTxnMarkerResult>,
 }
 
-/// The answer for one producer.
+/// The result for one producer.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct WritableTxnMarkerResult {
     /// The producer's id.
@@ -62,7 +62,7 @@ pub struct WritableTxnMarkerResult {
     pub topics: Vec<WritableTxnMarkerTopicResult>,
 }
 
-/// The answer for one topic.
+/// The result for one topic.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct WritableTxnMarkerTopicResult {
     /// The topic's name.
@@ -71,11 +71,11 @@ pub struct WritableTxnMarkerTopicResult {
     pub partitions: Vec<WritableTxnMarkerPartitionResult>,
 }
 
-/// The answer for one partition.
+/// The result for one partition.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct WritableTxnMarkerPartitionResult {
     /// The partition's index.
     pub partition_index: i32,
-    /// What went wrong, 0 if nothing did.
+    /// The error code, 0 on success.
     pub error_code: i16,
 }

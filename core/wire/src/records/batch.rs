@@ -39,10 +39,10 @@ pub enum BatchError {
         /// The checksum of the bytes.
         computed: u32,
     },
-    /// A compression type that nobody has defined.
+    /// An undefined compression type.
     #[error("unknown compression type {0}")]
     Compression(i16),
-    /// The codec refuses the compressed bytes.
+    /// The codec rejects the compressed bytes.
     #[error("cannot decompress the records: {0}")]
     Decompress(String),
     /// The records decompress to more bytes than the caller allows.
@@ -61,7 +61,7 @@ pub enum BatchError {
 /// The fixed fields at the start of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHeader {
-    /// The offset of the first record that the batch was made with.
+    /// The offset of the first record that the batch was created with.
     pub base_offset: i64,
     /// Bytes that follow this field.
     pub batch_length: i32,
@@ -94,7 +94,7 @@ impl BatchHeader {
     pub const LEN: usize = 61;
     /// Bytes before the part that the length field counts.
     pub const LENGTH_END: usize = 12;
-    /// Where the format version stands.
+    /// The position of the format version.
     pub const MAGIC_AT: usize = 16;
     /// Where the checksummed part starts.
     pub const CHECKSUMMED_FROM: usize = 21;
@@ -107,13 +107,13 @@ impl BatchHeader {
     pub(super) const CONTROL: i16 = 0x20;
     pub(super) const DELETE_HORIZON: i16 = 0x40;
 
-    /// Reads the header at the start of `bytes`; the records behind it need not be there.
+    /// Reads the header at the start of `bytes`; the records need not follow it.
     ///
     /// # Errors
     /// Fewer than 61 bytes, another format version, or a length that cannot hold a header.
     pub fn parse(bytes: &[u8]) -> Result<Self, BatchError> {
         let have = bytes.len();
-        // The format version stands at the same place in every version, and tells what the rest means.
+        // The format version has the same position in every version, and determines the layout of the rest.
         let magic = *bytes.get(Self::MAGIC_AT).ok_or(BatchError::Truncated { have, need: Self::LEN })?;
         if magic != 2 {
             return Err(BatchError::Magic(magic.cast_signed()));
@@ -145,7 +145,7 @@ impl BatchHeader {
         }
     }
 
-    /// The header as it stands in front of the records.
+    /// The header in its wire format.
     pub fn to_bytes(&self) -> [u8; Self::LEN] {
         let mut bytes = [0; Self::LEN];
         bytes[0..8].copy_from_slice(&self.base_offset.to_be_bytes());
@@ -206,7 +206,7 @@ impl BatchHeader {
         }
     }
 
-    /// Makes the broker's time the time of every record.
+    /// Sets the timestamp of every record to the broker's time.
     pub fn set_log_append_time(&mut self, timestamp: i64) {
         self.attributes |= Self::LOG_APPEND_TIME;
         self.max_timestamp = timestamp;
@@ -233,7 +233,7 @@ impl BatchHeader {
         (self.attributes & Self::DELETE_HORIZON != 0).then_some(self.base_timestamp)
     }
 
-    /// Whether an idempotent producer made the batch.
+    /// Whether the batch comes from an idempotent producer.
     pub fn has_producer_id(&self) -> bool {
         self.producer_id >= 0
     }
@@ -263,7 +263,7 @@ pub fn crc32c(parts: &[&[u8]]) -> u32 {
 /// Checks that one whole batch is what its producer sent. `batch` may be longer than the batch.
 ///
 /// # Errors
-/// [`BatchError::Checksum`], or what [`BatchHeader::parse`] returns, or a batch that is cut short.
+/// [`BatchError::Checksum`], an error of [`BatchHeader::parse`], or a truncated batch.
 pub fn verify_crc(batch: &[u8]) -> Result<(), BatchError> {
     let header = BatchHeader::parse(batch)?;
     let (have, need) = (batch.len(), header.size_in_bytes());
@@ -272,8 +272,8 @@ pub fn verify_crc(batch: &[u8]) -> Result<(), BatchError> {
     if computed == header.crc { Ok(()) } else { Err(BatchError::Checksum { stored: header.crc, computed }) }
 }
 
-/// The batches of a run of bytes that has nothing else: one that is cut short, or is not what its producer sent, is an error, and
-/// nothing follows it.
+/// Iterates over bytes that must consist of whole batches. A truncated or corrupt batch is an error and ends the
+/// iteration.
 #[derive(Clone, Debug)]
 pub struct SoundBatches(pub Bytes);
 

@@ -1,4 +1,4 @@
-//! Making batches.
+//! Builds record batches.
 
 use bytes::Bytes;
 
@@ -11,7 +11,7 @@ pub struct BatchBuilder {
     header: BatchHeader,
     compression: Compression,
     level: Option<i32>,
-    /// Room for the header, then the records: without compression that is the batch.
+    /// Space for the header, then the records: without compression that is the batch.
     bytes: Vec<u8>,
 }
 
@@ -36,7 +36,7 @@ impl BatchBuilder {
         Self { header, compression, level: None, bytes: vec![0; BatchHeader::LEN] }
     }
 
-    /// Makes room for so many bytes of records, which saves copying them as they grow.
+    /// Reserves space for this many bytes of records, which avoids copying them as they grow.
     #[must_use]
     pub fn reserve(mut self, bytes: usize) -> Self {
         self.bytes.reserve(bytes);
@@ -86,7 +86,7 @@ impl BatchBuilder {
         self
     }
 
-    /// Adds a record behind the others. Its offset follows from its place, whatever `record.offset` says.
+    /// Appends a record. Its offset follows from its position; `record.offset` is ignored.
     pub fn push(&mut self, record: &Record) {
         if self.header.record_count == 0 {
             (self.header.base_timestamp, self.header.max_timestamp) = (record.timestamp, record.timestamp);
@@ -131,7 +131,7 @@ impl BatchBuilder {
         self.build_with(&mut Codecs::default())
     }
 
-    /// As [`Self::build`], for who makes many batches.
+    /// As [`Self::build`], but reuses the codec contexts.
     pub fn build_with(self, codecs: &mut Codecs) -> Bytes {
         let mut batch = self.bytes;
         if self.compression != Compression::None {

@@ -55,17 +55,17 @@ impl Compression {
     }
 }
 
-/// What codecs keep from one batch to the next. Whoever reads or writes many should have one of these.
+/// Codec contexts that are reused from batch to batch. Code that reads or writes many batches should keep one.
 ///
-/// The contexts of gzip and Zstandard are large, and to make one of Zstandard's asks the processor what it can do, which can
-/// take tens of microseconds on a virtual machine.
+/// The contexts of gzip and Zstandard are large, and creating one for Zstandard queries the processor's features, which
+/// can take tens of microseconds on a virtual machine.
 #[derive(Default)]
 pub struct Codecs {
     pub(super) decoder: Option<DCtx<'static>>,
     pub(super) encoders: Encoders,
 }
 
-/// What codecs keep that compress.
+/// The contexts of the compressors.
 #[derive(Default)]
 pub(super) struct Encoders {
     zstd: Option<CCtx<'static>>,
@@ -221,10 +221,10 @@ impl GzipEncoder {
     }
 }
 
-/// Returns `out` with what `source` holds behind it, compressed, at most `limit` bytes of it.
+/// Appends the compressed content of `source` to `out`, at most `limit` bytes of it.
 ///
-/// A codec that is told the source's `size` takes no larger tables than it needs. `level` is the codec's own scale, none
-/// its default. LZ4 has one level here: its crate has no slower search.
+/// Given the source's `size`, a codec allocates no larger tables than it needs. `level` is on the codec's own scale,
+/// and `None` is its default. LZ4 has one level here: its crate has no slower search.
 pub(super) fn compress(
     encoders: &mut Encoders,
     codec: Compression,
@@ -291,11 +291,12 @@ fn compress_snappy(source: &mut impl Read, out: &mut impl Write) -> io::Result<(
     }
 }
 
-/// Makes one whole batch again with another codec (`compression.type`). Its header stays, but for what the codec changes.
+/// Recompresses one whole batch with another codec (`compression.type`). Only the header fields that depend on the
+/// codec change.
 ///
 /// # Errors
-/// Compressed bytes that are not; [`BatchError::TooLarge`] if its records are more than `limit` bytes before
-/// compression, or the new batch more than `batch_bytes_max` after it.
+/// Invalid compressed bytes; [`BatchError::TooLarge`] if the records exceed `limit` bytes before compression, or the
+/// new batch exceeds `batch_bytes_max` after it.
 pub fn recompress(
     codecs: &mut Codecs,
     batch: &[u8],

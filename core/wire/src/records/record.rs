@@ -136,12 +136,12 @@ fn walk_record(source: &mut impl BufRead, header: &BatchHeader, index: i32) -> R
 /// keys and values share the batch's or that memory.
 ///
 /// # Errors
-/// A bad header, an unknown compression, compressed bytes that are not, or too many of them.
+/// A bad header, an unknown compression type, or compressed bytes that are invalid or exceed the limit.
 pub fn records(batch: &Bytes, limit: u64) -> Result<RecordIter, BatchError> {
     records_with(&mut Codecs::default(), batch, limit)
 }
 
-/// As [`records`], for who reads many batches.
+/// As [`records`], but reuses the codec contexts.
 ///
 /// # Errors
 /// The same.

@@ -11,7 +11,7 @@ use super::builder::{put_varint, varint_len};
 use super::compression::{compress, seal};
 use super::{BatchError, BatchHeader, Codecs, Compression, TimestampType, records_with};
 
-/// A record as it stands in its batch.
+/// A record as it is stored in its batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredRecord {
     /// Its offset in the partition.
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn tombstones_and_wholeness_are_told() {
+    fn tombstones_and_wholeness_are_reported() {
         let (batch, _) = batch(Compression::None);
         let whole = retain(&mut Codecs::default(), &batch, LIMIT, |_| true).unwrap();
         assert!(whole.is_whole() && whole.has_tombstone());

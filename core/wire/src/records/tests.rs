@@ -98,7 +98,7 @@ fn raw_snappy_without_frames_is_read_as_other_clients_send_it() {
 }
 
 #[test]
-fn a_batch_cut_at_any_byte_is_refused_without_a_panic() {
+fn a_batch_truncated_at_any_byte_is_rejected_without_a_panic() {
     for hex in [NONE, GZIP, SNAPPY, LZ4, ZSTD] {
         let batch = bytes(hex);
         for at in 0..batch.len() {
@@ -112,7 +112,7 @@ fn a_batch_cut_at_any_byte_is_refused_without_a_panic() {
 }
 
 #[test]
-fn a_batch_damaged_at_any_byte_is_read_or_refused_but_never_panics() {
+fn a_batch_damaged_at_any_byte_is_read_or_rejected_but_never_panics() {
     for hex in [NONE, GZIP, SNAPPY, LZ4, ZSTD] {
         let batch = bytes(hex);
         for at in 0..batch.len() {
@@ -130,7 +130,7 @@ fn a_batch_damaged_at_any_byte_is_read_or_refused_but_never_panics() {
 }
 
 #[test]
-fn what_decompresses_to_too_much_is_refused() {
+fn what_decompresses_to_too_much_is_rejected() {
     for codec in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
         let mut builder = BatchBuilder::new(codec);
         builder.push(&Record { value: Some(vec![0; 1 << 20].into()), ..Record::default() });
@@ -151,7 +151,7 @@ fn what_decompresses_to_too_much_is_refused() {
 }
 
 #[test]
-fn a_snappy_block_that_claims_gigabytes_is_refused_before_they_are_allocated() {
+fn a_snappy_block_that_claims_gigabytes_is_rejected_before_they_are_allocated() {
     let plain = bytes(NONE);
     let mut header = BatchHeader::parse(&plain).unwrap();
     header.set_compression(Compression::Snappy);

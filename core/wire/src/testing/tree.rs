@@ -1,4 +1,4 @@
-//! Messages as trees, for those who look at any message field by field.
+//! Messages as trees, to inspect any message field by field.
 //!
 //! The derives implement [`ToTree`] when the crate is built with the feature `testing`.
 
