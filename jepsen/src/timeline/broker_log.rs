@@ -71,11 +71,11 @@ impl BrokerLog {
                 end(timeline, role, at);
             }
             "ISR changed" => _ = timeline.add(moment(Kind::IsrChange, format!("in sync: {}", take("isr")))),
-            "log cut back to where it agrees with the leader's" => {
+            "log truncated to match the leader's" => {
                 let text = format!("log is truncated from {} to {}", take("from"), take("to"));
                 timeline.add(moment(Kind::Truncation, text));
             }
-            "replica begins again where the leader's log starts" => {
+            "log emptied; replication restarts at the leader's log start offset" => {
                 let text = format!("log is emptied and restarts at {}", take("offset"));
                 timeline.add(moment(Kind::Truncation, text));
             }
