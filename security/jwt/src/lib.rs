@@ -174,10 +174,10 @@ mod tests {
 
     #[test]
     fn a_token_cannot_choose_how_it_is_checked() {
-        let refusal = |header: Value, signer| check(&header, signer, &json!({})).unwrap_err();
-        assert_eq!(refusal(json!({"alg": "EdDSA", "kid": "one"}), 2), TokenError::Signature);
-        assert_eq!(refusal(json!({"alg": "HS256", "kid": "one"}), 1), TokenError::Signature);
-        assert_eq!(refusal(json!({"alg": "HS256", "kid": "shared"}), 1), TokenError::UnknownKey);
-        assert_eq!(refusal(json!({"alg": "none"}), 1), TokenError::Malformed);
+        let rejection = |header: Value, signer| check(&header, signer, &json!({})).unwrap_err();
+        assert_eq!(rejection(json!({"alg": "EdDSA", "kid": "one"}), 2), TokenError::Signature);
+        assert_eq!(rejection(json!({"alg": "HS256", "kid": "one"}), 1), TokenError::Signature);
+        assert_eq!(rejection(json!({"alg": "HS256", "kid": "shared"}), 1), TokenError::UnknownKey);
+        assert_eq!(rejection(json!({"alg": "none"}), 1), TokenError::Malformed);
     }
 }
