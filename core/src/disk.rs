@@ -131,7 +131,9 @@ pub trait FileBytes: Any + Send + Sync + fmt::Debug {
 pub type Pin = Arc<dyn FileBytes>;
 
 /// A file system, seen from below one data directory. See the module's contract.
-pub trait Disk {
+///
+/// Storage code takes `dyn Disk`, so it is compiled once and not again for each driver.
+pub trait Disk: Any + fmt::Debug {
     /// Opens a file for reading and appending.
     ///
     /// # Errors
@@ -217,7 +219,7 @@ pub trait Disk {
 ///
 /// # Errors
 /// An I/O error, or [`io::ErrorKind::FileTooLarge`] where the file is larger than `len_max` bytes.
-pub fn read_file(disk: &mut impl Disk, path: &LogPath, len_max: u64) -> io::Result<Option<Vec<u8>>> {
+pub fn read_file(disk: &mut dyn Disk, path: &LogPath, len_max: u64) -> io::Result<Option<Vec<u8>>> {
     let file = match disk.open(path, OpenMode::Existing) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -228,7 +230,7 @@ pub fn read_file(disk: &mut impl Disk, path: &LogPath, len_max: u64) -> io::Resu
     read.map(Some)
 }
 
-fn read_open_file(disk: &impl Disk, file: FileId, len_max: u64) -> io::Result<Vec<u8>> {
+fn read_open_file(disk: &dyn Disk, file: FileId, len_max: u64) -> io::Result<Vec<u8>> {
     let len = disk.len(file)?;
     if len > len_max {
         return Err(io::ErrorKind::FileTooLarge.into());

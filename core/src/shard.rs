@@ -26,13 +26,13 @@ use crate::replicated::{Asker, Origin};
 use crate::time::{Instant, Now, Reason};
 
 /// One of a broker's data shards.
-pub struct Shard<D: Disk> {
+pub struct Shard {
     id: ShardId,
     /// How many data shards there are.
     shards: u16,
     config: Arc<BrokerConfig>,
     gateway: Gateway,
-    partitions: Partitions<D>,
+    partitions: Partitions,
     /// The connections to the leaders of what this shard follows.
     leaders: Peers<(BrokerId, FetchNumber)>,
     couriers: Couriers,
@@ -40,7 +40,7 @@ pub struct Shard<D: Disk> {
     addresses: BTreeMap<BrokerId, Address>,
 }
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     /// The data shard `id` of `shards`. It recovers its partitions when the first image arrives, and then reports
     /// [`Event::Ready`](crate::event::Event::Ready). What it draws is a function of `seed`, which must be another one at
     /// every start.
@@ -51,7 +51,7 @@ impl<D: Disk> Shard<D> {
         id: ShardId,
         shards: u16,
         config: Arc<BrokerConfig>,
-        disk: D,
+        disk: Box<dyn Disk>,
         seed: [u8; 32],
         now: Now,
     ) -> Result<Self, Halt> {
@@ -96,7 +96,7 @@ impl<D: Disk> Shard<D> {
     }
 
     /// The partitions, for a driver that wants to look.
-    pub fn partitions(&self) -> &Partitions<D> {
+    pub fn partitions(&self) -> &Partitions {
         &self.partitions
     }
 
@@ -220,7 +220,7 @@ impl<D: Disk> Shard<D> {
     }
 }
 
-impl<D: Disk> Machine for Shard<D> {
+impl Machine for Shard {
     fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
         match input {
             Input::Connection(id, input) => self.gateway.handle_connection(now, id, input, out),

@@ -115,10 +115,10 @@ fn start(setup: Setup) -> Exit {
     let (config, clock, shards, log) = (Arc::clone(&setup.config), setup.clock, setup.data_shards, setup.log.clone());
     let controller_config = Arc::clone(&config);
     let open_controller =
-        move |disk| ControllerShard::open(controller_config, disk, seed()?, boot_id(), clock.now(), shards);
+        move |disk| ControllerShard::open(controller_config, Box::new(disk), seed()?, boot_id(), clock.now(), shards);
     let open_shard = move |id| {
         let config = Arc::clone(&config);
-        move |disk| Shard::open(id, shards, config, disk, seed()?, clock.now())
+        move |disk| Shard::open(id, shards, config, Box::new(disk), seed()?, clock.now())
     };
     let storage = DataDirectory::new(setup.root.clone());
     let ended = host::block_on(broker::run(setup, storage, open_controller, open_shard));

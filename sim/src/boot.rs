@@ -14,10 +14,9 @@ use highwater_security::encryption::MasterKeys;
 
 use crate::broker::{Broker, BrokerMachine};
 use crate::clock::SimTime;
-use crate::disk::SimDisk;
 use crate::options::MASTER_KEYS_LATER;
 
-impl BrokerMachine for ControllerShard<SimDisk> {
+impl BrokerMachine for ControllerShard {
     fn check(&self) {
         Self::check(self);
     }
@@ -26,7 +25,7 @@ impl BrokerMachine for ControllerShard<SimDisk> {
         Self::image(self)
     }
 
-    fn partitions(&self) -> Option<&Partitions<SimDisk>> {
+    fn partitions(&self) -> Option<&Partitions> {
         None
     }
 
@@ -35,7 +34,7 @@ impl BrokerMachine for ControllerShard<SimDisk> {
     }
 }
 
-impl BrokerMachine for Shard<SimDisk> {
+impl BrokerMachine for Shard {
     fn check(&self) {
         Self::check(self);
     }
@@ -44,7 +43,7 @@ impl BrokerMachine for Shard<SimDisk> {
         None
     }
 
-    fn partitions(&self) -> Option<&Partitions<SimDisk>> {
+    fn partitions(&self) -> Option<&Partitions> {
         Some(Self::partitions(self))
     }
 
@@ -61,10 +60,11 @@ pub fn boot(broker: &mut Broker, at: SimTime) -> Result<Vec<Box<dyn BrokerMachin
     let now = broker.now(at);
     let (config, disk, shards) = (&config_of_life(broker), &broker.disk, broker.shards);
     let seed = broker.seeds.seed();
-    let controller = ControllerShard::open(Arc::clone(config), disk.clone(), seed, Some(broker.boot), now, shards)?;
+    let controller =
+        ControllerShard::open(Arc::clone(config), Box::new(disk.clone()), seed, Some(broker.boot), now, shards)?;
     let mut machines: Vec<Box<dyn BrokerMachine>> = vec![Box::new(controller)];
     for id in (1..=shards).map(ShardId) {
-        let shard = Shard::open(id, shards, Arc::clone(config), disk.clone(), seed_of(seed, id), now)?;
+        let shard = Shard::open(id, shards, Arc::clone(config), Box::new(disk.clone()), seed_of(seed, id), now)?;
         machines.push(Box::new(shard));
     }
     Ok(machines)

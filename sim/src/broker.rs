@@ -29,7 +29,7 @@ pub trait BrokerMachine: Machine {
     fn image(&self) -> Option<&Arc<Image>>;
 
     /// Its partitions, if it is a shard that has some.
-    fn partitions(&self) -> Option<&Partitions<SimDisk>>;
+    fn partitions(&self) -> Option<&Partitions>;
 
     /// Its member of the quorum that keeps the metadata, if it is the controller.
     fn quorum(&self) -> Option<&Quorum>;
@@ -272,7 +272,7 @@ impl Process {
     }
 
     /// The partitions of all shards that have some.
-    pub fn partitions(&self) -> impl Iterator<Item = &Partitions<SimDisk>> {
+    pub fn partitions(&self) -> impl Iterator<Item = &Partitions> {
         self.hosted.iter().filter_map(|hosted| hosted.machine.partitions())
     }
 

@@ -105,7 +105,7 @@ impl QuorumHost {
     /// # Errors
     /// Damage, records of a newer version, or an I/O error.
     pub fn open(
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         dir: LogPath,
         broker: Arc<BrokerConfig>,
         config: &QuorumConfig,
@@ -140,7 +140,7 @@ impl QuorumHost {
     ///
     /// # Errors
     /// An I/O error, or a full disk.
-    pub fn found(&mut self, disk: &mut impl Disk, now: Now, member: Member) -> Result<(), Halt> {
+    pub fn found(&mut self, disk: &mut dyn Disk, now: Now, member: Member) -> Result<(), Halt> {
         let founded = self.quorum.found(disk, now, member, encode(&[]));
         founded.map_err(|error| self.io("cannot found a quorum in", error))?;
         self.catch_up(disk, now)
@@ -171,7 +171,7 @@ impl QuorumHost {
     ///
     /// # Errors
     /// The log cannot be written, so that its tail is unknown; or it holds what it cannot hold.
-    pub fn handle(&mut self, disk: &mut impl Disk, now: Now, request: Request) -> Result<(), Halt> {
+    pub fn handle(&mut self, disk: &mut dyn Disk, now: Now, request: Request) -> Result<(), Halt> {
         if let Request::Ask { origin, request, .. } = &request
             && self.may_decide()
             && self.handle_about_quorum(disk, now, *origin, request)?
@@ -193,7 +193,7 @@ impl QuorumHost {
     /// Handles a request about the quorum itself, which no machine decides; false if it is another one.
     fn handle_about_quorum(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         now: Now,
         origin: Origin,
         request: &ControllerRequest,
@@ -242,7 +242,7 @@ impl QuorumHost {
     ///
     /// # Errors
     /// As [`Self::handle`]. Bytes that are no message are an event, not an error.
-    pub fn step(&mut self, disk: &mut impl Disk, now: Now, from: RaftId, message: Bytes) -> Result<(), Halt> {
+    pub fn step(&mut self, disk: &mut dyn Disk, now: Now, from: RaftId, message: Bytes) -> Result<(), Halt> {
         let is_usable = |_: u64, payload: &[u8]| {
             decode(&Bytes::copy_from_slice(payload)).map(drop).map_err(|error| error.to_string())
         };
@@ -258,7 +258,7 @@ impl QuorumHost {
     /// As [`Self::handle`].
     pub fn propose_members(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         now: Now,
         wishes: &[MemberChange],
     ) -> Result<Result<(), MemberChangeError>, Halt> {
@@ -275,7 +275,7 @@ impl QuorumHost {
     ///
     /// # Errors
     /// As [`Self::handle`].
-    pub fn transfer(&mut self, disk: &mut impl Disk, now: Now) -> Result<(), Halt> {
+    pub fn transfer(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         let own = self.quorum.id();
         let others = self.quorum.progress().filter(|(id, _)| *id != own && self.quorum.members().is_voter(*id));
         let best = others.max_by_key(|(id, matched)| (self.hears_of(*id, now), *matched));
@@ -288,7 +288,7 @@ impl QuorumHost {
     ///
     /// # Errors
     /// As [`Self::handle`].
-    pub fn report_unreachable(&mut self, disk: &mut impl Disk, now: Now, to: RaftId) -> Result<(), Halt> {
+    pub fn report_unreachable(&mut self, disk: &mut dyn Disk, now: Now, to: RaftId) -> Result<(), Halt> {
         let reported = self.quorum.report_unreachable(disk, now, to);
         self.after(disk, now, reported)
     }
@@ -297,7 +297,7 @@ impl QuorumHost {
     ///
     /// # Errors
     /// As [`Self::handle`].
-    pub fn report_broken(&mut self, disk: &mut impl Disk, now: Now, broker: BrokerId) -> Result<(), Halt> {
+    pub fn report_broken(&mut self, disk: &mut dyn Disk, now: Now, broker: BrokerId) -> Result<(), Halt> {
         if self.may_decide() {
             return self.handle(disk, now, Request::ConnectionLost { broker, is_refused: false });
         }
@@ -325,7 +325,7 @@ impl QuorumHost {
     ///
     /// # Errors
     /// As [`Self::handle`].
-    pub fn handle_timeout(&mut self, disk: &mut impl Disk, now: Now) -> Result<(), Halt> {
+    pub fn handle_timeout(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         let ticked = self.quorum.handle_timeout(disk, now);
         self.after(disk, now, ticked)?;
         self.tick_voter_change(disk, now)?;
@@ -349,7 +349,7 @@ impl QuorumHost {
     }
 
     /// What the next sync must cover; see [`Quorum::dirty`].
-    pub fn dirty(&mut self, disk: &impl Disk) -> Option<Dirty> {
+    pub fn dirty(&mut self, disk: &dyn Disk) -> Option<Dirty> {
         self.quorum.dirty(disk)
     }
 
@@ -357,7 +357,7 @@ impl QuorumHost {
     ///
     /// # Errors
     /// As [`Self::handle`].
-    pub fn handle_synced(&mut self, disk: &mut impl Disk, now: Now) -> Result<(), Halt> {
+    pub fn handle_synced(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         let synced = self.quorum.handle_synced(disk, now);
         self.after(disk, now, synced)
     }
@@ -371,7 +371,7 @@ impl QuorumHost {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn checkpoint(&mut self, disk: &mut impl Disk, now: Now) -> Result<(), Halt> {
+    pub fn checkpoint(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         let saved = self.quorum.checkpoint(disk, now);
         saved.map_err(|error| self.io("cannot write a checkpoint in", error))
     }
@@ -382,7 +382,7 @@ impl QuorumHost {
     ///
     /// # Errors
     /// An I/O error, or the log holds what it cannot hold.
-    pub fn force_single_voter(&mut self, disk: &mut impl Disk, now: Now) -> Result<(Vec<Member>, u64), Halt> {
+    pub fn force_single_voter(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(Vec<Member>, u64), Halt> {
         let applied = self.quorum.applied_index();
         let mut machine = Controller::at(Arc::clone(&self.view));
         for (index, payload) in self.quorum.payloads_after(applied) {
@@ -410,7 +410,7 @@ impl QuorumHost {
     }
 
     /// Decides and appends; the answers wait for the index.
-    fn decide(&mut self, disk: &mut impl Disk, now: Now, request: &Request) -> Result<Result<Decided, Refusal>, Halt> {
+    fn decide(&mut self, disk: &mut dyn Disk, now: Now, request: &Request) -> Result<Result<Decided, Refusal>, Halt> {
         if !self.may_decide() {
             return Ok(Err(Refusal::Deposed));
         }
@@ -438,13 +438,13 @@ impl QuorumHost {
         Ok(Ok(Decided { index: self.quorum.last_index(), replies, events }))
     }
 
-    fn after(&mut self, disk: &mut impl Disk, now: Now, done: io::Result<()>) -> Result<(), Halt> {
+    fn after(&mut self, disk: &mut dyn Disk, now: Now, done: io::Result<()>) -> Result<(), Halt> {
         done.map_err(|error| self.io("cannot write to", error))?;
         self.catch_up(disk, now)
     }
 
     /// Takes over what the quorum has decided meanwhile: who leads, and what is committed.
-    fn catch_up(&mut self, disk: &mut impl Disk, now: Now) -> Result<(), Halt> {
+    fn catch_up(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         loop {
             if self.term.is_some() && self.term != self.quorum.leading_term() {
                 self.step_down();

@@ -59,7 +59,7 @@ pub(super) enum IdentityError {
 
 impl Identity {
     /// Reads the file; `None` where there is none.
-    pub fn read(disk: &mut impl Disk) -> Result<Option<Self>, IdentityError> {
+    pub fn read(disk: &mut dyn Disk) -> Result<Option<Self>, IdentityError> {
         if let Some(reason) = read_file(disk, &LogPath::root().join(GIVEN_UP_FILE), BYTES_MAX)? {
             return Err(IdentityError::GivenUp(String::from_utf8_lossy(&reason).into_owned()));
         }
@@ -73,7 +73,7 @@ impl Identity {
     }
 
     /// Writes the file. Durable after the next sync of the root.
-    pub fn write(&self, disk: &mut impl Disk) -> io::Result<()> {
+    pub fn write(&self, disk: &mut dyn Disk) -> io::Result<()> {
         let Self { format, cluster_id, node_id, directory_id } = self;
         let directory_id = Uuid(*directory_id);
         let text =
@@ -116,7 +116,7 @@ impl Identity {
 }
 
 /// Keeps every later start from using the directory.
-pub(super) fn give_up(disk: &mut impl Disk, reason: &str) {
+pub(super) fn give_up(disk: &mut dyn Disk, reason: &str) {
     // Where that cannot be written, the next start finds out as this one did. The process ends without another sync.
     let Ok(file) = disk.open(&LogPath::root().join(GIVEN_UP_FILE), OpenMode::New) else { return };
     let _ = disk.append(file, &[reason.as_bytes()]);

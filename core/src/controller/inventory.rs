@@ -33,7 +33,7 @@ pub(super) struct Inventory {
 
 impl Inventory {
     /// Looks at the partitions' directories, beside the recovery points of all shards.
-    pub fn take(disk: &impl Disk, points: &RecoveryPoints) -> io::Result<Self> {
+    pub fn take(disk: &dyn Disk, points: &RecoveryPoints) -> io::Result<Self> {
         let entries = match disk.list(&LogPath::root().join(directory::PARTITIONS)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             listed => listed?,

@@ -22,7 +22,7 @@ const BYTES_MAX: u64 = 128;
 
 /// The id of the time in which the page cache has lost nothing; `fresh` is a random one, for the case that such a time only
 /// begins. None where nobody could tell at the next start: the boot is not known, or the disk is full.
-pub(super) fn resume(disk: &mut impl Disk, boot: Option<BootId>, fresh: u128) -> io::Result<Option<u128>> {
+pub(super) fn resume(disk: &mut dyn Disk, boot: Option<BootId>, fresh: u128) -> io::Result<Option<u128>> {
     let Some(boot) = boot else { return Ok(None) };
     let known = read_file(disk, &path(), BYTES_MAX)?.and_then(|bytes| parse(&bytes));
     if let Some((_, id)) = known.filter(|(written_in, _)| *written_in == boot) {
@@ -36,7 +36,7 @@ pub(super) fn resume(disk: &mut impl Disk, boot: Option<BootId>, fresh: u128) ->
 }
 
 /// Takes note that a sync has failed: the next start must not rely on the page cache.
-pub(crate) fn distrust(disk: &mut impl Disk) {
+pub(crate) fn distrust(disk: &mut dyn Disk) {
     // The disk has failed already, and the broker halts for that.
     let _ = disk.remove(&path());
 }

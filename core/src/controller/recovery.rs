@@ -35,7 +35,7 @@ pub struct RecoveredQuorum {
 ///
 /// # Errors
 /// The directory is damaged, belongs to no member of a quorum, or cannot be written.
-pub fn recover_quorum(disk: &mut impl Disk, now: Now) -> Result<RecoveredQuorum, Halt> {
+pub fn recover_quorum(disk: &mut dyn Disk, now: Now) -> Result<RecoveredQuorum, Halt> {
     let no_member = || Halt::Refused("its data directory has no part in a quorum".into());
     let identity = Identity::read(disk)?.ok_or_else(no_member)?;
     let points = RecoveryPoints::read(disk)?;
@@ -56,7 +56,7 @@ pub fn recover_quorum(disk: &mut impl Disk, now: Now) -> Result<RecoveredQuorum,
 ///
 /// # Errors
 /// The directory is damaged, belongs to no node, or cannot be written.
-pub fn forget_quorum(disk: &mut impl Disk) -> Result<Dirty, Halt> {
+pub fn forget_quorum(disk: &mut dyn Disk) -> Result<Dirty, Halt> {
     Identity::read(disk)?.ok_or_else(|| Halt::Refused("its data directory belongs to no node yet".into()))?;
     let mut points = RecoveryPoints::open(disk, ShardId::CONTROLLER)?;
     let failed = |error| Halt::Io { action: "cannot append to", path: "recovery-points".into(), error };

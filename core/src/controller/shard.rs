@@ -52,8 +52,8 @@ const MEMBERSHIP_LOST: &str = "its metadata log (cluster-metadata) is missing, a
     them anew";
 
 /// The controller's shard. See the module's head.
-pub struct ControllerShard<D: Disk> {
-    disk: DiskWithReserve<D>,
+pub struct ControllerShard {
+    disk: DiskWithReserve,
     /// When to look whether there is room for what is missing of the reserve.
     refill_at: Instant,
     config: Arc<BrokerConfig>,
@@ -106,7 +106,7 @@ enum StopState {
     Stopped,
 }
 
-impl<D: Disk> ControllerShard<D> {
+impl ControllerShard {
     /// Recovers the metadata log, or founds a cluster, and registers this start of the broker. `seed` must be different
     /// for every start; `boot` names that of the machine, if it is known; `shards` is the number of data shards.
     ///
@@ -114,7 +114,7 @@ impl<D: Disk> ControllerShard<D> {
     /// The directory is another node's, another cluster's or of a newer version, it is damaged, or the disk fails.
     pub fn open(
         config: Arc<BrokerConfig>,
-        mut disk: D,
+        mut disk: Box<dyn Disk>,
         seed: [u8; 32],
         boot: Option<BootId>,
         now: Now,
@@ -123,7 +123,7 @@ impl<D: Disk> ControllerShard<D> {
         let mut random = ChaCha12Rng::from_seed(seed);
         let mut secrets = ChaCha12Rng::from_seed(seed);
         secrets.set_stream(1);
-        let found = Identity::read(&mut disk)?;
+        let found = Identity::read(disk.as_mut())?;
         if let Some(identity) = &found {
             identity.check(config.node_id, config.cluster_id.as_deref())?;
         }
@@ -233,13 +233,8 @@ impl<D: Disk> ControllerShard<D> {
     }
 
     #[cfg(test)]
-    pub(super) fn disk_mut(&mut self) -> &mut D {
-        self.disk.inner_mut()
-    }
-
-    #[cfg(test)]
-    pub(super) fn into_disk(self) -> D {
-        self.disk.into_inner()
+    pub(super) fn disk_mut(&mut self) -> &mut crate::disk::memory::MemoryDisk {
+        self.disk.downcast_mut().expect("tests use a disk in memory")
     }
 
     /// Makes the identity and the log agree, whichever of them there is already; founds a cluster where there is none to
@@ -397,7 +392,7 @@ impl<D: Disk> ControllerShard<D> {
     }
 
     /// What the node has to do with others, and the part of it that decides.
-    fn split(&mut self) -> (&mut Cluster, Local<'_, D>) {
+    fn split(&mut self) -> (&mut Cluster, Local<'_>) {
         let Self { cluster, host, disk, random, secrets, .. } = self;
         (cluster, Local { host, disk, random, secrets })
     }
@@ -535,7 +530,7 @@ impl<D: Disk> ControllerShard<D> {
     }
 }
 
-impl<D: Disk> Machine for ControllerShard<D> {
+impl Machine for ControllerShard {
     fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
         let result = match input {
             Input::Shard(from, message) => self.handle_message(now, from, message, out),

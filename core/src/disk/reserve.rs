@@ -10,6 +10,7 @@
 //!
 //! Deliberately absent: a promise. Others write to the same disk, and may take what is given up before it is used.
 
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::io;
 
@@ -21,8 +22,8 @@ const DIRECTORY: &str = "reserve";
 
 /// A shard's disk, whose verbs use the shard's part of the reserve where there is no room.
 #[derive(Debug)]
-pub struct DiskWithReserve<D> {
-    disk: D,
+pub struct DiskWithReserve {
+    disk: Box<dyn Disk>,
     shard: ShardId,
     /// The numbers of the files that are not there.
     missing: BTreeSet<usize>,
@@ -32,12 +33,12 @@ pub struct DiskWithReserve<D> {
     is_growing: bool,
 }
 
-impl<D: Disk> DiskWithReserve<D> {
+impl DiskWithReserve {
     /// Finds what there is of the shard's reserve, and makes the rest, if there is room.
     ///
     /// # Errors
     /// An I/O error. A full disk is none.
-    pub fn open(disk: D, shard: ShardId) -> io::Result<Self> {
+    pub fn open(disk: Box<dyn Disk>, shard: ShardId) -> io::Result<Self> {
         let missing = (0..RESERVE_FILES).collect();
         let mut opened = Self { disk, shard, missing, is_dirty: false, is_growing: false };
         let there = match opened.disk.list(&directory()) {
@@ -97,18 +98,13 @@ impl<D: Disk> DiskWithReserve<D> {
     }
 
     /// The disk itself, to look at.
-    pub fn inner(&self) -> &D {
-        &self.disk
+    pub fn inner(&self) -> &dyn Disk {
+        self.disk.as_ref()
     }
 
-    #[cfg(test)]
-    pub(crate) fn inner_mut(&mut self) -> &mut D {
-        &mut self.disk
-    }
-
-    #[cfg(test)]
-    pub(crate) fn into_inner(self) -> D {
-        self.disk
+    /// The disk itself, if it is a `D`: tests change its capacity.
+    pub fn downcast_mut<D: Disk>(&mut self) -> Option<&mut D> {
+        (self.disk.as_mut() as &mut dyn Any).downcast_mut()
     }
 
     fn try_refill(&mut self) -> io::Result<()> {
@@ -135,13 +131,13 @@ impl<D: Disk> DiskWithReserve<D> {
     }
 
     /// Does what needs room.
-    fn with_room<T>(&mut self, mut verb: impl FnMut(&mut D) -> io::Result<T>) -> io::Result<T> {
+    fn with_room<T>(&mut self, mut verb: impl FnMut(&mut dyn Disk) -> io::Result<T>) -> io::Result<T> {
         if self.is_growing {
             self.try_refill()?;
-            return verb(&mut self.disk);
+            return verb(self.disk.as_mut());
         }
         loop {
-            match verb(&mut self.disk) {
+            match verb(self.disk.as_mut()) {
                 Err(error) if error.kind() == io::ErrorKind::StorageFull && self.give_up()? => {}
                 done => return done,
             }
@@ -149,7 +145,7 @@ impl<D: Disk> DiskWithReserve<D> {
     }
 }
 
-impl<D: Disk> Disk for DiskWithReserve<D> {
+impl Disk for DiskWithReserve {
     fn open(&mut self, path: &LogPath, mode: OpenMode) -> io::Result<FileId> {
         match mode {
             OpenMode::Existing => self.disk.open(path, mode),
@@ -245,10 +241,10 @@ mod tests {
 
     const SHARD: ShardId = ShardId(1);
 
-    fn full() -> DiskWithReserve<MemoryDisk> {
-        let mut disk = DiskWithReserve::open(MemoryDisk::new(), SHARD).unwrap();
-        let used = disk.inner().used();
-        disk.inner_mut().set_capacity(used);
+    fn full() -> DiskWithReserve {
+        let mut disk = DiskWithReserve::open(Box::new(MemoryDisk::new()), SHARD).unwrap();
+        let memory = disk.downcast_mut::<MemoryDisk>().unwrap();
+        memory.set_capacity(memory.used());
         disk
     }
 
@@ -283,9 +279,9 @@ mod tests {
     fn the_next_start_goes_on_with_what_is_left_and_takes_what_nobody_uses() {
         let mut disk = full();
         disk.replace(&LogPath::root().join("small"), b"1").unwrap();
-        let disk = DiskWithReserve::open(disk.into_inner(), SHARD).unwrap();
+        let disk = DiskWithReserve::open(disk.disk, SHARD).unwrap();
         assert_eq!(disk.missing.len(), 1, "there is no room for more");
-        let mut disk = DiskWithReserve::open(disk.into_inner(), ShardId::CONTROLLER).unwrap();
+        let mut disk = DiskWithReserve::open(disk.disk, ShardId::CONTROLLER).unwrap();
         assert_eq!(disk.missing.len(), RESERVE_FILES);
         disk.remove_beyond(1).unwrap();
         assert_eq!(disk.list(&directory()).unwrap().len(), RESERVE_FILES - 1);

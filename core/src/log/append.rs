@@ -41,7 +41,7 @@ impl Log {
     /// One of Kafka's error codes, a full disk, or a broken one.
     pub fn append_as_leader(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         codecs: &mut Codecs,
         epoch: LeaderEpoch,
         records: &Bytes,
@@ -56,7 +56,7 @@ impl Log {
     /// As [`Self::append_as_leader`].
     pub fn append_internal(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         epoch: LeaderEpoch,
         records: &Bytes,
         now: Now,
@@ -66,7 +66,7 @@ impl Log {
 
     fn append_batch(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         codecs: &mut Codecs,
         epoch: LeaderEpoch,
         records: &Bytes,
@@ -113,7 +113,7 @@ impl Log {
     /// # Errors
     /// Bytes that are not batches, or batches that do not go on where the log ends; a full disk, or a broken one. The
     /// batches before the one at fault are appended.
-    pub fn append_as_follower(&mut self, disk: &mut impl Disk, records: &Bytes) -> Result<Appended, AppendError> {
+    pub fn append_as_follower(&mut self, disk: &mut dyn Disk, records: &Bytes) -> Result<Appended, AppendError> {
         self.append_copies(disk, records, &History::default())
     }
 
@@ -123,7 +123,7 @@ impl Log {
     /// As [`Self::append_as_follower`].
     pub fn append_copies(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         records: &Bytes,
         history: &History,
     ) -> Result<Appended, AppendError> {
@@ -171,7 +171,7 @@ impl Log {
     /// Appends one batch as it is. Returns the first offset of the segment that was opened for it.
     fn append_copy(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         header: &BatchHeader,
         records: &[u8],
     ) -> Result<Option<Offset>, AppendError> {
@@ -186,7 +186,7 @@ impl Log {
         Ok(rolled)
     }
 
-    fn write(&mut self, disk: &mut impl Disk, header: &BatchHeader, records: &[u8]) -> io::Result<()> {
+    fn write(&mut self, disk: &mut dyn Disk, header: &BatchHeader, records: &[u8]) -> io::Result<()> {
         let interval = self.config.index_interval_bytes;
         let segment = self.segments.last_entry().expect("a log always has a segment").into_mut();
         match &mut self.sealer {
@@ -199,7 +199,7 @@ impl Log {
     }
 
     /// Opens a new segment if the batch does not belong into the current one. Returns its base offset.
-    fn maybe_roll(&mut self, disk: &mut impl Disk, header: &BatchHeader) -> io::Result<Option<Offset>> {
+    fn maybe_roll(&mut self, disk: &mut dyn Disk, header: &BatchHeader) -> io::Result<Option<Offset>> {
         let active = self.active();
         let size = active.size + header.size_in_bytes() as u64 + self.overhead();
         let waited = active.first_timestamp.map_or(0, |first| header.max_timestamp.saturating_sub(first));
@@ -213,7 +213,7 @@ impl Log {
     }
 
     /// Closes the segment that is written to and opens the next one. Leaves the log as it was if there is no space.
-    pub(super) fn roll(&mut self, disk: &mut impl Disk) -> io::Result<Offset> {
+    pub(super) fn roll(&mut self, disk: &mut dyn Disk) -> io::Result<Offset> {
         let base = self.end_offset();
         disk.replace(&names::snapshot(&self.dir, base), &self.producers.to_bytes(base))?;
         self.durability.touch_directory();
@@ -227,7 +227,7 @@ impl Log {
         Ok(base)
     }
 
-    pub(super) fn flush_active_index(&mut self, disk: &mut impl Disk) -> io::Result<()> {
+    pub(super) fn flush_active_index(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
         let dir = self.dir.clone();
         if let Some(file) = self.active_mut().flush_index(disk, &dir)? {
             self.durability.touch(file);

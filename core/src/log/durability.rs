@@ -175,7 +175,7 @@ impl Durability {
     }
 
     /// Hands out what a sync must cover now, once. The last segment has `len` bytes, and reaches to `end`.
-    pub fn submit(&mut self, disk: &impl Disk, dir: &LogPath, end: Offset, len: u64) -> Option<Dirty> {
+    pub fn submit(&mut self, disk: &dyn Disk, dir: &LogPath, end: Offset, len: u64) -> Option<Dirty> {
         if self.files.is_empty() && !self.directory {
             return None;
         }

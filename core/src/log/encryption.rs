@@ -26,7 +26,7 @@ impl Log {
     }
 
     /// The batches between two places of a segment, as readers get them.
-    pub(super) fn slice(&self, disk: &impl Disk, segment: &Segment, from: u64, to: u64) -> io::Result<FileSlice> {
+    pub(super) fn slice(&self, disk: &dyn Disk, segment: &Segment, from: u64, to: u64) -> io::Result<FileSlice> {
         let stored = FileSlice::new(disk.pin(segment.file), from, to - from);
         let Some(keys) = self.keys() else { return Ok(stored) };
         let count = segment.count_at(disk, to)?.wrapping_sub(segment.count_at(disk, from)?);
@@ -43,7 +43,7 @@ impl Segment {
     /// Seals batches, given by their headers and records, and appends them. An error leaves the segment as it was.
     pub(super) fn append_sealed<'a>(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         sealer: &mut Sealer,
         batches: impl IntoIterator<Item = (&'a BatchHeader, &'a [u8])>,
         index_interval_bytes: u32,
@@ -60,7 +60,7 @@ impl Segment {
     }
 
     /// How many sealed batches lie before a place where one ends.
-    fn count_at(&self, disk: &impl Disk, position: u64) -> io::Result<u32> {
+    fn count_at(&self, disk: &dyn Disk, position: u64) -> io::Result<u32> {
         if let Some(count) = self.sealed_count.filter(|_| position == self.size) {
             return Ok(count);
         }

@@ -87,7 +87,7 @@ impl Index {
     }
 
     /// The index of a closed segment, with `entries` entries in its file; none if it is missing or has another length.
-    pub fn open_sealed(disk: &mut impl Disk, path: &LogPath, base: Offset, entries: usize) -> io::Result<Option<Self>> {
+    pub fn open_sealed(disk: &mut dyn Disk, path: &LogPath, base: Offset, entries: usize) -> io::Result<Option<Self>> {
         let Some(file) = open_existing(disk, path)? else {
             return Ok((entries == 0).then_some(Self { base, file: None, written: 0, memory: None }));
         };
@@ -102,7 +102,7 @@ impl Index {
     /// bytes; what the file has beyond is cut off. None if one of them is missing or damaged, or points further: then the
     /// file was made again since, with another interval.
     pub fn open_active(
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         path: &LogPath,
         base: Offset,
         entries: usize,
@@ -162,7 +162,7 @@ impl Index {
     }
 
     /// Appends to the file what it does not have yet. True if that was anything.
-    pub fn flush(&mut self, disk: &mut impl Disk, path: &LogPath) -> io::Result<bool> {
+    pub fn flush(&mut self, disk: &mut dyn Disk, path: &LogPath) -> io::Result<bool> {
         let Some(memory) = &self.memory else { return Ok(false) };
         let fresh = &memory.entries[self.written..];
         if fresh.is_empty() {
@@ -180,14 +180,14 @@ impl Index {
     }
 
     /// The segment is closed: everything goes to the file and leaves the memory. True if anything was written.
-    pub fn seal(&mut self, disk: &mut impl Disk, path: &LogPath) -> io::Result<bool> {
+    pub fn seal(&mut self, disk: &mut dyn Disk, path: &LogPath) -> io::Result<bool> {
         let written = self.flush(disk, path)?;
         self.memory = None;
         Ok(written)
     }
 
     /// The entry before the first one for which `passed` is false, which must not become true again.
-    pub fn last_where(&self, disk: &impl Disk, passed: impl Fn(&IndexEntry) -> bool) -> io::Result<Option<IndexEntry>> {
+    pub fn last_where(&self, disk: &dyn Disk, passed: impl Fn(&IndexEntry) -> bool) -> io::Result<Option<IndexEntry>> {
         if let Some(memory) = &self.memory {
             let entries = if memory.recent.front().is_some_and(&passed) { None } else { Some(&memory.entries) };
             return Ok(match entries {
@@ -210,7 +210,7 @@ impl Index {
         Ok(found)
     }
 
-    fn read_entry(&self, disk: &impl Disk, file: FileId, at: usize) -> io::Result<Option<IndexEntry>> {
+    fn read_entry(&self, disk: &dyn Disk, file: FileId, at: usize) -> io::Result<Option<IndexEntry>> {
         let mut bytes = [0; IndexEntry::LEN];
         let read = disk.read_at(file, (at * IndexEntry::LEN) as u64, &mut bytes)?;
         Ok(IndexEntry::from_bytes(self.base, &bytes[..read]))
@@ -243,7 +243,7 @@ impl Index {
     }
 }
 
-fn open_existing(disk: &mut impl Disk, path: &LogPath) -> io::Result<Option<FileId>> {
+fn open_existing(disk: &mut dyn Disk, path: &LogPath) -> io::Result<Option<FileId>> {
     match disk.open(path, OpenMode::Existing) {
         Ok(file) => Ok(Some(file)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -252,7 +252,7 @@ fn open_existing(disk: &mut impl Disk, path: &LogPath) -> io::Result<Option<File
 }
 
 /// Creates the file, or empties what an earlier process left under its name.
-fn create(disk: &mut impl Disk, path: &LogPath) -> io::Result<FileId> {
+fn create(disk: &mut dyn Disk, path: &LogPath) -> io::Result<FileId> {
     if let Some(file) = open_existing(disk, path)? {
         disk.truncate(file, 0)?;
         return Ok(file);

@@ -101,7 +101,7 @@ impl SegmentReader {
     ///
     /// # Errors
     /// The file is not called as segments are, or an I/O error.
-    pub fn open(disk: &mut impl Disk, path: &LogPath, keys: Option<PartitionKeys>) -> io::Result<Self> {
+    pub fn open(disk: &mut dyn Disk, path: &LogPath, keys: Option<PartitionKeys>) -> io::Result<Self> {
         let Kind::Log(base, _) = names::parse(path.name()) else {
             let reason = format!("{path} is not a segment: those are called by 20 digits and `.log`");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
@@ -116,7 +116,7 @@ impl SegmentReader {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn next(&mut self, disk: &impl Disk) -> io::Result<Found> {
+    pub fn next(&mut self, disk: &dyn Disk) -> io::Result<Found> {
         let position = self.scanner.position();
         let header = match self.scanner.next(disk)? {
             Scanned::Batch(header) => header,
@@ -154,7 +154,7 @@ impl SegmentReader {
     }
 
     /// Closes the file.
-    pub fn close(self, disk: &mut impl Disk) {
+    pub fn close(self, disk: &mut dyn Disk) {
         disk.close(self.file);
     }
 
@@ -169,7 +169,7 @@ impl SegmentReader {
 ///
 /// # Errors
 /// An I/O error.
-pub fn segment_files(disk: &mut impl Disk, dir: &LogPath) -> io::Result<Vec<LogPath>> {
+pub fn segment_files(disk: &mut dyn Disk, dir: &LogPath) -> io::Result<Vec<LogPath>> {
     let checkpoint = match read_small(disk, dir, names::CHECKPOINT, Checkpoint::from_bytes) {
         Ok(checkpoint) => checkpoint,
         Err(OpenLogError::Io { error, .. }) => return Err(error),
@@ -194,7 +194,7 @@ pub fn segment_files(disk: &mut impl Disk, dir: &LogPath) -> io::Result<Vec<LogP
 /// # Errors
 /// A small file that is damaged, or an I/O error.
 pub fn verify(
-    disk: &mut impl Disk,
+    disk: &mut dyn Disk,
     dir: &LogPath,
     recovery_point: Offset,
     keys: Option<&PartitionKeys>,
@@ -241,7 +241,7 @@ impl Verified {
 
     fn read(
         &mut self,
-        disk: &impl Disk,
+        disk: &dyn Disk,
         segment: &mut SegmentReader,
         synced: Offset,
         progress: &mut impl FnMut(u64),

@@ -144,7 +144,7 @@ impl Log {
     ///
     /// # Errors
     /// An I/O error; [`io::ErrorKind::AlreadyExists`] if there is a log.
-    pub fn create(disk: &mut impl Disk, dir: LogPath, config: LogConfig) -> io::Result<Self> {
+    pub fn create(disk: &mut dyn Disk, dir: LogPath, config: LogConfig) -> io::Result<Self> {
         Self::create_at(disk, dir, config, Offset(0))
     }
 
@@ -152,7 +152,7 @@ impl Log {
     ///
     /// # Errors
     /// As [`Self::create`].
-    pub fn create_at(disk: &mut impl Disk, dir: LogPath, config: LogConfig, start: Offset) -> io::Result<Self> {
+    pub fn create_at(disk: &mut dyn Disk, dir: LogPath, config: LogConfig, start: Offset) -> io::Result<Self> {
         disk.create_dir(&dir)?;
         if start > Offset(0) {
             disk.replace(&dir.join(names::START), &retention::start_to_bytes(start))?;
@@ -263,7 +263,7 @@ impl Log {
     }
 
     /// Closes the log's files, whose pins stay readable.
-    pub fn close(self, disk: &mut impl Disk) {
+    pub fn close(self, disk: &mut dyn Disk) {
         let removing = self.removing.into_iter().map(Removing::into_segment).chain(self.replaced);
         let rewritten = self.compaction.and_then(Compaction::into_output);
         for segment in self.segments.into_values().chain(removing).chain(rewritten) {
@@ -285,7 +285,7 @@ impl Log {
     /// What the next sync must cover, all that was done since the last call; none if that is nothing.
     ///
     /// Each answer must come back through [`Self::mark_synced`], in order.
-    pub fn dirty(&mut self, disk: &impl Disk) -> Option<Dirty> {
+    pub fn dirty(&mut self, disk: &dyn Disk) -> Option<Dirty> {
         let (end, len) = (self.end_offset(), self.active().size);
         self.durability.submit(disk, &self.dir, end, len)
     }
@@ -328,7 +328,7 @@ impl Log {
     ///
     /// # Errors
     /// An I/O error. A full disk is none: the old checkpoint stays.
-    pub fn checkpoint(&mut self, disk: &mut impl Disk, now: Now) -> io::Result<()> {
+    pub fn checkpoint(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         self.purge(disk)?;
         self.expire_producers(now);
         match self.checkpoint_now(disk) {
@@ -344,7 +344,7 @@ impl Log {
         self.producers_from = self.producers.first_offset().unwrap_or(self.end_offset());
     }
 
-    fn checkpoint_now(&mut self, disk: &mut impl Disk) -> io::Result<()> {
+    fn checkpoint_now(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
         self.publish_prepared(disk)?;
         let is_current = self.checkpointed == self.end_offset() && !self.is_checkpoint_outdated;
         if is_current || self.lowered.is_some() {
@@ -362,7 +362,7 @@ impl Log {
         self.publish_prepared(disk)
     }
 
-    fn publish_prepared(&mut self, disk: &mut impl Disk) -> io::Result<()> {
+    fn publish_prepared(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
         // A segment may be empty, and not durable, although all records are.
         let synced = Some(self.settled_offset()).filter(|_| self.durability.is_change_synced(self.rolled_at));
         let is_covered = |prepared: &mut Checkpoint| {
@@ -373,7 +373,7 @@ impl Log {
     }
 
     /// Writes a checkpoint. Returns the change that must be durable before anything may rely on it.
-    fn publish(&mut self, disk: &mut impl Disk, checkpoint: &Checkpoint) -> io::Result<u64> {
+    fn publish(&mut self, disk: &mut dyn Disk, checkpoint: &Checkpoint) -> io::Result<u64> {
         disk.replace(&self.dir.join(names::CHECKPOINT), &checkpoint.to_bytes())?;
         let change = self.durability.touch_derived();
         self.checkpointed = checkpoint.offset;

@@ -43,7 +43,7 @@ impl Log {
     /// `from` lies outside of the log, or the disk fails.
     pub fn read(
         &self,
-        disk: &impl Disk,
+        disk: &dyn Disk,
         from: Offset,
         end: Offset,
         bytes_max: u64,
@@ -79,7 +79,7 @@ impl Log {
     ///
     /// # Errors
     /// The disk fails.
-    pub fn end_of(&self, disk: &impl Disk, read: &LogRead) -> io::Result<Offset> {
+    pub fn end_of(&self, disk: &dyn Disk, read: &LogRead) -> io::Result<Offset> {
         let (base, position) = read.reached;
         let Some(segment) = self.segments.get(&base).filter(|_| read.bytes > 0) else { return Ok(Offset(0)) };
         let next = Headers::new(disk, segment.file, segment.size).at(position)?;
@@ -103,7 +103,7 @@ impl Log {
 
 /// Where to stop taking batches of a segment: at `limit`, or after what fits into `budget`.
 fn take_from(
-    disk: &impl Disk,
+    disk: &dyn Disk,
     segment: &Segment,
     begin: u64,
     limit: u64,

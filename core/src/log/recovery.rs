@@ -93,7 +93,7 @@ impl Log {
     /// # Errors
     /// Damage, or an I/O error.
     pub fn open(
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         dir: LogPath,
         config: LogConfig,
         recovery_point: Offset,
@@ -115,7 +115,7 @@ impl Log {
     }
 
     /// Marks what is not known to be durable, and brings the small files in line with what was found.
-    fn finish_opening(&mut self, disk: &mut impl Disk, recovery: Recovery) -> io::Result<()> {
+    fn finish_opening(&mut self, disk: &mut dyn Disk, recovery: Recovery) -> io::Result<()> {
         let floor = self.synced_offset();
         let end = self.end_offset();
         if self.start > end {
@@ -176,7 +176,7 @@ struct Opening {
 impl Opening {
     /// Reads the directory and the small files.
     fn begin(
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         dir: LogPath,
         config: LogConfig,
         recovery_point: Offset,
@@ -237,7 +237,7 @@ impl Opening {
         })
     }
 
-    fn run(mut self, disk: &mut impl Disk) -> Result<(Log, Recovery), OpenLogError> {
+    fn run(mut self, disk: &mut dyn Disk) -> Result<(Log, Recovery), OpenLogError> {
         let checkpointed = self.checkpoint.as_ref().map_or(Offset(0), |checkpoint| checkpoint.offset);
         let cleaned = self.checkpoint.as_ref().map_or(Offset(0), |checkpoint| checkpoint.cleaned);
         match self.checkpoint.take() {
@@ -300,7 +300,7 @@ impl Opening {
     }
 
     /// Takes over what the checkpoint knows, without reading it again.
-    fn resume(&mut self, disk: &mut impl Disk, checkpoint: Checkpoint) -> Result<(), OpenLogError> {
+    fn resume(&mut self, disk: &mut dyn Disk, checkpoint: Checkpoint) -> Result<(), OpenLogError> {
         let mut leftovers = self.unread.extract_if(.., |file| !checkpoint.counts(*file)).collect::<Vec<_>>();
         let Checkpoint { offset, mut segments, producers, ended, .. } = checkpoint;
         let Some(oldest) = segments.first().map(|mark| mark.base) else { return Ok(()) };
@@ -343,7 +343,7 @@ impl Opening {
         Err(self.damaged(names::log(&self.dir, *base, *generation), 0, *base, reason))
     }
 
-    fn open_sealed(&mut self, disk: &mut impl Disk, mark: &SegmentMark) -> Result<Segment, OpenLogError> {
+    fn open_sealed(&mut self, disk: &mut dyn Disk, mark: &SegmentMark) -> Result<Segment, OpenLogError> {
         let (file, len) = self.open_marked(disk, mark)?;
         if len != mark.size {
             let reason = format!("it has {len} bytes instead of {}", mark.size);
@@ -363,7 +363,7 @@ impl Opening {
     }
 
     /// Reads what the checkpoint knows of a segment whose index is unusable, or whose leader epochs are lost.
-    fn read_again(&mut self, disk: &impl Disk, mark: &SegmentMark, file: FileId) -> Result<Segment, OpenLogError> {
+    fn read_again(&mut self, disk: &dyn Disk, mark: &SegmentMark, file: FileId) -> Result<Segment, OpenLogError> {
         let mut segment = Segment::empty(mark.base, mark.generation, file);
         let mut scanner = Scanner::new(disk, file, 0).map_err(|error| self.io(error))?;
         while segment.size < mark.size {
@@ -386,7 +386,7 @@ impl Opening {
     /// Prepares to read on where the checkpoint left off.
     fn resume_active(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         mark: &SegmentMark,
         offset: Offset,
     ) -> Result<Scanner, OpenLogError> {
@@ -414,7 +414,7 @@ impl Opening {
     }
 
     /// Removes a file that an earlier process has left.
-    fn remove_stale(&mut self, disk: &mut impl Disk, path: &LogPath) -> Result<(), OpenLogError> {
+    fn remove_stale(&mut self, disk: &mut dyn Disk, path: &LogPath) -> Result<(), OpenLogError> {
         match disk.remove(path) {
             Ok(()) => self.stale_removed = true,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -423,7 +423,7 @@ impl Opening {
         Ok(())
     }
 
-    fn open_marked(&mut self, disk: &mut impl Disk, mark: &SegmentMark) -> Result<(FileId, u64), OpenLogError> {
+    fn open_marked(&mut self, disk: &mut dyn Disk, mark: &SegmentMark) -> Result<(FileId, u64), OpenLogError> {
         let Some(at) = self.unread.iter().position(|file| *file == (mark.base, mark.generation)) else {
             return Err(self.damaged(mark.path(&self.dir), 0, mark.base, "it is missing".to_owned()));
         };
@@ -431,13 +431,13 @@ impl Opening {
         self.open_file(disk, &mark.path(&self.dir))
     }
 
-    fn open_file(&self, disk: &mut impl Disk, path: &LogPath) -> Result<(FileId, u64), OpenLogError> {
+    fn open_file(&self, disk: &mut dyn Disk, path: &LogPath) -> Result<(FileId, u64), OpenLogError> {
         let file = disk.open(path, OpenMode::Existing).map_err(|error| self.io(error))?;
         Ok((file, disk.len(file).map_err(|error| self.io(error))?))
     }
 
     /// Reads the segments that came after the checkpoint, for as long as they follow one another without a gap.
-    fn read_on(&mut self, disk: &mut impl Disk) -> Result<(), OpenLogError> {
+    fn read_on(&mut self, disk: &mut dyn Disk) -> Result<(), OpenLogError> {
         let unread = std::mem::take(&mut self.unread);
         let mut files = unread.iter();
         while let Some(&(base, generation)) = files.as_slice().first() {
@@ -462,7 +462,7 @@ impl Opening {
     }
 
     /// Reads batches to the segment's end, and cuts off what is torn.
-    fn scan(&mut self, disk: &mut impl Disk, base: Offset, mut scanner: Scanner) -> Result<(), OpenLogError> {
+    fn scan(&mut self, disk: &mut dyn Disk, base: Offset, mut scanner: Scanner) -> Result<(), OpenLogError> {
         let interval = self.config.index_interval_bytes;
         let from = scanner.position();
         loop {
@@ -486,7 +486,7 @@ impl Opening {
     }
 
     /// The next good batch of a segment; the end, or a tear, both of which end it; or damage.
-    fn next_batch(&self, disk: &impl Disk, scanner: &mut Scanner, segment: &Segment) -> Result<Scanned, OpenLogError> {
+    fn next_batch(&self, disk: &dyn Disk, scanner: &mut Scanner, segment: &Segment) -> Result<Scanned, OpenLogError> {
         let position = scanner.position();
         let reason = match scanner.next(disk).map_err(|error| self.io(error))? {
             Scanned::Batch(header) => match self.misplaced(&header, segment) {
@@ -521,7 +521,7 @@ impl Opening {
     }
 
     /// Closes the segment that was read last, as the roll had done.
-    fn seal_last(&mut self, disk: &mut impl Disk) -> Result<(), OpenLogError> {
+    fn seal_last(&mut self, disk: &mut dyn Disk) -> Result<(), OpenLogError> {
         let Some(mut last) = self.segments.last_entry() else { return Ok(()) };
         let next = last.get().next;
         let sealed = last.get_mut().seal_index(disk, &self.dir);
@@ -530,7 +530,7 @@ impl Opening {
         Ok(())
     }
 
-    fn remove_segment(&mut self, disk: &mut impl Disk, name: (Offset, Generation)) -> Result<u64, OpenLogError> {
+    fn remove_segment(&mut self, disk: &mut dyn Disk, name: (Offset, Generation)) -> Result<u64, OpenLogError> {
         let (base, generation) = name;
         let (file, len) = self.open_file(disk, &names::log(&self.dir, base, generation))?;
         disk.close(file);
@@ -570,13 +570,13 @@ fn marked_segment(mark: &SegmentMark, file: FileId, index: Index) -> Segment {
 }
 
 /// The leader epochs in the file that they had before checkpoints held them; none if that is unusable.
-fn old_epochs(disk: &mut impl Disk, dir: &LogPath) -> io::Result<Option<LeaderEpochs>> {
+fn old_epochs(disk: &mut dyn Disk, dir: &LogPath) -> io::Result<Option<LeaderEpochs>> {
     let bytes = read_file(disk, &dir.join(names::LEADER_EPOCHS), SMALL_FILE_BYTES_MAX)?;
     Ok(bytes.and_then(|bytes| LeaderEpochs::from_bytes(&bytes).ok()))
 }
 
 pub(super) fn read_small<T>(
-    disk: &mut impl Disk,
+    disk: &mut dyn Disk,
     dir: &LogPath,
     name: &str,
     parse: impl FnOnce(&[u8]) -> Result<T, SmallFileError>,

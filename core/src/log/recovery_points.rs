@@ -82,7 +82,7 @@ impl RecoveryPoints {
     ///
     /// # Errors
     /// Damage in a journal, or an I/O error.
-    pub fn open(disk: &mut impl Disk, shard: ShardId) -> Result<Self, RecoveryPointsError> {
+    pub fn open(disk: &mut dyn Disk, shard: ShardId) -> Result<Self, RecoveryPointsError> {
         let directory = LogPath::root().join(DIRECTORY);
         disk.create_dir(&directory)?;
         let path = directory.join(&shard.to_string());
@@ -109,7 +109,7 @@ impl RecoveryPoints {
     ///
     /// # Errors
     /// Damage in a journal, or an I/O error.
-    pub fn read(disk: &mut impl Disk) -> Result<BTreeMap<PartitionId, Offset>, RecoveryPointsError> {
+    pub fn read(disk: &mut dyn Disk) -> Result<BTreeMap<PartitionId, Offset>, RecoveryPointsError> {
         let known = newest(read_journals(disk, &LogPath::root().join(DIRECTORY))?).into_iter();
         let known = known.filter(|(partition, _)| !is_note(*partition));
         Ok(known.map(|(partition, point)| (partition, point.offset)).collect())
@@ -137,7 +137,7 @@ impl RecoveryPoints {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn note_directory(&mut self, disk: &mut impl Disk, directory_id: u128) -> io::Result<()> {
+    pub fn note_directory(&mut self, disk: &mut dyn Disk, directory_id: u128) -> io::Result<()> {
         self.note(disk, DIRECTORY_NOTE, digest(directory_id))
     }
 
@@ -145,11 +145,11 @@ impl RecoveryPoints {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn note_member(&mut self, disk: &mut impl Disk, raft_id: u64) -> io::Result<()> {
+    pub fn note_member(&mut self, disk: &mut dyn Disk, raft_id: u64) -> io::Result<()> {
         self.note(disk, MEMBER_NOTE, Offset(raft_id.cast_signed()))
     }
 
-    fn note(&mut self, disk: &mut impl Disk, note: PartitionId, value: Offset) -> io::Result<()> {
+    fn note(&mut self, disk: &mut dyn Disk, note: PartitionId, value: Offset) -> io::Result<()> {
         let before = self.known.get(&note).map(|point| point.offset);
         if before == Some(value) {
             return Ok(());
@@ -165,7 +165,7 @@ impl RecoveryPoints {
     ///
     /// # Errors
     /// Damage in the controller's journal, or an I/O error.
-    pub fn member_since(disk: &mut impl Disk) -> Result<Option<u64>, RecoveryPointsError> {
+    pub fn member_since(disk: &mut dyn Disk) -> Result<Option<u64>, RecoveryPointsError> {
         let path = LogPath::root().join(DIRECTORY).join(&ShardId::CONTROLLER.to_string());
         Ok(read_journal(disk, &path)?.get(&MEMBER_NOTE).map(|point| point.generation))
     }
@@ -179,7 +179,7 @@ impl RecoveryPoints {
     ///
     /// # Errors
     /// An I/O error; a full disk leaves the older points.
-    pub fn record(&mut self, disk: &mut impl Disk, points: &[(PartitionId, Offset)]) -> io::Result<()> {
+    pub fn record(&mut self, disk: &mut dyn Disk, points: &[(PartitionId, Offset)]) -> io::Result<()> {
         let point = |offset| Point { generation: self.generation, offset };
         let fresh = points.iter().map(|&(partition, offset)| (partition, point(offset)));
         let fresh: Vec<_> = fresh.filter(|(partition, point)| self.known.get(partition) != Some(point)).collect();
@@ -210,7 +210,7 @@ impl RecoveryPoints {
     }
 
     /// Adds what the next sync must cover.
-    pub fn add_dirty(&mut self, disk: &impl Disk, files: &mut Vec<Pin>, directories: &mut Vec<LogPath>) {
+    pub fn add_dirty(&mut self, disk: &dyn Disk, files: &mut Vec<Pin>, directories: &mut Vec<LogPath>) {
         if std::mem::take(&mut self.dirty) {
             files.push(disk.pin(self.file));
         }
@@ -220,7 +220,7 @@ impl RecoveryPoints {
         }
     }
 
-    fn rewrite(&mut self, disk: &mut impl Disk) -> io::Result<()> {
+    fn rewrite(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
         let mut bytes = HEADER.to_vec();
         for (partition, point) in &self.known {
             bytes.extend_from_slice(&entry_to_bytes(*partition, *point));
@@ -272,7 +272,7 @@ fn digest(directory_id: u128) -> Offset {
 
 /// Opens a shard's own journal and cuts off an entry that is not whole; makes one that begins with `first` if there is
 /// none, and says so.
-fn open_journal(disk: &mut impl Disk, path: &LogPath, first: &[u8]) -> io::Result<(FileId, u64, bool)> {
+fn open_journal(disk: &mut dyn Disk, path: &LogPath, first: &[u8]) -> io::Result<(FileId, u64, bool)> {
     let (file, is_new) = match disk.open(path, OpenMode::Existing) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             disk.replace(path, first)?;
@@ -290,7 +290,7 @@ fn open_journal(disk: &mut impl Disk, path: &LogPath, first: &[u8]) -> io::Resul
 
 /// Reads the journals of all shards, each by itself.
 fn read_journals(
-    disk: &mut impl Disk,
+    disk: &mut dyn Disk,
     directory: &LogPath,
 ) -> Result<Vec<BTreeMap<PartitionId, Point>>, RecoveryPointsError> {
     let entries = disk.list(directory)?;
@@ -299,7 +299,7 @@ fn read_journals(
 }
 
 /// The newest good entry of each partition in one journal.
-fn read_journal(disk: &mut impl Disk, path: &LogPath) -> Result<BTreeMap<PartitionId, Point>, RecoveryPointsError> {
+fn read_journal(disk: &mut dyn Disk, path: &LogPath) -> Result<BTreeMap<PartitionId, Point>, RecoveryPointsError> {
     let Some(bytes) = read_file(disk, path, JOURNAL_BYTES_MAX)? else { return Ok(BTreeMap::new()) };
     let entries = bytes.strip_prefix(&HEADER).ok_or_else(|| RecoveryPointsError::Damaged(path.clone()))?;
     Ok(newest(entries.chunks(ENTRY_LEN).filter_map(entry_from_bytes).map(|entry| [entry])))

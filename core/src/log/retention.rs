@@ -80,7 +80,7 @@ impl Log {
     /// An I/O error. A full disk is none: what needs space waits.
     pub fn apply_retention(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         now: Now,
         high_watermark: Offset,
     ) -> io::Result<Vec<RemovedSegment>> {
@@ -91,11 +91,11 @@ impl Log {
     ///
     /// # Errors
     /// As [`Self::apply_retention`].
-    pub fn remove_deleted(&mut self, disk: &mut impl Disk, high_watermark: Offset) -> io::Result<Vec<RemovedSegment>> {
+    pub fn remove_deleted(&mut self, disk: &mut dyn Disk, high_watermark: Offset) -> io::Result<Vec<RemovedSegment>> {
         self.remove_expired(disk, self.expired(None, high_watermark))
     }
 
-    fn remove_expired(&mut self, disk: &mut impl Disk, count: usize) -> io::Result<Vec<RemovedSegment>> {
+    fn remove_expired(&mut self, disk: &mut dyn Disk, count: usize) -> io::Result<Vec<RemovedSegment>> {
         self.purge(disk)?;
         match self.remove_checkpointed(disk, count) {
             Err(error) if is_refusal(&error) => Ok(Vec::new()),
@@ -103,7 +103,7 @@ impl Log {
         }
     }
 
-    fn remove_checkpointed(&mut self, disk: &mut impl Disk, mut count: usize) -> io::Result<Vec<RemovedSegment>> {
+    fn remove_checkpointed(&mut self, disk: &mut dyn Disk, mut count: usize) -> io::Result<Vec<RemovedSegment>> {
         if self.segments.values().take(count).any(|segment| segment.next > self.checkpointed) {
             self.checkpoint_now(disk)?;
         }
@@ -144,7 +144,7 @@ impl Log {
             || segment.first_timestamp.is_some_and(is_over) && planted::is(Bug::AgeOfFirstRecord)
     }
 
-    fn remove_oldest(&mut self, disk: &mut impl Disk, count: usize) -> io::Result<Vec<RemovedSegment>> {
+    fn remove_oldest(&mut self, disk: &mut dyn Disk, count: usize) -> io::Result<Vec<RemovedSegment>> {
         self.abandon_compaction(disk)?;
         if count == self.segments.len() {
             self.roll(disk)?;
@@ -160,7 +160,7 @@ impl Log {
     }
 
     /// The log starts at `start` from now on. Returns the change that must be durable before files may go.
-    pub(super) fn move_start(&mut self, disk: &mut impl Disk, start: Offset) -> io::Result<u64> {
+    pub(super) fn move_start(&mut self, disk: &mut dyn Disk, start: Offset) -> io::Result<u64> {
         let start_batch = self.batch_of(disk, start)?;
         if !planted::is(Bug::StartNotWritten) {
             disk.replace(&self.dir.join(names::START), &start_to_bytes(start))?;
@@ -172,7 +172,7 @@ impl Log {
     }
 
     /// Where the batch begins that holds an offset; the offset itself where none does.
-    pub(super) fn batch_of(&self, disk: &impl Disk, offset: Offset) -> io::Result<Offset> {
+    pub(super) fn batch_of(&self, disk: &dyn Disk, offset: Offset) -> io::Result<Offset> {
         // A batch lies in one segment. Most logs start with a segment, so opening them reads none.
         let around = self.segments.range(..=offset).next_back().filter(|(base, _)| **base < offset);
         let Some((_, segment)) = around else { return Ok(offset) };
@@ -185,7 +185,7 @@ impl Log {
     ///
     /// # Errors
     /// `offset` lies beyond the log's end, or the disk fails or is full.
-    pub fn delete_records_before(&mut self, disk: &mut impl Disk, offset: Offset) -> Result<(), DeleteRecordsError> {
+    pub fn delete_records_before(&mut self, disk: &mut dyn Disk, offset: Offset) -> Result<(), DeleteRecordsError> {
         let end = self.end_offset();
         if offset > end {
             return Err(DeleteRecordsError::OutOfRange { end });
@@ -201,7 +201,7 @@ impl Log {
     ///
     /// # Errors
     /// The disk fails or is full.
-    pub fn close_segments_before(&mut self, disk: &mut impl Disk, offset: Offset) -> io::Result<Offset> {
+    pub fn close_segments_before(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Offset> {
         if self.active().base < offset && !self.active().is_empty() {
             self.roll(disk)?;
         }
@@ -214,7 +214,7 @@ impl Log {
     }
 
     /// Removes the files of segments that have left the log for good.
-    pub(super) fn purge(&mut self, disk: &mut impl Disk) -> io::Result<()> {
+    pub(super) fn purge(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
         let durability = &self.durability;
         let (gone, waiting) = std::mem::take(&mut self.removing)
             .into_iter()
@@ -231,7 +231,7 @@ impl Log {
     }
 
     /// Removes a segment's files.
-    pub(super) fn remove_files(&mut self, disk: &mut impl Disk, segment: Segment) -> io::Result<()> {
+    pub(super) fn remove_files(&mut self, disk: &mut dyn Disk, segment: Segment) -> io::Result<()> {
         let (dir, base, generation) = (&self.dir, segment.base, segment.generation);
         segment.files().for_each(|file| self.durability.forget(file));
         segment.close(disk);
@@ -248,7 +248,7 @@ impl Log {
 }
 
 /// Removes a file, if it is there.
-pub(super) fn remove_if_there(disk: &mut impl Disk, path: &crate::disk::LogPath) -> io::Result<()> {
+pub(super) fn remove_if_there(disk: &mut dyn Disk, path: &crate::disk::LogPath) -> io::Result<()> {
     match disk.remove(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),

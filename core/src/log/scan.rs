@@ -16,8 +16,8 @@ const HEADERS_CHUNK_BYTES: usize = 4096;
 const SCAN_CHUNK_BYTES: usize = 1024 * 1024;
 
 /// Reads headers at growing positions; neighbours share a read.
-pub(super) struct Headers<'a, D> {
-    disk: &'a D,
+pub(super) struct Headers<'a> {
+    disk: &'a dyn Disk,
     file: FileId,
     /// Where the part of the file that counts ends.
     end: u64,
@@ -25,8 +25,8 @@ pub(super) struct Headers<'a, D> {
     chunk_at: u64,
 }
 
-impl<'a, D: Disk> Headers<'a, D> {
-    pub fn new(disk: &'a D, file: FileId, end: u64) -> Self {
+impl<'a> Headers<'a> {
+    pub fn new(disk: &'a dyn Disk, file: FileId, end: u64) -> Self {
         Self { disk, file, end, chunk: Vec::new(), chunk_at: 0 }
     }
 
@@ -96,7 +96,7 @@ pub(super) struct Scanner {
 }
 
 impl Scanner {
-    pub fn new(disk: &impl Disk, file: FileId, position: u64) -> io::Result<Self> {
+    pub fn new(disk: &dyn Disk, file: FileId, position: u64) -> io::Result<Self> {
         Ok(Self { file, position, len: disk.len(file)?, buffer: Vec::new(), taken: 0 })
     }
 
@@ -111,7 +111,7 @@ impl Scanner {
     }
 
     /// The next batch; the position stays where it is bad.
-    pub fn next(&mut self, disk: &impl Disk) -> io::Result<Scanned> {
+    pub fn next(&mut self, disk: &dyn Disk) -> io::Result<Scanned> {
         if self.position >= self.len {
             return Ok(Scanned::End);
         }
@@ -155,7 +155,7 @@ impl Scanner {
     }
 
     /// Has at least `need` bytes ready, or all that are left.
-    fn fill(&mut self, disk: &impl Disk, need: usize) -> io::Result<()> {
+    fn fill(&mut self, disk: &dyn Disk, need: usize) -> io::Result<()> {
         if self.available().len() >= need {
             return Ok(());
         }

@@ -50,7 +50,7 @@ impl Log {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn find_timestamp(&self, disk: &impl Disk, timestamp: i64) -> io::Result<TimestampAnswer> {
+    pub fn find_timestamp(&self, disk: &dyn Disk, timestamp: i64) -> io::Result<TimestampAnswer> {
         let mut slices = Vec::new();
         for segment in self.segments.values().filter(|segment| segment.max_timestamp >= timestamp) {
             let pos = segment.locate_timestamp(disk, timestamp)?;
@@ -74,7 +74,7 @@ impl Log {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn max_timestamp(&self, disk: &impl Disk) -> io::Result<TimestampAnswer> {
+    pub fn max_timestamp(&self, disk: &dyn Disk) -> io::Result<TimestampAnswer> {
         match self.segments.values().map(|segment| segment.max_timestamp).max() {
             Some(max) if max >= 0 => self.find_timestamp(disk, max),
             _ => Ok(TimestampAnswer::NotFound),

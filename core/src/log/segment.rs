@@ -37,13 +37,13 @@ pub(super) struct Segment {
 
 impl Segment {
     /// Makes the empty segment that begins at `base`.
-    pub fn create(disk: &mut impl Disk, dir: &LogPath, base: Offset) -> io::Result<Self> {
+    pub fn create(disk: &mut dyn Disk, dir: &LogPath, base: Offset) -> io::Result<Self> {
         Self::create_rewritten(disk, dir, base, Generation::ORIGINAL)
     }
 
     /// Makes the empty segment that will take the place of others.
     pub fn create_rewritten(
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         dir: &LogPath,
         base: Offset,
         generation: Generation,
@@ -81,7 +81,7 @@ impl Segment {
     }
 
     /// Closes its files, whose pins stay readable.
-    pub fn close(self, disk: &mut impl Disk) {
+    pub fn close(self, disk: &mut dyn Disk) {
         self.files().for_each(|file| disk.close(file));
     }
 
@@ -104,7 +104,7 @@ impl Segment {
     /// Appends the batches with these headers, whose bytes are `parts`. A full disk leaves the segment as it was.
     pub fn append(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         parts: &[&[u8]],
         headers: &[BatchHeader],
         index_interval_bytes: u32,
@@ -145,7 +145,7 @@ impl Segment {
 
     /// Where the first batch starts whose records are not all below `offset`: the batch that holds it, or the next one
     /// after a gap. The segment's size if there is none.
-    pub fn locate(&self, disk: &impl Disk, offset: Offset) -> io::Result<u64> {
+    pub fn locate(&self, disk: &dyn Disk, offset: Offset) -> io::Result<u64> {
         if offset >= self.next {
             return Ok(self.size);
         }
@@ -167,14 +167,14 @@ impl Segment {
     }
 
     /// Checks the batch before a gap: if it is damaged, it may have held what seems to be missing, and readers would not notice.
-    fn check_batch(&self, disk: &impl Disk, (position, len): (u64, usize)) -> io::Result<()> {
+    fn check_batch(&self, disk: &dyn Disk, (position, len): (u64, usize)) -> io::Result<()> {
         let mut batch = vec![0; len];
         let read = disk.read_at(self.file, position, &mut batch)?;
         verify_crc(&batch[..read]).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
     }
 
     /// The last place at or before `limit` where a batch ends, walking from the batch that starts at `from`.
-    pub fn last_boundary(&self, disk: &impl Disk, from: u64, limit: u64) -> io::Result<u64> {
+    pub fn last_boundary(&self, disk: &dyn Disk, from: u64, limit: u64) -> io::Result<u64> {
         let hint = self.index.last_where(disk, |entry| u64::from(entry.position) <= limit)?;
         let mut headers = Headers::new(disk, self.file, self.size);
         let mut position = self.verified(&mut headers, hint)?.max(from);
@@ -189,20 +189,20 @@ impl Segment {
     }
 
     /// Where the batch at `position` ends.
-    pub fn batch_end(&self, disk: &impl Disk, position: u64) -> io::Result<u64> {
+    pub fn batch_end(&self, disk: &dyn Disk, position: u64) -> io::Result<u64> {
         let header = Headers::new(disk, self.file, self.size).at(position)?;
         Ok(header.map_or(position, |header| position + header.size_in_bytes() as u64))
     }
 
     /// From where a record with a timestamp of at least `timestamp` may come first.
-    pub fn locate_timestamp(&self, disk: &impl Disk, timestamp: i64) -> io::Result<u64> {
+    pub fn locate_timestamp(&self, disk: &dyn Disk, timestamp: i64) -> io::Result<u64> {
         let hint = self.index.last_where(disk, |entry| entry.max_timestamp < timestamp)?;
         let mut headers = Headers::new(disk, self.file, self.size);
         self.verified(&mut headers, hint)
     }
 
     /// The hint's position if a batch with its offset does start there, else the segment's start.
-    fn verified<D: Disk>(&self, headers: &mut Headers<'_, D>, hint: Option<IndexEntry>) -> io::Result<u64> {
+    fn verified(&self, headers: &mut Headers<'_>, hint: Option<IndexEntry>) -> io::Result<u64> {
         let Some(hint) = hint else { return Ok(0) };
         let position = u64::from(hint.position);
         let starts_there = headers
@@ -227,13 +227,13 @@ impl Segment {
     }
 
     /// Writes the rest of the index to its file. Returns the file if that was anything.
-    pub fn flush_index(&mut self, disk: &mut impl Disk, dir: &LogPath) -> io::Result<Option<FileId>> {
+    pub fn flush_index(&mut self, disk: &mut dyn Disk, dir: &LogPath) -> io::Result<Option<FileId>> {
         let written = self.index.flush(disk, &names::index(dir, self.base, self.generation))?;
         Ok(self.index.file().filter(|_| written))
     }
 
     /// Closes the segment: its index goes to its file and leaves the memory. True if anything was written.
-    pub fn seal_index(&mut self, disk: &mut impl Disk, dir: &LogPath) -> io::Result<bool> {
+    pub fn seal_index(&mut self, disk: &mut dyn Disk, dir: &LogPath) -> io::Result<bool> {
         self.index.seal(disk, &names::index(dir, self.base, self.generation))
     }
 

@@ -30,7 +30,7 @@ impl Log {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn copy_without_tombstones(&mut self, disk: &mut impl Disk, offset: Offset) -> io::Result<()> {
+    pub fn copy_without_tombstones(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<()> {
         if let Some(change) = self.raise_tombstones_from(disk, offset)? {
             self.start_change = change;
         }
@@ -38,7 +38,7 @@ impl Log {
     }
 
     /// Tombstones below `offset` may be missing from now on. Returns the change that must be durable before they are.
-    pub(super) fn raise_tombstones_from(&mut self, disk: &mut impl Disk, offset: Offset) -> io::Result<Option<u64>> {
+    pub(super) fn raise_tombstones_from(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Option<u64>> {
         if offset <= self.tombstones_from {
             return Ok(None);
         }

@@ -122,7 +122,7 @@ impl Log {
     /// Its producer or coordinator was replaced, or the disk is full or broken.
     pub fn append_marker(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         epoch: LeaderEpoch,
         end: &TransactionEnd,
         now: Now,

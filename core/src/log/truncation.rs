@@ -24,7 +24,7 @@ impl Log {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn prepare_truncation(&mut self, disk: &mut impl Disk, offset: Offset) -> io::Result<Offset> {
+    pub fn prepare_truncation(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Offset> {
         self.prepared = None;
         self.abandon_compaction(disk)?;
         let end = self.end_if_cut(disk, offset)?;
@@ -46,7 +46,7 @@ impl Log {
     }
 
     /// Where the last batch ends that lies wholly below `offset`.
-    fn end_if_cut(&self, disk: &impl Disk, offset: Offset) -> io::Result<Offset> {
+    fn end_if_cut(&self, disk: &dyn Disk, offset: Offset) -> io::Result<Offset> {
         let Some((_, segment)) = self.segments.range(..=offset).next_back() else { return Ok(self.start) };
         let mut headers = Headers::new(disk, segment.file, segment.size);
         let (mut position, mut end) = (0, segment.base);
@@ -70,7 +70,7 @@ impl Log {
     ///
     /// # Panics
     /// If [`Self::may_truncate_to`] does not hold.
-    pub fn truncate_to(&mut self, disk: &mut impl Disk, offset: Offset) -> io::Result<()> {
+    pub fn truncate_to(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<()> {
         assert!(self.may_truncate_to(offset), "what claims to be durable is lowered before it is cut");
         (self.prepared, self.lowered) = (None, None);
         self.abandon_compaction(disk)?;
@@ -103,7 +103,7 @@ impl Log {
     }
 
     /// Cuts the last segment, which is written to from now on, and makes its index again.
-    fn cut_last(&mut self, disk: &mut impl Disk, offset: Offset) -> io::Result<()> {
+    fn cut_last(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<()> {
         let (dir, interval) = (self.dir.clone(), self.config.index_interval_bytes);
         let last = self.active_mut();
         let size = last.locate(disk, offset)?;
@@ -133,7 +133,7 @@ impl Log {
     }
 
     /// The producers' state before `offset`: the newest snapshot below it, and the batches since.
-    fn producers_before(&self, disk: &mut impl Disk, offset: Offset) -> io::Result<Producers> {
+    fn producers_before(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Producers> {
         let mut producers = Producers::default();
         let mut from = self.start;
         for base in self.segments.range(..=offset).rev().map(|(base, _)| *base) {

@@ -21,7 +21,7 @@ use crate::planted::{self, Bug};
 use crate::sealing::{PartitionKeys, Sealer};
 use crate::time::Now;
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// Follows the metadata, for the partitions that have changed. The first time, this recovers every log that the shard has on its disk.
     pub fn adopt(&mut self, now: Now, image: &Arc<Image>, out: &mut Outbox) {
         if let Some(halt) = missing_master_key(image).filter(|_| self.config.is_broker) {

@@ -91,7 +91,7 @@ impl Ahead {
     }
 }
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// Takes the end of a round.
     pub fn handle_overwritten(&mut self, now: Now, result: io::Result<()>, out: &mut Outbox) {
         if let Err(error) = result {

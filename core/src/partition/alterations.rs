@@ -56,7 +56,7 @@ impl Alterations {
     }
 }
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// Takes an answer of the controller.
     pub fn handle_controller(&mut self, now: Now, ticket: Ticket, response: ControllerResponse, out: &mut Outbox) {
         let ControllerResponse::AlterPartition(response) = response else {

@@ -78,8 +78,8 @@ impl Cleaner {
 }
 
 /// What a cleaner works with.
-pub(super) struct Bench<'a, D: Disk> {
-    pub(super) replicas: &'a mut Replicas<D>,
+pub(super) struct Bench<'a> {
+    pub(super) replicas: &'a mut Replicas,
     /// The logs that are about to be cut, and so not to be compacted.
     pub(super) cuts: &'a Cuts,
     pub(super) clocks: &'a mut Clocks,
@@ -88,7 +88,7 @@ pub(super) struct Bench<'a, D: Disk> {
 
 impl Cleaner {
     /// Begins to compact the log with most to gain, or goes on after a pause.
-    pub(super) fn clean<D: Disk>(&mut self, now: Now, bench: &mut Bench<'_, D>, out: &mut Outbox) {
+    pub(super) fn clean(&mut self, now: Now, bench: &mut Bench<'_>, out: &mut Outbox) {
         if self.poll_timeout().is_none_or(|(due, _)| now.mono < due) {
             return;
         }
@@ -103,7 +103,7 @@ impl Cleaner {
         }
     }
 
-    fn begin<D: Disk>(&mut self, now: Now, bench: &mut Bench<'_, D>, out: &mut Outbox) {
+    fn begin(&mut self, now: Now, bench: &mut Bench<'_>, out: &mut Outbox) {
         let now = bench.clocks.agreed(now);
         let mut best: Option<(PartitionId, Cleanable)> = None;
         for id in bench.replicas.ids() {
@@ -129,13 +129,7 @@ impl Cleaner {
     }
 
     /// What of a log is worth compacting, after what makes it so.
-    fn cleanable<D: Disk>(
-        &mut self,
-        now: Now,
-        id: PartitionId,
-        bench: &mut Bench<'_, D>,
-        out: &mut Outbox,
-    ) -> Option<Cleanable> {
+    fn cleanable(&mut self, now: Now, id: PartitionId, bench: &mut Bench<'_>, out: &mut Outbox) -> Option<Cleanable> {
         if bench.cuts.contains(id) {
             return None;
         }
@@ -162,25 +156,19 @@ impl Cleaner {
         (found.is_overdue || found.dirty_ratio() >= ratio_min).then_some(found)
     }
 
-    fn submit_step<D: Disk>(
-        &mut self,
-        id: PartitionId,
-        step: CompactionStep,
-        bench: &mut Bench<'_, D>,
-        out: &mut Outbox,
-    ) {
+    fn submit_step(&mut self, id: PartitionId, step: CompactionStep, bench: &mut Bench<'_>, out: &mut Outbox) {
         let job = bench.jobs.issue();
         self.running = Some((id, Stage::Job(job)));
         out.jobs.push((job, Job::Compact(step)));
     }
 
     /// Takes the end of a step.
-    pub(super) fn handle_step<D: Disk>(
+    pub(super) fn handle_step(
         &mut self,
         now: Now,
         job: JobId,
         done: CompactionStepDone,
-        bench: &mut Bench<'_, D>,
+        bench: &mut Bench<'_>,
         out: &mut Outbox,
     ) {
         match self.running {
@@ -190,13 +178,7 @@ impl Cleaner {
     }
 
     /// A sync has ended.
-    pub(super) fn handle_synced<D: Disk>(
-        &mut self,
-        now: Now,
-        may_begin: bool,
-        bench: &mut Bench<'_, D>,
-        out: &mut Outbox,
-    ) {
+    pub(super) fn handle_synced(&mut self, now: Now, may_begin: bool, bench: &mut Bench<'_>, out: &mut Outbox) {
         if let Some((id, Stage::Sync)) = self.running {
             self.go_on(now, id, None, bench, out);
         } else if may_begin && self.take_early_look() {
@@ -204,12 +186,12 @@ impl Cleaner {
         }
     }
 
-    fn go_on<D: Disk>(
+    fn go_on(
         &mut self,
         now: Now,
         id: PartitionId,
         done: Option<CompactionStepDone>,
-        bench: &mut Bench<'_, D>,
+        bench: &mut Bench<'_>,
         out: &mut Outbox,
     ) {
         self.running = None;
@@ -235,14 +217,7 @@ impl Cleaner {
         }
     }
 
-    fn finish<D: Disk>(
-        &mut self,
-        now: Now,
-        id: PartitionId,
-        compacted: Compacted,
-        replicas: &mut Replicas<D>,
-        out: &mut Outbox,
-    ) {
+    fn finish(&mut self, now: Now, id: PartitionId, compacted: Compacted, replicas: &mut Replicas, out: &mut Outbox) {
         let topic = replicas.get_mut(id).map(|replica| replica.state.topic.to_string()).unwrap_or_default();
         out.events.push(Event::LogCompacted { partition: id, topic, compacted });
         // Now rather than with the next one in a minute: until then the old files take their room too.
@@ -251,7 +226,7 @@ impl Cleaner {
     }
 
     /// Gives up what is being compacted.
-    pub(super) fn stop<D: Disk>(&mut self, replicas: &mut Replicas<D>, out: &mut Outbox) {
+    pub(super) fn stop(&mut self, replicas: &mut Replicas, out: &mut Outbox) {
         let Some((id, _)) = self.running.take() else { return };
         let Some((replica, disk)) = replicas.on_disk(id) else { return };
         if let Err(error) = replica.log.abandon_compaction(disk) {
@@ -260,7 +235,7 @@ impl Cleaner {
     }
 
     /// Gives up compacting this log, if it is the one.
-    pub(super) fn stop_with<D: Disk>(&mut self, id: PartitionId, replicas: &mut Replicas<D>, out: &mut Outbox) {
+    pub(super) fn stop_with(&mut self, id: PartitionId, replicas: &mut Replicas, out: &mut Outbox) {
         if self.running.as_ref().is_some_and(|(running, _)| *running == id) {
             self.stop(replicas, out);
         }
@@ -268,7 +243,7 @@ impl Cleaner {
 }
 
 /// Up to where compaction may drop tombstones.
-fn tombstones_until<D: Disk>(now: Now, id: PartitionId, replicas: &mut Replicas<D>) -> Offset {
+fn tombstones_until(now: Now, id: PartitionId, replicas: &mut Replicas) -> Offset {
     match replicas.leaders.get_mut(&id) {
         Some(leader) => leader.tombstones_until(now.mono),
         None => replicas.followers[&id].tombstones_until(),

@@ -237,7 +237,7 @@ impl<M: Coordinator> Hosting<M> {
     }
 }
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// Takes a client's request to the coordinator in one partition. What only looks is answered from what is committed, unless the
     /// client `must_wait` for something that it has asked before.
     fn ask_coordinator<M: Coordinator>(
@@ -519,16 +519,16 @@ impl<D: Disk> Partitions<D> {
 }
 
 /// A partition's log, while its coordinator decides.
-struct LeaderLog<'a, D> {
+struct LeaderLog<'a> {
     leader: &'a mut Leader,
-    disk: &'a mut DiskWithReserve<D>,
+    disk: &'a mut DiskWithReserve,
     /// Bytes that were appended.
     appended: u64,
     /// The first offset of the segment that was opened for them.
     rolled: Option<Offset>,
 }
 
-impl<D: Disk> MachineLog for LeaderLog<'_, D> {
+impl MachineLog for LeaderLog<'_> {
     fn end_offset(&self) -> Offset {
         self.leader.replica.log.end_offset()
     }

@@ -163,7 +163,7 @@ impl Cuts {
     }
 }
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// Prepares what a follower's log needs, and fetches nothing for it until that is done.
     pub(super) fn begin_cut(&mut self, now: Now, id: PartitionId, cut: Cut, out: &mut Outbox) {
         self.fetchers.pause(id);

@@ -44,7 +44,7 @@ impl Deletions {
     }
 }
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     pub(super) fn handle_delete_records(
         &mut self,
         now: Now,

@@ -30,7 +30,7 @@ pub enum Purpose {
     Markers(DeliveryId),
 }
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// The errands that are due. Each must come back through [`Self::handle_errand`].
     pub fn poll_errands(&mut self, now: Now, out: &mut Outbox) -> Vec<Errand> {
         let mut errands = Vec::new();

@@ -19,7 +19,7 @@ use crate::outbox::Outbox;
 use crate::planted::{self, Bug, refuses};
 use crate::time::Now;
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     pub(super) fn handle_probe(&mut self, now: Now, caller: WatchId, watch: Watch, stays: bool, out: &mut Outbox) {
         for target in watch.targets.iter().filter(|target| target.replica.is_some()) {
             self.note_follower_fetch(now, target, out);
@@ -286,7 +286,7 @@ impl Replica {
     ///
     /// # Errors
     /// What the disk fails with.
-    fn read(&self, disk: &impl Disk, target: &FetchTarget, end: Offset) -> Result<ReadOutcome, ReadError> {
+    fn read(&self, disk: &dyn Disk, target: &FetchTarget, end: Offset) -> Result<ReadOutcome, ReadError> {
         let mut outcome = self.empty_read();
         match self.position(target) {
             Err(NoPosition::Refused(ErrorCode::OffsetOutOfRange)) if target.replica.is_some() => {

@@ -32,7 +32,7 @@ use crate::outbox::Outbox;
 use crate::planted::{self, Bug};
 use crate::time::Now;
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// The fetches to send to leaders now. Each must be answered by [`Self::handle_fetched`] or
     /// [`Self::handle_fetch_failed`].
     pub fn poll_fetches(&mut self, now: Now) -> Vec<ReplicaFetch> {

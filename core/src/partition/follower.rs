@@ -80,7 +80,7 @@ impl Follower {
     /// Appends what the leader has sent.
     pub(super) fn append(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         records: &Bytes,
         history: &History,
     ) -> Result<Appended, AppendError> {
@@ -102,7 +102,7 @@ impl Follower {
     ///
     /// # Errors
     /// What the disk fails with.
-    pub(super) fn follow_tombstones(&mut self, disk: &mut impl Disk, sent: Offset, offset: Offset) -> io::Result<bool> {
+    pub(super) fn follow_tombstones(&mut self, disk: &mut dyn Disk, sent: Offset, offset: Offset) -> io::Result<bool> {
         self.leaders_tombstones_from = offset;
         let log = &mut self.replica.log;
         if sent >= offset || log.tombstones_from() >= offset {
@@ -126,7 +126,7 @@ impl Follower {
     ///
     /// # Errors
     /// What the disk fails with.
-    pub(super) fn follow_log_start(&mut self, disk: &mut impl Disk, leader: Offset) -> io::Result<bool> {
+    pub(super) fn follow_log_start(&mut self, disk: &mut dyn Disk, leader: Offset) -> io::Result<bool> {
         let offset = leader.min(self.replica.high_watermark);
         if offset <= self.replica.log.start_offset() {
             return Ok(false);

@@ -149,7 +149,7 @@ impl Leader {
     /// Appends a batch and parks its answer until it may be given.
     pub(super) fn append(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         codecs: &mut Codecs,
         batch: &Bytes,
         acks: Acks,
@@ -168,7 +168,7 @@ impl Leader {
     /// Appends the end of a transaction, and parks its answer until it is replicated.
     pub(super) fn append_marker(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         end: &TransactionEnd,
         caller: (ProduceId, usize),
         now: Now,
@@ -196,7 +196,7 @@ impl Leader {
     /// Appends a batch of this broker's own, which is committed once the high watermark has passed it.
     pub(super) fn append_internal(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         batch: &Bytes,
         now: Now,
     ) -> Result<Appended, AppendRefusal> {
@@ -456,7 +456,7 @@ impl Leader {
     /// `offset` is negative or lies beyond the high watermark, or the disk fails.
     pub(super) fn delete_records_before(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         offset: Option<Offset>,
     ) -> Result<(), DeleteRecordsError> {
         let high_watermark = self.high_watermark();

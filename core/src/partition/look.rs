@@ -30,7 +30,7 @@ pub struct ReplicaView<'a> {
     pub proposed: Option<&'a BTreeMap<BrokerId, i64>>,
 }
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// The image that the shard works by.
     pub fn adopted(&self) -> Option<&Arc<Image>> {
         self.image.as_ref()

@@ -111,9 +111,9 @@ pub struct PartitionsConfig {
 }
 
 /// All partitions that a shard has copies of, on its disk.
-pub struct Partitions<D: Disk> {
+pub struct Partitions {
     config: PartitionsConfig,
-    replicas: Replicas<D>,
+    replicas: Replicas,
     codecs: Codecs,
     /// What they follow.
     image: Option<Arc<Image>>,
@@ -189,12 +189,12 @@ enum Readiness {
     Stopped,
 }
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// A shard's partitions, none of which is open before [`adopt`](Self::adopt). What they draw is a function of `seed`.
     ///
     /// # Errors
     /// The recovery points cannot be read.
-    pub fn open(config: PartitionsConfig, disk: D, seed: [u8; 32], now: Now) -> Result<Self, Halt> {
+    pub fn open(config: PartitionsConfig, disk: Box<dyn Disk>, seed: [u8; 32], now: Now) -> Result<Self, Halt> {
         let mut disk = DiskWithReserve::open(disk, config.shard).map_err(cannot_reserve)?;
         disk.create_dir(&LogPath::root().join(directory::PARTITIONS))
             .map_err(|error| halt_of("cannot create", directory::PARTITIONS, error))?;
@@ -446,7 +446,7 @@ impl<D: Disk> Partitions<D> {
     }
 
     /// The disk, for a driver that wants to look.
-    pub fn disk(&self) -> &D {
+    pub fn disk(&self) -> &dyn Disk {
         self.replicas.disk.inner()
     }
 
@@ -458,18 +458,18 @@ impl<D: Disk> Partitions<D> {
 
     /// The disk, for a test that wants to change what it can do.
     #[cfg(test)]
-    pub(crate) fn disk_mut(&mut self) -> &mut D {
-        self.replicas.disk.inner_mut()
+    pub(crate) fn disk_mut(&mut self) -> &mut crate::disk::memory::MemoryDisk {
+        self.replicas.disk.downcast_mut().expect("tests use a disk in memory")
     }
 
-    /// The disk, for a test that starts another broker on it.
+    /// The disk, for a test that looks at it or starts another broker on a clone.
     #[cfg(test)]
-    pub(crate) fn into_disk(self) -> D {
-        self.replicas.disk.into_inner()
+    pub(crate) fn memory_disk(&self) -> &crate::disk::memory::MemoryDisk {
+        (self.disk() as &dyn std::any::Any).downcast_ref().expect("tests use a disk in memory")
     }
 
     /// The cleaner, and what it works with.
-    fn cleaning(&mut self) -> (&mut Cleaner, Bench<'_, D>) {
+    fn cleaning(&mut self) -> (&mut Cleaner, Bench<'_>) {
         let Self { cleaner, replicas, cuts, clocks, jobs, .. } = self;
         (cleaner, Bench { replicas, cuts, clocks, jobs })
     }

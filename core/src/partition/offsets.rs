@@ -16,7 +16,7 @@ use crate::log::{TimestampAndOffset, TimestampAnswer, TimestampSearch};
 use crate::message::{EpochEndTarget, ListOffsetsTarget, ListedOffset, PartitionResponse, ShardMessage};
 use crate::outbox::{Job, Outbox};
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     pub(super) fn handle_list_offsets(
         &mut self,
         caller: (ShardId, Ticket),
@@ -74,7 +74,7 @@ impl Leader {
     ///
     /// # Errors
     /// What the disk fails with.
-    pub(super) fn list_offset(&self, disk: &impl Disk, target: &ListOffsetsTarget) -> io::Result<Lookup> {
+    pub(super) fn list_offset(&self, disk: &dyn Disk, target: &ListOffsetsTarget) -> io::Result<Lookup> {
         if let Err(code) = self.replica.check_epoch(target.current_leader_epoch) {
             return Ok(Lookup::Done(Err(code)));
         }

@@ -18,7 +18,7 @@ use crate::outbox::Outbox;
 use crate::planted::{self, Bug};
 use crate::time::{Now, WallMs};
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// Appends the records of a broker that leads their partition no more.
     pub(super) fn maybe_apply_late(&mut self, now: Now, sender: BrokerId, response: &FetchResponse, out: &mut Outbox) {
         for topic in &response.responses {

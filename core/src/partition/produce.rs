@@ -29,7 +29,7 @@ use crate::outbox::Outbox;
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now};
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// See [`Machine::note_handled`](crate::outbox::Machine::note_handled).
     pub fn note_handled(&mut self, now: Instant) {
         self.produces.note_written(now);

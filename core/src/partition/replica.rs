@@ -124,7 +124,7 @@ impl Replica {
     ///
     /// # Errors
     /// What the disk fails with.
-    pub(super) fn checkpoint(&mut self, disk: &mut impl Disk, now: Now) -> io::Result<()> {
+    pub(super) fn checkpoint(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         self.bytes_since_checkpoint = 0;
         self.log.forget_transactions(self.high_watermark);
         self.log.checkpoint(disk, now)
@@ -134,7 +134,7 @@ impl Replica {
     ///
     /// # Errors
     /// What the disk fails with.
-    pub(super) fn apply_retention(&mut self, disk: &mut impl Disk, now: Now) -> io::Result<Vec<RemovedSegment>> {
+    pub(super) fn apply_retention(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<Vec<RemovedSegment>> {
         self.log.apply_retention(disk, now, self.high_watermark)
     }
 
@@ -142,7 +142,7 @@ impl Replica {
     ///
     /// # Errors
     /// What the disk fails with.
-    pub(super) fn remove_deleted(&mut self, disk: &mut impl Disk) -> io::Result<Vec<RemovedSegment>> {
+    pub(super) fn remove_deleted(&mut self, disk: &mut dyn Disk) -> io::Result<Vec<RemovedSegment>> {
         self.log.remove_deleted(disk, self.high_watermark)
     }
 

@@ -20,8 +20,8 @@ use crate::outbox::{Halt, Outbox};
 use crate::time::Now;
 
 /// See the [module](self).
-pub(super) struct Replicas<D: Disk> {
-    pub(super) disk: DiskWithReserve<D>,
+pub(super) struct Replicas {
+    pub(super) disk: DiskWithReserve,
     pub(super) leaders: BTreeMap<PartitionId, Leader>,
     pub(super) followers: BTreeMap<PartitionId, Follower>,
     pub(super) lane: SyncLane,
@@ -29,9 +29,9 @@ pub(super) struct Replicas<D: Disk> {
     disk_is_full: bool,
 }
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// None is open yet.
-    pub(super) fn new(disk: DiskWithReserve<D>) -> Self {
+    pub(super) fn new(disk: DiskWithReserve) -> Self {
         let (leaders, followers, lane) = (BTreeMap::new(), BTreeMap::new(), SyncLane::default());
         Self { disk, leaders, followers, lane, disk_is_full: false }
     }
@@ -53,7 +53,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// A partition's copy, and the disk that it lies on.
-    pub(super) fn on_disk(&mut self, id: PartitionId) -> Option<(&mut Replica, &mut DiskWithReserve<D>)> {
+    pub(super) fn on_disk(&mut self, id: PartitionId) -> Option<(&mut Replica, &mut DiskWithReserve)> {
         let replica = match self.leaders.get_mut(&id) {
             Some(leader) => &mut leader.replica,
             None => &mut self.followers.get_mut(&id)?.replica,

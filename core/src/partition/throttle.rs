@@ -96,7 +96,7 @@ impl Throttles {
     }
 }
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// Takes over the limits: each shard that has throttled partitions gets the same part of its broker's.
     pub(super) fn adopt_rates(&mut self, image: &Image) {
         let (leading, following) = image.replication_rates();

@@ -68,7 +68,7 @@ pub struct Asked {
     partitions: BTreeSet<PartitionId>,
 }
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// Writes at once where the producer's transaction is open already, and otherwise when its coordinator has agreed.
     pub(super) fn write_in_transaction(
         &mut self,

@@ -52,7 +52,7 @@ const CLIENT: ConnectionId = ConnectionId(1);
 const SHARD: ShardId = ShardId(1);
 
 struct World {
-    shard: Shard<MemoryDisk>,
+    shard: Shard,
     controller: Controller,
     out: Outbox,
     now: Now,
@@ -91,7 +91,7 @@ impl World {
         let config = Arc::new(BrokerConfig::from_pairs(pairs).unwrap());
         let now = Now { mono: Instant(1), wall: WallMs(1_000_000) };
         Self {
-            shard: Shard::open(SHARD, 1, Arc::clone(&config), disk, [7; 32], now).unwrap(),
+            shard: Shard::open(SHARD, 1, Arc::clone(&config), Box::new(disk), [7; 32], now).unwrap(),
             controller: Controller::new(config),
             out: Outbox::default(),
             now,
@@ -126,7 +126,7 @@ impl World {
 
     /// The same, with something done to the files meanwhile.
     fn restart_on(self, change: impl FnOnce(&mut MemoryDisk)) -> Self {
-        let mut disk = self.shard.partitions.into_disk();
+        let mut disk = self.shard.partitions.memory_disk().clone();
         change(&mut disk);
         let mut world = Self { controller: self.controller, next_offset: self.next_offset, ..Self::on(disk) };
         world.start();
@@ -541,7 +541,7 @@ fn a_log_ahead_of_its_controller_stops_the_broker() {
     let mut world = World::new();
     world.append(0, &["a"]);
     let (controller, next_offset) = (world.controller, world.next_offset);
-    let mut disk = world.shard.partitions.into_disk();
+    let mut disk = world.shard.partitions.memory_disk().clone();
     let root = LogPath::root().join(directory::PARTITIONS);
     let log = root.join(&disk.list(&root).unwrap()[0].name).join("00000000000000000000.log");
     disk.bytes_mut(&log).unwrap()[12] = 1;
@@ -713,7 +713,7 @@ fn a_stop_checkpoints_many_logs_in_portions() {
         world.handle(Input::Synced { token: sync.token, result: Ok(()) });
     }
     assert!(matches!(world.halt, Some(Halt::Stopped)));
-    let (disk, root) = (world.shard.partitions.disk(), LogPath::root().join("partitions"));
+    let (disk, root) = (world.shard.partitions.memory_disk(), LogPath::root().join("partitions"));
     let has_checkpoint = |name: &str| disk.list(&root.join(name)).unwrap().iter().any(|file| file.name == "checkpoint");
     assert_eq!(disk.list(&root).unwrap().iter().filter(|log| has_checkpoint(&log.name)).count(), logs as usize);
 }
@@ -722,7 +722,7 @@ fn a_stop_checkpoints_many_logs_in_portions() {
 fn a_full_disk_refuses_produces_until_there_is_room() {
     let mut world = World::new();
     world.append(0, &["a"]);
-    let used = world.shard.partitions.disk().used();
+    let used = world.shard.partitions.memory_disk().used();
     world.shard.partitions.disk_mut().set_capacity(used + 10);
     world.send(produce(-1, "t", 0, batch(&["b"])), 9);
     let code = world.produced()[0].responses[0].partition_responses[0].error_code;
@@ -747,7 +747,7 @@ fn the_batch_behind_one_that_found_no_room_is_not_out_of_order() {
     };
     let mut world = World::new();
     assert_eq!(send(&mut world, 0), ErrorCode::None);
-    let used = world.shard.partitions.disk().used();
+    let used = world.shard.partitions.memory_disk().used();
     world.shard.partitions.disk_mut().set_capacity(used + 10);
     assert_eq!([1, 2].map(|sequence| send(&mut world, sequence)), [ErrorCode::KafkaStorageError; 2]);
     world.shard.partitions.disk_mut().set_capacity(u64::MAX);

@@ -39,7 +39,7 @@ impl Replayed {
     ///
     /// # Errors
     /// Damage, or an I/O error.
-    pub fn run(disk: &mut impl Disk) -> Result<Self, Halt> {
+    pub fn run(disk: &mut dyn Disk) -> Result<Self, Halt> {
         let entries = match disk.list(&directory()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             listed => listed.map_err(failed("cannot list", &directory()))?,
@@ -69,7 +69,7 @@ impl Replayed {
     }
 
     /// Adds what the next sync must cover.
-    pub fn add_dirty(&self, disk: &impl Disk, files: &mut Vec<Pin>, directories: &mut Vec<LogPath>) {
+    pub fn add_dirty(&self, disk: &dyn Disk, files: &mut Vec<Pin>, directories: &mut Vec<LogPath>) {
         let open = self.segments.values().flatten().filter(|_| !planted::is(Bug::RingRemovedBeforeSync));
         files.extend(open.map(|file| disk.pin(*file)));
         directories.extend(self.is_pending.then(directory));
@@ -79,13 +79,13 @@ impl Replayed {
     ///
     /// # Errors
     /// A ring cannot be removed.
-    pub fn handle_synced(&mut self, disk: &mut impl Disk) -> Result<(), Halt> {
+    pub fn handle_synced(&mut self, disk: &mut dyn Disk) -> Result<(), Halt> {
         std::mem::take(&mut self.segments).into_values().flatten().for_each(|file| disk.close(file));
         self.is_pending = !self.rings.is_empty();
         self.rings.drain(..).try_for_each(|ring| disk.remove(&ring).map_err(failed("cannot remove from", &directory())))
     }
 
-    fn restore(&mut self, disk: &mut impl Disk, segment: &LogPath, position: u64, bytes: &[u8]) -> Result<(), Halt> {
+    fn restore(&mut self, disk: &mut dyn Disk, segment: &LogPath, position: u64, bytes: &[u8]) -> Result<(), Halt> {
         let Some(file) = self.open(disk, segment).map_err(failed("cannot open", segment))? else { return Ok(()) };
         let len = disk.len(file).map_err(failed("cannot read", segment))?;
         if len < position {
@@ -96,7 +96,7 @@ impl Replayed {
         Ok(())
     }
 
-    fn open(&mut self, disk: &mut impl Disk, segment: &LogPath) -> io::Result<Option<FileId>> {
+    fn open(&mut self, disk: &mut dyn Disk, segment: &LogPath) -> io::Result<Option<FileId>> {
         if let Some(known) = self.segments.get(segment) {
             return Ok(*known);
         }
@@ -149,7 +149,7 @@ fn unreleased(entries: Vec<Entry<'_>>) -> impl Iterator<Item = Entry<'_>> {
 ///
 /// Bytes that read right are written too. After a write to the medium has failed, Linux keeps them in the page cache and takes them for
 /// clean: no sync would write them, and the ring has the only durable copy.
-fn put_back(disk: &mut impl Disk, file: FileId, position: u64, bytes: &[u8]) -> io::Result<u64> {
+fn put_back(disk: &mut dyn Disk, file: FileId, position: u64, bytes: &[u8]) -> io::Result<u64> {
     let mut found = vec![0; bytes.len()];
     let read = disk.read_at(file, position, &mut found)?;
     let (inside, beyond) = bytes.split_at(read);

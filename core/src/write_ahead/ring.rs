@@ -124,7 +124,7 @@ impl Ring {
     /// A segment cannot be read. The ring is as it was then.
     pub fn begin_round(
         &mut self,
-        disk: &impl Disk,
+        disk: &dyn Disk,
         tails: &mut Vec<(PartitionId, Tail)>,
     ) -> io::Result<Option<Overwrite>> {
         assert!(!self.is_writing(), "one round at a time");

@@ -43,7 +43,7 @@ impl Unfilled {
     ///
     /// # Errors
     /// What the disk refuses or fails with.
-    pub fn fill(&mut self, disk: &mut impl Disk, sync: &mut SyncRequest) -> io::Result<()> {
+    pub fn fill(&mut self, disk: &mut dyn Disk, sync: &mut SyncRequest) -> io::Result<()> {
         if disk.space()?.usable < self.size * WRITE_AHEAD_ROOM_FACTOR {
             return Ok(());
         }
@@ -64,7 +64,7 @@ impl Unfilled {
     }
 
     /// The sync of the last piece has ended.
-    pub fn into_ring(self, disk: &mut impl Disk) -> Ring {
+    pub fn into_ring(self, disk: &mut dyn Disk) -> Ring {
         assert!(self.is_whole(), "rounds go only where zeros were");
         self.file.into_iter().for_each(|file| disk.close(file));
         Ring::new(self.path, self.salt, self.size)

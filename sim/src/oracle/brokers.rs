@@ -11,7 +11,6 @@ use highwater_core::partition::Partitions;
 use super::namesakes::topic_of;
 use super::{Oracle, Place};
 use crate::clock::SimTime;
-use crate::disk::SimDisk;
 use crate::faults::Moment;
 
 impl Oracle {
@@ -64,12 +63,7 @@ impl Oracle {
     }
 
     /// A shard of a broker may have changed its copies of partitions in one of its lives.
-    pub fn copies_changed(
-        &mut self,
-        now: (SimTime, Now),
-        (broker, life): (usize, u64),
-        partitions: &Partitions<SimDisk>,
-    ) {
+    pub fn copies_changed(&mut self, now: (SimTime, Now), (broker, life): (usize, u64), partitions: &Partitions) {
         let result = self.replicas.look(now, (broker, life), partitions, self.images.newest(), &mut self.decisions);
         self.note(result);
     }

@@ -23,6 +23,7 @@ mod committed;
 mod compacted;
 mod terms;
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -138,7 +139,7 @@ impl Replicas {
         &mut self,
         (at, now): (SimTime, Now),
         (broker, life): (usize, u64),
-        partitions: &Partitions<SimDisk>,
+        partitions: &Partitions,
         newest: Option<&Arc<Image>>,
         decisions: &mut Decisions,
     ) -> Result<(), Violation> {
@@ -171,7 +172,8 @@ impl Replicas {
                 seen.compared = Offset(0);
                 continue;
             }
-            let looked = committed.look(latest_ms, &view, &before, seen, (partitions.disk(), &mut self.codecs));
+            let disk: &SimDisk = (partitions.disk() as &dyn Any).downcast_ref().expect("brokers get simulated disks");
+            let looked = committed.look(latest_ms, &view, &before, seen, (disk, &mut self.codecs));
             let looked = looked.and_then(|()| row.map_or(Ok(()), |row| committed.judge(broker, seen, row)));
             looked.map_err(|failure| violation(broker, view.partition, failure))?;
             if row.is_some_and(|row| !Brokers::of(&row.replicas).contains(broker)) {

@@ -9,7 +9,6 @@ use highwater_jepsen::timeline::{Begun, Event, Kind, LaneId, Timeline};
 use super::names::Names;
 use super::{Recorder, end};
 use crate::clock::SimTime;
-use crate::disk::SimDisk;
 
 /// The copies of one broker, by the shard that has them.
 #[derive(Debug, Default)]
@@ -34,7 +33,7 @@ struct Role {
 
 impl Recorder {
     /// A shard may have changed its copies.
-    pub(crate) fn copies(&mut self, at: SimTime, index: usize, shard: ShardId, partitions: &Partitions<SimDisk>) {
+    pub(crate) fn copies(&mut self, at: SimTime, index: usize, shard: ShardId, partitions: &Partitions) {
         let (broker, id) = (&mut self.brokers[index], BrokerId(index as i32 + 1));
         let views: BTreeMap<PartitionId, ReplicaView<'_>> =
             partitions.copies().map(|view| (view.partition, view)).collect();

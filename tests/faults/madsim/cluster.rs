@@ -182,10 +182,10 @@ async fn live(broker: usize, disk: SimDisk, boot: BootId) -> Exit {
     };
     let (controller_config, seed) = (Arc::clone(&config), random());
     let open_controller =
-        move |disk| ControllerShard::open(controller_config, disk, seed, Some(boot), clock.now(), SHARDS);
+        move |disk| ControllerShard::open(controller_config, Box::new(disk), seed, Some(boot), clock.now(), SHARDS);
     let open_shard = |id| {
         let (config, seed) = (Arc::clone(&config), random());
-        move |disk| Shard::open(id, SHARDS, config, disk, seed, clock.now())
+        move |disk| Shard::open(id, SHARDS, config, Box::new(disk), seed, clock.now())
     };
     broker::run(setup, Below(disk), open_controller, open_shard).await.unwrap()
 }

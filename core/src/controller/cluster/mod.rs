@@ -66,11 +66,11 @@ const FIRST_REQUEST_CONNECTION: ConnectionId = ConnectionId(1 << 32);
 const OWN: Origin = Origin { shard: ShardId::CONTROLLER, asker: Asker::Node };
 
 /// The part of shard 0 that the decisions are made in.
-pub struct Local<'a, D> {
+pub struct Local<'a> {
     /// The member of the quorum.
     pub host: &'a mut QuorumHost,
     /// Its disk.
-    pub disk: &'a mut DiskWithReserve<D>,
+    pub disk: &'a mut DiskWithReserve,
     /// Chance.
     pub random: &'a mut ChaCha12Rng,
     /// Chance of which nothing is ever shown.
@@ -191,10 +191,10 @@ impl Cluster {
     ///
     /// # Errors
     /// The log cannot be written.
-    pub fn ask<D: Disk>(
+    pub fn ask(
         &mut self,
         now: Now,
-        local: &mut Local<'_, D>,
+        local: &mut Local<'_>,
         origin: Origin,
         request: ControllerRequest,
         out: &mut Outbox,
@@ -210,10 +210,10 @@ impl Cluster {
     ///
     /// # Errors
     /// The log cannot be written.
-    pub fn handle_raft_messages<D: Disk>(
+    pub fn handle_raft_messages(
         &mut self,
         now: Now,
-        local: &mut Local<'_, D>,
+        local: &mut Local<'_>,
         request: RaftMessagesRequest,
         out: &mut Outbox,
     ) -> Result<RaftMessagesResponse, Halt> {
@@ -245,7 +245,7 @@ impl Cluster {
 
     /// Looks at who knows this node by another raft id. A node without a log joins its caller. One that has founded its cluster
     /// has had the same raft id ever since: a caller of which it knows nothing is of the cluster that it belonged to before.
-    fn follow_caller<D: Disk>(&mut self, local: &mut Local<'_, D>, caller: Sender) -> Result<(), Halt> {
+    fn follow_caller(&mut self, local: &mut Local<'_>, caller: Sender) -> Result<(), Halt> {
         let quorum = local.host.quorum();
         let has_founded = local.host.machine().image().founder() == Some(quorum.id());
         if !quorum.is_member() {
@@ -264,10 +264,10 @@ impl Cluster {
     ///
     /// # Errors
     /// The log cannot be written.
-    pub fn handle_join<D: Disk>(
+    pub fn handle_join(
         &mut self,
         now: Now,
-        local: &mut Local<'_, D>,
+        local: &mut Local<'_>,
         request: &JoinQuorumRequest,
         out: &mut Outbox,
     ) -> Result<JoinQuorumResponse, Halt> {
@@ -300,10 +300,10 @@ impl Cluster {
     ///
     /// # Errors
     /// The log cannot be written, or the cluster does not want this node.
-    pub fn handle_peer<D: Disk>(
+    pub fn handle_peer(
         &mut self,
         now: Now,
-        local: &mut Local<'_, D>,
+        local: &mut Local<'_>,
         id: ConnectionId,
         input: PeerInput,
         out: &mut Outbox,
@@ -325,12 +325,7 @@ impl Cluster {
     ///
     /// # Errors
     /// As [`handle_peer`](Self::handle_peer).
-    pub fn handle_timeout<D: Disk>(
-        &mut self,
-        now: Now,
-        local: &mut Local<'_, D>,
-        out: &mut Outbox,
-    ) -> Result<(), Halt> {
+    pub fn handle_timeout(&mut self, now: Now, local: &mut Local<'_>, out: &mut Outbox) -> Result<(), Halt> {
         let events = self.raft.handle_timeout(now.mono, out);
         handle_lane(now, local, events)?;
         let events = self.forwarder.handle_timeout(now.mono, out);
@@ -365,7 +360,7 @@ impl Cluster {
     ///
     /// # Errors
     /// As [`handle_peer`](Self::handle_peer).
-    pub fn drive<D: Disk>(&mut self, now: Now, local: &mut Local<'_, D>, out: &mut Outbox) -> Result<(), Halt> {
+    pub fn drive(&mut self, now: Now, local: &mut Local<'_>, out: &mut Outbox) -> Result<(), Halt> {
         if let Some(successor) = self.lifecycle.successor(local.host.view()) {
             let reason = format!("another process has registered as broker {} (epoch {successor})", self.node);
             return Err(Halt::Refused(reason));
@@ -400,10 +395,10 @@ impl Cluster {
     ///
     /// # Errors
     /// The log cannot be written.
-    pub fn note_disk_wait<D: Disk>(
+    pub fn note_disk_wait(
         &mut self,
         now: Now,
-        local: &mut Local<'_, D>,
+        local: &mut Local<'_>,
         wait: Duration,
         out: &mut Outbox,
     ) -> Result<(), Halt> {
@@ -430,7 +425,7 @@ impl Cluster {
     }
 
     /// Follows who the members are and who leads them.
-    fn follow_quorum<D: Disk>(&mut self, now: Now, local: &mut Local<'_, D>, out: &mut Outbox) -> Result<(), Halt> {
+    fn follow_quorum(&mut self, now: Now, local: &mut Local<'_>, out: &mut Outbox) -> Result<(), Halt> {
         let mut addresses: BTreeMap<BrokerId, Address> = self.told_leader.clone().into_iter().collect();
         let sender = self.last_sender.iter().filter(|sender| sender.broker != self.node);
         addresses.extend(sender.filter_map(|sender| Some((sender.broker, sender.address.clone()?))));
@@ -484,7 +479,7 @@ impl Cluster {
         self.is_forgotten = self.leaderless_since.is_some_and(|since| now >= since + self.forgotten_after);
     }
 
-    fn join<D: Disk>(&mut self, now: Now, local: &mut Local<'_, D>, out: &mut Outbox) -> Result<(), Halt> {
+    fn join(&mut self, now: Now, local: &mut Local<'_>, out: &mut Outbox) -> Result<(), Halt> {
         let (wants_to_join, anyone) = (self.wants_to_join(local.host), self.anyone());
         let founder = local.host.view().founder();
         let joining = self.joining.as_mut().filter(|_| wants_to_join);
@@ -495,7 +490,7 @@ impl Cluster {
         self.handle_forwarded(now, local, events)
     }
 
-    fn send_raft<D: Disk>(&mut self, now: Now, local: &mut Local<'_, D>, out: &mut Outbox) -> Result<(), Halt> {
+    fn send_raft(&mut self, now: Now, local: &mut Local<'_>, out: &mut Outbox) -> Result<(), Halt> {
         let messages = local.host.take_messages();
         if messages.is_empty() {
             return Ok(());
@@ -518,12 +513,7 @@ impl Cluster {
         handle_lane(now, local, events)
     }
 
-    fn handle_forwarded<D: Disk>(
-        &mut self,
-        now: Now,
-        local: &mut Local<'_, D>,
-        events: Vec<ForwardEvent>,
-    ) -> Result<(), Halt> {
+    fn handle_forwarded(&mut self, now: Now, local: &mut Local<'_>, events: Vec<ForwardEvent>) -> Result<(), Halt> {
         for event in events {
             match event {
                 ForwardEvent::Answered { origin: OWN, response, .. } => self.handle_own_response(now, &response)?,
@@ -573,7 +563,7 @@ impl Cluster {
     }
 }
 
-fn decide<D: Disk>(now: Now, local: &mut Local<'_, D>, origin: Origin, request: ControllerRequest) -> Result<(), Halt> {
+fn decide(now: Now, local: &mut Local<'_>, origin: Origin, request: ControllerRequest) -> Result<(), Halt> {
     let entropy = u128::from(local.random.next_u64()) << 64 | u128::from(local.random.next_u64());
     let mut seed = Seed::default();
     local.secrets.fill_bytes(&mut seed.0);
@@ -585,7 +575,7 @@ fn decide<D: Disk>(now: Now, local: &mut Local<'_, D>, origin: Origin, request: 
     local.host.handle(local.disk, now, request)
 }
 
-fn handle_lane<D: Disk>(now: Now, local: &mut Local<'_, D>, events: LaneEvents) -> Result<(), Halt> {
+fn handle_lane(now: Now, local: &mut Local<'_>, events: LaneEvents) -> Result<(), Halt> {
     for (member, message) in events.answers {
         local.host.step(local.disk, now, member, message)?;
     }

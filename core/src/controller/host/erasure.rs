@@ -20,7 +20,7 @@ impl QuorumHost {
         self.unerased().map(|_| self.erase_at)
     }
 
-    pub(super) fn maybe_erase(&mut self, disk: &mut impl Disk, now: Now) -> Result<(), Halt> {
+    pub(super) fn maybe_erase(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         let Some(offset) = self.unerased().filter(|_| self.erase_at <= now.mono) else { return Ok(()) };
         self.erase_at = now.mono + ERASURE_INTERVAL;
         let erased = self.quorum.erase_before(disk, now, offset.0.unsigned_abs());
@@ -40,7 +40,7 @@ impl QuorumHost {
 ///
 /// # Errors
 /// An I/O error, or the metadata are damaged or of a newer version.
-pub fn stored_data_keys(disk: &mut impl Disk) -> io::Result<Vec<DataKeyRecord>> {
+pub fn stored_data_keys(disk: &mut dyn Disk) -> io::Result<Vec<DataKeyRecord>> {
     let mut keys = Vec::new();
     for payload in stored_payloads(disk, &LogPath::root().join(METADATA_LOG))? {
         for record in decode(&payload).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))? {

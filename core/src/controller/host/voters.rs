@@ -56,7 +56,7 @@ impl QuorumHost {
     /// Gives a member a vote that somebody asks for.
     pub(super) fn add_voter(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         now: Now,
         origin: Origin,
         asked: &AddRaftVoterRequest,
@@ -76,7 +76,7 @@ impl QuorumHost {
     /// Takes the vote of a member, as somebody asks for.
     pub(super) fn remove_voter(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         now: Now,
         origin: Origin,
         asked: &RemoveRaftVoterRequest,
@@ -96,7 +96,7 @@ impl QuorumHost {
     /// cannot be done now, which is answered.
     pub(super) fn remove_members(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         now: Now,
         origin: Origin,
         asked: &UnregisterBrokerRequest,
@@ -162,7 +162,7 @@ impl QuorumHost {
     }
 
     /// Time has passed for a change of the voters.
-    pub(super) fn tick_voter_change(&mut self, disk: &mut impl Disk, now: Now) -> Result<(), Halt> {
+    pub(super) fn tick_voter_change(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         if let Some(change) = self.voter_change.take_if(|change| change.deadline <= now.mono) {
             let message = "the voters could not be changed in time; whether they are yet to change is not known";
             self.released.push(change.response(Some(&ApiError::new(ErrorCode::RequestTimedOut, message))));
@@ -175,7 +175,7 @@ impl QuorumHost {
         Ok(())
     }
 
-    fn pursue_voter_change(&mut self, disk: &mut impl Disk, now: Now) -> Result<(), Halt> {
+    fn pursue_voter_change(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         let Some(change) = &self.voter_change else { return Ok(()) };
         let wish = if change.gets_vote { MemberChange::Promote } else { MemberChange::Demote }(change.member);
         match self.propose_members(disk, now, &[wish])? {

@@ -71,7 +71,7 @@ pub(super) fn to_batch(entry: &Entry, now: Now) -> Bytes {
 }
 
 /// All entries that a log holds, in order.
-pub(super) fn read_all(log: &Log, disk: &impl Disk) -> Result<Vec<Entry>, EntryError> {
+pub(super) fn read_all(log: &Log, disk: &dyn Disk) -> Result<Vec<Entry>, EntryError> {
     let (mut from, end) = (log.start_offset(), log.end_offset());
     let mut entries = Vec::new();
     while from < end {

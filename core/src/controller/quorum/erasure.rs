@@ -29,7 +29,7 @@ impl Quorum {
     ///
     /// # Errors
     /// An I/O error. A full disk is none: the erasure waits.
-    pub fn erase_before(&mut self, disk: &mut impl Disk, now: Now, index: u64) -> io::Result<bool> {
+    pub fn erase_before(&mut self, disk: &mut dyn Disk, now: Now, index: u64) -> io::Result<bool> {
         if let Some((_, change)) = self.erasure.clean.filter(|(clean, _)| *clean == index) {
             return Ok(self.journal.is_change_synced(change));
         }
@@ -60,7 +60,7 @@ impl Quorum {
 ///
 /// # Errors
 /// An I/O error, or a damaged snapshot. A segment is read as far as it is whole.
-pub fn stored_payloads(disk: &mut impl Disk, dir: &LogPath) -> io::Result<Vec<Bytes>> {
+pub fn stored_payloads(disk: &mut dyn Disk, dir: &LogPath) -> io::Result<Vec<Bytes>> {
     let snapshot = SavedSnapshot::read(disk, dir).map_err(|error| match error {
         FileError::Io(error) => error,
         error => io::Error::new(io::ErrorKind::InvalidData, format!("its snapshot is damaged: {error}")),

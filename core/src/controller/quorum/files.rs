@@ -95,13 +95,13 @@ pub(super) enum FileError {
 }
 
 impl HardState {
-    pub fn read(disk: &mut impl Disk, dir: &LogPath) -> Result<Option<Self>, FileError> {
+    pub fn read(disk: &mut dyn Disk, dir: &LogPath) -> Result<Option<Self>, FileError> {
         let Some(bytes) = read_file(disk, &dir.join(HARD_STATE), HARD_STATE_BYTES_MAX)? else { return Ok(None) };
         let contents = small_file::unframe(HARD_STATE_TAG, VERSION, &bytes)?;
         Self::decode(contents.rest()).map(Some).map_err(|error| FileError::Malformed(error.to_string()))
     }
 
-    pub fn write(&self, disk: &mut impl Disk, dir: &LogPath) -> io::Result<()> {
+    pub fn write(&self, disk: &mut dyn Disk, dir: &LogPath) -> io::Result<()> {
         disk.replace(&dir.join(HARD_STATE), &small_file::frame(HARD_STATE_TAG, VERSION, &self.encode_to_vec()))
     }
 
@@ -113,7 +113,7 @@ impl HardState {
 }
 
 impl SavedSnapshot {
-    pub fn read(disk: &mut impl Disk, dir: &LogPath) -> Result<Option<(Own, Self)>, FileError> {
+    pub fn read(disk: &mut dyn Disk, dir: &LogPath) -> Result<Option<(Own, Self)>, FileError> {
         let bytes_max = QUORUM_SNAPSHOT_BYTES_MAX as u64 + SNAPSHOT_FRAME_BYTES_MAX;
         let Some(bytes) = read_file(disk, &dir.join(SNAPSHOT), bytes_max)? else { return Ok(None) };
         let contents = small_file::unframe(SNAPSHOT_TAG, VERSION, &bytes)?;
@@ -123,7 +123,7 @@ impl SavedSnapshot {
         Ok(Some((Own { raft_id: RaftId(file.raft_id), cut_from: file.cut_from }, snapshot)))
     }
 
-    pub fn write(&self, disk: &mut impl Disk, dir: &LogPath, own: Own) -> io::Result<()> {
+    pub fn write(&self, disk: &mut dyn Disk, dir: &LogPath, own: Own) -> io::Result<()> {
         let file = SnapshotFile { raft_id: own.raft_id.0, snapshot: self.to_wire(), cut_from: own.cut_from };
         disk.replace(&dir.join(SNAPSHOT), &small_file::frame(SNAPSHOT_TAG, VERSION, &file.encode_to_vec()))
     }

@@ -25,7 +25,7 @@ impl Quorum {
     ///
     /// # Errors
     /// Nothing was appended; after an I/O error the log's tail is unknown.
-    pub fn propose(&mut self, disk: &mut impl Disk, now: Now, payload: Bytes) -> Result<u64, ProposeError> {
+    pub fn propose(&mut self, disk: &mut dyn Disk, now: Now, payload: Bytes) -> Result<u64, ProposeError> {
         let Some(term) = self.leading_term().filter(|_| self.node.raft.lead_transferee.is_none()) else {
             return Err(ProposeError::NotLeader);
         };
@@ -58,7 +58,7 @@ impl Quorum {
     /// Nothing was asked for.
     pub fn propose_members(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         now: Now,
         wishes: &[MemberChange],
     ) -> io::Result<Result<(), MemberChangeError>> {
@@ -72,7 +72,7 @@ impl Quorum {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn transfer(&mut self, disk: &mut impl Disk, now: Now, to: RaftId) -> io::Result<()> {
+    pub fn transfer(&mut self, disk: &mut dyn Disk, now: Now, to: RaftId) -> io::Result<()> {
         self.node.transfer_leader(to.0);
         self.pump(disk, now)
     }
@@ -84,7 +84,7 @@ impl Quorum {
     /// An I/O error.
     pub fn step(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         now: Now,
         from: RaftId,
         message: Bytes,
@@ -108,7 +108,7 @@ impl Quorum {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn report_unreachable(&mut self, disk: &mut impl Disk, now: Now, to: RaftId) -> io::Result<()> {
+    pub fn report_unreachable(&mut self, disk: &mut dyn Disk, now: Now, to: RaftId) -> io::Result<()> {
         self.node.report_unreachable(to.0);
         self.pump(disk, now)
     }
@@ -119,7 +119,7 @@ impl Quorum {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn report_broken(&mut self, disk: &mut impl Disk, now: Now, to: RaftId) -> io::Result<()> {
+    pub fn report_broken(&mut self, disk: &mut dyn Disk, now: Now, to: RaftId) -> io::Result<()> {
         // One after the other, lest they split the votes.
         let own = self.id();
         let earlier = self.members.voters().map(Member::id).filter(|voter| *voter != to && *voter < own).count();
@@ -137,7 +137,7 @@ impl Quorum {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn handle_timeout(&mut self, disk: &mut impl Disk, now: Now) -> io::Result<()> {
+    pub fn handle_timeout(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         if self.poll_timeout().is_some_and(|due| due <= now.mono) {
             // A process that was stopped must not catch up: time that nobody saw has not passed for anybody.
             self.next_tick = now.mono + self.tick;
@@ -160,7 +160,7 @@ impl Quorum {
 
     /// What the next sync must cover; none if nothing was written. Each answer must come back through
     /// [`Self::handle_synced`], in order.
-    pub fn dirty(&mut self, disk: &impl Disk) -> Option<Dirty> {
+    pub fn dirty(&mut self, disk: &dyn Disk) -> Option<Dirty> {
         self.journal.dirty(disk)
     }
 
@@ -168,7 +168,7 @@ impl Quorum {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn handle_synced(&mut self, disk: &mut impl Disk, now: Now) -> io::Result<()> {
+    pub fn handle_synced(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         self.journal.handle_synced();
         self.pump(disk, now)?;
         self.maybe_trim(disk, now)
@@ -187,7 +187,7 @@ impl Quorum {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn save_snapshot(&mut self, disk: &mut impl Disk, now: Now, payload: Bytes) -> io::Result<()> {
+    pub fn save_snapshot(&mut self, disk: &mut dyn Disk, now: Now, payload: Bytes) -> io::Result<()> {
         (self.log_bytes, self.erasure.snapshot_due) = (0, 0);
         if payload.len() > QUORUM_SNAPSHOT_BYTES_MAX {
             return Ok(());
@@ -211,7 +211,7 @@ impl Quorum {
     ///
     /// # Panics
     /// If it is no member.
-    pub fn force_single_voter(&mut self, disk: &mut impl Disk, now: Now, payload: Bytes) -> io::Result<()> {
+    pub fn force_single_voter(&mut self, disk: &mut dyn Disk, now: Now, payload: Bytes) -> io::Result<()> {
         let index = self.last_index();
         let term = self.node.raft.raft_log.last_term();
         let own = self.members.member(self.id()).cloned().expect("only a member survives its quorum");
@@ -232,7 +232,7 @@ impl Quorum {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn checkpoint(&mut self, disk: &mut impl Disk, now: Now) -> io::Result<()> {
+    pub fn checkpoint(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         let state = self.hard_state();
         self.journal.push(Write::HardState(state));
         self.journal.flush(disk, now)?;

@@ -157,7 +157,7 @@ impl Journal {
 
     /// Appends a leader's own entry ahead of raft, so that a full disk is known before anything was promised. None if
     /// other writes must come first.
-    pub fn append_ahead(&mut self, disk: &mut impl Disk, now: Now, entry: &Entry) -> Option<Result<(), AppendError>> {
+    pub fn append_ahead(&mut self, disk: &mut dyn Disk, now: Now, entry: &Entry) -> Option<Result<(), AppendError>> {
         self.writes.is_empty().then(|| self.append(disk, now, entry))
     }
 
@@ -165,7 +165,7 @@ impl Journal {
     ///
     /// # Errors
     /// An I/O error, after which the log's tail is unknown. A full disk is none: what finds no room waits.
-    pub fn flush(&mut self, disk: &mut impl Disk, now: Now) -> io::Result<()> {
+    pub fn flush(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         while let Some(write) = self.writes.pop_front() {
             match self.write(disk, now, &write) {
                 Ok(true) => self.note_written(write),
@@ -195,7 +195,7 @@ impl Journal {
 
     /// What the next sync must cover; none if nothing was written. Each answer must come back through
     /// [`Self::handle_synced`], in order.
-    pub fn dirty(&mut self, disk: &impl Disk) -> Option<Dirty> {
+    pub fn dirty(&mut self, disk: &dyn Disk) -> Option<Dirty> {
         let log = self.log.dirty(disk);
         if log.is_none() && !self.is_directory_dirty {
             // What was asked for has changed nothing: the newest sync covers it.
@@ -231,7 +231,7 @@ impl Journal {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn trim(&mut self, disk: &mut impl Disk, now: Now, applied: u64) -> io::Result<()> {
+    pub fn trim(&mut self, disk: &mut dyn Disk, now: Now, applied: u64) -> io::Result<()> {
         let start = Self::offset_after(self.durable_snapshot).min(self.log.end_offset());
         if start <= self.log.start_offset() && self.log.segment_count() == 1 {
             return Ok(());
@@ -255,7 +255,7 @@ impl Journal {
     ///
     /// # Errors
     /// The disk fails or is full.
-    pub fn close_segments_before(&mut self, disk: &mut impl Disk, index: u64) -> io::Result<u64> {
+    pub fn close_segments_before(&mut self, disk: &mut dyn Disk, index: u64) -> io::Result<u64> {
         if !self.writes.is_empty() {
             return Ok(0);
         }
@@ -291,7 +291,7 @@ impl Journal {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn checkpoint(&mut self, disk: &mut impl Disk, now: Now, applied: u64) -> io::Result<()> {
+    pub fn checkpoint(&mut self, disk: &mut dyn Disk, now: Now, applied: u64) -> io::Result<()> {
         if self.log.end_offset() <= Self::offset_after(applied) {
             self.log.checkpoint(disk, now)?;
             self.changes += 1;
@@ -309,7 +309,7 @@ impl Journal {
     }
 
     /// Does one write; false if it has to wait.
-    fn write(&mut self, disk: &mut impl Disk, now: Now, write: &Write) -> io::Result<bool> {
+    fn write(&mut self, disk: &mut dyn Disk, now: Now, write: &Write) -> io::Result<bool> {
         match write {
             Write::HardState(state) => self.write_hard_state(disk, *state)?,
             Write::Snapshot(snapshot, cut_from) => {
@@ -342,7 +342,7 @@ impl Journal {
         }
     }
 
-    fn write_hard_state(&mut self, disk: &mut impl Disk, state: HardState) -> io::Result<()> {
+    fn write_hard_state(&mut self, disk: &mut dyn Disk, state: HardState) -> io::Result<()> {
         if planted::is(Bug::VoteNotPersisted) {
             return Ok(());
         }
@@ -355,7 +355,7 @@ impl Journal {
         Ok(())
     }
 
-    fn append(&mut self, disk: &mut impl Disk, now: Now, entry: &Entry) -> Result<(), AppendError> {
+    fn append(&mut self, disk: &mut dyn Disk, now: Now, entry: &Entry) -> Result<(), AppendError> {
         let offset = Self::offset_of(entry.index);
         if offset < self.log.end_offset() {
             let epoch = self.log.epoch_at(offset).map(|epoch| i64::from(epoch.0));

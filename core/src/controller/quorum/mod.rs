@@ -224,7 +224,7 @@ impl Quorum {
     /// # Errors
     /// Damage, or an I/O error.
     pub fn open(
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         dir: LogPath,
         recovery_point: Offset,
         config: &QuorumConfig,
@@ -269,7 +269,7 @@ impl Quorum {
     ///
     /// # Errors
     /// An I/O error, or a full disk.
-    pub fn found(&mut self, disk: &mut impl Disk, now: Now, member: Member, payload: Bytes) -> io::Result<()> {
+    pub fn found(&mut self, disk: &mut dyn Disk, now: Now, member: Member, payload: Bytes) -> io::Result<()> {
         assert!(!self.is_member() && self.id() == member.id(), "who is a member does not found another quorum");
         let snapshot = open::founding(self.journal.log(), member, payload.clone());
         let index = snapshot.position.index;
@@ -289,7 +289,7 @@ impl Quorum {
     }
 
     /// A lone voter need not wait for anybody.
-    fn maybe_campaign(&mut self, disk: &mut impl Disk, now: Now) -> io::Result<()> {
+    fn maybe_campaign(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         if self.members.is_sole_voter(self.id()) && self.node.raft.state != StateRole::Leader {
             self.campaigns += 1;
             self.node.campaign().expect("nothing keeps a lone voter from leading");

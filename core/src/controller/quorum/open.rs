@@ -60,7 +60,7 @@ pub(super) struct Opened {
 /// Reads what there is. `fresh` is a random id for a member that has no log. Everything below `recovery_point` was
 /// synced, and is committed.
 pub(super) fn open(
-    disk: &mut impl Disk,
+    disk: &mut dyn Disk,
     dir: LogPath,
     recovery_point: Offset,
     fresh: RaftId,
@@ -116,7 +116,7 @@ fn with_remedy(error: OpenLogError, dir: &LogPath) -> OpenLogError {
 }
 
 /// Whether there is anything in the log's files.
-fn holds_records(disk: &mut impl Disk, dir: &LogPath) -> io::Result<bool> {
+fn holds_records(disk: &mut dyn Disk, dir: &LogPath) -> io::Result<bool> {
     if !exists(disk, dir)? {
         return Ok(false);
     }
@@ -141,7 +141,7 @@ pub(super) fn founding(log: &Log, member: Member, payload: Bytes) -> SavedSnapsh
 }
 
 /// A member that knows nothing. What an interrupted start has left of a log goes when there is a snapshot.
-fn begin(disk: &mut impl Disk, log: Log, recovery: Recovery, raft_id: RaftId) -> Result<Opened, OpenQuorumError> {
+fn begin(disk: &mut dyn Disk, log: Log, recovery: Recovery, raft_id: RaftId) -> Result<Opened, OpenQuorumError> {
     let journal = Journal::new(log, raft_id, 0, 0);
     let dir = journal.dir().clone();
     let removed = match disk.remove(&dir.join(files::HARD_STATE)) {
@@ -154,7 +154,7 @@ fn begin(disk: &mut impl Disk, log: Log, recovery: Recovery, raft_id: RaftId) ->
 }
 
 fn resume(
-    disk: &mut impl Disk,
+    disk: &mut dyn Disk,
     (log, recovery): (Log, Recovery),
     recovery_point: Offset,
     (own, snapshot): (Own, SavedSnapshot),
@@ -230,7 +230,7 @@ fn log_config() -> LogConfig {
     }
 }
 
-fn exists(disk: &impl Disk, dir: &LogPath) -> io::Result<bool> {
+fn exists(disk: &dyn Disk, dir: &LogPath) -> io::Result<bool> {
     match disk.list(dir) {
         Ok(_) => Ok(true),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),

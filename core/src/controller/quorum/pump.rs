@@ -21,7 +21,7 @@ use crate::time::Now;
 
 impl Quorum {
     /// Carries what raft wants as far as it goes without the world.
-    pub(super) fn pump(&mut self, disk: &mut impl Disk, now: Now) -> io::Result<()> {
+    pub(super) fn pump(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         loop {
             self.pin_election_timeout();
             let mut has_moved = false;
@@ -225,7 +225,7 @@ impl Quorum {
     }
 
     /// Lets go of what a durable snapshot covers.
-    pub(super) fn maybe_trim(&mut self, disk: &mut impl Disk, now: Now) -> io::Result<()> {
+    pub(super) fn maybe_trim(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         let store = self.node.store();
         let newest = store.snapshot().map_or(0, |snapshot| snapshot.position.index);
         if newest <= self.journal.durable_snapshot() && store.start().index < newest {

@@ -28,7 +28,7 @@ const SHARDS: u16 = 2;
 
 /// A shard and a driver that does what it is told to, one step at a time.
 struct Driver {
-    shard: ControllerShard<MemoryDisk>,
+    shard: ControllerShard,
     out: Outbox,
     /// Syncs that were asked for and have not ended.
     syncs: Vec<SyncToken>,
@@ -44,8 +44,14 @@ impl Driver {
 
     fn try_open(disk: &MemoryDisk, seed: u8, pairs: &[(&str, &str)]) -> Result<Self, Halt> {
         let config = BrokerConfig::from_pairs(pairs.iter().map(|(key, value)| (*key, *value, "the test"))).unwrap();
-        let shard =
-            ControllerShard::open(Arc::new(config), disk.clone(), [seed; 32], Some(BootId(1)), Now::default(), SHARDS)?;
+        let shard = ControllerShard::open(
+            Arc::new(config),
+            Box::new(disk.clone()),
+            [seed; 32],
+            Some(BootId(1)),
+            Now::default(),
+            SHARDS,
+        )?;
         Ok(Self { shard, out: Outbox::default(), syncs: vec![], images: vec![], responses: vec![] })
     }
 
@@ -110,8 +116,8 @@ impl Driver {
         std::mem::take(&mut self.responses).into_iter().map(code).collect()
     }
 
-    fn disk(self) -> MemoryDisk {
-        self.shard.into_disk()
+    fn disk(mut self) -> MemoryDisk {
+        self.shard.disk_mut().clone()
     }
 }
 

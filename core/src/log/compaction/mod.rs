@@ -151,7 +151,7 @@ impl Log {
     /// If a compaction is under way.
     pub fn begin_compaction(
         &mut self,
-        disk: &impl Disk,
+        disk: &dyn Disk,
         cleanable: &Cleanable,
         limits: CompactionLimits,
         now: Now,
@@ -183,7 +183,7 @@ impl Log {
     /// An I/O error. A full disk is none: the compaction is given up, and the log is as it was.
     pub fn continue_compaction(
         &mut self,
-        disk: &mut impl Disk,
+        disk: &mut dyn Disk,
         done: Option<CompactionStepDone>,
     ) -> io::Result<CompactionProgress> {
         if self.compaction.is_none() || !self.config.compact {
@@ -209,14 +209,14 @@ impl Log {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn abandon_compaction(&mut self, disk: &mut impl Disk) -> io::Result<()> {
+    pub fn abandon_compaction(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
         match self.compaction.take().and_then(Compaction::into_output) {
             Some(output) => self.remove_files(disk, output),
             None => Ok(()),
         }
     }
 
-    fn take_step(&mut self, disk: &mut impl Disk, done: CompactionStepDone) -> io::Result<()> {
+    fn take_step(&mut self, disk: &mut dyn Disk, done: CompactionStepDone) -> io::Result<()> {
         let (overhead, interval) = (self.overhead(), self.config.index_interval_bytes);
         let compaction = self.compaction.as_mut().expect("the caller looked");
         let result = done.result?;
@@ -249,7 +249,7 @@ impl Log {
         }
     }
 
-    fn next_step(&mut self, disk: &mut impl Disk) -> io::Result<CompactionProgress> {
+    fn next_step(&mut self, disk: &mut dyn Disk) -> io::Result<CompactionProgress> {
         loop {
             let compaction = self.compaction.as_mut().expect("the caller looked");
             if let Phase::Indexing(map) = &mut compaction.phase {
@@ -305,7 +305,7 @@ impl Log {
     }
 
     /// Does what needs no step. None if that was something.
-    fn rewrite_on(&mut self, disk: &mut impl Disk) -> io::Result<Option<CompactionProgress>> {
+    fn rewrite_on(&mut self, disk: &mut dyn Disk) -> io::Result<Option<CompactionProgress>> {
         let compaction = self.compaction.as_mut().expect("the caller looked");
         let Phase::Rewriting(rewriting) = &mut compaction.phase else { unreachable!("the caller looked") };
         let Some(group) = rewriting.groups.front() else {
@@ -352,7 +352,7 @@ impl Log {
     }
 
     /// A group was read to its end.
-    fn complete_output(&mut self, disk: &mut impl Disk) -> io::Result<()> {
+    fn complete_output(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
         let compaction = self.compaction.as_mut().expect("the caller looked");
         compaction.cursor = None;
         let Phase::Rewriting(rewriting) = &mut compaction.phase else { unreachable!("the caller looked") };
@@ -413,7 +413,7 @@ impl Compaction {
 
 /// What is left of the segment that is read.
 fn unread(
-    disk: &impl Disk,
+    disk: &dyn Disk,
     segments: &std::collections::BTreeMap<Offset, Segment>,
     cursor: Option<(Offset, u64)>,
 ) -> Option<FileSlice> {

@@ -75,7 +75,7 @@ impl Log {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn roll_for_compaction(&mut self, disk: &mut impl Disk, now: Now) -> io::Result<Option<Offset>> {
+    pub fn roll_for_compaction(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<Option<Offset>> {
         let oldest = now.wall.0.saturating_sub(self.config.max_compaction_lag_ms);
         let is_overdue = self.active().first_timestamp.is_some_and(|first| first < oldest);
         if self.config.compact && is_overdue { self.roll(disk).map(Some) } else { Ok(None) }

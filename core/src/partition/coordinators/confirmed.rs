@@ -19,7 +19,7 @@ pub(super) struct Unconfirmed<M: Coordinator> {
     must_wait: bool,
 }
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// As [`Self::ask_coordinator`], once it is known that no other broker coordinates.
     pub(super) fn ask_confirmed<M: Coordinator>(
         &mut self,

@@ -28,7 +28,7 @@ impl<M: Coordinator> Deposed<M> {
     }
 }
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// Keeps a coordinator that should end, until the next one begins here.
     pub(super) fn maybe_coordinate_on<M: Coordinator>(&mut self, id: PartitionId) {
         let leader = self.image.as_ref().and_then(|image| image.partition(id)?.leader);

@@ -22,7 +22,7 @@ use crate::planted::{self, Bug};
 use crate::replicated::{Entry, Origin};
 use crate::time::Now;
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// Takes a client's request to the coordinator in one partition.
     pub fn handle_group_request(&mut self, now: Now, origin: Origin, id: PartitionId, ask: GroupAsk, out: &mut Outbox) {
         let GroupAsk { client, is_behind, call } = ask;

@@ -69,7 +69,7 @@ impl AllCoordinators {
     }
 }
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// Begins the rounds that are due, and completes the transactions that need none.
     pub(in crate::partition) fn deliver_markers(&mut self, now: Now, errands: &mut Vec<Errand>, out: &mut Outbox) {
         while out.halt.is_none()

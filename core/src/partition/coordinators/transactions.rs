@@ -37,7 +37,7 @@ struct EarlyCall {
     asked: (Origin, TxnRequest),
 }
 
-impl<D: Disk> Partitions<D> {
+impl Partitions {
     /// Takes a request to the coordinator of transactions in one partition.
     pub fn handle_txn_request(
         &mut self,

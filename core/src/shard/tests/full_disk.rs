@@ -24,7 +24,7 @@ fn world() -> World {
 }
 
 fn used(world: &World) -> u64 {
-    world.shard.partitions.disk().used()
+    world.shard.partitions.memory_disk().used()
 }
 
 fn takes_records(world: &mut World) -> bool {

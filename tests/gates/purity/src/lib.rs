@@ -16,14 +16,15 @@ use highwater_core::time::Now;
 /// # Errors
 /// Those of the machines.
 pub fn machines(config: Arc<BrokerConfig>, seed: [u8; 32], now: Now) -> Result<[Box<dyn Machine>; 2], Halt> {
-    let controller = ControllerShard::open(Arc::clone(&config), Nothing, seed, None, now, 1)?;
-    let shard = Shard::open(ShardId(1), 1, config, Nothing, seed, now)?;
+    let controller = ControllerShard::open(Arc::clone(&config), Box::new(Nothing), seed, None, now, 1)?;
+    let shard = Shard::open(ShardId(1), 1, config, Box::new(Nothing), seed, now)?;
     controller.check();
     shard.check();
     Ok([Box::new(controller), Box::new(shard)])
 }
 
 /// A disk without files.
+#[derive(Debug)]
 pub struct Nothing;
 
 const GONE: io::ErrorKind = io::ErrorKind::NotFound;
