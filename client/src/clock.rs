@@ -2,8 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use highwater_core::Now;
-use highwater_core::time::{Instant, WallMs};
+use highwater_base::time::Now;
+use highwater_base::time::{Instant, WallMs};
 
 /// The system clocks, with one origin for all shards of a process.
 #[derive(Clone, Copy, Debug)]

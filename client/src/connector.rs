@@ -4,8 +4,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use highwater_core::client::Address;
-use highwater_core::config::TlsConfig;
+use highwater_base::config::TlsConfig;
+use highwater_client_machine::Address;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::BufReader;

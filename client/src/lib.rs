@@ -5,8 +5,8 @@
 //!
 //! ```no_run
 //! use highwater_client::Session;
-//! use highwater_core::client::{Address, ClientConfig, Command, Completion, Position, TopicPartition};
-//! use highwater_core::ids::PartitionIndex;
+//! use highwater_client_machine::{Address, ClientConfig, Command, Completion, Position, TopicPartition};
+//! use highwater_base::ids::PartitionIndex;
 //!
 //! # async fn read() -> Result<(), highwater_client::SessionError> {
 //! let broker = Address { host: "localhost".to_owned(), port: 9092 };
@@ -30,10 +30,10 @@ pub mod tls;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use highwater_core::client::{
+use highwater_base::ids::{CommandId, ConnectionId};
+use highwater_client_machine::{
     Address, CallError, Client, ClientConfig, Command, Completion, Effect, Input, Outbox, Target,
 };
-use highwater_core::ids::{CommandId, ConnectionId};
 use highwater_wire::{AnyRequest, DecodeError, RequestMessage};
 use tokio::sync::mpsc;
 use tokio::time::sleep_until;

@@ -5,10 +5,10 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_core::client::Address;
-use highwater_core::gateway::{FrameError, FrameReader};
-use highwater_core::ids::ConnectionId;
-use highwater_core::limits::RESPONSE_BYTES_MAX;
+use highwater_base::frame::{FrameError, FrameReader};
+use highwater_base::ids::ConnectionId;
+use highwater_base::limits::RESPONSE_BYTES_MAX;
+use highwater_client_machine::Address;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;

@@ -9,14 +9,15 @@ use highwater_security::acl::{Operation, ResourceType};
 use highwater_security::sasl::Mechanism;
 use highwater_wire::ApiKey;
 
-use crate::controller::ControllerEvent;
 use crate::controller::quorum::QuorumEvent;
+use crate::controller::{ControllerEvent, HostEvent};
 use crate::gateway::LoginRefusal;
 use crate::group::GroupEvent;
 use crate::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionId, ProducerId};
 use crate::log::Compacted;
 use crate::metadata::Roster;
 use crate::outbox::CloseReason;
+use crate::txn::TxnEvent;
 
 /// Something worth knowing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -266,6 +267,24 @@ pub enum Event {
         /// Why.
         reason: CloseReason,
     },
+}
+
+impl From<HostEvent> for Event {
+    fn from(event: HostEvent) -> Self {
+        match event {
+            HostEvent::Controller(event) => Self::Controller(event),
+            HostEvent::Quorum(event) => Self::Quorum(event),
+            HostEvent::KeysErased { offset } => Self::KeysErased { offset },
+        }
+    }
+}
+
+impl From<TxnEvent> for Event {
+    fn from(event: TxnEvent) -> Self {
+        match event {
+            TxnEvent::TimedOut { id, producer, timeout_ms } => Self::TransactionTimedOut { id, producer, timeout_ms },
+        }
+    }
 }
 
 /// Who gets in, and who may not do what. None of these holds a secret.

@@ -4,41 +4,32 @@
 //! shard's `handle`, and delivers the [`Outbox`] once after a batch of inputs. The Tokio node and the seeded simulator
 //! are both drivers; nothing in here can tell which one it runs under.
 //!
-//! Architecture invariants:
+//! This crate has the gateway, the partitions and the shards. It re-exports the crates below it, so a driver needs no other.
+//!
+//! Architecture invariants, for all of them:
 //! * No clock, thread, socket, file, global or entropy: everything arrives as an input, through [`Disk`] or as a seed.
 //! * Sorted containers only, so that a run is a function of its seed.
 //! * Every queue, buffer, loop and retry has a named maximum in [`limits`].
 //! * A broken invariant panics; a fault of the world is a value.
 
-#![cfg_attr(planted, allow(clippy::disallowed_macros, reason = "each thread has its own planted bug"))]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-pub mod client;
-pub mod config;
 pub mod controller;
-pub mod disk;
 pub mod event;
 pub mod gateway;
-pub mod group;
-pub mod ids;
-pub mod limits;
-pub mod log;
 pub mod measure;
 pub mod message;
-pub mod metadata;
 pub mod outbox;
 pub mod partition;
-mod pattern;
 pub mod peer;
-pub mod planted;
-pub mod replicated;
-pub mod sealing;
-pub mod service;
 pub mod shard;
-pub mod time;
-pub mod txn;
-pub mod write_ahead;
 
 pub use disk::Disk;
+pub use highwater_base::{ids, limits, planted, time};
+pub use highwater_client_machine as client;
+use highwater_coordinator::pattern;
+pub use highwater_coordinator::{group, txn};
+pub use highwater_metadata::{self as metadata, config, replicated};
+pub use highwater_storage::{disk, encryption, log, wal};
 pub use outbox::{Input, Outbox};
 pub use time::Now;

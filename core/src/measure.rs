@@ -5,10 +5,10 @@
 //! for another thread to count. A broker's measures are the [sum](Measures::add) of its shards'.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use highwater_base::latency::Parts;
 use highwater_wire::ApiKey;
 
 use crate::group::KnownGroups;
@@ -65,21 +65,6 @@ pub struct RequestTimes {
     pub sends: BTreeMap<ApiKey, Histogram>,
     /// The parts of produce requests that wrote something, in the order of [`Parts::NAMES`].
     pub produce_parts: [Histogram; Parts::NAMES.len()],
-}
-
-/// Where the time of a produce request went. Of several batches the last one counts in each step.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Parts {
-    /// From its first byte until a gateway took it.
-    pub read: Duration,
-    /// From then until the shard that owns the partition took the batch.
-    pub queue: Duration,
-    /// From then until the batch was checked and written.
-    pub log: Duration,
-    /// From then until it was durable on this broker.
-    pub sync: Duration,
-    /// From then until the followers had it too, and the answer was made.
-    pub replication: Duration,
 }
 
 /// What a driver needs to time the sending of an answer.
@@ -157,33 +142,6 @@ impl RequestTimes {
             more.iter().for_each(|(api, times)| sum.entry(*api).or_default().add(times));
         }
         self.produce_parts.iter_mut().zip(&other.produce_parts).for_each(|(sum, times)| sum.add(times));
-    }
-}
-
-impl Parts {
-    /// What people know them by.
-    pub const NAMES: [&str; 5] = ["read", "queue", "log", "sync", "replication"];
-
-    /// In the order of their names.
-    pub fn times(self) -> [Duration; Self::NAMES.len()] {
-        [self.read, self.queue, self.log, self.sync, self.replication]
-    }
-
-    /// The reverse of [`Self::times`].
-    pub fn of([read, queue, log, sync, replication]: [Duration; Self::NAMES.len()]) -> Self {
-        Self { read, queue, log, sync, replication }
-    }
-
-    /// All of them together.
-    pub fn total(self) -> Duration {
-        self.times().into_iter().sum()
-    }
-}
-
-impl fmt::Display for Parts {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let named = Self::NAMES.iter().zip(self.times()).map(|(name, took)| format!("{name} {took:.1?}"));
-        f.write_str(&named.collect::<Vec<_>>().join(", "))
     }
 }
 

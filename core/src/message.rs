@@ -18,6 +18,7 @@ use crate::log::{History, RecordError, TransactionEnd};
 use crate::metadata::Image;
 use crate::replicated::Asker;
 use crate::time::{Instant, WallMs};
+pub use crate::txn::InTransaction;
 use crate::txn::{TransactionalId, TxnCall, TxnResponse};
 
 /// A message between two shards. The driver only carries it.
@@ -137,15 +138,6 @@ pub enum Acks {
     Leader,
     /// −1: when every member of the in-sync replica set has it.
     All,
-}
-
-/// What a write says of its transaction.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct InTransaction {
-    /// The transactional id.
-    pub id: TransactionalId,
-    /// Whether the write makes its partition part of the transaction (KIP-890). If not, the producer has done that before.
-    pub adds_partition: bool,
 }
 
 /// Something to do with partitions that one shard owns.

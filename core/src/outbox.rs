@@ -11,10 +11,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_security::sasl::{Check, SigningKeys, Step};
+pub use highwater_storage::Halt;
+pub use highwater_storage::disk::{Overwrite, SyncRequest};
 use highwater_wire::GroupRecord;
 
 use crate::client::Effect;
-use crate::disk::{FileSlice, LogPath, Pin};
+use crate::disk::FileSlice;
 use crate::event::Event;
 use crate::gateway::LoginRefusal;
 use crate::ids::{ConnectionId, JobId, ShardId, SyncToken};
@@ -204,28 +206,6 @@ impl Part {
     }
 }
 
-/// Asks that what was done so far to some files and directories is made durable.
-#[derive(Debug)]
-pub struct SyncRequest {
-    /// Comes back in [`Input::Synced`].
-    pub token: SyncToken,
-    /// Files whose bytes and length must be durable.
-    pub files: Vec<Pin>,
-    /// Directories whose entries must be durable. One that is gone by the time of the sync is passed over.
-    pub directories: Vec<LogPath>,
-}
-
-/// Asks that bytes of a file are written over, and made durable. The file's name, its length and what it has there are durable already.
-#[derive(Debug)]
-pub struct Overwrite {
-    /// The file.
-    pub path: LogPath,
-    /// Where to begin: a multiple of [`BLOCK_BYTES`](crate::write_ahead::BLOCK_BYTES).
-    pub position: u64,
-    /// What to write. Anything may follow it up to the end of its last block.
-    pub bytes: Vec<u8>,
-}
-
 /// How a connection is read from now on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Flow {
@@ -265,30 +245,6 @@ pub enum CloseReason {
     /// The broker stops.
     #[error("the broker is shutting down")]
     Stopping,
-}
-
-/// Why a broker stops.
-#[derive(Debug, thiserror::Error)]
-pub enum Halt {
-    /// It was asked to, and everything accepted is durable.
-    #[error("stopped on request")]
-    Stopped,
-    /// A file holds what it cannot hold.
-    #[error("{0}")]
-    Damaged(String),
-    /// The cluster does not want this node.
-    #[error("this node cannot be part of the cluster: {0}")]
-    Refused(String),
-    /// The operating system failed in a log directory; the page cache is unknown.
-    #[error("{action} {path}: {error}")]
-    Io {
-        /// What was tried, as in "cannot append to".
-        action: &'static str,
-        /// Where, relative to the data directory.
-        path: String,
-        /// What the operating system said.
-        error: io::Error,
-    },
 }
 
 /// Work that reads a disk or takes its time, off the shard's thread.

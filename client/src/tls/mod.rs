@@ -14,7 +14,7 @@ mod trust;
 
 use std::sync::{Arc, PoisonError, RwLock};
 
-use highwater_core::config::{ClientAuth, TlsConfig};
+use highwater_base::config::{ClientAuth, TlsConfig};
 use rustls::client::Resumption;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::CryptoProvider;

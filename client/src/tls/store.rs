@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, Read as _};
 
-use highwater_core::config::{Keystore, Store};
+use highwater_base::config::{Keystore, Store};
 use highwater_security::Secret;
 use p12_keystore::Pkcs12Archive;
 use pkcs8::EncryptedPrivateKeyInfoRef;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::host::QuorumHost;
+use super::METADATA_LOG;
+use super::QuorumHost;
 use super::identity::Identity;
 use super::quorum::{Member, QuorumConfig};
-use super::shard::LOG;
 use crate::config::BrokerConfig;
 use crate::disk::{Disk, LogPath};
 use crate::ids::{BrokerId, Offset, RaftId, ShardId};
@@ -41,7 +41,7 @@ pub fn recover_quorum(disk: &mut dyn Disk, now: Now) -> Result<RecoveredQuorum, 
     let points = RecoveryPoints::read(disk)?;
     let point = points.get(&METADATA_PARTITION).copied().unwrap_or(Offset(0));
     let config = QuorumConfig { election_timeout: Duration::from_secs(1), seed: 0, fresh_id: RaftId(1) };
-    let dir = LogPath::root().join(LOG);
+    let dir = LogPath::root().join(METADATA_LOG);
     let (mut host, _) = QuorumHost::open(disk, dir, Arc::new(BrokerConfig::default()), &config, point, now)?;
     if !host.quorum().is_member() {
         return Err(no_member());

@@ -18,21 +18,21 @@ use highwater_wire::Uuid;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
+use super::QuorumHost;
 use super::adoption::Adoption;
 use super::cluster::{Answered, Cluster, Local};
-use super::decide::{METADATA_FEATURE, Registration, Request};
-use super::host::QuorumHost;
 use super::identity::{FORMAT, Identity, IdentityError};
 use super::inventory::Inventory;
 use super::quorum::{Member, Quorum, QuorumConfig};
-use super::{ControllerRequest, ControllerResponse, clean_stop, page_cache};
+use super::{ControllerRequest, ControllerResponse, METADATA_LOG, clean_stop, page_cache};
+use super::{METADATA_FEATURE, Registration, Request};
 use crate::config::BrokerConfig;
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::{Disk, LogPath, Pin};
 use crate::event::Event;
 use crate::ids::{BootId, Incarnation, Offset, RaftId, ShardId, SyncToken};
 use crate::limits::RESERVE_INTERVAL;
-use crate::log::{RecoveryPoints, RecoveryPointsError};
+use crate::log::RecoveryPoints;
 use crate::measure::{Gauge, Measures};
 use crate::message::{QuorumRequest, ShardMessage};
 use crate::metadata::record::Id;
@@ -41,10 +41,7 @@ use crate::outbox::{Halt, Input, Machine, Outbox, SyncRequest};
 use crate::planted::{self, Bug};
 use crate::replicated::{Asker, Origin, Refusal};
 use crate::time::{Instant, Now, Reason};
-use crate::write_ahead::Replayed;
-
-/// The metadata log's directory and topic.
-pub const LOG: &str = "cluster-metadata";
+use crate::wal::Replayed;
 
 /// Why a node that has been part of a cluster founds none.
 const MEMBERSHIP_LOST: &str = "its metadata log (cluster-metadata) is missing, and it is told of no other node; restore that \
@@ -147,7 +144,7 @@ impl ControllerShard {
             true => QuorumConfig { fresh_id: RaftId(u64::from(config.node_id.0.unsigned_abs())), ..quorum },
             false => quorum,
         };
-        let dir = LogPath::root().join(LOG);
+        let dir = LogPath::root().join(METADATA_LOG);
         let (host, recovery) = QuorumHost::open(&mut disk, dir, Arc::clone(&config), &quorum, point, now)?;
         let has_lost_log = point > Offset(0) && !host.quorum().is_member();
         let was_member = has_lost_log || found.is_some() && !inventory.is_empty();
@@ -309,7 +306,7 @@ impl ControllerShard {
         }
         // The only refusal that one request can meet in an idle log of its own.
         let error = io::ErrorKind::StorageFull.into();
-        Err(Halt::Io { action: "cannot register the broker in", path: LOG.into(), error })
+        Err(Halt::Io { action: "cannot register the broker in", path: METADATA_LOG.into(), error })
     }
 
     /// Whether an image is one to work by: a node that is no broker promises nothing that it could have forgotten.
@@ -404,7 +401,7 @@ impl ControllerShard {
             page_cache::distrust(&mut self.disk);
         }
         if !planted::is(Bug::FailedSyncIgnored) {
-            result.map_err(|error| Halt::Io { action: "cannot sync", path: LOG.into(), error })?;
+            result.map_err(|error| Halt::Io { action: "cannot sync", path: METADATA_LOG.into(), error })?;
         }
         self.is_silent = false;
         self.replayed.handle_synced(&mut self.disk)?;
@@ -497,7 +494,7 @@ impl ControllerShard {
     /// Sends out what has become committed or adopted.
     fn deliver(&mut self, now: Now, out: &mut Outbox) {
         out.events.append(&mut self.events);
-        out.events.append(&mut self.host.take_events());
+        out.events.extend(self.host.take_events().into_iter().map(Event::from));
         // Also before this start is registered: the node may need a connection for that which only the newest roster allows.
         let roster = self.host.view().roster();
         if std::mem::replace(&mut self.roster_told, roster.version) != roster.version {
@@ -619,15 +616,6 @@ impl From<IdentityError> for Halt {
     }
 }
 
-impl From<RecoveryPointsError> for Halt {
-    fn from(error: RecoveryPointsError) -> Self {
-        match error {
-            RecoveryPointsError::Io(error) => Self::Io { action: "cannot read", path: "recovery-points".into(), error },
-            error @ RecoveryPointsError::Damaged(_) => Self::Damaged(error.to_string()),
-        }
-    }
-}
-
 /// The identity that the directory has, or else gets: what its log says, or a new one.
 fn make_or_check(
     config: &BrokerConfig,
@@ -638,7 +626,7 @@ fn make_or_check(
     let image = host.machine().image();
     let (feature, level_max) = METADATA_FEATURE;
     if image.feature(feature) > Some(level_max) {
-        return Err(Halt::Damaged(format!("{LOG} was written by a newer version of Highwater; use that one")));
+        return Err(Halt::Damaged(format!("{METADATA_LOG} was written by a newer version of Highwater; use that one")));
     }
     if let Some(identity) = found {
         return Ok(Identity { format: FORMAT, ..identity });

@@ -169,10 +169,12 @@ impl Connection {
 
 #[cfg(test)]
 mod tests {
+    use std::net::Ipv4Addr;
+
+    use bytes::Bytes;
+
     use super::*;
     use crate::outbox::Part;
-    use bytes::Bytes;
-    use std::net::Ipv4Addr;
 
     fn reply(text: &'static str) -> Option<Reply> {
         Some(vec![Part::Bytes(Bytes::from_static(text.as_bytes()))].into())

@@ -10,7 +10,6 @@ use highwater_wire::{AnyResponse, ErrorCode};
 use crate::config::BrokerConfig;
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::gateway::call::{Context, Outcome};
-
 use crate::metadata::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, coordinator_partition, coordinator_topics, features};
 
 /// The first version that asks for several keys.

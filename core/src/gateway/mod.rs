@@ -20,7 +20,6 @@ mod envelope;
 mod fetch;
 mod fetch_session;
 mod find;
-mod frame;
 mod gather;
 mod groups;
 mod log_dirs;
@@ -42,12 +41,19 @@ mod work;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use highwater_wire::{AnyRequest, AnyResponse};
-
 pub use api_versions::{advertised, served};
-pub use frame::{FrameError, FrameReader};
+use call::{CallId, Caller, Context, Outcome, Tickets};
+use connection::{Connection, Slot};
+use doubts::Doubts;
+use fetch_session::FetchSessions;
+pub use highwater_base::frame::{FrameError, FrameReader};
+use highwater_wire::{AnyRequest, AnyResponse};
 pub use login::LoginRefusal;
+use login::Logins;
+use producer_ids::ProducerIds;
 pub use throttle::QuotaUse;
+use throttle::Throttle;
+use work::Work;
 
 use crate::config::BrokerConfig;
 use crate::controller::ControllerResponse;
@@ -60,14 +66,6 @@ use crate::metadata::Image;
 use crate::outbox::{CloseReason, ConnectionInput, Outbox, Reply};
 use crate::time::{Instant, Now, Reason};
 use crate::txn::TxnResponse;
-use call::{CallId, Caller, Context, Outcome, Tickets};
-use connection::{Connection, Slot};
-use doubts::Doubts;
-use fetch_session::FetchSessions;
-use login::Logins;
-use producer_ids::ProducerIds;
-use throttle::Throttle;
-use work::Work;
 
 /// The connections of one shard and the requests in progress on them.
 pub struct Gateway {

@@ -12,13 +12,13 @@ use super::leader::Leader;
 use super::replica::{PartitionState, Replica};
 use super::{Assignment, Partitions, Readiness, directory, halt_of};
 use crate::disk::{Disk, LogPath, is_refusal};
+use crate::encryption::{PartitionKeys, Sealer};
 use crate::event::Event;
 use crate::ids::{Offset, PartitionId, ShardId};
 use crate::log::{Log, LogConfig, OpenLogError, RecoveryPoints, RecoveryPointsError};
 use crate::metadata::{Image, METADATA_PARTITION, Topic};
 use crate::outbox::{Halt, Outbox};
 use crate::planted::{self, Bug};
-use crate::sealing::{PartitionKeys, Sealer};
 use crate::time::Now;
 
 impl Partitions {

@@ -1,4 +1,4 @@
-//! Which appends a shard writes ahead ([`crate::write_ahead`]), and how its ring gets free again.
+//! Which appends a shard writes ahead ([`crate::wal`]), and how its ring gets free again.
 //!
 //! Rounds and syncs are under way independently of each other, so an acknowledgement waits for no checkpoint, and for no other log's
 //! new segment. An append that cannot be written ahead is synced in its own file (`sync`): a large one, the first in a segment, one
@@ -16,7 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::{Partitions, Readiness, halt_of};
-use crate::disk::{Disk, is_refusal};
+use crate::disk::Disk;
+use crate::disk::is_refusal;
 use crate::event::Event;
 use crate::ids::{PartitionId, SyncToken};
 use crate::limits::{SETTLED_FILE_BYTES, SETTLED_LOG_BYTES, SETTLED_PORTION_BYTES, WRITE_AHEAD_TAIL_BYTES_MAX};
@@ -24,7 +25,7 @@ use crate::measure::Histogram;
 use crate::outbox::{Outbox, SyncRequest};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now, Reason};
-use crate::write_ahead::{DIRECTORY, Place, Ring, Unfilled};
+use crate::wal::{DIRECTORY, Place, Ring, Unfilled};
 
 /// A shard's ring, and what waits for it.
 #[derive(Default)]

@@ -18,7 +18,6 @@ use highwater_wire::{ErrorCode, Uuid};
 use super::Partitions;
 use super::leader::{Leader, Verdict};
 use crate::controller::{ControllerRequest, ControllerResponse};
-use crate::disk::Disk;
 use crate::ids::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, PartitionIndex, ShardId, Ticket, TopicId};
 use crate::limits::ALTER_PARTITION_RETRY;
 use crate::message::ShardMessage;

@@ -7,10 +7,10 @@ use super::PartitionsConfig;
 use super::replica::{Counting, PartitionState};
 use super::throttle::ThrottledSides;
 use crate::config::Flush;
+use crate::encryption::PartitionKeys;
 use crate::ids::{BrokerId, PartitionId, PartitionIndex, ShardId};
 use crate::log::LogConfig;
 use crate::metadata::{Image, Partition, Topic};
-use crate::sealing::PartitionKeys;
 
 /// A partition that the metadata gives to this shard, led or followed.
 #[derive(Clone, Debug)]

@@ -16,7 +16,6 @@ use super::clocks::Clocks;
 use super::cuts::Cuts;
 use super::replicas::Replicas;
 use crate::config::CleanerConfig;
-use crate::disk::Disk;
 use crate::event::Event;
 use crate::ids::{JobId, Offset, PartitionId};
 use crate::log::{Cleanable, Compacted, CompactionLimits, CompactionProgress, CompactionStep, CompactionStepDone};

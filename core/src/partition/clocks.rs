@@ -52,7 +52,7 @@ impl Clocks {
             return now;
         }
         self.told.retain(|_, told| now.mono.since(told.mono) <= CLOCK_TRUSTED_FOR);
-        let others = self.told.values().map(|told| told.after(now.mono));
+        let others = self.told.values().map(|told| wall_at(*told, now.mono));
         let mut clocks: Vec<WallMs> = others.collect();
         clocks.push(self.believe_own(now));
         clocks.sort_unstable();
@@ -61,7 +61,7 @@ impl Clocks {
 
     /// This broker's clock, or what it would show had it not been set ahead lately.
     fn believe_own(&mut self, now: Now) -> WallMs {
-        let expected = self.own.map_or(now.wall, |own| own.after(now.mono));
+        let expected = self.own.map_or(now.wall, |own| wall_at(own, now.mono));
         if now.wall.0.saturating_sub(expected.0) > millis(CLOCK_STEP_MAX) {
             let since = *self.ahead_since.get_or_insert(now.mono);
             if now.mono.since(since) < CLOCK_STEP_PATIENCE {
@@ -73,11 +73,9 @@ impl Clocks {
     }
 }
 
-impl Now {
-    /// What a wall clock shows at `mono` that showed this then.
-    fn after(self, mono: Instant) -> WallMs {
-        WallMs(self.wall.0.saturating_add(millis(mono.since(self.mono))))
-    }
+/// What a wall clock that was read at `then` shows at `mono`.
+fn wall_at(then: Now, mono: Instant) -> WallMs {
+    WallMs(then.wall.0.saturating_add(millis(mono.since(then.mono))))
 }
 
 fn millis(duration: Duration) -> i64 {

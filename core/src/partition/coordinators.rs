@@ -28,13 +28,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_wire::ErrorCode;
+use machine::Coordinator;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::Partitions;
 use super::leader::{AppendRefusal, Leader};
 use crate::config::{GroupConfig, TransactionConfig};
-use crate::disk::Disk;
 use crate::disk::reserve::DiskWithReserve;
 use crate::event::Event;
 use crate::group::GroupCoordinator;
@@ -47,7 +47,6 @@ use crate::planted::{self, Bug, refuses};
 use crate::replicated::{Asker, Hosted, MachineLog, Origin, Refusal, Replay, ReplayError, Unwritten};
 use crate::time::{Instant, Now, Reason, Wakefulness};
 use crate::txn::TxnCoordinator;
-use machine::Coordinator;
 
 /// How long a coordinator that was asleep listens to its clients before it finds any of them silent: what they have said is there.
 const LISTENS_FOR: Duration = Duration::from_millis(100);

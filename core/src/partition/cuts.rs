@@ -20,7 +20,8 @@ use std::time::Duration;
 
 use super::replica::Replica;
 use super::{Assignment, Partitions, directory, halt_of};
-use crate::disk::{Disk, LogPath};
+use crate::disk::Disk;
+use crate::disk::LogPath;
 use crate::event::Event;
 use crate::ids::{Offset, PartitionId};
 use crate::log::Log;

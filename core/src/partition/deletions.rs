@@ -11,7 +11,6 @@ use highwater_wire::ErrorCode;
 
 use super::fetch::WatchId;
 use super::{Partitions, answer};
-use crate::disk::Disk;
 use crate::ids::{Offset, PartitionId};
 use crate::log::DeleteRecordsError;
 use crate::message::PartitionResponse;

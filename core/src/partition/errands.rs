@@ -5,7 +5,6 @@ use highwater_wire::{AnyRequest, AnyResponse};
 use super::Partitions;
 use super::coordinators::markers::DeliveryId;
 use super::verification::Asked;
-use crate::disk::Disk;
 use crate::ids::BrokerId;
 use crate::outbox::Outbox;
 use crate::time::Now;

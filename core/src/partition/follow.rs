@@ -23,7 +23,6 @@ use highwater_wire::{ErrorCode, Records};
 use super::cuts::Cut;
 use super::replica_fetcher::{FetchNumber, FetchedRow, Identity, Position, ReplicaFetch};
 use super::{Partitions, Readiness};
-use crate::disk::Disk;
 use crate::event::Event;
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId};
 use crate::limits;

@@ -21,6 +21,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_wire::ErrorCode;
 use highwater_wire::records::Codecs;
+use isr::Pending;
+pub(super) use isr::{Proposal, Verdict};
+use progress::Followers;
+pub(super) use roll_call::RollCall;
+use roll_call::RollCalls;
 
 use super::produce::ProduceId;
 use super::replica::{Counting, PartitionState, Replica};
@@ -33,11 +38,6 @@ use crate::message::{Acks, FetchTarget, Produced};
 use crate::metadata::Image;
 use crate::planted::{self, Bug, refuses};
 use crate::time::{Instant, Now, WallMs};
-use isr::Pending;
-pub(super) use isr::{Proposal, Verdict};
-use progress::Followers;
-pub(super) use roll_call::RollCall;
-use roll_call::RollCalls;
 
 /// A partition that this broker leads.
 pub(super) struct Leader {

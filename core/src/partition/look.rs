@@ -6,7 +6,6 @@ use std::sync::Arc;
 use super::Partitions;
 use super::leader::Leader;
 use super::replica::{PartitionState, Replica};
-use crate::disk::Disk;
 use crate::ids::{BrokerId, Offset, PartitionId};
 use crate::log::Log;
 use crate::measure::{Gauge, LogMeasures, Measures};

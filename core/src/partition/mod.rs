@@ -16,7 +16,6 @@ mod clocks;
 mod coordinators;
 mod cuts;
 mod deletions;
-pub mod directory;
 mod errands;
 mod fetch;
 mod follow;
@@ -40,17 +39,31 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ahead::Ahead;
+use alterations::Alterations;
+pub use assignment::Assignment;
+use cleaner::{Bench, Cleaner};
+use clocks::Clocks;
+use coordinators::AllCoordinators;
+use cuts::Cuts;
+use deletions::Deletions;
+pub use errands::{Errand, Purpose};
+use fetch::{Watch, Watches};
+pub use highwater_storage::directory;
 use highwater_wire::ErrorCode;
 use highwater_wire::records::Codecs;
+use leader::Leader;
+pub use look::ReplicaView;
+use offsets::Searches;
+use produce::Produces;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
-
-pub use assignment::Assignment;
-pub use errands::{Errand, Purpose};
-pub use look::ReplicaView;
 pub use replica::{Counting, PartitionState};
+use replica_fetcher::ReplicaFetchers;
 pub use replica_fetcher::{FetchNumber, ReplicaFetch};
+use replicas::Replicas;
 pub use throttle::ThrottledSides;
+use throttle::Throttles;
 
 use crate::config::{CleanerConfig, FetcherConfig, GroupConfig, TransactionConfig};
 use crate::controller::page_cache;
@@ -67,21 +80,7 @@ use crate::metadata::Image;
 use crate::outbox::{Halt, JobOutput, Outbox};
 use crate::time::{Instant, Now, Reason};
 use crate::txn::TxnCoordinator;
-use crate::write_ahead::Unfilled;
-use ahead::Ahead;
-use alterations::Alterations;
-use cleaner::{Bench, Cleaner};
-use clocks::Clocks;
-use coordinators::AllCoordinators;
-use cuts::Cuts;
-use deletions::Deletions;
-use fetch::{Watch, Watches};
-use leader::Leader;
-use offsets::Searches;
-use produce::Produces;
-use replica_fetcher::ReplicaFetchers;
-use replicas::Replicas;
-use throttle::Throttles;
+use crate::wal::Unfilled;
 
 /// How a shard begins.
 #[derive(Clone, Debug)]

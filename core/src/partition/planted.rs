@@ -11,7 +11,7 @@ use highwater_wire::fetch::FetchResponse;
 use highwater_wire::records::{BatchHeader, Batches};
 
 use super::{Assignment, Partitions, directory};
-use crate::disk::{Disk, LogPath};
+use crate::disk::LogPath;
 use crate::ids::{BrokerId, PartitionId, PartitionIndex, TopicId};
 use crate::log::History;
 use crate::outbox::Outbox;

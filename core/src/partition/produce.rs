@@ -19,7 +19,6 @@ use super::Partitions;
 use super::leader::{Acceptance, AppendRefusal, Parked};
 use super::replica::Counting;
 use super::verification::Write;
-use crate::disk::Disk;
 use crate::event::Event;
 use crate::ids::{LeaderEpoch, Offset, PartitionId, Producer, ShardId, Ticket};
 use crate::limits;

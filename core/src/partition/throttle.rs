@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use super::Partitions;
 use super::replica::Replica;
-use crate::disk::Disk;
 use crate::ids::{BrokerId, PartitionId, PartitionIndex, ShardId};
 use crate::metadata::{Image, Topic};
 use crate::planted::{self, Bug};

@@ -18,7 +18,6 @@ use highwater_wire::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, Erro
 use super::Partitions;
 use super::errands::{Errand, Purpose};
 use super::produce::ProduceId;
-use crate::disk::Disk;
 use crate::group::GroupRequest;
 use crate::ids::{LeaderEpoch, PartitionId, Producer};
 use crate::limits::UNVERIFIED_WRITES_MAX;

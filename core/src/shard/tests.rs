@@ -1,5 +1,9 @@
 //! A shard on a disk in memory, with a controller that decides at once and syncs that end when a test says so.
 
+use std::collections::{BTreeMap, VecDeque};
+use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
+
 use bytes::Bytes;
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use highwater_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
@@ -19,9 +23,6 @@ use crate::outbox::{CloseReason, ConnectionInput, Flow, Job, Part};
 use crate::partition::directory;
 use crate::replicated::{Origin, StateMachine};
 use crate::time::WallMs;
-use std::collections::{BTreeMap, VecDeque};
-use std::net::{IpAddr, Ipv4Addr};
-use std::time::Duration;
 
 /// Asks, lets everything be synced, and returns the answer.
 macro_rules! ask {

@@ -254,7 +254,7 @@ macro_rules! define_any {
             }
 
             /// A random message of an API, in the version of the source.
-            #[cfg(any(test, feature = "testing"))]
+            #[inline]
             pub fn sample(api: ApiKey, source: &mut $crate::testing::Source) -> Self {
                 match api {
                     $(ApiKey::$name => Self::$name($crate::testing::Sample::sample(source)),)+
@@ -262,7 +262,7 @@ macro_rules! define_any {
             }
 
             /// The message, field by field.
-            #[cfg(any(test, feature = "testing"))]
+            #[inline]
             pub fn to_tree(&self) -> $crate::testing::Tree {
                 match self {
                     $(Self::$name(message) => $crate::testing::ToTree::to_tree(message),)+

@@ -25,7 +25,6 @@ pub mod message;
 pub mod messages;
 mod payload;
 pub mod records;
-#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod transaction_records;
 mod uuid;
@@ -44,19 +43,3 @@ pub use message::{Message, RequestMessage, ResponseMessage};
 pub use messages::*;
 pub use payload::Records;
 pub use uuid::Uuid;
-
-/// Keeps items that only tests need out of every other build. For derived code.
-#[cfg(any(test, feature = "testing"))]
-#[doc(hidden)]
-#[macro_export]
-macro_rules! when_testing {
-    ($($item:item)*) => { $($item)* };
-}
-
-/// Keeps items that only tests need out of every other build. For derived code.
-#[cfg(not(any(test, feature = "testing")))]
-#[doc(hidden)]
-#[macro_export]
-macro_rules! when_testing {
-    ($($item:item)*) => {};
-}

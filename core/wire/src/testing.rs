@@ -1,6 +1,9 @@
 //! Random messages, for property tests, and messages as trees, to compare any of them.
 //!
-//! The derives implement [`Sample`] and [`ToTree`] when the crate is built with the feature `testing`. A message is a function of its
+//! The derives implement [`Sample`] and [`ToTree`] as inline functions, so only a crate that calls them pays for
+//! their code. A cargo feature would make `cargo test` and `cargo build` compile everything above this crate twice.
+//!
+//! A message is a function of its
 //! seed and its version, and holds only what the version can represent.
 
 mod tree;

@@ -9,10 +9,10 @@ use highwater_core::Disk;
 use highwater_core::config::KeySource;
 use highwater_core::controller::stored_data_keys;
 use highwater_core::disk::LogPath;
+use highwater_core::encryption::PartitionKeys;
 use highwater_core::ids::TopicId;
 use highwater_core::metadata::TopicKeys;
 use highwater_core::partition::directory;
-use highwater_core::sealing::PartitionKeys;
 use highwater_security::encryption::MasterKeys;
 
 use crate::master_keys;

@@ -12,13 +12,13 @@ use highwater_cli::table::print_line;
 use highwater_core::Disk;
 use highwater_core::controller::METADATA_LOG;
 use highwater_core::disk::LogPath;
+use highwater_core::encryption::{PartitionKeys, is_sealed, marker_of};
 use highwater_core::ids::{Offset, PartitionId};
 use highwater_core::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use highwater_core::log::inspect::{self, Finding, Found, FoundBatch, SegmentReader, Verified};
 use highwater_core::log::{OpenLogError, RecoveryPoints};
 use highwater_core::metadata::METADATA_PARTITION;
 use highwater_core::partition::directory;
-use highwater_core::sealing::{PartitionKeys, is_sealed, marker_of};
 use highwater_wire::records::{ControlType, Marker, TimestampType, records};
 use serde::Serialize;
 

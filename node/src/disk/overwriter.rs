@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use highwater_core::disk::LogPath;
 use highwater_core::outbox::Overwrite;
-use highwater_core::write_ahead::BLOCK_BYTES;
+use highwater_core::wal::BLOCK_BYTES;
 
 use super::absolute;
 use super::waits::Waiter;

@@ -4,8 +4,8 @@ use std::fmt;
 use std::ops::Add;
 use std::time::Duration;
 
-use highwater_core::Now;
-use highwater_core::time::{Instant, WallMs};
+use highwater_base::time::Now;
+use highwater_base::time::{Instant, WallMs};
 
 /// Nanoseconds since the world began.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -45,7 +45,7 @@ impl Decisive {
 
 /// The names of all refusals: those that the core's sources give them.
 fn refusals() -> Vec<&'static str> {
-    let mut names = quoted_in(&in_project("../core/src"), |source| {
+    let mut names = quoted_in(&in_project("../core"), |source| {
         let calls = source.split("refuses(").skip(1);
         calls.filter_map(|call| Some(call.trim_start().strip_prefix('"')?.split_once('"')?.0.to_owned())).collect()
     });

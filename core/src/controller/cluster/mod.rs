@@ -7,15 +7,14 @@
 //!   if it is not.
 
 mod forward;
-#[cfg(test)]
-mod join_tests;
+mod joining;
 mod lifecycle;
-mod membership;
 mod raft_lane;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use highwater_controller::membership::{decide_join, decide_votes};
 use highwater_security::encryption::Seed;
 use highwater_wire::{
     ErrorCode, JoinQuorumRequest, JoinQuorumResponse, RaftMessagesRequest, RaftMessagesResponse, Uuid,
@@ -24,17 +23,15 @@ use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::Rng;
 
 use self::forward::{ForwardEvent, Forwarder};
+use self::joining::{Hint, Joining};
 use self::lifecycle::Lifecycle;
-pub(super) use self::membership::decide_votes;
-use self::membership::{Hint, Joining, decide_join};
 use self::raft_lane::{LaneEvents, RaftLane};
-use super::decide::Request;
-use super::host::QuorumHost;
+use super::QuorumHost;
+use super::Request;
 use super::quorum::{Member, Quorum};
 use super::{ControllerEvent, ControllerRequest, ControllerResponse, Registration, identity};
 use crate::client::Address;
 use crate::config::BrokerConfig;
-use crate::disk::Disk;
 use crate::disk::reserve::DiskWithReserve;
 use crate::event::Event;
 use crate::ids::{BrokerId, ConnectionId, Offset, RaftId, ShardId};

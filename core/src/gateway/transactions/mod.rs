@@ -12,6 +12,7 @@ use highwater_wire::{
     AddOffsetsToTxnResponse, AnyResponse, EndTxnRequest, EndTxnResponse, ErrorCode, InitProducerIdRequest,
     InitProducerIdResponse, ListTransactionsRequest,
 };
+pub(super) use partitions::{MarkersCall, ProducersCall};
 
 use super::call::Context;
 use super::gather::Gather;
@@ -20,8 +21,6 @@ use crate::controller::ControllerResponse;
 use crate::ids::{Producer, ProducerId, Ticket};
 use crate::metadata::{TRANSACTIONS_TOPIC, coordinator_partition, features};
 use crate::txn::{TxnAnswer, TxnCall, TxnResponse, TxnState};
-
-pub(super) use partitions::{MarkersCall, ProducersCall};
 
 /// The first version of InitProducerId that knows PRODUCER_FENCED.
 const INIT_FENCED_VERSION: i16 = 4;

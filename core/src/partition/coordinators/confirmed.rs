@@ -3,7 +3,6 @@
 use highwater_wire::ErrorCode;
 
 use super::{Coordinator, Hosting, Partitions, answer};
-use crate::disk::Disk;
 use crate::ids::PartitionId;
 use crate::limits::COORDINATOR_REQUESTS_MAX;
 use crate::outbox::Outbox;

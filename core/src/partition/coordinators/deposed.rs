@@ -4,7 +4,6 @@ use bytes::Bytes;
 use highwater_wire::records::Batches;
 
 use super::{Coordinator, Hosting, Partitions, answer};
-use crate::disk::Disk;
 use crate::ids::{Offset, PartitionId};
 use crate::outbox::Outbox;
 use crate::planted::{self, Bug};

@@ -8,7 +8,7 @@ use highwater_wire::ErrorCode;
 use super::machine::Coordinator;
 use super::{AllCoordinators, Coordinators, Hosting, answer};
 use crate::config::GroupConfig;
-use crate::disk::{Disk, FileSlice};
+use crate::disk::FileSlice;
 use crate::event::Event;
 use crate::group::{GroupAsk, GroupCall, GroupCoordinator, GroupRequest, GroupResponse, KnownGroups};
 use crate::ids::{Offset, PartitionId, Ticket};

@@ -16,7 +16,6 @@ use highwater_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopi
 use highwater_wire::{ErrorCode, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
 use super::{AllCoordinators, Occasion};
-use crate::disk::Disk;
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId};
 use crate::limits::COORDINATOR_RETRY;
 use crate::metadata::Image;

@@ -14,7 +14,7 @@ use highwater_wire::ErrorCode;
 
 use super::{AllCoordinators, Coordinator, Coordinators, answer};
 use crate::config::TransactionConfig;
-use crate::disk::{Disk, FileSlice};
+use crate::disk::FileSlice;
 use crate::event::Event;
 use crate::ids::{Offset, PartitionId, Ticket};
 use crate::limits::{TRANSACTION_END_WAIT_MAX, TRANSACTION_WRITE_WAIT_MAX, UNCOMMITTED_DECISIONS_MAX};
@@ -159,7 +159,7 @@ impl Coordinator for TxnCoordinator {
     }
 
     fn take_events(&mut self) -> Vec<Event> {
-        self.take_events()
+        self.take_events().into_iter().map(Event::from).collect()
     }
 
     fn read(view: &KnownTransactions, request: &TxnRequest) -> Option<TxnResponse> {

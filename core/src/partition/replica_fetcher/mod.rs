@@ -17,12 +17,12 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use fetcher::Fetcher;
 use highwater_wire::fetch::{FetchRequest, FetchResponse, PartitionData};
 
 use crate::config::FetcherConfig;
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId};
 use crate::time::{Instant, Reason, WallMs};
-use fetcher::Fetcher;
 
 /// Names a fetch within its shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -236,7 +236,7 @@ fn len_min(part: &Part) -> TokenStream {
     }
 }
 
-/// A random value that the version can represent, without fields of our own; nothing unless the crate is built for tests.
+/// A random value that the version can represent, without fields of our own. Inline, so that only a user compiles it.
 fn sample(part: &Part) -> TokenStream {
     let name = &part.name;
     let fields = part.fields.iter().map(|field| {
@@ -258,20 +258,19 @@ fn sample(part: &Part) -> TokenStream {
         }
     });
     quote! {
-        ::highwater_wire::when_testing! {
-            #[automatically_derived]
-            impl ::highwater_wire::testing::Sample for #name {
-                fn sample(source: &mut ::highwater_wire::testing::Source) -> Self {
-                    let version = source.version();
-                    let _ = version;
-                    Self { #(#fields),* }
-                }
+        #[automatically_derived]
+        impl ::highwater_wire::testing::Sample for #name {
+            #[inline]
+            fn sample(source: &mut ::highwater_wire::testing::Source) -> Self {
+                let version = source.version();
+                let _ = version;
+                Self { #(#fields),* }
             }
         }
     }
 }
 
-/// The value as a tree, without fields of our own; nothing unless the crate is built for tests.
+/// The value as a tree, without fields of our own. Inline, so that only a user compiles it.
 fn to_tree(part: &Part) -> TokenStream {
     let name = &part.name;
     let fields = part.fields.iter().filter(|field| !field.own).map(|field| {
@@ -279,12 +278,11 @@ fn to_tree(part: &Part) -> TokenStream {
         quote! { (#label, ::highwater_wire::testing::ToTree::to_tree(&self.#name)) }
     });
     quote! {
-        ::highwater_wire::when_testing! {
-            #[automatically_derived]
-            impl ::highwater_wire::testing::ToTree for #name {
-                fn to_tree(&self) -> ::highwater_wire::testing::Tree {
-                    ::highwater_wire::testing::Tree::Part(::std::vec![#(#fields),*])
-                }
+        #[automatically_derived]
+        impl ::highwater_wire::testing::ToTree for #name {
+            #[inline]
+            fn to_tree(&self) -> ::highwater_wire::testing::Tree {
+                ::highwater_wire::testing::Tree::Part(::std::vec![#(#fields),*])
             }
         }
     }

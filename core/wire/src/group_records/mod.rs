@@ -89,7 +89,7 @@ macro_rules! define_records {
             }
 
             /// A random record.
-            #[cfg(any(test, feature = "testing"))]
+            #[inline]
             pub fn sample(source: &mut $crate::testing::Source) -> Self {
                 let samples: &[fn(&mut $crate::testing::Source) -> Self] = &[$(|source| {
                     let key = $crate::testing::Sample::sample(source);

@@ -1,6 +1,6 @@
 //! Messages as trees, to inspect any message field by field.
 //!
-//! The derives implement [`ToTree`] when the crate is built with the feature `testing`.
+//! The derives implement [`ToTree`].
 
 use bytes::Bytes;
 

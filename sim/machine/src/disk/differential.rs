@@ -3,9 +3,9 @@
 use std::fmt::Debug;
 use std::io;
 
-use highwater_core::Disk;
-use highwater_core::disk::{FileBytes, LogPath, OpenMode, Pin};
-use highwater_core::ids::FileId;
+use highwater_base::ids::FileId;
+use highwater_storage::disk::Disk;
+use highwater_storage::disk::{FileBytes, LogPath, OpenMode, Pin};
 
 use crate::rng::{Concern, Stream};
 
@@ -176,8 +176,8 @@ impl<A: Disk, B: Disk> Differential<A, B> {
             if entry.is_dir {
                 self.compare_trees(&path);
             } else {
-                let a = highwater_core::disk::read_file(&mut self.a, &path, u64::MAX);
-                let b = highwater_core::disk::read_file(&mut self.b, &path, u64::MAX);
+                let a = highwater_storage::disk::read_file(&mut self.a, &path, u64::MAX);
+                let b = highwater_storage::disk::read_file(&mut self.b, &path, u64::MAX);
                 self.same(&format!("contents of {path}"), a, b);
             }
         }

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use highwater_core::disk::{FileBytes, Pin};
+use highwater_storage::disk::{FileBytes, Pin};
 
 use super::InodeId;
 use crate::rng::Stream;

@@ -5,8 +5,8 @@ mod damage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 
-use highwater_core::disk::{DirEntry, LogPath, OpenMode, Pin, Space};
-use highwater_core::ids::FileId;
+use highwater_base::ids::FileId;
+use highwater_storage::disk::{DirEntry, LogPath, OpenMode, Pin, Space};
 
 use super::InodeId;
 use super::directory::DirectoryImage;

@@ -22,16 +22,15 @@ mod pace;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use highwater_core::Disk;
-use highwater_core::disk::{DirEntry, FileSlice, LogPath, OpenMode, Pin, Space};
-use highwater_core::ids::FileId;
-use highwater_core::outbox::Overwrite;
-use highwater_core::planted::{self, Bug};
-
 pub use differential::differential;
 use file::{AsWritten, Content};
 use filesystem::FileSystem;
 pub use filesystem::{DiskFaults, INJECTED, SyncScope};
+use highwater_base::ids::FileId;
+use highwater_base::planted::{self, Bug};
+use highwater_storage::disk::Disk;
+use highwater_storage::disk::Overwrite;
+use highwater_storage::disk::{DirEntry, FileSlice, LogPath, OpenMode, Pin, Space};
 pub use pace::{Calls, Hang, Pace};
 
 use crate::rng::Stream;
@@ -300,7 +299,7 @@ mod tests {
             disk.append(file, &[b"after"]).unwrap();
             disk.complete(&scope).unwrap();
             disk.lose_power();
-            let bytes = highwater_core::disk::read_file(&mut disk, &path("f"), 100).unwrap().unwrap();
+            let bytes = highwater_storage::disk::read_file(&mut disk, &path("f"), 100).unwrap().unwrap();
             assert!(bytes.starts_with(b"before"), "seed {seed}");
             lost += usize::from(bytes == b"before");
         }
@@ -318,7 +317,7 @@ mod tests {
             disk.complete(&disk.begin_overwrite(&write(0))).unwrap();
             disk.begin_overwrite(&write(2048));
             disk.lose_power();
-            let bytes = highwater_core::disk::read_file(&mut disk, &path("f"), 4096).unwrap().unwrap();
+            let bytes = highwater_storage::disk::read_file(&mut disk, &path("f"), 4096).unwrap().unwrap();
             let parts: Vec<_> = bytes.chunks(1024).map(|part| (part.contains(&0), part.contains(&1))).collect();
             assert_eq!([parts[0], parts[1], parts[3]], [(false, true), (true, false), (true, false)], "seed {seed}");
             seen.insert(parts[2]);
@@ -335,7 +334,7 @@ mod tests {
             sync(&disk, &[], &[LogPath::root()]);
             disk.replace(&path("f"), b"the new one").unwrap();
             disk.lose_power();
-            seen.insert(highwater_core::disk::read_file(&mut disk, &path("f"), 100).unwrap().unwrap());
+            seen.insert(highwater_storage::disk::read_file(&mut disk, &path("f"), 100).unwrap().unwrap());
         }
         assert_eq!(seen.into_iter().collect::<Vec<_>>(), [b"old".to_vec(), b"the new one".to_vec()]);
     }

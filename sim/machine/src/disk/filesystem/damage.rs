@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_core::disk::LogPath;
+use highwater_storage::disk::LogPath;
 
 use super::{DirectoryImage, FileImage, FileSystem, Inode, InodeId, ROOT, room, surviving, used};
 use crate::rng::Stream;

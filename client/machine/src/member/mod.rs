@@ -1,0 +1,529 @@
+//! A member of a classic group of consumers, which reads what the group gives it.
+//!
+//! It joins with the `range` assignor, eagerly: before it joins again, its user is told to stop, what was done is committed, and
+//! everything is given up. So a record is done by some member at least once, and twice only where a member died or was
+//! taken for dead.
+//!
+//! Invariants, asserted by [`Member::check`]:
+//! * The coordinator is asked one thing at a time.
+//! * A position is the offset after the last record that the user is done with, or where the group stood before.
+//! * What has moved is owned.
+//!
+//! Sources: KIP-62 (time for a rebalance), KIP-394 (a member id before the first join).
+//! Deliberately absent: static members, cooperative rebalances, the protocol of KIP-848.
+
+mod assigning;
+mod requests;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use highwater_base::ids::{BrokerId, Offset};
+use highwater_base::planted::{self, Bug};
+use highwater_base::time::Instant;
+use highwater_wire::join_group::JoinGroupResponseMember;
+use highwater_wire::sync_group::SyncGroupRequestAssignment;
+use highwater_wire::{AnyRequest, DecodeError, ErrorCode, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse};
+
+use super::answer::Answer;
+use super::boundary::{Completion, Outbox, Position, TopicPartition};
+use super::config::ClientConfig;
+use super::consumer::Consumer;
+use super::metadata::Metadata;
+use super::network::{Backoff, Network};
+use super::purpose::Purpose;
+use super::wake::Wake;
+use super::{GroupOffsets, error_of};
+
+/// After this silence the coordinator takes a member for dead.
+const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How often a member says that it lives.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+
+/// How often a member commits what its user has done.
+const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Why a client is no longer in its group, if it did not want to leave.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MemberError {
+    /// The coordinator refuses it, and would do so again.
+    #[error("{0}")]
+    Refused(ErrorCode),
+    /// Nobody has coordinated the group for too long.
+    #[error("its coordinator cannot be reached; last: {0}")]
+    TimedOut(String),
+    /// It has left, but others will read again what was done last.
+    #[error("it has rebalanced before the last records were committed; others will read them again")]
+    NotCommitted,
+    /// What other members or the coordinator say makes no sense.
+    #[error("{0}")]
+    Senseless(String),
+}
+
+/// A client's part in a group, if it has one.
+#[derive(Debug)]
+pub(super) struct Member {
+    /// How long one thing may fail before the client gives up.
+    patience: Duration,
+    /// How long the others may take to give up what they own: the answer to a join must come before its connection is given up.
+    rebalance_timeout: Duration,
+    backoff: Backoff,
+    membership: Option<Membership>,
+}
+
+#[derive(Debug)]
+struct Membership {
+    group: String,
+    topics: Vec<String>,
+    /// Where a partition begins of which the group has committed nothing.
+    from: Position,
+    coordinator: Option<BrokerId>,
+    /// Empty until the coordinator gives it one.
+    member_id: String,
+    generation: i32,
+    phase: Phase,
+    /// Whether the user wants to leave.
+    is_leaving: bool,
+    /// What the coordinator, or any broker, has been asked and has not answered.
+    asked: Option<Asked>,
+    positions: BTreeMap<TopicPartition, Offset>,
+    /// Those of them that are not committed.
+    moved: BTreeMap<TopicPartition, Offset>,
+    heartbeat_at: Instant,
+    commit_at: Instant,
+    /// The partitions of each topic when this member gave them out; none if another one did.
+    given_out: BTreeMap<String, usize>,
+    failures: u32,
+    /// When the first of them was.
+    failing_since: Instant,
+    last_failure: String,
+    retry_at: Instant,
+}
+
+/// What a member does next.
+#[derive(Debug, PartialEq)]
+enum Phase {
+    Joining,
+    /// It leads its generation, and finds out what there is to give out.
+    Assigning(Vec<JoinGroupResponseMember>),
+    Syncing(Vec<SyncGroupRequestAssignment>),
+    /// It finds out where the group stands in what it has been given.
+    LookingUp(Vec<TopicPartition>),
+    Owning,
+    /// The user has been told to stop.
+    Revoking,
+    /// A last commit, where one is needed; then it joins again or leaves.
+    GivingUp,
+}
+
+/// What was asked.
+#[derive(Debug, PartialEq)]
+enum Asked {
+    Coordinator,
+    Join,
+    Sync,
+    Offsets(Vec<TopicPartition>),
+    Heartbeat,
+    Commit(BTreeMap<TopicPartition, Offset>),
+    Leave,
+}
+
+impl Member {
+    pub fn new(config: &ClientConfig) -> Self {
+        Self {
+            patience: config.call_timeout,
+            rebalance_timeout: config.request_timeout * 4 / 5,
+            backoff: Backoff::new(config, 5),
+            membership: None,
+        }
+    }
+
+    /// Joins a group. A client is in one at a time.
+    pub fn join(&mut self, group: String, topics: Vec<String>, from: Position) {
+        let membership = Membership {
+            group,
+            topics,
+            from,
+            coordinator: None,
+            member_id: String::new(),
+            generation: -1,
+            phase: Phase::Joining,
+            is_leaving: false,
+            asked: None,
+            positions: BTreeMap::new(),
+            moved: BTreeMap::new(),
+            heartbeat_at: Instant::default(),
+            commit_at: Instant::default(),
+            given_out: BTreeMap::new(),
+            failures: 0,
+            failing_since: Instant::default(),
+            last_failure: String::new(),
+            retry_at: Instant::default(),
+        };
+        assert!(self.membership.replace(membership).is_none(), "a client is in one group at a time");
+    }
+
+    /// The user is done with everything of a partition below `next`. What is not owned any more is somebody else's.
+    pub fn advance(&mut self, partition: &TopicPartition, next: Offset) {
+        let Some(membership) = &mut self.membership else { return };
+        let Some(position) = membership.positions.get_mut(partition) else { return };
+        let next = if planted::is(Bug::CommitsOneMore) { next.advanced(1) } else { next };
+        if next > *position {
+            *position = next;
+            membership.moved.insert(partition.clone(), next);
+        }
+    }
+
+    /// See [`Client::group_offsets`](super::Client::group_offsets).
+    pub fn group_offsets(&self) -> Option<GroupOffsets> {
+        let Membership { group, member_id, generation, .. } = self.membership.as_ref()?;
+        Some(GroupOffsets {
+            group: group.clone(),
+            member_id: member_id.clone(),
+            generation: *generation,
+            offsets: BTreeMap::new(),
+        })
+    }
+
+    /// The user has stopped.
+    pub fn release(&mut self) {
+        if let Some(membership) = self.membership.as_mut().filter(|membership| membership.phase == Phase::Revoking) {
+            membership.phase = Phase::GivingUp;
+        }
+    }
+
+    /// Leaves, after a last commit if there is something to commit.
+    pub fn leave(&mut self, consumer: &mut Consumer, out: &mut Outbox) {
+        let Some(membership) = &mut self.membership else { return };
+        membership.is_leaving = true;
+        match membership.phase {
+            Phase::Owning | Phase::Revoking | Phase::GivingUp => {
+                membership.stop_reading(consumer);
+                membership.phase = Phase::GivingUp;
+            }
+            // It owns nothing: the coordinator will miss it.
+            Phase::Joining | Phase::Assigning(_) | Phase::Syncing(_) | Phase::LookingUp(_) => self.end(Ok(()), out),
+        }
+    }
+
+    /// Asks for what is due.
+    pub fn maybe_send(
+        &mut self,
+        now: Instant,
+        consumer: &mut Consumer,
+        metadata: &mut Metadata,
+        network: &mut Network<Purpose>,
+        wake: &mut Wake,
+        out: &mut Outbox,
+    ) {
+        let Some(membership) = &mut self.membership else { return };
+        if membership.failures > 0 {
+            let gives_up_at = membership.failing_since + self.patience;
+            if gives_up_at <= now {
+                let last = std::mem::take(&mut membership.last_failure);
+                membership.stop_reading(consumer);
+                return self.end(Err(MemberError::TimedOut(last)), out);
+            }
+            wake.at(gives_up_at);
+        }
+        if membership.asked.is_some() {
+            return;
+        }
+        if membership.retry_at > now {
+            return wake.at(membership.retry_at);
+        }
+        let Some(coordinator) = membership.coordinator else {
+            if let Some(connection) = network.any_ready(now, out) {
+                let request = requests::find_coordinator(&membership.group);
+                let sent = connection
+                    .version_for(request.key())
+                    .is_ok_and(|version| connection.send(now, &request, version, Purpose::Member, out).is_ok());
+                match sent {
+                    true => membership.asked = Some(Asked::Coordinator),
+                    false => self.fail(now, "the broker cannot be asked for coordinators"),
+                }
+            }
+            return;
+        };
+        let next = membership.next(now, self.rebalance_timeout, metadata, wake);
+        let (asked, request) = match next {
+            Ok(Some(next)) => next,
+            Ok(None) => return,
+            Err(Next::Revoke) => {
+                wake.at(membership.heartbeat_at);
+                return membership.revoke(consumer, out);
+            }
+            Err(Next::Left) => return self.end(Ok(()), out),
+            Err(Next::Senseless(reason)) => return self.end(Err(MemberError::Senseless(reason)), out),
+        };
+        metadata.want_broker(coordinator);
+        let Some(connection) = network.ready(now, coordinator, out) else { return };
+        let version = match connection.version_for(request.key()) {
+            Ok(version) => requests::version(&request, version),
+            Err(unsupported) => return self.end(Err(MemberError::Senseless(unsupported.to_string())), out),
+        };
+        match connection.send(now, &request, version, Purpose::Member, out) {
+            Ok(()) => membership.asked = Some(asked),
+            Err(error) => self.end(Err(MemberError::Senseless(error.to_string())), out),
+        }
+    }
+
+    /// Takes the answer to what was asked last.
+    pub fn on_answer(&mut self, now: Instant, answer: &Answer, consumer: &mut Consumer, out: &mut Outbox) {
+        // Whoever has left is not interested.
+        let Some(membership) = &mut self.membership else { return };
+        let Some(asked) = membership.asked.take() else { return };
+        let is_last_commit = membership.phase == Phase::GivingUp && matches!(asked, Asked::Commit(_));
+        let taken = match membership.take(now, asked, answer, consumer, out) {
+            Ok(()) => Ok(()),
+            Err(Refusal::Code(code)) => membership.refused(code, is_last_commit, consumer, out),
+            Err(Refusal::Senseless(reason)) => Err(Trouble::Fatal(MemberError::Senseless(reason))),
+        };
+        match taken {
+            Ok(()) => (membership.failures, membership.retry_at) = (0, now),
+            Err(Trouble::Passes(code)) => self.fail(now, &code.to_string()),
+            Err(Trouble::CoordinatorMoved(code)) => {
+                membership.coordinator = None;
+                self.fail(now, &code.to_string());
+            }
+            Err(Trouble::Fatal(error)) => {
+                membership.stop_reading(consumer);
+                self.end(Err(error), out);
+            }
+        }
+    }
+
+    /// The connection went away under a request.
+    pub fn on_lost(&mut self, now: Instant, reason: &str) {
+        let Some(membership) = &mut self.membership else { return };
+        (membership.asked, membership.coordinator) = (None, None);
+        self.fail(now, reason);
+    }
+
+    /// Asserts the invariants in the module's head.
+    pub fn check(&self) {
+        let Some(membership) = &self.membership else { return };
+        for (partition, offset) in &membership.moved {
+            assert_eq!(membership.positions.get(partition), Some(offset), "what has moved is owned");
+        }
+    }
+
+    fn fail(&mut self, now: Instant, reason: &str) {
+        let Some(membership) = &mut self.membership else { return };
+        if membership.failures == 0 {
+            membership.failing_since = now;
+        }
+        membership.failures = membership.failures.saturating_add(1);
+        reason.clone_into(&mut membership.last_failure);
+        membership.retry_at = now + self.backoff.after(membership.failures);
+    }
+
+    fn end(&mut self, outcome: Result<(), MemberError>, out: &mut Outbox) {
+        self.membership = None;
+        out.completions.push(Completion::Left { outcome });
+    }
+}
+
+/// What a member does that asks nobody.
+enum Next {
+    /// Another generation must begin: there is more to give out.
+    Revoke,
+    Left,
+    Senseless(String),
+}
+
+/// Why an answer is not what was wanted.
+enum Refusal {
+    Code(ErrorCode),
+    Senseless(String),
+}
+
+impl From<ErrorCode> for Refusal {
+    fn from(code: ErrorCode) -> Self {
+        Self::Code(code)
+    }
+}
+
+impl From<DecodeError> for Refusal {
+    fn from(error: DecodeError) -> Self {
+        Self::Senseless(error.to_string())
+    }
+}
+
+/// What a refusal means.
+enum Trouble {
+    /// It may be better soon.
+    Passes(ErrorCode),
+    /// Somebody else coordinates the group, or soon will.
+    CoordinatorMoved(ErrorCode),
+    Fatal(MemberError),
+}
+
+impl Membership {
+    /// What to ask the coordinator now, if anything.
+    fn next(
+        &mut self,
+        now: Instant,
+        rebalance_timeout: Duration,
+        metadata: &mut Metadata,
+        wake: &mut Wake,
+    ) -> Result<Option<(Asked, AnyRequest)>, Next> {
+        if let Phase::Assigning(members) = &self.phase {
+            let subscribers = assigning::subscribers(members);
+            let Some(counts) = assigning::partition_counts(subscribers.keys(), metadata) else { return Ok(None) };
+            let assignments = assigning::by_range(members, &subscribers, &counts);
+            self.phase = Phase::Syncing(assignments.map_err(|error| Next::Senseless(error.to_string()))?);
+            self.given_out = counts;
+        }
+        Ok(Some(match &self.phase {
+            Phase::Joining => {
+                let request = self.join_request(rebalance_timeout);
+                (Asked::Join, request.map_err(|error| Next::Senseless(error.to_string()))?)
+            }
+            Phase::Assigning(_) => unreachable!("it has just been done"),
+            Phase::Syncing(assignments) => (Asked::Sync, self.sync_request(assignments.clone())),
+            Phase::LookingUp(owned) => (Asked::Offsets(owned.clone()), self.offsets_request(owned)),
+            Phase::Owning if self.has_more_to_give_out(metadata) => return Err(Next::Revoke),
+            Phase::Owning if !self.moved.is_empty() && self.commit_at <= now => {
+                (Asked::Commit(self.moved.clone()), self.commit_request())
+            }
+            Phase::Owning | Phase::Revoking if self.heartbeat_at <= now => {
+                self.heartbeat_at = now + HEARTBEAT_INTERVAL;
+                (Asked::Heartbeat, self.heartbeat_request())
+            }
+            Phase::Owning | Phase::Revoking => {
+                wake.at(self.heartbeat_at);
+                if !self.moved.is_empty() {
+                    wake.at(self.commit_at);
+                }
+                return Ok(None);
+            }
+            Phase::GivingUp if !self.moved.is_empty() => (Asked::Commit(self.moved.clone()), self.commit_request()),
+            Phase::GivingUp if self.is_leaving && self.member_id.is_empty() => return Err(Next::Left),
+            Phase::GivingUp if self.is_leaving => (Asked::Leave, self.leave_request()),
+            Phase::GivingUp => {
+                self.positions.clear();
+                self.phase = Phase::Joining;
+                return self.next(now, rebalance_timeout, metadata, wake);
+            }
+        }))
+    }
+
+    /// Whether a topic has more partitions than this member has given out.
+    fn has_more_to_give_out(&self, metadata: &Metadata) -> bool {
+        self.given_out
+            .iter()
+            .any(|(topic, count)| matches!(metadata.partition_count(topic), Some(Ok(now)) if now > *count))
+    }
+
+    fn take(
+        &mut self,
+        now: Instant,
+        asked: Asked,
+        answer: &Answer,
+        consumer: &mut Consumer,
+        out: &mut Outbox,
+    ) -> Result<(), Refusal> {
+        match asked {
+            Asked::Coordinator => self.coordinator = Some(requests::coordinator(answer)?),
+            Asked::Join => self.joined(answer.decode::<JoinGroupRequest>()?)?,
+            Asked::Sync => self.phase = Phase::LookingUp(requests::assignment(answer)?),
+            Asked::Offsets(owned) => {
+                let offsets = requests::offsets(answer, &owned)?;
+                self.begin(now, &owned, &offsets, consumer, out);
+            }
+            Asked::Heartbeat => {
+                let code = error_of(answer.decode::<HeartbeatRequest>()?.error_code);
+                code.map_or(Ok(()), |code| Err(Refusal::Code(code)))?;
+            }
+            Asked::Commit(committed) => {
+                self.commit_at = now + COMMIT_INTERVAL;
+                requests::committed(answer)?;
+                self.moved.retain(|partition, offset| committed.get(partition) != Some(offset));
+            }
+            // Whatever it says: the coordinator misses those who do not come back.
+            Asked::Leave => self.member_id.clear(),
+        }
+        Ok(())
+    }
+
+    /// Takes its part in a new generation, or the id with which it must ask again.
+    fn joined(&mut self, joined: JoinGroupResponse) -> Result<(), ErrorCode> {
+        match error_of(joined.error_code) {
+            None => {}
+            Some(ErrorCode::MemberIdRequired) => {
+                self.member_id = joined.member_id;
+                return Ok(());
+            }
+            Some(code) => return Err(code),
+        }
+        let leads = joined.leader == joined.member_id;
+        (self.member_id, self.generation) = (joined.member_id, joined.generation_id);
+        self.given_out.clear();
+        self.phase = if leads { Phase::Assigning(joined.members) } else { Phase::Syncing(Vec::new()) };
+        Ok(())
+    }
+
+    /// Reads what the group has given to this member, from where the group stands.
+    fn begin(
+        &mut self,
+        now: Instant,
+        owned: &[TopicPartition],
+        offsets: &[Option<Offset>],
+        consumer: &mut Consumer,
+        out: &mut Outbox,
+    ) {
+        for (partition, offset) in owned.iter().zip(offsets) {
+            consumer.assign(partition.clone(), offset.map_or(self.from, Position::Offset), out);
+            self.positions.insert(partition.clone(), offset.unwrap_or_default());
+        }
+        (self.heartbeat_at, self.commit_at) = (now + HEARTBEAT_INTERVAL, now + COMMIT_INTERVAL);
+        self.phase = Phase::Owning;
+        out.completions.push(Completion::Assigned { partitions: owned.to_vec() });
+    }
+
+    /// What an error of the coordinator means for the membership.
+    fn refused(
+        &mut self,
+        code: ErrorCode,
+        is_last_commit: bool,
+        consumer: &mut Consumer,
+        out: &mut Outbox,
+    ) -> Result<(), Trouble> {
+        match code {
+            ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration | ErrorCode::UnknownMemberId => {}
+            ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable => {
+                return Err(Trouble::CoordinatorMoved(code));
+            }
+            code if code.retriable() => return Err(Trouble::Passes(code)),
+            code => return Err(Trouble::Fatal(MemberError::Refused(code))),
+        }
+        if code == ErrorCode::UnknownMemberId {
+            self.member_id.clear();
+        }
+        // While a group rebalances it still takes commits, for a while. A generation that is over takes none.
+        let is_over = code != ErrorCode::RebalanceInProgress || is_last_commit;
+        let is_lost = is_over && !std::mem::take(&mut self.moved).is_empty();
+        match self.phase {
+            Phase::Owning => self.revoke(consumer, out),
+            Phase::GivingUp if self.is_leaving && is_lost => return Err(Trouble::Fatal(MemberError::NotCommitted)),
+            Phase::Revoking | Phase::GivingUp => {}
+            Phase::Joining | Phase::Assigning(_) | Phase::Syncing(_) | Phase::LookingUp(_) => {
+                self.phase = Phase::Joining;
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells the user to stop. It answers when nothing more is done with what was owned.
+    fn revoke(&mut self, consumer: &mut Consumer, out: &mut Outbox) {
+        self.stop_reading(consumer);
+        self.phase = Phase::Revoking;
+        out.completions.push(Completion::Revoked);
+    }
+
+    fn stop_reading(&self, consumer: &mut Consumer) {
+        self.positions.keys().for_each(|partition| consumer.unassign(partition));
+    }
+}

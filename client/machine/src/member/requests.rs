@@ -1,0 +1,178 @@
+//! What a member says to its coordinator, and how it reads the answers.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use highwater_base::ids::{BrokerId, Offset, PartitionIndex};
+use highwater_wire::find_coordinator::FindCoordinatorRequest;
+use highwater_wire::heartbeat::HeartbeatRequest;
+use highwater_wire::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
+use highwater_wire::leave_group::{LeaveGroupRequest, MemberIdentity};
+use highwater_wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use highwater_wire::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
+use highwater_wire::{AnyRequest, ConsumerProtocolAssignment, ConsumerProtocolSubscription, EncodeError, ErrorCode};
+
+use super::{Membership, Refusal, SESSION_TIMEOUT};
+use crate::answer::Answer;
+use crate::boundary::{TopicPartition, by_topic};
+use crate::error_of;
+
+const PROTOCOL_TYPE: &str = "consumer";
+const ASSIGNOR: &str = "range";
+
+/// The version of a subscription and an assignment that every consumer can read.
+pub(super) const CONSUMER_PROTOCOL_VERSION: i16 = 1;
+
+/// The last versions of OffsetCommit and OffsetFetch that name topics.
+const OFFSETS_BY_NAME_VERSION_MAX: i16 = 9;
+
+/// The version of a request: topics are named here, since older brokers know no ids.
+pub(super) fn version(request: &AnyRequest, common: i16) -> i16 {
+    match request {
+        AnyRequest::OffsetCommit(_) | AnyRequest::OffsetFetch(_) => common.min(OFFSETS_BY_NAME_VERSION_MAX),
+        _ => common,
+    }
+}
+
+/// Asks any broker who coordinates a group.
+pub(super) fn find_coordinator(group: &str) -> AnyRequest {
+    FindCoordinatorRequest { coordinator_keys: vec![group.to_owned()], ..Default::default() }.into()
+}
+
+/// Who coordinates the group.
+pub(super) fn coordinator(answer: &Answer) -> Result<BrokerId, Refusal> {
+    let response = answer.decode::<FindCoordinatorRequest>()?;
+    let found =
+        response.coordinators.first().ok_or_else(|| Refusal::Senseless("no coordinator is named".to_owned()))?;
+    error_of(found.error_code).map_or(Ok(BrokerId(found.node_id)), |code| Err(code.into()))
+}
+
+/// What a member has been given.
+pub(super) fn assignment(answer: &Answer) -> Result<Vec<TopicPartition>, Refusal> {
+    let response = answer.decode::<SyncGroupRequest>()?;
+    if let Some(code) = error_of(response.error_code) {
+        return Err(code.into());
+    }
+    // A leader has an assignment for each member; one that is empty as a whole is none.
+    if response.assignment.is_empty() {
+        return Ok(Vec::new());
+    }
+    let topics = ConsumerProtocolAssignment::from_bytes(&response.assignment)?.assigned_partitions;
+    let partitions = topics.into_iter().flat_map(|topic| {
+        let name = topic.topic;
+        topic.partitions.into_iter().map(move |index| TopicPartition::new(name.clone(), PartitionIndex(index)))
+    });
+    Ok(partitions.collect())
+}
+
+/// Where the group stands in each partition; none where it has committed nothing.
+pub(super) fn offsets(answer: &Answer, owned: &[TopicPartition]) -> Result<Vec<Option<Offset>>, Refusal> {
+    let response = answer.decode::<OffsetFetchRequest>()?;
+    let group = response.groups.into_iter().next();
+    let group = group.ok_or_else(|| Refusal::Senseless("nothing is said of the group's offsets".to_owned()))?;
+    if let Some(code) = error_of(group.error_code) {
+        return Err(code.into());
+    }
+    let mut known = BTreeMap::new();
+    for topic in group.topics {
+        for row in topic.partitions {
+            match error_of(row.error_code) {
+                None if row.committed_offset >= 0 => {
+                    let partition = TopicPartition::new(topic.name.clone(), PartitionIndex(row.partition_index));
+                    known.insert(partition, Offset(row.committed_offset));
+                }
+                None | Some(ErrorCode::UnknownTopicOrPartition) => {}
+                Some(code) => return Err(code.into()),
+            }
+        }
+    }
+    Ok(owned.iter().map(|partition| known.get(partition).copied()).collect())
+}
+
+/// Whether a commit was taken. Nobody goes on in a topic that is gone: what is refused for that is done with.
+pub(super) fn committed(answer: &Answer) -> Result<(), Refusal> {
+    let response = answer.decode::<OffsetCommitRequest>()?;
+    let rows = response.topics.iter().flat_map(|topic| &topic.partitions);
+    let mut codes = rows.filter_map(|row| error_of(row.error_code));
+    match codes.find(|code| *code != ErrorCode::UnknownTopicOrPartition) {
+        Some(code) => Err(code.into()),
+        None => Ok(()),
+    }
+}
+
+impl Membership {
+    pub(super) fn join_request(&self, rebalance_timeout: Duration) -> Result<AnyRequest, EncodeError> {
+        let subscription = ConsumerProtocolSubscription { topics: self.topics.clone(), ..Default::default() };
+        let metadata = subscription.to_bytes(CONSUMER_PROTOCOL_VERSION)?;
+        Ok(JoinGroupRequest {
+            group_id: self.group.clone(),
+            session_timeout_ms: millis(SESSION_TIMEOUT),
+            rebalance_timeout_ms: millis(rebalance_timeout),
+            member_id: self.member_id.clone(),
+            protocol_type: PROTOCOL_TYPE.to_owned(),
+            protocols: vec![JoinGroupRequestProtocol { name: ASSIGNOR.to_owned(), metadata }],
+            ..Default::default()
+        }
+        .into())
+    }
+
+    pub(super) fn sync_request(&self, assignments: Vec<SyncGroupRequestAssignment>) -> AnyRequest {
+        SyncGroupRequest {
+            group_id: self.group.clone(),
+            generation_id: self.generation,
+            member_id: self.member_id.clone(),
+            protocol_type: Some(PROTOCOL_TYPE.to_owned()),
+            protocol_name: Some(ASSIGNOR.to_owned()),
+            assignments,
+            ..Default::default()
+        }
+        .into()
+    }
+
+    pub(super) fn offsets_request(&self, owned: &[TopicPartition]) -> AnyRequest {
+        let topics = by_topic(owned.iter().map(|partition| (partition, partition.index.0)));
+        let topic =
+            |(name, partition_indexes)| OffsetFetchRequestTopics { name, partition_indexes, ..Default::default() };
+        let topics = Some(topics.into_iter().map(topic).collect());
+        let group = OffsetFetchRequestGroup { group_id: self.group.clone(), topics, ..Default::default() };
+        OffsetFetchRequest { groups: vec![group], require_stable: true, ..Default::default() }.into()
+    }
+
+    pub(super) fn heartbeat_request(&self) -> AnyRequest {
+        HeartbeatRequest {
+            group_id: self.group.clone(),
+            generation_id: self.generation,
+            member_id: self.member_id.clone(),
+            ..Default::default()
+        }
+        .into()
+    }
+
+    pub(super) fn commit_request(&self) -> AnyRequest {
+        let rows = self.moved.iter().map(|(partition, offset)| {
+            let (partition_index, committed_offset) = (partition.index.0, offset.0);
+            (partition, OffsetCommitRequestPartition { partition_index, committed_offset, ..Default::default() })
+        });
+        let topics = by_topic(rows).into_iter();
+        OffsetCommitRequest {
+            group_id: self.group.clone(),
+            generation_id_or_member_epoch: self.generation,
+            member_id: self.member_id.clone(),
+            topics: topics
+                .map(|(name, partitions)| OffsetCommitRequestTopic { name, partitions, ..Default::default() })
+                .collect(),
+            ..Default::default()
+        }
+        .into()
+    }
+
+    pub(super) fn leave_request(&self) -> AnyRequest {
+        let members = vec![MemberIdentity { member_id: self.member_id.clone(), ..Default::default() }];
+        LeaveGroupRequest { group_id: self.group.clone(), members, ..Default::default() }.into()
+    }
+}
+
+fn millis(duration: Duration) -> i32 {
+    i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
+}

@@ -1,0 +1,416 @@
+//! The brokers that a client knows, and its connections to them.
+//!
+//! Invariants:
+//! * At most one connection to each broker, made when somebody needs it.
+//! * After a failure a broker is left alone for a while that doubles with each failure in a row.
+//! * Bootstrap addresses are used for as long as no broker is connected, and again when none can be.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_base::Address;
+use highwater_base::ids::{BrokerId, ConnectionId};
+use highwater_base::time::Instant;
+use highwater_security::sasl::Login;
+
+use super::answer::Answer;
+use super::boundary::{Completion, Effect, Outbox};
+use super::config::ClientConfig;
+use super::connection::{Connection, ConnectionConfig, ConnectionError};
+use super::random::Random;
+use super::wake::Wake;
+
+/// A broker by its id, or an address whose broker is not known. Brokers come first in the order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum NodeId {
+    Broker(BrokerId),
+    Bootstrap(usize),
+}
+
+#[derive(Debug)]
+struct Node<P> {
+    address: Address,
+    connection: Option<Connection<P>>,
+    failures: u32,
+    /// When its connection was given up last.
+    failed_at: Instant,
+    retry_at: Instant,
+    /// Somebody waits for `retry_at`.
+    wanted: bool,
+}
+
+/// What became of requests.
+#[derive(Debug)]
+pub enum Arrival<P> {
+    /// A response has arrived, to the request with this purpose.
+    Answered(P, Answer),
+    /// A connection is gone, or could not be made.
+    Lost {
+        /// To whom, if that is known.
+        broker: Option<BrokerId>,
+        /// What its unanswered requests were for.
+        purposes: Vec<P>,
+        /// What the operating system or the broker said.
+        reason: String,
+        /// Whether it had worked.
+        was_ready: bool,
+    },
+}
+
+/// How a network behaves.
+#[derive(Clone, Debug)]
+pub struct NetworkConfig {
+    /// Whom to ask for the others.
+    pub bootstrap: Vec<Address>,
+    /// `client.id`.
+    pub client_id: Arc<str>,
+    /// How to authenticate, if at all.
+    pub login: Option<Login>,
+    /// How long establishing a connection may take.
+    pub connect_timeout: Duration,
+    /// `request.timeout.ms`.
+    pub request_timeout: Duration,
+    /// The first delay before a reconnect.
+    pub retry_backoff: Duration,
+    /// The longest delay before a reconnect.
+    pub retry_backoff_max: Duration,
+    /// The seed of the jitter.
+    pub seed: u64,
+    /// The first connection's name, where several networks share a driver.
+    pub first_connection: ConnectionId,
+}
+
+impl From<&ClientConfig> for NetworkConfig {
+    fn from(config: &ClientConfig) -> Self {
+        Self {
+            bootstrap: config.bootstrap.clone(),
+            client_id: config.client_id.as_str().into(),
+            login: config.login.clone(),
+            connect_timeout: config.connect_timeout,
+            request_timeout: config.request_timeout,
+            retry_backoff: config.retry_backoff,
+            retry_backoff_max: config.retry_backoff_max,
+            seed: config.seed,
+            first_connection: ConnectionId(0),
+        }
+    }
+}
+
+/// One connection to each broker, made on demand. Every request carries a purpose `P` that comes back with its [`Arrival`].
+#[derive(Debug)]
+pub struct Network<P> {
+    connection_config: ConnectionConfig,
+    backoff: Backoff,
+    nodes: BTreeMap<NodeId, Node<P>>,
+    owners: BTreeMap<ConnectionId, NodeId>,
+    next_connection: u64,
+    last_failure: Option<String>,
+}
+
+/// How long to wait after failures in a row.
+#[derive(Clone, Debug)]
+pub(super) struct Backoff {
+    first: Duration,
+    max: Duration,
+    random: Random,
+}
+
+impl Backoff {
+    pub fn new(config: &ClientConfig, stream: u64) -> Self {
+        Self::between(config.retry_backoff, config.retry_backoff_max, config.seed ^ stream)
+    }
+
+    fn between(first: Duration, max: Duration, seed: u64) -> Self {
+        Self { first, max, random: Random::new(seed) }
+    }
+
+    /// Doubles with each failure, with a fifth of jitter so that many clients do not come back at once.
+    pub fn after(&mut self, failures: u32) -> Duration {
+        let doubled = self.first.saturating_mul(1 << failures.saturating_sub(1).min(16)).min(self.max);
+        doubled * (80 + self.random.below(41) as u32) / 100
+    }
+}
+
+impl<P> Network<P> {
+    /// A network without connections.
+    pub fn new(config: NetworkConfig) -> Self {
+        let mut network = Self {
+            connection_config: ConnectionConfig {
+                client_id: config.client_id,
+                login: config.login.map(Arc::new),
+                seed: config.seed,
+                connect_timeout: config.connect_timeout,
+                request_timeout: config.request_timeout,
+            },
+            backoff: Backoff::between(config.retry_backoff, config.retry_backoff_max, config.seed ^ 1),
+            nodes: BTreeMap::new(),
+            owners: BTreeMap::new(),
+            next_connection: config.first_connection.0,
+            last_failure: None,
+        };
+        for (number, address) in config.bootstrap.into_iter().enumerate() {
+            network.nodes.insert(NodeId::Bootstrap(number), Node::new(address));
+        }
+        network
+    }
+
+    /// What went wrong last, for whoever runs out of time.
+    pub fn last_failure(&self) -> Option<&str> {
+        self.last_failure.as_deref()
+    }
+
+    /// Forgets who waited for a broker: those who still do, say so again.
+    pub fn forget_wishes(&mut self) {
+        self.nodes.values_mut().for_each(|node| node.wanted = false);
+    }
+
+    /// Adds the deadlines of connections and reconnects to `wake`.
+    pub fn wake(&self, wake: &mut Wake) {
+        for node in self.nodes.values() {
+            if node.wanted {
+                wake.at(node.retry_at);
+            }
+            if let Some(deadline) = node.connection.as_ref().and_then(Connection::deadline) {
+                wake.at(deadline);
+            }
+        }
+    }
+
+    /// A connection to a broker that has room for a request; else one is under way, or will be.
+    pub fn ready(&mut self, now: Instant, broker: BrokerId, out: &mut Outbox) -> Option<&mut Connection<P>> {
+        self.ready_node(now, NodeId::Broker(broker), out)
+    }
+
+    /// Whether a broker's address is known.
+    pub fn knows(&self, broker: BrokerId) -> bool {
+        self.nodes.contains_key(&NodeId::Broker(broker))
+    }
+
+    /// A connection to any broker, the least loaded one.
+    pub fn any_ready(&mut self, now: Instant, out: &mut Outbox) -> Option<&mut Connection<P>> {
+        let connected = self.nodes.iter().filter_map(|(id, node)| Some((*id, node.connection.as_ref()?)));
+        let (ready, rest): (Vec<_>, Vec<_>) = connected.partition(|(_, connection)| connection.is_ready());
+        let least_loaded = ready.iter().min_by_key(|(id, connection)| (connection.load(), *id)).map(|(id, _)| *id);
+        if let Some(id) = least_loaded {
+            return self.ready_node(now, id, out);
+        }
+        if !rest.is_empty() {
+            return None;
+        }
+        let next = self.nodes.iter().filter(|(id, node)| !self.is_known_broker(**id, node));
+        // Round and round: one that answers, and is of no help all the same, has no more failures than one that was down.
+        let next = next.min_by_key(|(id, node)| (node.failed_at, **id)).map(|(id, _)| *id);
+        self.ready_node(now, next?, out)
+    }
+
+    /// Whether a bootstrap address is that of a broker which we know by its id.
+    fn is_known_broker(&self, id: NodeId, node: &Node<P>) -> bool {
+        let at_address =
+            |(other, broker): (&NodeId, &Node<P>)| matches!(other, NodeId::Broker(_)) && broker.address == node.address;
+        matches!(id, NodeId::Bootstrap(_)) && self.nodes.iter().any(at_address)
+    }
+
+    /// Handles [`Input::Connected`](crate::Input::Connected).
+    pub fn on_connected(&mut self, now: Instant, id: ConnectionId, out: &mut Outbox) {
+        if let Some(connection) = self.connection_mut(id) {
+            connection.on_connected(now, out);
+        }
+    }
+
+    /// Handles [`Input::Progress`](crate::Input::Progress).
+    pub fn on_progress(&mut self, now: Instant, id: ConnectionId) {
+        if let Some(connection) = self.connection_mut(id) {
+            connection.on_progress(now);
+        }
+    }
+
+    /// Handles [`Input::Frame`](crate::Input::Frame).
+    pub fn on_frame(&mut self, now: Instant, id: ConnectionId, frame: Bytes, out: &mut Outbox) -> Option<Arrival<P>> {
+        let node = *self.owners.get(&id)?;
+        let connection = self.connection_mut(id)?;
+        let result = connection.on_frame(now, frame, out);
+        let ready = connection.is_ready();
+        match result {
+            Ok(answered) => {
+                if ready {
+                    self.node_mut(node).failures = 0;
+                }
+                answered.map(|(purpose, answer)| Arrival::Answered(purpose, answer))
+            }
+            Err(error) => Some(self.give_up(now, id, &error, out)),
+        }
+    }
+
+    /// Handles [`Input::Disconnected`](crate::Input::Disconnected).
+    pub fn on_disconnected(
+        &mut self,
+        now: Instant,
+        id: ConnectionId,
+        reason: &str,
+        out: &mut Outbox,
+    ) -> Option<Arrival<P>> {
+        self.owners.contains_key(&id).then(|| self.drop_connection(now, id, reason, out))
+    }
+
+    /// Gives up the connection to a broker, if there is one, and what it was asked there.
+    pub fn hang_up(&mut self, now: Instant, broker: BrokerId, reason: &str, out: &mut Outbox) -> Option<Arrival<P>> {
+        let connection = self.nodes.get(&NodeId::Broker(broker))?.connection.as_ref()?.id();
+        out.effects.push(Effect::Close { connection });
+        Some(self.drop_connection(now, connection, reason, out))
+    }
+
+    /// Gives up every connection, and what was asked there. Others are tried next.
+    pub fn hang_up_everywhere(&mut self, now: Instant, reason: &str, out: &mut Outbox) -> Vec<Arrival<P>> {
+        let connections: Vec<ConnectionId> = self.owners.keys().copied().collect();
+        let hang_up = |connection| {
+            out.effects.push(Effect::Close { connection });
+            self.drop_connection(now, connection, reason, out)
+        };
+        connections.into_iter().map(hang_up).collect()
+    }
+
+    /// Ends the connections whose time has run out.
+    pub fn expire(&mut self, now: Instant, out: &mut Outbox) -> Vec<Arrival<P>> {
+        let connections = self.nodes.values().filter_map(|node| node.connection.as_ref());
+        let overdue: Vec<_> =
+            connections.filter_map(|connection| Some((connection.id(), connection.overdue(now)?))).collect();
+        overdue.iter().map(|(id, error)| self.give_up(now, *id, error, out)).collect()
+    }
+
+    /// Adopts the brokers that metadata names. Connections to addresses that are no longer named are closed.
+    pub fn set_brokers(
+        &mut self,
+        now: Instant,
+        brokers: &BTreeMap<BrokerId, Address>,
+        out: &mut Outbox,
+    ) -> Vec<Arrival<P>> {
+        let gone = |id: &NodeId, node: &Node<P>| match id {
+            NodeId::Broker(broker) => brokers.get(broker) != Some(&node.address),
+            NodeId::Bootstrap(_) => false,
+        };
+        let gone: Vec<NodeId> = self.nodes.iter().filter(|(id, node)| gone(id, node)).map(|(id, _)| *id).collect();
+        let mut lost = Vec::new();
+        for id in gone {
+            let connection = self.node_mut(id).connection.as_ref().map(Connection::id);
+            if let Some(connection) = connection {
+                out.effects.push(Effect::Close { connection });
+                lost.push(self.drop_connection(now, connection, "the broker has another address now", out));
+            }
+            self.nodes.remove(&id);
+        }
+        for (broker, address) in brokers {
+            self.nodes.entry(NodeId::Broker(*broker)).or_insert_with(|| Node::new(address.clone()));
+        }
+        self.hand_over_bootstrap(brokers);
+        lost
+    }
+
+    /// A bootstrap connection whose address turns out to be a broker's becomes that broker's.
+    fn hand_over_bootstrap(&mut self, brokers: &BTreeMap<BrokerId, Address>) {
+        for (broker, address) in brokers {
+            let is_it = |node: &Node<P>| node.address == *address && node.connection.is_some();
+            let bootstrap = self.nodes.iter().find(|(id, node)| matches!(id, NodeId::Bootstrap(_)) && is_it(node));
+            let Some(bootstrap) = bootstrap.map(|(id, _)| *id) else { continue };
+            let to = NodeId::Broker(*broker);
+            if self.node_mut(to).connection.is_some() {
+                continue;
+            }
+            let connection = self.node_mut(bootstrap).connection.take().expect("found by its connection");
+            self.owners.insert(connection.id(), to);
+            self.node_mut(to).connection = Some(connection);
+        }
+    }
+
+    fn ready_node(&mut self, now: Instant, id: NodeId, out: &mut Outbox) -> Option<&mut Connection<P>> {
+        let node = self.nodes.get_mut(&id)?;
+        if node.connection.is_none() {
+            if node.retry_at > now {
+                node.wanted = true;
+                return None;
+            }
+            let connection = ConnectionId(self.next_connection);
+            self.next_connection += 1;
+            self.owners.insert(connection, id);
+            out.effects.push(Effect::Connect { connection, address: node.address.clone() });
+            node.connection = Some(Connection::new(connection, self.connection_config.clone(), now));
+        }
+        let connection = node.connection.as_mut()?;
+        connection.maybe_log_in_again(now, out);
+        connection.has_room().then_some(connection)
+    }
+
+    fn give_up(&mut self, now: Instant, id: ConnectionId, error: &ConnectionError, out: &mut Outbox) -> Arrival<P> {
+        out.effects.push(Effect::Close { connection: id });
+        let lost = self.drop_connection(now, id, &error.to_string(), out);
+        if let (ConnectionError::Login(_), Some(Completion::Unreachable { is_kept_out, .. })) =
+            (error, out.completions.last_mut())
+        {
+            *is_kept_out = true;
+        }
+        lost
+    }
+
+    fn drop_connection(&mut self, now: Instant, id: ConnectionId, reason: &str, out: &mut Outbox) -> Arrival<P> {
+        let owner = self.owners.remove(&id).expect("a connection has an owner");
+        let node = self.nodes.get_mut(&owner).expect("an owner is a node");
+        let connection = node.connection.take().expect("a node owns its connection");
+        node.failures = node.failures.saturating_add(1);
+        node.failed_at = now;
+        node.retry_at = now + self.backoff.after(node.failures);
+        let was_ready = connection.is_ready();
+        let lost = connection.into_lost();
+        let failure = format!("{}: {reason}", node.address);
+        // Brokers close idle connections: nobody needs to hear of that.
+        if !was_ready || !lost.is_empty() {
+            out.completions.push(Completion::Unreachable {
+                address: node.address.clone(),
+                reason: reason.to_owned(),
+                is_kept_out: false,
+            });
+            self.last_failure = Some(failure.clone());
+        }
+        let broker = match owner {
+            NodeId::Broker(broker) => Some(broker),
+            NodeId::Bootstrap(_) => None,
+        };
+        Arrival::Lost { broker, purposes: lost, reason: failure, was_ready }
+    }
+
+    fn connection_mut(&mut self, id: ConnectionId) -> Option<&mut Connection<P>> {
+        let owner = self.owners.get(&id)?;
+        self.nodes.get_mut(owner)?.connection.as_mut()
+    }
+
+    fn node_mut(&mut self, id: NodeId) -> &mut Node<P> {
+        self.nodes.get_mut(&id).expect("nodes are removed together with their names")
+    }
+
+    /// Asserts what holds between inputs.
+    pub fn check(&self) {
+        for (connection, owner) in &self.owners {
+            let node = self.nodes.get(owner).expect("an owner is a node");
+            assert_eq!(
+                node.connection.as_ref().map(Connection::id),
+                Some(*connection),
+                "{owner:?} owns another connection"
+            );
+        }
+        let connections = self.nodes.values().filter(|node| node.connection.is_some()).count();
+        assert_eq!(connections, self.owners.len(), "every connection has one owner");
+    }
+}
+
+impl<P> Node<P> {
+    fn new(address: Address) -> Self {
+        Self {
+            address,
+            connection: None,
+            failures: 0,
+            failed_at: Instant::default(),
+            retry_at: Instant::default(),
+            wanted: false,
+        }
+    }
+}

@@ -1,0 +1,321 @@
+//! The transactions of one transactional id. One is always open: it has the records that were produced since the last one ended.
+//!
+//! Invariants:
+//! * A commit is asked for only when every record and offset of the transaction is acknowledged.
+//! * [`TransactionError::Aborted`] is told only of a transaction that can never be committed.
+//! * After a request without an answer, the next transaction has another epoch. Otherwise an EndTxn that is still on its way could end
+//!   that one in its middle (KAFKA-17754).
+//!
+//! Sources: KIP-98, KIP-360, KIP-447, KIP-890.
+
+mod requests;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use highwater_base::ids::{BrokerId, Offset, Producer};
+use highwater_base::time::Instant;
+use highwater_wire::ErrorCode;
+use highwater_wire::records::ControlType;
+
+use self::requests::{Heard, Question, Role};
+use super::metadata::Metadata;
+use super::network::{Backoff, Network};
+use super::producer::Producer as Records;
+use super::purpose::Purpose;
+use super::wake::Wake;
+use super::{Answer, ClientConfig, Completion, Outbox, ProduceErrorReason, TopicPartition, TransactionalConfig};
+
+/// What a transactional client can be asked to do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TransactionStep {
+    /// Fence earlier producers of the id, and end what they have left open. Comes before the first record.
+    Start,
+    /// Commit the records since the last step, and with them how far a group has read.
+    Commit(Option<GroupOffsets>),
+    /// Abort them.
+    Abort,
+}
+
+/// How far a member of a group has read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupOffsets {
+    /// The group.
+    pub group: String,
+    /// The member; empty for a reader that chooses its partitions itself.
+    pub member_id: String,
+    /// Its generation or epoch; -1 for such a reader.
+    pub generation: i32,
+    /// The first offset of each partition that is not done with.
+    pub offsets: BTreeMap<TopicPartition, Offset>,
+}
+
+/// Why a step was not taken.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TransactionError {
+    /// The transaction was aborted instead. The next one is open.
+    #[error("the transaction was aborted: {0}")]
+    Aborted(String),
+    /// This client was fenced, or has given up: a new one must start. A commit may have happened all the same.
+    #[error("transactions cannot go on: {0}")]
+    Failed(String),
+}
+
+#[derive(Debug)]
+pub(super) struct Transactions {
+    config: TransactionalConfig,
+    patience: Duration,
+    backoff: Backoff,
+    producer: Producer,
+    phase: Phase,
+    /// What the user waits for, and until when.
+    step: Option<(TransactionStep, Instant)>,
+    open: Open,
+    coordinators: BTreeMap<Role, BrokerId>,
+    asked: Option<Question>,
+    failures: u32,
+    last_failure: String,
+    retry_at: Instant,
+}
+
+/// What has happened in the open transaction.
+#[derive(Debug, Default)]
+struct Open {
+    /// Whether its coordinator may know of it.
+    has_begun: bool,
+    /// Why it cannot be committed.
+    doom: Option<String>,
+    /// Whether a request of it may still be on its way.
+    is_loose: bool,
+}
+
+#[derive(Debug, PartialEq)]
+enum Phase {
+    Unstarted,
+    Writing,
+    /// This is asked until it is answered.
+    Asking(Question),
+    Failed(String),
+}
+
+impl Transactions {
+    /// None if the client has no transactional id.
+    pub fn new(config: &ClientConfig) -> Option<Self> {
+        Some(Self {
+            config: config.producer.transactional.clone()?,
+            patience: config.call_timeout,
+            backoff: Backoff::new(config, 6),
+            producer: Producer::NONE,
+            phase: Phase::Unstarted,
+            step: None,
+            open: Open::default(),
+            coordinators: BTreeMap::new(),
+            asked: None,
+            failures: 0,
+            last_failure: String::new(),
+            retry_at: Instant::default(),
+        })
+    }
+
+    pub fn takes_records(&self) -> bool {
+        self.phase == Phase::Writing && self.step.is_none()
+    }
+
+    pub fn begin_step(&mut self, now: Instant, step: TransactionStep, out: &mut Outbox) {
+        match (&self.phase, &step) {
+            (Phase::Failed(reason), _) => return refuse(reason, out),
+            (Phase::Unstarted, TransactionStep::Start) => self.phase = Phase::Asking(Question::Init),
+            (_, TransactionStep::Commit(_) | TransactionStep::Abort) if self.takes_records() => {}
+            _ => return refuse("a client starts once, and then ends one transaction after the other", out),
+        }
+        self.step = Some((step, now + self.patience));
+    }
+
+    /// Takes note of what has become of records.
+    pub fn note_records(&mut self, completions: &[Completion]) {
+        for completion in completions.iter().filter(|_| self.phase == Phase::Writing) {
+            let Completion::Produced { outcome, .. } = completion else { continue };
+            self.open.has_begun = true;
+            if let Err(error) = outcome {
+                self.open.doom.get_or_insert_with(|| error.to_string());
+            }
+        }
+    }
+
+    /// Asks for what is due. Returns whether it has given records up.
+    pub fn maybe_send(
+        &mut self,
+        now: Instant,
+        records: &mut Records,
+        metadata: &mut Metadata,
+        network: &mut Network<Purpose>,
+        wake: &mut Wake,
+        out: &mut Outbox,
+    ) -> bool {
+        match self.step {
+            Some((_, deadline)) if deadline <= now => {
+                self.fail(format!("no answer in time; last: {}", self.last_failure), out)
+            }
+            Some((_, deadline)) => wake.at(deadline),
+            None => {}
+        }
+        if self.give_up_records(records, out) {
+            return true;
+        }
+        wake.at(self.retry_at);
+        if self.asked.is_none()
+            && self.retry_at <= now
+            && let Some(question) = self.next_question(records, out)
+            && let Err(reason) = self.ask(now, question, metadata, network, out)
+        {
+            self.fail(reason, out);
+        }
+        false
+    }
+
+    pub fn on_answer(&mut self, now: Instant, answer: &Answer, records: &mut Records, out: &mut Outbox) {
+        let Some(question) = self.asked.take() else { return };
+        match question.hear(answer) {
+            Ok(heard) => self.go_on(question, heard, records, out),
+            Err(code @ (ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable)) => {
+                self.forget_coordinators();
+                self.back_off(now, code.name());
+            }
+            Err(code) if code.retriable() => self.back_off(now, code.name()),
+            Err(code) => self.take_refusal(&question, code, out),
+        }
+    }
+
+    pub fn on_lost(&mut self, now: Instant, reason: &str) {
+        (self.asked, self.open.is_loose) = (None, true);
+        self.forget_coordinators();
+        self.back_off(now, reason);
+    }
+
+    pub fn forget_coordinators(&mut self) {
+        self.coordinators.clear();
+    }
+
+    /// Records of a transaction that cannot be committed need not be sent.
+    fn give_up_records(&self, records: &mut Records, out: &mut Outbox) -> bool {
+        let (Some(reason), before) = (&self.open.doom, records.buffered_bytes()) else { return false };
+        records.fail_all(
+            &ProduceErrorReason::Refused { code: ErrorCode::TransactionAbortable, message: reason.clone() },
+            out,
+        );
+        records.buffered_bytes() < before
+    }
+
+    fn next_question(&mut self, records: &mut Records, out: &mut Outbox) -> Option<Question> {
+        if self.phase == Phase::Writing {
+            if records.buffered_bytes() > 0 {
+                return Some(records.unadded()).filter(|unadded| !unadded.is_empty()).map(Question::AddPartitions);
+            }
+            self.phase = Phase::Asking(match &self.step.as_ref()?.0 {
+                // Its coordinator may never have heard of it, and would refuse the abort. A new epoch aborts too.
+                _ if self.open.doom.is_some() && !self.config.bumps_epochs && !records.has_added() => Question::Init,
+                _ if self.open.doom.is_some() => Question::End(ControlType::Abort),
+                TransactionStep::Commit(Some(offsets)) if !offsets.offsets.is_empty() => match self.config.bumps_epochs
+                {
+                    true => Question::CommitOffsets(offsets.clone()),
+                    false => Question::AddOffsets(offsets.clone()),
+                },
+                _ if !self.open.has_begun => {
+                    self.finish(records, out);
+                    return None;
+                }
+                step => Question::End(ControlType::of(*step != TransactionStep::Abort)),
+            });
+        }
+        let Phase::Asking(question) = &self.phase else { return None };
+        Some(question.clone())
+    }
+
+    /// Sends a question to its coordinator, or asks who that is.
+    fn ask(
+        &mut self,
+        now: Instant,
+        question: Question,
+        metadata: &mut Metadata,
+        network: &mut Network<Purpose>,
+        out: &mut Outbox,
+    ) -> Result<(), String> {
+        let (question, connection) = match self.coordinators.get(&question.role()) {
+            Some(broker) => {
+                metadata.want_broker(*broker);
+                (question, network.ready(now, *broker, out))
+            }
+            None => (Question::Find(question.role()), network.any_ready(now, out)),
+        };
+        let Some(connection) = connection else { return Ok(()) };
+        self.config.bumps_epochs &= connection.bumps_epochs || self.producer != Producer::NONE;
+        let (request, version_max) = question.request(&self.config, self.producer);
+        let version = connection.version_for(request.key()).map_err(|error| error.to_string())?.min(version_max);
+        connection.send(now, &request, version, Purpose::Transaction, out).map_err(|error| error.to_string())?;
+        self.asked = Some(question);
+        Ok(())
+    }
+
+    fn go_on(&mut self, question: Question, heard: Heard, records: &mut Records, out: &mut Outbox) {
+        match heard {
+            Heard::Coordinator(broker) => {
+                self.coordinators.insert(question.role(), broker);
+                return;
+            }
+            Heard::Producer(producer) => self.producer = producer,
+            Heard::Done => {}
+        }
+        self.failures = 0;
+        let needs_epoch = !self.config.bumps_epochs && (self.open.is_loose || self.open.doom.is_some());
+        self.phase = Phase::Asking(match question {
+            Question::Find(_) => unreachable!("it names a coordinator"),
+            Question::AddPartitions(partitions) => return records.note_added(partitions),
+            Question::AddOffsets(offsets) => Question::CommitOffsets(offsets),
+            Question::CommitOffsets(_) => Question::End(ControlType::Commit),
+            Question::End(_) if needs_epoch => Question::Init,
+            Question::End(_) | Question::Init => return self.finish(records, out),
+        });
+    }
+
+    /// After a refusal only an abort can go on. Whether an earlier attempt to commit has succeeded, the answer to that tells.
+    fn take_refusal(&mut self, question: &Question, code: ErrorCode, out: &mut Outbox) {
+        match question {
+            Question::Find(_) | Question::Init | Question::End(ControlType::Abort) => {
+                return self.fail(code.to_string(), out);
+            }
+            Question::AddPartitions(_) => {}
+            Question::AddOffsets(_) | Question::CommitOffsets(_) | Question::End(ControlType::Commit) => {
+                self.phase = Phase::Asking(Question::End(ControlType::Abort))
+            }
+        }
+        self.open.doom.get_or_insert_with(|| code.to_string());
+    }
+
+    fn back_off(&mut self, now: Instant, reason: &str) {
+        self.failures = self.failures.saturating_add(1);
+        reason.clone_into(&mut self.last_failure);
+        self.retry_at = now + self.backoff.after(self.failures);
+    }
+
+    /// Tells the user, and opens the next transaction.
+    fn finish(&mut self, records: &mut Records, out: &mut Outbox) {
+        let commits = matches!(self.step.take(), Some((TransactionStep::Commit(_), _)));
+        let doom = std::mem::take(&mut self.open).doom.filter(|_| commits);
+        out.completions
+            .push(Completion::Transacted(doom.map_or(Ok(()), |reason| Err(TransactionError::Aborted(reason)))));
+        records.begin_transaction(self.producer, self.config.bumps_epochs);
+        self.phase = Phase::Writing;
+    }
+
+    fn fail(&mut self, reason: String, out: &mut Outbox) {
+        if self.step.take().is_some() {
+            refuse(&reason, out);
+        }
+        (self.asked, self.open.doom, self.phase) = (None, Some(reason.clone()), Phase::Failed(reason));
+    }
+}
+
+/// Ends a step that cannot be taken.
+pub(super) fn refuse(reason: &str, out: &mut Outbox) {
+    out.completions.push(Completion::Transacted(Err(TransactionError::Failed(reason.to_owned()))));
+}

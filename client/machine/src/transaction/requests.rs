@@ -1,0 +1,160 @@
+//! What a transactional producer asks its coordinators, and how it reads the answers.
+
+use highwater_base::ids::{BrokerId, Producer};
+use highwater_wire::add_partitions_to_txn::AddPartitionsToTxnTopic;
+use highwater_wire::records::ControlType;
+use highwater_wire::txn_offset_commit::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic};
+use highwater_wire::{
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AnyRequest, DecodeError, EndTxnRequest, ErrorCode,
+    FindCoordinatorRequest, InitProducerIdRequest, TxnOffsetCommitRequest,
+};
+
+use super::GroupOffsets;
+use crate::boundary::by_topic;
+use crate::{Answer, TopicPartition, TransactionalConfig, error_of};
+
+/// The last version of AddPartitionsToTxn that is for clients.
+const ADD_PARTITIONS_VERSION_MAX: i16 = 3;
+
+/// The last versions of EndTxn and TxnOffsetCommit for a producer that keeps its epoch.
+const SAME_EPOCH_VERSION_MAX: i16 = 4;
+
+/// Of what a broker is the coordinator.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Role {
+    Transactions,
+    Group(String),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Question {
+    Find(Role),
+    Init,
+    AddPartitions(Vec<TopicPartition>),
+    AddOffsets(GroupOffsets),
+    CommitOffsets(GroupOffsets),
+    End(ControlType),
+}
+
+/// What an answer without an error says.
+#[derive(Clone, Copy)]
+pub(super) enum Heard {
+    Coordinator(BrokerId),
+    Producer(Producer),
+    Done,
+}
+
+impl Question {
+    /// The coordinator that it is for, or about.
+    pub fn role(&self) -> Role {
+        match self {
+            Self::Find(role) => role.clone(),
+            Self::CommitOffsets(offsets) => Role::Group(offsets.group.clone()),
+            Self::Init | Self::AddPartitions(_) | Self::AddOffsets(_) | Self::End(_) => Role::Transactions,
+        }
+    }
+
+    /// The request, and the last version in which it means what is wanted.
+    pub fn request(&self, config: &TransactionalConfig, producer: Producer) -> (AnyRequest, i16) {
+        let (transactional_id, producer_id, producer_epoch) = (config.id.clone(), producer.id.0, producer.epoch.0);
+        let by_protocol = if config.bumps_epochs { i16::MAX } else { SAME_EPOCH_VERSION_MAX };
+        match self {
+            Self::Find(role) => {
+                let (key_type, key) = match role {
+                    Role::Group(group) => (FindCoordinatorRequest::GROUPS, group.clone()),
+                    Role::Transactions => (FindCoordinatorRequest::TRANSACTIONS, transactional_id),
+                };
+                (
+                    FindCoordinatorRequest { key_type, coordinator_keys: vec![key], ..Default::default() }.into(),
+                    i16::MAX,
+                )
+            }
+            Self::Init => {
+                let transaction_timeout_ms = i32::try_from(config.timeout.as_millis()).unwrap_or(i32::MAX);
+                let transactional_id = Some(transactional_id);
+                let request =
+                    InitProducerIdRequest { transactional_id, transaction_timeout_ms, producer_id, producer_epoch };
+                (request.into(), i16::MAX)
+            }
+            Self::AddPartitions(partitions) => {
+                (add_partitions(transactional_id, producer, partitions).into(), ADD_PARTITIONS_VERSION_MAX)
+            }
+            Self::AddOffsets(offsets) => {
+                let group_id = offsets.group.clone();
+                (AddOffsetsToTxnRequest { transactional_id, producer_id, producer_epoch, group_id }.into(), i16::MAX)
+            }
+            Self::CommitOffsets(offsets) => (commit_offsets(transactional_id, producer, offsets).into(), by_protocol),
+            Self::End(control) => {
+                let committed = *control == ControlType::Commit;
+                (EndTxnRequest { transactional_id, producer_id, producer_epoch, committed }.into(), by_protocol)
+            }
+        }
+    }
+
+    /// What its answer says, or the first error in it that has a cause of its own.
+    pub fn hear(&self, answer: &Answer) -> Result<Heard, ErrorCode> {
+        let (codes, heard) = self.decode(answer).map_err(|_| ErrorCode::UnknownServerError)?;
+        codes
+            .into_iter()
+            .filter_map(error_of)
+            .min_by_key(|code| *code == ErrorCode::OperationNotAttempted)
+            .map_or(Ok(heard), Err)
+    }
+
+    fn decode(&self, answer: &Answer) -> Result<(Vec<i16>, Heard), DecodeError> {
+        let given = |id: i64, epoch| if id < 0 { Heard::Done } else { Heard::Producer(Producer::new(id, epoch)) };
+        Ok(match self {
+            Self::Find(_) => match answer.decode::<FindCoordinatorRequest>()?.coordinators.first() {
+                Some(found) => (vec![found.error_code], Heard::Coordinator(BrokerId(found.node_id))),
+                None => (vec![ErrorCode::UnknownServerError.code()], Heard::Done),
+            },
+            Self::Init => {
+                let response = answer.decode::<InitProducerIdRequest>()?;
+                (vec![response.error_code], given(response.producer_id, response.producer_epoch))
+            }
+            Self::AddPartitions(_) => {
+                let topics = answer.decode::<AddPartitionsToTxnRequest>()?.results_by_topic_v3_and_below;
+                let rows = topics.iter().flat_map(|topic| &topic.results_by_partition);
+                (rows.map(|row| row.partition_error_code).collect(), Heard::Done)
+            }
+            Self::AddOffsets(_) => (vec![answer.decode::<AddOffsetsToTxnRequest>()?.error_code], Heard::Done),
+            Self::CommitOffsets(_) => {
+                let topics = answer.decode::<TxnOffsetCommitRequest>()?.topics;
+                (topics.iter().flat_map(|topic| &topic.partitions).map(|row| row.error_code).collect(), Heard::Done)
+            }
+            Self::End(_) => {
+                let response = answer.decode::<EndTxnRequest>()?;
+                (vec![response.error_code], given(response.producer_id, response.producer_epoch))
+            }
+        })
+    }
+}
+
+fn add_partitions(id: String, producer: Producer, partitions: &[TopicPartition]) -> AddPartitionsToTxnRequest {
+    let topics = by_topic(partitions.iter().map(|partition| (partition, partition.index.0))).into_iter();
+    AddPartitionsToTxnRequest {
+        v3_and_below_transactional_id: id,
+        v3_and_below_producer_id: producer.id.0,
+        v3_and_below_producer_epoch: producer.epoch.0,
+        v3_and_below_topics: topics.map(|(name, partitions)| AddPartitionsToTxnTopic { name, partitions }).collect(),
+        ..Default::default()
+    }
+}
+
+fn commit_offsets(transactional_id: String, producer: Producer, read: &GroupOffsets) -> TxnOffsetCommitRequest {
+    let rows = read.offsets.iter().map(|(partition, offset)| {
+        let (partition_index, committed_offset) = (partition.index.0, offset.0);
+        (partition, TxnOffsetCommitRequestPartition { partition_index, committed_offset, ..Default::default() })
+    });
+    let topics = by_topic(rows).into_iter().map(|(name, partitions)| TxnOffsetCommitRequestTopic { name, partitions });
+    TxnOffsetCommitRequest {
+        transactional_id,
+        group_id: read.group.clone(),
+        producer_id: producer.id.0,
+        producer_epoch: producer.epoch.0,
+        generation_id: read.generation,
+        member_id: read.member_id.clone(),
+        group_instance_id: None,
+        topics: topics.collect(),
+    }
+}

@@ -1,0 +1,133 @@
+//! Brokers that live, fall silent, want to stop, or are gone for good.
+//!
+//! Sources: KIP-631 (heartbeats, fencing), KIP-841 (controlled shutdown).
+
+use highwater_base::ids::{BrokerId, Offset};
+use highwater_base::planted::{self, Bug};
+use highwater_base::time::Instant;
+use highwater_metadata::features::Knowledge;
+use highwater_metadata::record::{BrokerChangeRecord, Record, RemoveBrokerRecord};
+use highwater_metadata::{Broker, Image};
+use highwater_wire::ErrorCode;
+use highwater_wire::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use highwater_wire::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+
+use super::draft::Draft;
+use super::features;
+use super::liveness::{Liveness, Soft, deadline, doubtful_deadline};
+use super::roster;
+use super::transition::settle;
+use crate::error::ApiError;
+
+/// Decides a heartbeat. A broker that has caught up with its registration is unfenced; one that wants to stop hands over
+/// what others can lead, and may go once all of them have heard of that.
+pub(super) fn decide_heartbeat(
+    draft: &mut Draft,
+    liveness: &Liveness,
+    now: Instant,
+    request: &BrokerHeartbeatRequest,
+) -> (BrokerHeartbeatResponse, Option<Soft>) {
+    let id = BrokerId(request.broker_id);
+    let Some(before) = draft.image().broker(id).filter(|broker| broker.epoch == request.broker_epoch).cloned() else {
+        return (refuse_heartbeat(ErrorCode::StaleBrokerEpoch), None);
+    };
+    let metadata_offset = Offset(request.current_metadata_offset);
+    let is_caught_up = metadata_offset.0 >= before.epoch || planted::is(Bug::UnfencedBeforeCaughtUp);
+    change(draft, &before, is_caught_up, request);
+    features::note_upgraded(draft, id, Knowledge::from_code(request.knowledge.into()));
+    let broker = draft.image().broker(id).expect("a heartbeat does not remove its broker");
+    let heard =
+        Soft::Heard { broker: id, epoch: broker.epoch, deadline: deadline(draft.image(), now), metadata_offset };
+    let may_go = broker.stopping_since.is_none_or(|since| liveness.have_all_reached(draft.image(), since, id))
+        || planted::is(Bug::GoesBeforeOthersKnow);
+    let response = BrokerHeartbeatResponse {
+        is_caught_up,
+        is_fenced: broker.is_fenced,
+        should_shut_down: request.want_shut_down && (broker.is_fenced || may_go),
+        ..Default::default()
+    };
+    (response, Some(heard))
+}
+
+/// Answers a heartbeat with an error.
+pub(super) fn refuse_heartbeat(code: ErrorCode) -> BrokerHeartbeatResponse {
+    BrokerHeartbeatResponse { error_code: code.code(), ..Default::default() }
+}
+
+/// Takes a broker to the state that it wants to be in.
+fn change(draft: &mut Draft, broker: &Broker, is_caught_up: bool, request: &BrokerHeartbeatRequest) {
+    let same = BrokerChangeRecord { broker_id: broker.id.0, ..Default::default() };
+    let changed = match (broker.is_fenced, request.want_fence, request.want_shut_down) {
+        (true, false, false) if is_caught_up => BrokerChangeRecord { is_fenced: Some(false), ..same },
+        (false, true, _) => BrokerChangeRecord { is_fenced: Some(true), ..same },
+        // Who wanted to hand over because its disk hung goes on when it answers again.
+        (false, false, is_stopping) if broker.stopping_since.is_some() != is_stopping => {
+            BrokerChangeRecord { is_stopping: Some(is_stopping), ..same }
+        }
+        _ => return,
+    };
+    apply_change(draft, changed);
+}
+
+/// Fences brokers that have been silent for too long: all at once, since whoever was in sync until now has everything.
+pub(super) fn decide_fencing(draft: &mut Draft, silent: &[BrokerId]) {
+    for broker in silent {
+        let fenced = BrokerChangeRecord { broker_id: broker.0, is_fenced: Some(true), ..Default::default() };
+        draft.push(Record::BrokerChange(fenced));
+    }
+    if !silent.is_empty() {
+        settle(draft, |_, _| true, |transition| transition);
+    }
+}
+
+/// A connection to a broker broke: it has one more heartbeat interval to show that it lives.
+pub(super) fn doubt(draft: &Draft, now: Instant, broker: BrokerId) -> Soft {
+    Soft::Doubted { broker, deadline: doubtful_deadline(draft.image(), now) }
+}
+
+/// Adds a change of a broker, and what follows from it for its partitions.
+pub(super) fn apply_change(draft: &mut Draft, changed: BrokerChangeRecord) {
+    let broker = BrokerId(changed.broker_id);
+    draft.push(Record::BrokerChange(changed));
+    settle(draft, |_, partition| partition.replicas.contains(&broker), |transition| transition);
+}
+
+/// Decides an UnregisterBroker request. What the broker has had of its partitions counts as lost, and its key is revoked.
+pub(super) fn decide_unregister(
+    draft: &mut Draft,
+    now_ms: i64,
+    request: &UnregisterBrokerRequest,
+) -> UnregisterBrokerResponse {
+    let id = BrokerId(request.broker_id);
+    if let Err(error) = check_unregister(draft.image(), id) {
+        return refuse_unregister(&error);
+    }
+    roster::revoke(draft, now_ms, id);
+    if draft.image().broker(id).is_none() {
+        return UnregisterBrokerResponse::default();
+    }
+    if !planted::is(Bug::ForgottenBrokerEligible) {
+        settle(draft, |_, partition| partition.replicas.contains(&id), |transition| transition.without(id));
+    }
+    draft.push(Record::RemoveBroker(RemoveBrokerRecord { broker_id: id.0 }));
+    UnregisterBrokerResponse::default()
+}
+
+/// Whether a broker can be forgotten.
+pub(crate) fn check_unregister(image: &Image, id: BrokerId) -> Result<(), ApiError> {
+    match image.broker(id) {
+        // It is only a controller, or has never started.
+        None if roster::knows(image, id) => Ok(()),
+        None => Err(ApiError::new(ErrorCode::BrokerIdNotRegistered, format!("no broker {id} is registered"))),
+        Some(broker) if !broker.is_fenced => {
+            Err(ApiError::new(ErrorCode::InvalidRequest, format!("broker {id} is running; stop it first")))
+        }
+        Some(_) => Ok(()),
+    }
+}
+
+/// Answers an UnregisterBroker request with an error.
+pub(crate) fn refuse_unregister(error: &ApiError) -> UnregisterBrokerResponse {
+    let error_message = Some(error.message.clone());
+    UnregisterBrokerResponse { error_code: error.code.code(), error_message, ..Default::default() }
+}

@@ -1,0 +1,102 @@
+//! The levels of [features](highwater_metadata::features), and what brokers know of them.
+
+use highwater_base::ids::BrokerId;
+use highwater_metadata::features::{Knowledge, SUPPORTED, TRANSACTION_VERSION, has_security, has_transactions, level};
+use highwater_metadata::record::{BrokerChangeRecord, FeatureRecord, Record};
+use highwater_metadata::{Broker, Image, TRANSACTIONS_TOPIC};
+use highwater_wire::update_features::{FeatureUpdateKey, UpdatableFeatureResult};
+use highwater_wire::{ErrorCode, UpdateFeaturesRequest, UpdateFeaturesResponse};
+
+use super::draft::Draft;
+use crate::error::ApiError;
+
+/// Decides an UpdateFeatures request: all of its changes, or none.
+pub(super) fn decide_update(draft: &mut Draft, request: &UpdateFeaturesRequest) -> UpdateFeaturesResponse {
+    let mut results = Vec::new();
+    for update in &request.feature_updates {
+        if let Err(why) = check(draft.image(), update) {
+            let message = format!("{} cannot go to level {}: {why}", update.feature, update.max_version_level);
+            return refuse_update(&ApiError::new(ErrorCode::InvalidUpdateVersion, message));
+        }
+        results.push(UpdatableFeatureResult { feature: update.feature.clone(), ..Default::default() });
+    }
+    for update in request.feature_updates.iter().filter(|_| !request.validate_only) {
+        draft.push(Record::Feature(FeatureRecord {
+            name: update.feature.clone(),
+            level: update.max_version_level.into(),
+        }));
+    }
+    UpdateFeaturesResponse { results, ..Default::default() }
+}
+
+/// Answers it with an error.
+pub(super) fn refuse_update(error: &ApiError) -> UpdateFeaturesResponse {
+    UpdateFeaturesResponse {
+        error_code: error.code.code(),
+        error_message: Some(error.message.clone()),
+        ..Default::default()
+    }
+}
+
+/// What a broker must know to be part of the cluster: an older one could not read what its logs may hold.
+pub(super) fn needed(image: &Image) -> Knowledge {
+    if image.access().to_records().next().is_some() {
+        Knowledge::Security
+    } else if has_transactions(image) && image.topic(TRANSACTIONS_TOPIC).is_some() {
+        Knowledge::Transactions
+    } else {
+        Knowledge::Basics
+    }
+}
+
+/// A broker knows so much, and the controller's own what this version does. The metadata do not say so yet if an older controller has
+/// registered them. The others are named again, since the snapshots that the broker made before its upgrade have left the field out.
+pub(super) fn note_upgraded(draft: &mut Draft, id: BrokerId, knowledge: Knowledge) {
+    let image = draft.image();
+    let known = |broker: &Broker| match broker.id {
+        own if own == image.broker_config().node_id => Knowledge::OWN,
+        other if other == id => knowledge.max(broker.knowledge),
+        _ => broker.knowledge,
+    };
+    if knowledge == Knowledge::Basics || image.brokers().all(|broker| known(broker) == broker.knowledge) {
+        return;
+    }
+    let knowing =
+        image.brokers().map(|broker| (broker.id.0, known(broker))).filter(|(_, known)| *known > Knowledge::Basics);
+    for (broker_id, known) in knowing.collect::<Vec<_>>() {
+        let change = BrokerChangeRecord { broker_id, knowledge: Some(known.code().into()), ..Default::default() };
+        draft.push(Record::BrokerChange(change));
+    }
+}
+
+/// Refuses users, rules and quotas while a broker would stop at their records.
+pub fn check_security(image: &Image) -> Result<(), ApiError> {
+    let message = "users, rules and quotas are served when every broker of the cluster is upgraded";
+    has_security(image).then_some(()).ok_or_else(|| ApiError::new(ErrorCode::UnsupportedVersion, message))
+}
+
+/// Refuses to add more of something than the metadata may hold.
+pub(super) fn check_room(what: &str, count: usize, added: usize, max: usize) -> Result<(), ApiError> {
+    let fits = added == 0 || count + added <= max;
+    fits.then_some(())
+        .ok_or_else(|| ApiError::new(ErrorCode::PolicyViolation, format!("a cluster may have {max} {what}")))
+}
+
+fn check(image: &Image, update: &FeatureUpdateKey) -> Result<(), String> {
+    let feature = SUPPORTED.into_iter().find(|(name, _)| *name == update.feature).ok_or("there is no such feature")?;
+    let may_go_down = match update.upgrade_type {
+        1 => update.allow_downgrade,
+        2 | 3 => true,
+        _ => return Err("the kind of change is unknown".into()),
+    };
+    match update.max_version_level {
+        wanted if !feature.1.contains(&wanted) => {
+            Err(format!("it has the levels {} to {}", feature.1.start(), feature.1.end()))
+        }
+        wanted if wanted < level(image, &feature) && !may_go_down => Err("that is a downgrade".into()),
+        1.. if feature.0 == TRANSACTION_VERSION && !has_transactions(image) => {
+            Err("a broker runs an older version".into())
+        }
+        _ => Ok(()),
+    }
+}

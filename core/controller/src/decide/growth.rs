@@ -1,0 +1,51 @@
+//! The cluster's own topics get the replicas that they lack when there are brokers for them: each is made when a client first looks
+//! for a coordinator, which may be long before the second broker comes.
+
+use highwater_base::limits::MOVED_PARTITIONS_MAX;
+use highwater_metadata::coordinator_topics;
+use highwater_metadata::record::Record;
+
+use super::draft::Draft;
+use super::placement::{Load, replacement};
+use super::reassignment::towards;
+use super::transition::Transition;
+
+/// Begins to add replicas, as many as may be added at once. Called after every decision: whatever it was, it may have ended
+/// a move, or brought a broker.
+pub(super) fn advance(draft: &mut Draft) {
+    for (topic, config) in coordinator_topics(draft.image().broker_config()) {
+        grow(draft, topic, usize::try_from(config.replication_factor).unwrap_or(1));
+    }
+}
+
+fn grow(draft: &mut Draft, topic: &str, wanted: usize) {
+    let image = draft.image();
+    let Some(topic) = image.topic(topic) else { return };
+    let usable = image.brokers().filter(|broker| image.is_active(broker.id) && !broker.is_drained).count();
+    let is_short = |count: usize| count < wanted.min(usable);
+    if !topic.partitions().any(|(_, partition)| is_short(partition.replicas.len())) {
+        return;
+    }
+    let moving = topic.partitions().filter(|(_, partition)| partition.is_reassigning()).count();
+    let mut load = Load::of(image);
+    let mut begun = Vec::new();
+    for (index, partition) in topic.partitions() {
+        if moving + begun.len() >= MOVED_PARTITIONS_MAX {
+            break;
+        }
+        let mut target = partition.replicas.clone();
+        if partition.is_reassigning() || partition.leader.is_none() || !is_short(target.len()) {
+            continue;
+        }
+        while target.len() < wanted
+            && let Some(another) = replacement(image, &target, &load)
+        {
+            target.push(another);
+        }
+        load.prefer_idle(&mut target);
+        load.add(&target);
+        let Ok(transition) = towards(Transition::new(image, topic, partition), target) else { continue };
+        begun.extend(transition.finish().map(|after| Record::Partition(after.to_record(topic.id, index))));
+    }
+    begun.into_iter().for_each(|record| draft.push(record));
+}

@@ -1,0 +1,135 @@
+//! AlterPartition: a leader proposes another ISR.
+//!
+//! Sources: KIP-497, KIP-841 (ineligible replicas), KIP-903 (broker epochs). Unlike Kafka, a member without a broker epoch is
+//! not accepted: that check cannot be left out.
+
+use highwater_base::ids::{BrokerId, PartitionIndex, TopicId};
+use highwater_base::planted::{self, Bug, refuses};
+use highwater_metadata::record::Record;
+use highwater_metadata::{Image, Partition};
+use highwater_wire::ErrorCode;
+use highwater_wire::alter_partition::{
+    AlterPartitionRequest, AlterPartitionResponse, BrokerState, PartitionData, PartitionResult, TopicResult,
+};
+
+use super::draft::Draft;
+use super::transition::Transition;
+use crate::error::ApiError;
+
+/// Decides an AlterPartition request. Every partition succeeds or fails by itself.
+pub(super) fn decide_alter(draft: &mut Draft, request: &AlterPartitionRequest) -> AlterPartitionResponse {
+    let leader = BrokerId(request.broker_id);
+    let is_current = draft.image().broker(leader).is_some_and(|broker| broker.epoch == request.broker_epoch);
+    if refuses("an ISR from an earlier life of its leader", !is_current) {
+        return refuse_alter(&ErrorCode::StaleBrokerEpoch.into());
+    }
+    let mut topics = Vec::new();
+    for topic in &request.topics {
+        let id = TopicId(topic.topic_id.0);
+        let partitions = topic.partitions.iter().map(|proposal| {
+            let result = alter(draft, leader, id, proposal);
+            result.unwrap_or_else(|code| PartitionResult {
+                partition_index: proposal.partition_index,
+                error_code: code.code(),
+                ..Default::default()
+            })
+        });
+        topics.push(TopicResult { topic_id: topic.topic_id, partitions: partitions.collect() });
+    }
+    AlterPartitionResponse { topics, ..Default::default() }
+}
+
+/// Answers an AlterPartition request with one error.
+pub(super) fn refuse_alter(error: &ApiError) -> AlterPartitionResponse {
+    AlterPartitionResponse { error_code: error.code.code(), ..Default::default() }
+}
+
+fn alter(
+    draft: &mut Draft,
+    leader: BrokerId,
+    id: TopicId,
+    proposal: &PartitionData,
+) -> Result<PartitionResult, ErrorCode> {
+    let (image, index) = (draft.image(), PartitionIndex(proposal.partition_index));
+    let topic = image.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
+    let partition = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    check_epochs(partition, leader, proposal)?;
+    check_members(image, partition, leader, proposal)?;
+    let isr = members(proposal).collect();
+    let is_recovering = partition.is_recovering && proposal.leader_recovery_state != 0;
+    let transition = Transition::new(image, topic, partition).with_isr(isr, is_recovering);
+    let after = if proposal.is_synced { transition.synced() } else { transition }.finish();
+    let result = outcome(index, leader, after.as_ref().unwrap_or(partition));
+    if let Some(record) = after.map(|after| after.to_record(id, index)) {
+        draft.push(Record::Partition(record));
+    }
+    Ok(result)
+}
+
+/// Whether the proposal is about the partition as it is.
+fn check_epochs(partition: &Partition, leader: BrokerId, proposal: &PartitionData) -> Result<(), ErrorCode> {
+    if proposal.leader_epoch > partition.leader_epoch.0 || proposal.partition_epoch > partition.partition_epoch.0 {
+        // The leader has seen what this controller has not: another decides by now.
+        return Err(ErrorCode::NotController);
+    }
+    if refuses("an ISR of an earlier leader epoch", proposal.leader_epoch < partition.leader_epoch.0) {
+        return Err(ErrorCode::FencedLeaderEpoch);
+    }
+    if refuses("an ISR of somebody who does not lead", partition.leader != Some(leader)) {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    if proposal.partition_epoch < partition.partition_epoch.0 && !planted::is(Bug::StalePartitionEpoch) {
+        return Err(ErrorCode::InvalidUpdateVersion);
+    }
+    Ok(())
+}
+
+/// Whether the proposed members may be in the ISR.
+fn check_members(
+    image: &Image,
+    partition: &Partition,
+    leader: BrokerId,
+    proposal: &PartitionData,
+) -> Result<(), ErrorCode> {
+    let isr: Vec<_> = members(proposal).collect();
+    let is_twice = isr.iter().enumerate().any(|(at, member)| isr[..at].contains(member));
+    let are_replicas = isr.iter().all(|member| partition.replicas.contains(member));
+    let recovers = proposal.leader_recovery_state != 0;
+    if is_twice || !are_replicas || !isr.contains(&leader) || recovers && (!partition.is_recovering || isr.len() > 1) {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    if proposal.is_synced && !partition.elr.is_empty() {
+        // Nobody knows what they have synced.
+        return Err(ErrorCode::InvalidRequest);
+    }
+    let are_eligible = proposal.new_isr_with_epochs.iter().all(|member| is_eligible(image, partition, member));
+    // In version 2, members come without their epochs.
+    if are_eligible && proposal.new_isr.is_empty() { Ok(()) } else { Err(ErrorCode::IneligibleReplica) }
+}
+
+/// Whether a broker may be a member: it is the one that has caught up, not one that started since, and if it is new in
+/// the ISR, it is neither fenced nor about to stop.
+fn is_eligible(image: &Image, partition: &Partition, member: &BrokerState) -> bool {
+    let id = BrokerId(member.broker_id);
+    let is_known = image.broker(id).is_some_and(|broker| broker.epoch == member.broker_epoch);
+    (image.is_active(id) || partition.isr.contains(&id)) && (is_known || planted::is(Bug::StaleBrokerEpoch))
+}
+
+fn members(proposal: &PartitionData) -> impl Iterator<Item = BrokerId> {
+    let with_epochs = proposal.new_isr_with_epochs.iter().map(|member| member.broker_id);
+    with_epochs.chain(proposal.new_isr.iter().copied()).map(BrokerId)
+}
+
+/// The state that the leader is told.
+fn outcome(index: PartitionIndex, asked: BrokerId, partition: &Partition) -> PartitionResult {
+    let code = if partition.leader == Some(asked) { ErrorCode::None } else { ErrorCode::NewLeaderElected };
+    PartitionResult {
+        partition_index: index.0,
+        error_code: code.code(),
+        leader_id: partition.leader.map_or(-1, |leader| leader.0),
+        leader_epoch: partition.leader_epoch.0,
+        isr: partition.isr.iter().map(|member| member.0).collect(),
+        leader_recovery_state: i8::from(partition.is_recovering),
+        partition_epoch: partition.partition_epoch.0,
+    }
+}

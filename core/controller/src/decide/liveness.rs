@@ -1,0 +1,187 @@
+//! When each broker was last heard of: what no log holds, and every new controller learns anew.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use highwater_base::ids::{BrokerId, Offset};
+use highwater_base::planted::{self, Bug};
+use highwater_base::time::{Instant, Reason};
+use highwater_metadata::Image;
+
+/// What is known of the brokers beyond the image.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Liveness {
+    heard: BTreeMap<BrokerId, Heard>,
+    /// When leadership is next given back to preferred leaders.
+    balance_at: Option<Instant>,
+}
+
+/// The last heartbeat of a broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Heard {
+    /// In which of its epochs.
+    epoch: i64,
+    /// When it counts as gone.
+    deadline: Instant,
+    /// How far it has got in the metadata log.
+    metadata_offset: Offset,
+}
+
+/// A change of what a failover may lose.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Soft {
+    /// A term begins: everybody whom nobody has heard of yet counts as gone only at this time.
+    TermBegan {
+        /// When.
+        deadline: Instant,
+        /// When leadership is next given back to preferred leaders.
+        balance_at: Option<Instant>,
+        /// Who there is, with its epoch.
+        brokers: Vec<(BrokerId, i64)>,
+    },
+    /// A broker has registered or sent a heartbeat.
+    Heard {
+        /// Which.
+        broker: BrokerId,
+        /// Its epoch.
+        epoch: i64,
+        /// When it counts as gone.
+        deadline: Instant,
+        /// How far it has got in the metadata log.
+        metadata_offset: Offset,
+    },
+    /// There are signs that a broker is gone: it is so soon, unless it is heard of.
+    Doubted {
+        /// Which.
+        broker: BrokerId,
+        /// When it counts as gone at the latest.
+        deadline: Instant,
+    },
+    /// Leadership was given back to preferred leaders.
+    Balanced {
+        /// When it next is.
+        next: Option<Instant>,
+    },
+}
+
+impl Liveness {
+    /// Takes over a change.
+    pub fn absorb(&mut self, soft: Soft) {
+        match soft {
+            Soft::TermBegan { deadline, balance_at, brokers } => {
+                let fresh = |epoch| Heard { epoch, deadline, metadata_offset: Offset(-1) };
+                self.heard = brokers.into_iter().map(|(broker, epoch)| (broker, fresh(epoch))).collect();
+                if planted::is(Bug::SilenceForgotten) {
+                    self.heard.clear();
+                }
+                self.balance_at = balance_at;
+            }
+            Soft::Heard { broker, epoch, deadline, metadata_offset } => {
+                self.heard.insert(broker, Heard { epoch, deadline, metadata_offset });
+            }
+            Soft::Doubted { broker, deadline } => {
+                if let Some(heard) = self.heard.get_mut(&broker) {
+                    heard.deadline = heard.deadline.min(deadline);
+                }
+            }
+            Soft::Balanced { next } => self.balance_at = next,
+        }
+    }
+
+    /// Whether a registered broker counts as alive.
+    pub fn is_alive(&self, image: &Image, broker: BrokerId, now: Instant) -> bool {
+        self.heard(image, broker).is_some_and(|heard| heard.deadline > now)
+    }
+
+    /// The brokers that have been silent for too long.
+    pub fn silent(&self, image: &Image, now: Instant) -> Vec<BrokerId> {
+        self.watched(image).filter(|(_, heard)| heard.deadline <= now).map(|(broker, _)| broker).collect()
+    }
+
+    /// Whether preferred leaders are due to get their leadership back.
+    pub fn is_balance_due(&self, now: Instant) -> bool {
+        self.balance_at.is_some_and(|at| at <= now)
+    }
+
+    /// When time alone next changes something, and what.
+    pub fn poll_timeout(&self, image: &Image) -> Option<(Instant, Reason)> {
+        let silence = self.watched(image).map(|(_, heard)| (heard.deadline, "a broker's session")).min();
+        // A broker alone leads whatever it can.
+        let balance = self.balance_at.filter(|_| image.brokers().nth(1).is_some());
+        silence.into_iter().chain(balance.map(|at| (at, "balance of leaders"))).min()
+    }
+
+    /// Whether all active brokers but this one have got as far as `offset`.
+    pub fn have_all_reached(&self, image: &Image, offset: Offset, except: BrokerId) -> bool {
+        let mut others = image.brokers().map(|broker| broker.id).filter(|id| *id != except && image.is_active(*id));
+        others.all(|id| self.heard(image, id).is_some_and(|heard| heard.metadata_offset >= offset))
+    }
+
+    /// Brokers that are fenced when they fall silent. The controller's own lives as long as the controller, if it has one.
+    fn watched(&self, image: &Image) -> impl Iterator<Item = (BrokerId, Heard)> {
+        let config = image.broker_config();
+        let own = config.is_broker.then_some(config.node_id);
+        let is_watched = move |id: BrokerId, heard: &Heard| {
+            Some(id) != own && image.broker(id).is_some_and(|broker| !broker.is_fenced && broker.epoch == heard.epoch)
+        };
+        self.heard.iter().map(|(id, heard)| (*id, *heard)).filter(move |(id, heard)| is_watched(*id, heard))
+    }
+
+    fn heard(&self, image: &Image, broker: BrokerId) -> Option<&Heard> {
+        let epoch = image.broker(broker)?.epoch;
+        self.heard.get(&broker).filter(|heard| heard.epoch == epoch)
+    }
+}
+
+/// What a controller knows when its term begins.
+pub(super) fn begin_term(image: &Image, now: Instant) -> Soft {
+    Soft::TermBegan {
+        deadline: deadline(image, now),
+        balance_at: next_balance(image, now),
+        brokers: image.brokers().map(|broker| (broker.id, broker.epoch)).collect(),
+    }
+}
+
+/// When a broker that is heard of now counts as gone.
+pub(super) fn deadline(image: &Image, now: Instant) -> Instant {
+    now + image.broker_config().broker_session_timeout
+}
+
+/// When a broker of which there are bad signs now counts as gone: the time between two heartbeats, and as much as a half
+/// for the way of one.
+pub(crate) fn doubtful_deadline(image: &Image, now: Instant) -> Instant {
+    now + image.broker_config().broker_heartbeat_interval * 3 / 2
+}
+
+/// When leadership is next given back to preferred leaders, if it is done by time.
+pub(super) fn next_balance(image: &Image, now: Instant) -> Option<Instant> {
+    let config = image.broker_config();
+    let interval: Duration = config.leader_imbalance_check_interval;
+    config.auto_leader_rebalance_enable.then(|| now + interval)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use highwater_metadata::config::BrokerConfig;
+    use highwater_metadata::record::{BrokerRecord, Record};
+
+    use super::*;
+
+    /// A node was killed, and started again with `process.roles=controller`. While it was the active controller, the broker that it had been
+    /// went on leading partitions that nobody served.
+    #[test]
+    fn a_controller_that_is_no_broker_any_more_misses_the_one_that_it_was() {
+        let silent = |is_broker| {
+            let config = BrokerConfig { is_broker, ..BrokerConfig::default() };
+            let record = BrokerRecord { broker_id: config.node_id.0, ..BrokerRecord::default() };
+            let mut image = Image::new(Arc::new(config));
+            image.apply(Offset(1), &Record::Broker(record));
+            let mut liveness = Liveness::default();
+            liveness.absorb(begin_term(&image, Instant(0)));
+            liveness.silent(&image, deadline(&image, Instant(0))).len()
+        };
+        assert_eq!([true, false].map(silent), [0, 1]);
+    }
+}

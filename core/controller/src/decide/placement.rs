@@ -1,0 +1,186 @@
+//! Which brokers get which replicas.
+//!
+//! Promised, as by Kafka, for brokers that are neither fenced nor about to stop nor drained (others are used only where
+//! there are too few of those):
+//! * The replicas of a partition lie in as many racks as there are, and as evenly over them as they can; brokers of which
+//!   no rack is known lie in one.
+//! * The leaders of a topic, and then its replicas, are spread evenly over the brokers; what cannot be even is made up
+//!   between topics.
+
+use std::collections::BTreeMap;
+
+use highwater_base::ids::BrokerId;
+use highwater_metadata::{Broker, Image};
+use highwater_wire::ErrorCode;
+
+use crate::error::ApiError;
+
+/// How many replicas a topic gets whose creator does not say, where there are enough brokers.
+pub(super) const SAFE_REPLICATION_FACTOR: usize = 3;
+
+/// How many partitions each broker leads and holds.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Load {
+    leaders: BTreeMap<BrokerId, usize>,
+    replicas: BTreeMap<BrokerId, usize>,
+}
+
+impl Load {
+    /// By the preferences of all partitions, not by who happens to lead.
+    pub fn of(image: &Image) -> Self {
+        let mut load = Self::default();
+        for (_, _, partition) in image.partitions() {
+            load.add(&partition.replicas_after().collect::<Vec<_>>());
+        }
+        load
+    }
+
+    /// Counts a partition with these replicas.
+    pub fn add(&mut self, replicas: &[BrokerId]) {
+        if let Some(leader) = replicas.first() {
+            *self.leaders.entry(*leader).or_default() += 1;
+        }
+        for replica in replicas {
+            *self.replicas.entry(*replica).or_default() += 1;
+        }
+    }
+
+    /// Puts the replica first that leads the fewest partitions.
+    pub fn prefer_idle(&self, replicas: &mut [BrokerId]) {
+        let idle = (0..replicas.len()).min_by_key(|at| self.leaders(replicas[*at]));
+        if let Some(idle) = idle {
+            replicas.swap(0, idle);
+        }
+    }
+
+    fn leaders(&self, broker: BrokerId) -> usize {
+        self.leaders.get(&broker).copied().unwrap_or(0)
+    }
+
+    fn replicas(&self, broker: BrokerId) -> usize {
+        self.replicas.get(&broker).copied().unwrap_or(0)
+    }
+}
+
+/// How many replicas a topic gets whose creator does not say: what is configured, else three, or as many as there are
+/// brokers.
+pub(super) fn default_replication_factor(image: &Image) -> i16 {
+    match image.broker_config().default_replication_factor {
+        Some(factor) => factor,
+        None => {
+            let brokers = image.brokers().filter(|broker| !broker.is_drained).count();
+            i16::try_from(brokers.clamp(1, SAFE_REPLICATION_FACTOR)).expect("it is three at most")
+        }
+    }
+}
+
+/// Assigns `replication_factor` brokers to each of `partitions` partitions, the preferred leader first. Where brokers are
+/// equal, it begins wherever `start` says.
+///
+/// # Errors
+/// If there are not enough brokers, or none that could lead.
+pub(super) fn place(
+    image: &Image,
+    partitions: usize,
+    replication_factor: usize,
+    start: u128,
+) -> Result<Vec<Vec<BrokerId>>, ApiError> {
+    let refuse = |message: String| Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message));
+    let mut brokers: Vec<&Broker> = image.brokers().collect();
+    if replication_factor > brokers.len() {
+        return refuse(format!("there are {} brokers, too few for {replication_factor} replicas", brokers.len()));
+    }
+    brokers.retain(|broker| image.is_active(broker.id));
+    if brokers.is_empty() {
+        return refuse("no broker is running that could lead".into());
+    }
+    let start = (start % brokers.len() as u128) as usize;
+    brokers.rotate_left(start);
+    brokers.sort_by_key(|broker| broker.is_drained);
+    brokers.extend(image.brokers().filter(|broker| !image.is_active(broker.id)));
+    let everywhere = Load::of(image);
+    let mut topic = Load::default();
+    let mut placed = Vec::new();
+    for _ in 0..partitions {
+        let replicas = place_one(image, &brokers, replication_factor, &topic, &everywhere);
+        topic.add(&replicas);
+        placed.push(replicas);
+    }
+    Ok(placed)
+}
+
+fn place_one(image: &Image, brokers: &[&Broker], factor: usize, topic: &Load, everywhere: &Load) -> Vec<BrokerId> {
+    let mut replicas = Vec::new();
+    while replicas.len() < factor {
+        let is_leader = replicas.is_empty();
+        let best = brokers.iter().filter(|broker| !replicas.contains(&broker.id)).min_by_key(|broker| {
+            let id = broker.id;
+            let leaders = if is_leader { (topic.leaders(id), everywhere.leaders(id)) } else { (0, 0) };
+            (
+                reluctance(image, broker),
+                in_rack(image, broker, &replicas),
+                leaders.0,
+                topic.replicas(id),
+                leaders.1,
+                everywhere.replicas(id),
+            )
+        });
+        replicas.push(best.expect("there are as many brokers as replicas").id);
+    }
+    replicas
+}
+
+/// The broker that is to take over a replica: none if all that could have one already.
+pub(super) fn replacement(image: &Image, staying: &[BrokerId], load: &Load) -> Option<BrokerId> {
+    let free = image.brokers().filter(|broker| reluctance(image, broker) == 0 && !staying.contains(&broker.id));
+    let best = free.min_by_key(|broker| (in_rack(image, broker, staying), load.replicas(broker.id), broker.id));
+    best.map(|broker| broker.id)
+}
+
+/// How little a broker is wanted for new replicas.
+fn reluctance(image: &Image, broker: &Broker) -> u8 {
+    match (image.is_active(broker.id), broker.is_drained) {
+        (true, false) => 0,
+        (true, true) => 1,
+        (false, _) => 2,
+    }
+}
+
+/// How many of these replicas lie in the rack of a broker.
+fn in_rack(image: &Image, broker: &Broker, replicas: &[BrokerId]) -> usize {
+    let rack = |id: &BrokerId| image.broker(*id).and_then(|broker| broker.rack.as_ref());
+    replicas.iter().filter(|replica| rack(replica) == broker.rack.as_ref()).count()
+}
+
+/// Checks an assignment of a new partition that was made by hand.
+///
+/// # Errors
+/// As [`check_assignment`], or if nobody could lead it.
+pub(super) fn check_new_assignment(image: &Image, brokers: &[i32]) -> Result<Vec<BrokerId>, ApiError> {
+    let replicas = check_assignment(image, brokers)?;
+    if replicas.iter().any(|replica| image.is_active(*replica)) {
+        return Ok(replicas);
+    }
+    let message = "none of the brokers of the assignment is running";
+    Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message))
+}
+
+/// Checks an assignment that was made by hand.
+///
+/// # Errors
+/// If it is empty, repeats a broker or names one that does not exist.
+pub(super) fn check_assignment(image: &Image, brokers: &[i32]) -> Result<Vec<BrokerId>, ApiError> {
+    let refuse = |message: String| Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
+    if brokers.is_empty() {
+        return refuse("the assignment has no replica".into());
+    }
+    for (at, broker) in brokers.iter().enumerate() {
+        if image.broker(BrokerId(*broker)).is_none() {
+            return refuse(format!("the assignment names broker {broker}, which is not registered"));
+        }
+        if brokers[..at].contains(broker) {
+            return refuse(format!("the assignment names broker {broker} twice"));
+        }
+    }
+    Ok(brokers.iter().copied().map(BrokerId).collect())
+}

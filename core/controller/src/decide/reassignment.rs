@@ -1,0 +1,143 @@
+//! Moving replicas to other brokers.
+//!
+//! A partition under reassignment has its old replicas and its new ones, the new ones first; it loses the old ones when the
+//! new ones are in sync (see `transition`). Another reassignment, or none, may be asked for meanwhile: what only the first
+//! one would have added goes at once.
+//!
+//! Sources: KIP-455, KIP-860.
+
+use highwater_base::ids::{BrokerId, PartitionIndex};
+use highwater_base::planted::{self, Bug, refuses};
+use highwater_metadata::record::Record;
+use highwater_metadata::{Image, Partition, Topic};
+use highwater_wire::ErrorCode;
+use highwater_wire::alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartition,
+    ReassignablePartitionResponse, ReassignableTopicResponse,
+};
+use highwater_wire::list_partition_reassignments::{
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, OngoingPartitionReassignment,
+    OngoingTopicReassignment,
+};
+
+use super::draft::Draft;
+use super::placement::check_assignment;
+use super::transition::Transition;
+use crate::error::ApiError;
+
+/// Decides an AlterPartitionReassignments request. Every partition succeeds or fails by itself.
+pub(super) fn decide_alter(
+    draft: &mut Draft,
+    request: &AlterPartitionReassignmentsRequest,
+) -> AlterPartitionReassignmentsResponse {
+    let may_resize = request.allow_replication_factor_change;
+    let mut responses = Vec::new();
+    for topic in &request.topics {
+        let partitions = topic.partitions.iter().map(|wanted| {
+            let error = alter(draft, &topic.name, wanted, may_resize).err();
+            ReassignablePartitionResponse {
+                partition_index: wanted.partition_index,
+                error_code: error.as_ref().map_or(0, |error| error.code.code()),
+                error_message: error.map(|error| error.message),
+            }
+        });
+        responses.push(ReassignableTopicResponse { name: topic.name.clone(), partitions: partitions.collect() });
+    }
+    AlterPartitionReassignmentsResponse { allow_replication_factor_change: may_resize, responses, ..Default::default() }
+}
+
+/// Answers an AlterPartitionReassignments request with one error.
+pub(super) fn refuse_alter(error: &ApiError) -> AlterPartitionReassignmentsResponse {
+    let error_message = Some(error.message.clone());
+    AlterPartitionReassignmentsResponse { error_code: error.code.code(), error_message, ..Default::default() }
+}
+
+/// Answers a ListPartitionReassignments request with one error.
+pub(super) fn refuse_list(error: &ApiError) -> ListPartitionReassignmentsResponse {
+    let error_message = Some(error.message.clone());
+    ListPartitionReassignmentsResponse { error_code: error.code.code(), error_message, ..Default::default() }
+}
+
+/// Answers ListPartitionReassignments.
+pub(super) fn list(image: &Image, request: &ListPartitionReassignmentsRequest) -> ListPartitionReassignmentsResponse {
+    let ongoing = |topic: &Topic, indexes: Option<&[i32]>| {
+        let is_wanted = |index: PartitionIndex| indexes.is_none_or(|indexes| indexes.contains(&index.0));
+        let moved = topic.partitions().filter(|(index, partition)| is_wanted(*index) && partition.is_reassigning());
+        let partitions = moved.map(|(index, partition)| OngoingPartitionReassignment {
+            partition_index: index.0,
+            replicas: numbers(&partition.replicas),
+            adding_replicas: numbers(&partition.adding),
+            removing_replicas: numbers(&partition.removing),
+        });
+        OngoingTopicReassignment { name: topic.name.to_string(), partitions: partitions.collect() }
+    };
+    let mut topics: Vec<_> = match &request.topics {
+        None => image.topics().map(|topic| ongoing(topic, None)).collect(),
+        Some(topics) => topics
+            .iter()
+            .filter_map(|wanted| Some(ongoing(image.topic(&wanted.name)?, Some(&wanted.partition_indexes))))
+            .collect(),
+    };
+    topics.retain(|topic| !topic.partitions.is_empty());
+    ListPartitionReassignmentsResponse { topics, ..Default::default() }
+}
+
+fn alter(draft: &mut Draft, name: &str, wanted: &ReassignablePartition, may_resize: bool) -> Result<(), ApiError> {
+    let (image, index) = (draft.image(), PartitionIndex(wanted.partition_index));
+    let found = image.topic(name).and_then(|topic| Some((topic, topic.partition(index)?)));
+    let unknown = || ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("there is no partition {name}-{index}"));
+    let (topic, partition) = found.ok_or_else(unknown)?;
+    let target = match &wanted.replicas {
+        None if !partition.is_reassigning() => return Err(ErrorCode::NoReassignmentInProgress.into()),
+        None if planted::is(Bug::CancelledMoveKeepsAll) => partition.replicas.clone(),
+        None => partition.replicas_before().collect(),
+        Some(replicas) => check_assignment(image, replicas)?,
+    };
+    if !may_resize && target.len() != partition.replicas_before().count() {
+        let message = "the number of replicas would change, which the request does not allow";
+        return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message));
+    }
+    let after = towards(Transition::new(image, topic, partition), target)?.finish();
+    if let Some(record) = after.map(|after| after.to_record(topic.id, index)) {
+        draft.push(Record::Partition(record));
+    }
+    Ok(())
+}
+
+/// The reassignment of a partition to `target`.
+///
+/// # Errors
+/// If too few would have everything without what an earlier reassignment has added.
+pub(super) fn towards(transition: Transition<'_>, target: Vec<BrokerId>) -> Result<Transition<'_>, ApiError> {
+    let partition = transition.before();
+    let before: Vec<_> = partition.replicas_before().collect();
+    let adding = without(&target, &before);
+    let removing = without(&before, &target);
+    let replicas: Vec<_> = target.into_iter().chain(removing.iter().copied()).collect();
+    check_rest(partition, &replicas)?;
+    Ok(transition.with_replicas(replicas, adding, removing))
+}
+
+/// Whether enough of the ISR is left if at once only these replicas are, so that somebody leads on; and enough of all that have everything: the
+/// broker of the only whole copy may be down for a moment.
+fn check_rest(partition: &Partition, replicas: &[BrokerId]) -> Result<(), ApiError> {
+    let keeps_enough = |members: &[BrokerId]| {
+        let staying = members.iter().filter(|member| replicas.contains(member)).count();
+        staying >= partition.isr_min.min(members.len())
+    };
+    let whole = [&partition.isr[..], &partition.elr].concat();
+    let is_enough = keeps_enough(&partition.isr) && keeps_enough(&whole);
+    if !refuses("a move that leaves too few in sync", !is_enough) {
+        return Ok(());
+    }
+    let message = "too few replicas would have everything without those that the earlier reassignment has added";
+    Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message))
+}
+
+fn without(brokers: &[BrokerId], others: &[BrokerId]) -> Vec<BrokerId> {
+    brokers.iter().copied().filter(|broker| !others.contains(broker)).collect()
+}
+
+fn numbers(brokers: &[BrokerId]) -> Vec<i32> {
+    brokers.iter().map(|broker| broker.0).collect()
+}

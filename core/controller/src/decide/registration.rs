@@ -1,0 +1,362 @@
+//! Founding a cluster, registering brokers, handing out producer ids.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use highwater_base::ids::{BrokerId, Incarnation, Offset, PartitionId, PartitionIndex, RaftId, TopicId};
+use highwater_base::limits::PRODUCER_IDS_PER_BLOCK;
+use highwater_base::planted::{self, Bug, refuses};
+use highwater_base::time::Instant;
+use highwater_metadata::config::{BrokerConfig, Flush};
+use highwater_metadata::features::{Knowledge, SUPPORTED, TRANSACTION_VERSION};
+use highwater_metadata::record::{
+    BrokerRecord, ClusterRecord, CredentialRecord, Endpoint, FeatureRecord, Id, ProducerIdsRecord, Record,
+};
+use highwater_metadata::{Broker, Image};
+use highwater_security::encryption::{MasterKey, MasterKeyId};
+use highwater_wire::broker_registration::{
+    BrokerRegistrationRequest, BrokerRegistrationResponse, Feature, Listener, Replicas,
+};
+use highwater_wire::{AllocateProducerIdsRequest, AllocateProducerIdsResponse, ErrorCode, Uuid};
+
+use super::draft::Draft;
+use super::features;
+use super::liveness::{Liveness, Soft, deadline};
+use super::transition::{Transition, settle_each};
+
+/// The feature that says how to read the metadata log itself, and the highest level that this version knows.
+pub const METADATA_FEATURE: (&str, i32) = ("highwater.metadata", 1);
+
+/// A broker that has started.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Registration {
+    /// Its `node.id`.
+    pub broker: BrokerId,
+    /// This start of its process.
+    pub incarnation: Incarnation,
+    /// Its data directory.
+    pub directory_id: u128,
+    /// `broker.rack`.
+    pub rack: Option<String>,
+    /// Where it can be reached, by the listener's name.
+    pub endpoints: Vec<Endpoint>,
+    /// The epoch that it had when it last stopped, if it has since lost nothing that was only in the page cache.
+    pub previous_epoch: Option<i64>,
+    /// The replicas that have lost their logs.
+    pub lost: BTreeSet<PartitionId>,
+    /// Where the directory is not the one that the broker had: the partitions that are there, and nowhere else.
+    pub sole: BTreeSet<PartitionId>,
+    /// The time in which its page cache has lost nothing, if that is known.
+    pub page_cache_id: Option<u128>,
+    /// What its version knows.
+    pub knowledge: Knowledge,
+    /// Its master keys, the one that it prefers first.
+    pub master_keys: Vec<MasterKeyId>,
+}
+
+impl Registration {
+    /// The registration of a broker that was started with this configuration.
+    pub fn new(config: &BrokerConfig, incarnation: Incarnation, directory_id: u128) -> Self {
+        let mut endpoints: Vec<Endpoint> = Vec::new();
+        for listener in &config.listeners {
+            if endpoints.iter().all(|endpoint| endpoint.listener != listener.name) {
+                endpoints.push(Endpoint {
+                    listener: listener.name.clone(),
+                    host: listener.advertised_host.clone(),
+                    port: listener.advertised_port.into(),
+                    security_protocol: listener.protocol.code().into(),
+                });
+            }
+        }
+        Self {
+            broker: config.node_id,
+            incarnation,
+            directory_id,
+            rack: config.rack.clone(),
+            endpoints,
+            previous_epoch: None,
+            lost: BTreeSet::new(),
+            sole: BTreeSet::new(),
+            page_cache_id: None,
+            knowledge: Knowledge::OWN,
+            master_keys: config.encryption.master_keys.iter().map(MasterKey::id).collect(),
+        }
+    }
+
+    /// What a broker has sent to its controller.
+    ///
+    /// # Errors
+    /// If it has not exactly one data directory.
+    pub fn from_request(request: &BrokerRegistrationRequest) -> Result<Self, ErrorCode> {
+        let [named] = request.log_dirs[..] else { return Err(ErrorCode::InvalidRegistration) };
+        let directory_id = if request.directory_id == Uuid::ZERO { named } else { request.directory_id };
+        let endpoint = |listener: &Listener| Endpoint {
+            listener: listener.name.clone(),
+            host: listener.host.clone(),
+            port: listener.port.into(),
+            security_protocol: listener.security_protocol.into(),
+        };
+        // A version that knows transactions and no more says so by its features alone.
+        let has_transactions = request.features.iter().any(|feature| feature.name == TRANSACTION_VERSION);
+        Ok(Self {
+            broker: BrokerId(request.broker_id),
+            incarnation: Incarnation(request.incarnation_id.0),
+            directory_id: directory_id.0,
+            rack: request.rack.clone(),
+            endpoints: request.listeners.iter().map(endpoint).collect(),
+            previous_epoch: Some(request.previous_broker_epoch).filter(|epoch| *epoch >= 0),
+            lost: from_wire(&request.lost_replicas),
+            sole: from_wire(&request.sole_replicas),
+            page_cache_id: Some(request.page_cache_id.0).filter(|id| *id != 0),
+            knowledge: Knowledge::from_code(i32::from(request.knowledge).max(has_transactions.into())),
+            master_keys: request.master_keys.iter().map(|id| MasterKeyId(id.cast_unsigned())).collect(),
+        })
+    }
+
+    /// What the broker sends to its controller.
+    pub fn to_request(&self, cluster_id: &str) -> BrokerRegistrationRequest {
+        let listeners = self.endpoints.iter().map(|endpoint| Listener {
+            name: endpoint.listener.clone(),
+            host: endpoint.host.clone(),
+            port: u16::try_from(endpoint.port).expect("it was a listener's"),
+            security_protocol: i16::try_from(endpoint.security_protocol).expect("it was a listener's"),
+        });
+        // A controller that does not read what is lost must take the directory for another one, which no other start names.
+        let is_whole = self.lost.is_empty();
+        let named = if is_whole { self.directory_id } else { self.incarnation.0 };
+        BrokerRegistrationRequest {
+            broker_id: self.broker.0,
+            cluster_id: cluster_id.to_owned(),
+            incarnation_id: Uuid(self.incarnation.0),
+            listeners: listeners.collect(),
+            features: SUPPORTED
+                .map(|(name, levels)| Feature {
+                    name: name.to_owned(),
+                    min_supported_version: *levels.start(),
+                    max_supported_version: *levels.end(),
+                })
+                .into(),
+            rack: self.rack.clone(),
+            log_dirs: vec![Uuid(named)],
+            previous_broker_epoch: self.previous_epoch.unwrap_or(-1),
+            directory_id: if is_whole { Uuid::ZERO } else { Uuid(self.directory_id) },
+            lost_replicas: to_wire(&self.lost),
+            sole_replicas: to_wire(&self.sole),
+            page_cache_id: Uuid(self.page_cache_id.unwrap_or(0)),
+            knowledge: self.knowledge.code(),
+            master_keys: self.master_keys.iter().map(|id| id.0.cast_signed()).collect(),
+            ..Default::default()
+        }
+    }
+}
+
+fn from_wire(replicas: &[Replicas]) -> BTreeSet<PartitionId> {
+    let of_topic = |replicas: &Replicas| {
+        let topic = TopicId(replicas.topic_id.0);
+        replicas.partitions.clone().into_iter().map(move |index| PartitionId { topic, index: PartitionIndex(index) })
+    };
+    replicas.iter().flat_map(of_topic).collect()
+}
+
+fn to_wire(replicas: &BTreeSet<PartitionId>) -> Vec<Replicas> {
+    let mut topics = BTreeMap::<_, Vec<i32>>::new();
+    for replica in replicas {
+        topics.entry(replica.topic).or_default().push(replica.index.0);
+    }
+    topics.into_iter().map(|(topic, partitions)| Replicas { topic_id: Uuid(topic.0), partitions }).collect()
+}
+
+/// Decides the first records of a log.
+pub(super) fn decide_founding(draft: &mut Draft, cluster_id: &str, founder: Option<RaftId>) {
+    assert!(draft.image().cluster_id().is_empty(), "a cluster is founded once");
+    draft.push(Record::Cluster(ClusterRecord {
+        cluster_id: cluster_id.to_owned(),
+        founder: founder.map_or(0, |founder| founder.0),
+    }));
+    let (name, level) = METADATA_FEATURE;
+    draft.push(Record::Feature(FeatureRecord { name: name.to_owned(), level }));
+    if let Some((user, credentials)) = draft.image().broker_config().access.administrator.clone() {
+        for credential in &credentials {
+            draft.push(Record::Credential(CredentialRecord::new(&user, credential, true)));
+        }
+    }
+}
+
+/// Decides a registration that has come as a request.
+pub(super) fn decide_request(
+    draft: &mut Draft,
+    liveness: &Liveness,
+    now: Instant,
+    request: &BrokerRegistrationRequest,
+) -> BrokerRegistrationResponse {
+    let registration = match request.cluster_id == draft.image().cluster_id() {
+        true => Registration::from_request(request),
+        false => Err(ErrorCode::InconsistentClusterId),
+    };
+    match registration {
+        Ok(registration) if registration.knowledge < features::needed(draft.image()) => {
+            refuse_request(ErrorCode::UnsupportedVersion)
+        }
+        Ok(registration) if has_rival(draft.image(), liveness, now, &registration) => {
+            refuse_request(ErrorCode::DuplicateBrokerRegistration)
+        }
+        Ok(registration) => {
+            let broker_epoch = decide_registration(draft, &registration);
+            BrokerRegistrationResponse { broker_epoch, ..Default::default() }
+        }
+        Err(code) => refuse_request(code),
+    }
+}
+
+/// Whether another process with the broker's id is alive. A directory has one process at a time, so who comes with the same
+/// one has taken its predecessor's place.
+fn has_rival(image: &Image, liveness: &Liveness, now: Instant, registration: &Registration) -> bool {
+    let Some(before) = image.broker(registration.broker) else { return false };
+    // A controller that had no processor finds every session over, and fences nobody before it has read what waits for it.
+    let awaits_fence = !before.is_fenced && before.id != image.broker_config().node_id;
+    before.directory_id != registration.directory_id
+        && (awaits_fence || liveness.is_alive(image, before.id, now))
+        && !planted::is(Bug::RegistrationUnchecked)
+}
+
+/// Answers a registration with an error.
+pub(super) fn refuse_request(code: ErrorCode) -> BrokerRegistrationResponse {
+    BrokerRegistrationResponse { error_code: code.code(), ..Default::default() }
+}
+
+/// Who has registered is alive.
+pub(super) fn heard(
+    image: &Image,
+    now: Instant,
+    request: &BrokerRegistrationRequest,
+    response: &BrokerRegistrationResponse,
+) -> Option<Soft> {
+    (response.error_code == 0).then(|| Soft::Heard {
+        broker: BrokerId(request.broker_id),
+        epoch: response.broker_epoch,
+        deadline: deadline(image, now),
+        metadata_offset: Offset(-1),
+    })
+}
+
+/// Decides a registration; gives the broker's epoch. A new incarnation resumes no epoch: whatever its broker leads, somebody
+/// leads in a new one, since what it had promised before may be forgotten. It is fenced until it has caught up with the
+/// metadata, but for the controller itself, which has.
+pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration) -> i64 {
+    let id = registration.broker;
+    let before = draft.image().broker(id).cloned();
+    if let Some(before) = before.as_ref().filter(|before| before.incarnation == registration.incarnation) {
+        return before.epoch;
+    }
+    features::note_upgraded(draft, id, registration.knowledge);
+    let epoch = draft.offset().0;
+    draft.push(Record::Broker(BrokerRecord {
+        broker_id: id.0,
+        incarnation: registration.incarnation.into(),
+        directory_id: Id::new(registration.directory_id),
+        rack: registration.rack.clone(),
+        endpoints: registration.endpoints.clone(),
+        epoch: Some(epoch),
+        is_fenced: id != draft.image().broker_config().node_id,
+        stopping_since: None,
+        is_drained: before.as_ref().is_some_and(|before| before.is_drained),
+        page_cache_id: registration.page_cache_id.map(Id::new),
+        knowledge: registration.knowledge.code().into(),
+        master_keys: registration.master_keys.iter().map(|id| id.0).collect(),
+    }));
+    let loss = Loss::of(registration, before.as_ref());
+    settle_each(
+        draft,
+        |_, partition| partition.replicas.contains(&id),
+        |partition, transition| {
+            let is_leader = transition.before().leader == Some(id);
+            let is_lost = loss.concerns(&transition, registration, partition);
+            let transition = if is_lost { transition.without(id) } else { transition };
+            if is_leader && !planted::is(Bug::EpochResumed) { transition.in_new_term() } else { transition }
+        },
+    );
+    epoch
+}
+
+/// Which replicas of a broker have lost what counted, so that nobody may take them for complete, besides those that it names.
+/// Synced bytes are lost with directories only: a broker that finds damage among them does not start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Loss {
+    Nothing,
+    /// What was not synced.
+    PageCache,
+    Everything,
+}
+
+impl Loss {
+    fn of(registration: &Registration, before: Option<&Broker>) -> Self {
+        // A broker that nobody knows is in no ISR and in no ELR.
+        let Some(before) = before else { return Self::Nothing };
+        if registration.directory_id != before.directory_id {
+            Self::Everything
+        } else if registration.previous_epoch == Some(before.epoch)
+            || registration.previous_epoch.is_some() && planted::is(Bug::CleanStopOfAnyStart)
+            || has_kept_page_cache(registration, before)
+        {
+            Self::Nothing
+        } else {
+            Self::PageCache
+        }
+    }
+
+    /// Whether the replica of this partition is among them. A sole replica that has something stays what it is: to wait for
+    /// a better one would be in vain.
+    fn concerns(self, transition: &Transition<'_>, registration: &Registration, id: PartitionId) -> bool {
+        let is_sole = transition.before().replicas.len() == 1;
+        if registration.lost.contains(&id) && !planted::is(Bug::LostReplicaKept) {
+            return true;
+        }
+        match self {
+            Self::Nothing => false,
+            Self::PageCache => {
+                let is_cached = transition.before().is_cached && !planted::is(Bug::CachedRecordsForgotten);
+                let is_concerned = transition.topic().config.flush == Flush::PageCache || is_cached;
+                is_concerned && !is_sole && !planted::is(Bug::UncleanReplicaKept)
+            }
+            Self::Everything => !(is_sole && registration.sole.contains(&id)),
+        }
+    }
+}
+
+/// Whether only the broker's process has ended since it registered last, and not its machine.
+fn has_kept_page_cache(registration: &Registration, before: &Broker) -> bool {
+    let is_same = registration.page_cache_id == before.page_cache_id;
+    registration.page_cache_id.is_some() && is_same && !planted::is(Bug::KillCountsAsPowerLoss)
+}
+
+/// Decides which producer ids a broker gets.
+pub(super) fn decide_producer_ids(
+    draft: &mut Draft,
+    request: &AllocateProducerIdsRequest,
+) -> AllocateProducerIdsResponse {
+    match allocate(draft, BrokerId(request.broker_id), request.broker_epoch) {
+        Ok(producer_id_start) => AllocateProducerIdsResponse {
+            producer_id_start,
+            producer_id_len: PRODUCER_IDS_PER_BLOCK as i32,
+            ..Default::default()
+        },
+        Err(error) => refuse_producer_ids(error),
+    }
+}
+
+/// Answers that a broker gets no producer ids.
+pub(super) fn refuse_producer_ids(error: ErrorCode) -> AllocateProducerIdsResponse {
+    AllocateProducerIdsResponse { error_code: error.code(), ..Default::default() }
+}
+
+fn allocate(draft: &mut Draft, id: BrokerId, epoch: i64) -> Result<i64, ErrorCode> {
+    let broker = draft.image().broker(id).ok_or(ErrorCode::BrokerIdNotRegistered)?;
+    if refuses("producer ids for an earlier life", broker.epoch != epoch) {
+        return Err(ErrorCode::StaleBrokerEpoch);
+    }
+    let first = draft.image().next_producer_id();
+    let next_producer_id = first.checked_add(PRODUCER_IDS_PER_BLOCK).ok_or(ErrorCode::UnknownServerError)?;
+    if !planted::is(Bug::ProducerIdsGivenTwice) {
+        draft.push(Record::ProducerIds(ProducerIdsRecord { broker_id: id.0, next_producer_id }));
+    }
+    Ok(first)
+}

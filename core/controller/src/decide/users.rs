@@ -1,0 +1,101 @@
+//! Users and their passwords (KIP-554).
+
+use std::collections::BTreeMap;
+
+use highwater_base::limits::{CREDENTIALS_MAX, SALT_BYTES_MAX};
+use highwater_metadata::Access;
+use highwater_metadata::record::{CredentialRecord, Record};
+use highwater_security::sasl::{Credential, Hash, USER_BYTES_MAX};
+use highwater_wire::alter_user_scram_credentials::{
+    AlterUserScramCredentialsResult, ScramCredentialDeletion, ScramCredentialUpsertion,
+};
+use highwater_wire::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ErrorCode};
+
+use super::draft::Draft;
+use super::features::{check_room, check_security};
+use super::topics::named_twice;
+use crate::error::ApiError;
+
+/// Decides an AlterUserScramCredentials request. A user's changes are all made, or none.
+pub(super) fn decide_alter(
+    draft: &mut Draft,
+    request: &AlterUserScramCredentialsRequest,
+) -> AlterUserScramCredentialsResponse {
+    let access = draft.image().access();
+    let room = check_security(draft.image()).and_then(|()| {
+        check_room("credentials", access.credentials().len(), request.upsertions.len(), CREDENTIALS_MAX)
+    });
+    let changes = request.deletions.iter().map(|deletion| delete(access, deletion));
+    let changes =
+        changes.chain(request.upsertions.iter().map(|upsertion| room.clone().and_then(|()| upsert(access, upsertion))));
+    let twice = named_twice(named(request));
+    let mut by_user: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+    for (name, change) in named(request).zip(changes) {
+        let again = || ApiError::new(ErrorCode::DuplicateResource, "the request changes this credential twice");
+        by_user.entry(name.0).or_default().push(if twice.contains(&name) { Err(again()) } else { change });
+    }
+    let results = by_user.into_iter().map(|(user, changes)| {
+        let records = changes.into_iter().collect::<Result<Vec<_>, _>>();
+        let pushed =
+            records.map(|records| records.into_iter().for_each(|record| draft.push(Record::Credential(record))));
+        outcome(user, pushed.err().as_ref())
+    });
+    AlterUserScramCredentialsResponse { results: results.collect(), ..Default::default() }
+}
+
+/// Answers every user of such a request with the same error.
+pub(super) fn refuse_alter(
+    request: &AlterUserScramCredentialsRequest,
+    error: &ApiError,
+) -> AlterUserScramCredentialsResponse {
+    let users: BTreeMap<&str, i8> = named(request).collect();
+    let results = users.into_keys().map(|user| outcome(user, Some(error)));
+    AlterUserScramCredentialsResponse { results: results.collect(), ..Default::default() }
+}
+
+/// User and mechanism of each change: deletions first.
+fn named(request: &AlterUserScramCredentialsRequest) -> impl Iterator<Item = (&str, i8)> {
+    let deleted = request.deletions.iter().map(|deletion| (deletion.name.as_str(), deletion.mechanism));
+    deleted.chain(request.upsertions.iter().map(|upsertion| (upsertion.name.as_str(), upsertion.mechanism)))
+}
+
+fn delete(access: &Access, deletion: &ScramCredentialDeletion) -> Result<CredentialRecord, ApiError> {
+    let hash = hash_of(&deletion.name, deletion.mechanism)?;
+    match access.credential(&deletion.name, hash) {
+        Some(_) => Ok(CredentialRecord::removal(&deletion.name, hash)),
+        None => Err(ApiError::new(ErrorCode::ResourceNotFound, "the user has no credential of this mechanism")),
+    }
+}
+
+fn upsert(access: &Access, upsertion: &ScramCredentialUpsertion) -> Result<CredentialRecord, ApiError> {
+    let ScramCredentialUpsertion { name, mechanism, iterations, salt, salted_password } = upsertion;
+    let hash = hash_of(name, *mechanism)?;
+    let range = Credential::ITERATIONS;
+    let Some(iterations) = u32::try_from(*iterations).ok().filter(|iterations| range.contains(iterations)) else {
+        return Err(unacceptable(format!("a credential has {} to {} iterations", range.start(), range.end())));
+    };
+    if salt.is_empty() || salt.len() > SALT_BYTES_MAX || salted_password.len() != hash.output_bytes() {
+        let bytes = hash.output_bytes();
+        return Err(unacceptable(format!(
+            "the salt must have 1 to {SALT_BYTES_MAX} bytes, the salted password {bytes}"
+        )));
+    }
+    let credential = Credential::of_salted(hash, salted_password, salt.to_vec(), iterations);
+    Ok(CredentialRecord::new(name, &credential, access.administrator() == Some(name)))
+}
+
+fn hash_of(user: &str, mechanism: i8) -> Result<Hash, ApiError> {
+    if user.is_empty() || user.len() > USER_BYTES_MAX {
+        return Err(unacceptable(format!("a user's name has 1 to {USER_BYTES_MAX} bytes")));
+    }
+    Hash::from_code(mechanism).ok_or_else(|| ErrorCode::UnsupportedSaslMechanism.into())
+}
+
+fn unacceptable(message: String) -> ApiError {
+    ApiError::new(ErrorCode::UnacceptableCredential, message)
+}
+
+fn outcome(user: &str, error: Option<&ApiError>) -> AlterUserScramCredentialsResult {
+    let (error_code, error_message) = ApiError::on_wire(error);
+    AlterUserScramCredentialsResult { user: user.to_owned(), error_code, error_message }
+}

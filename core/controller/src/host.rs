@@ -1,0 +1,627 @@
+//! The controller on one member of the quorum: it decides while the member leads, and follows while another one does.
+//!
+//! A leader decides on everything that has been appended, and shows what is committed. Who loses the lead throws away
+//! what is not committed: the next leader may have another log.
+//!
+//! Invariants, asserted by [`QuorumHost::check`]:
+//! * The view is the state after the last committed entry, and never goes back.
+//! * Whoever does not lead has nothing parked, and its machine has applied exactly what is committed.
+//! * An answer waits for the end of the log as it was when the controller decided, in the term in which it decided.
+
+mod erasure;
+mod voters;
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_base::ids::{BrokerId, Offset, RaftId};
+use highwater_base::limits::UNCOMMITTED_DECISIONS_MAX;
+use highwater_base::planted::{self, Bug};
+use highwater_base::time::{Instant, Now, Wakefulness};
+use highwater_metadata::Image;
+use highwater_metadata::config::BrokerConfig;
+use highwater_metadata::record::Record;
+use highwater_metadata::replicated::{Decision, LogRecord, Origin, RecordError, Refusal, StateMachine};
+use highwater_storage::Halt;
+use highwater_storage::disk::{Disk, LogPath};
+use highwater_storage::log::{Dirty, Recovery};
+use prost::Message as _;
+
+pub use self::erasure::stored_data_keys;
+use self::voters::VoterChange;
+pub(super) use self::voters::{refuse_add, refuse_remove};
+use super::decide::{Controller, METADATA_FEATURE, Request, doubtful_deadline};
+use super::describe_quorum::Followers;
+use super::events::{self, ControllerEvent};
+use super::quorum::{
+    Committed, Member, MemberChange, MemberChangeError, OpenQuorumError, ProposeError, Quorum, QuorumConfig,
+};
+use super::{ControllerRequest, ControllerResponse};
+use crate::events::HostEvent;
+
+/// What one entry of the log, or a snapshot, says.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Records {
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    records: Vec<Bytes>,
+}
+
+/// The controller over its member of the quorum. See the module's head.
+pub struct QuorumHost {
+    quorum: Quorum,
+    config: Arc<BrokerConfig>,
+    /// While leading, at the end of the log; else at the end of what is committed.
+    machine: Controller,
+    /// What is committed.
+    view: Arc<Image>,
+    /// The term in which this member decides, if it leads.
+    term: Option<u64>,
+    /// The member that was last known to lead.
+    last_leader: Option<BrokerId>,
+    parked: VecDeque<Parked>,
+    released: Vec<(Origin, ControllerResponse)>,
+    followers: Followers,
+    /// The change of the voters that somebody waits for.
+    voter_change: Option<VoterChange>,
+    events: Vec<HostEvent>,
+    /// The machine's time-outs are not looked at before: one was refused, which nobody else is told, or it has to listen first.
+    time_out_from: Instant,
+    wakefulness: Wakefulness,
+    /// Keys that were retired up to here are known to be off the disk.
+    erased: Option<Offset>,
+    /// When to go on with erasing others.
+    erase_at: Instant,
+}
+
+/// How long the machine's time-outs wait after one was refused.
+const TIME_OUT_RETRY: Duration = Duration::from_millis(100);
+
+/// The state after an entry that is not committed, and who waits for that.
+struct Parked {
+    index: u64,
+    view: Arc<Image>,
+    /// For a refusal, should the lead be lost.
+    request: Option<Request>,
+    replies: Vec<(Origin, ControllerResponse)>,
+    events: Vec<ControllerEvent>,
+}
+
+/// What has become of a request.
+struct Decided {
+    /// The end of the log.
+    index: u64,
+    replies: Vec<(Origin, ControllerResponse)>,
+    /// What the decision means, once it is committed.
+    events: Vec<ControllerEvent>,
+}
+
+impl QuorumHost {
+    /// Opens the member whose log is in `dir`, or a new one; see [`Quorum::open`].
+    ///
+    /// # Errors
+    /// Damage, records of a newer version, or an I/O error.
+    pub fn open(
+        disk: &mut dyn Disk,
+        dir: LogPath,
+        broker: Arc<BrokerConfig>,
+        config: &QuorumConfig,
+        recovery_point: Offset,
+        now: Now,
+    ) -> Result<(Self, Recovery), Halt> {
+        let (quorum, recovery) = Quorum::open(disk, dir, recovery_point, config, now)?;
+        let machine = Controller::new(Arc::clone(&broker));
+        let view = machine.view();
+        let mut host = Self {
+            quorum,
+            config: broker,
+            machine,
+            view,
+            term: None,
+            last_leader: None,
+            parked: VecDeque::new(),
+            released: Vec::new(),
+            followers: Followers::default(),
+            voter_change: None,
+            events: Vec::new(),
+            time_out_from: Instant::default(),
+            wakefulness: Wakefulness::default(),
+            erased: None,
+            erase_at: Instant::default(),
+        };
+        host.catch_up(disk, now)?;
+        Ok((host, recovery))
+    }
+
+    /// Founds a new cluster with this member as its only voter, who leads at once.
+    ///
+    /// # Errors
+    /// An I/O error, or a full disk.
+    pub fn found(&mut self, disk: &mut dyn Disk, now: Now, member: Member) -> Result<(), Halt> {
+        let founded = self.quorum.found(disk, now, member, encode(&[]));
+        founded.map_err(|error| self.io("cannot found a quorum in", error))?;
+        self.catch_up(disk, now)
+    }
+
+    /// The member of the quorum, to look at.
+    pub fn quorum(&self) -> &Quorum {
+        &self.quorum
+    }
+
+    /// The controller: while this member leads, at the end of the log.
+    pub fn machine(&self) -> &Controller {
+        &self.machine
+    }
+
+    /// What is committed.
+    pub fn view(&self) -> &Arc<Image> {
+        &self.view
+    }
+
+    /// Whether requests are decided here; else they are refused.
+    pub fn may_decide(&self) -> bool {
+        self.term.is_some() && self.quorum.may_decide()
+    }
+
+    /// Decides a request and appends the decision. The answers come out of [`Self::take_released`] once it is committed;
+    /// where it cannot be decided, refusals do at once.
+    ///
+    /// # Errors
+    /// The log cannot be written, so that its tail is unknown; or it holds what it cannot hold.
+    pub fn handle(&mut self, disk: &mut dyn Disk, now: Now, request: Request) -> Result<(), Halt> {
+        if let Request::Ask { origin, request, .. } = &request
+            && self.may_decide()
+            && self.handle_about_quorum(disk, now, *origin, request)?
+        {
+            return Ok(());
+        }
+        match self.decide(disk, now, &request)? {
+            Ok(Decided { index, mut replies, events }) => {
+                // If these waited for a quorum, a broker would be silent for as long.
+                self.released.extend(replies.extract_if(.., |(_, reply)| reply.is_mere_heartbeat()));
+                let request = Some(request).filter(|_| !replies.is_empty());
+                self.parked.push_back(Parked { index, view: self.machine.view(), request, replies, events });
+            }
+            Err(refusal) => self.refuse(&request, refusal),
+        }
+        self.catch_up(disk, now)
+    }
+
+    /// Handles a request about the quorum itself, which no machine decides; false if it is another one.
+    fn handle_about_quorum(
+        &mut self,
+        disk: &mut dyn Disk,
+        now: Now,
+        origin: Origin,
+        request: &ControllerRequest,
+    ) -> Result<bool, Halt> {
+        if let ControllerRequest::DescribeQuorum(asked) = request {
+            let described = self.followers.describe(&self.quorum, &self.config, now.wall, asked);
+            self.released.push((origin, ControllerResponse::DescribeQuorum(described)));
+        } else if let ControllerRequest::AddRaftVoter(asked) = request {
+            self.add_voter(disk, now, origin, asked)?;
+        } else if let ControllerRequest::RemoveRaftVoter(asked) = request {
+            self.remove_voter(disk, now, origin, asked)?;
+        } else if let ControllerRequest::UnregisterBroker(asked) = request {
+            return self.remove_members(disk, now, origin, asked);
+        } else {
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    /// Answers a request that is not to be decided.
+    pub fn refuse(&mut self, request: &Request, refusal: Refusal) {
+        self.released.extend(self.machine.refuse(request, refusal));
+    }
+
+    /// The answers that may leave, in order.
+    pub fn take_released(&mut self) -> Vec<(Origin, ControllerResponse)> {
+        std::mem::take(&mut self.released)
+    }
+
+    /// What is to be sent to other members; any of it may be lost.
+    pub fn take_messages(&mut self) -> Vec<(RaftId, Bytes)> {
+        self.quorum.take_messages()
+    }
+
+    /// What of that is for one member.
+    pub fn take_messages_for(&mut self, member: RaftId) -> Vec<Bytes> {
+        self.quorum.take_messages_for(member)
+    }
+
+    /// What has happened in the quorum, and what was decided.
+    pub fn take_events(&mut self) -> Vec<HostEvent> {
+        std::mem::take(&mut self.events)
+    }
+
+    /// Takes a message of another member.
+    ///
+    /// # Errors
+    /// As [`Self::handle`]. Bytes that are no message are an event, not an error.
+    pub fn step(&mut self, disk: &mut dyn Disk, now: Now, from: RaftId, message: Bytes) -> Result<(), Halt> {
+        let is_usable = |_: u64, payload: &[u8]| {
+            decode(&Bytes::copy_from_slice(payload)).map(drop).map_err(|error| error.to_string())
+        };
+        let stepped = self.quorum.step(disk, now, from, message, is_usable);
+        self.followers.heard_of(&self.quorum, from, now);
+        self.after(disk, now, stepped)
+    }
+
+    /// Asks for other members of the quorum; see [`Quorum::propose_members`]. A leader that would lose its own vote begins to give the
+    /// lead away instead.
+    ///
+    /// # Errors
+    /// As [`Self::handle`].
+    pub fn propose_members(
+        &mut self,
+        disk: &mut dyn Disk,
+        now: Now,
+        wishes: &[MemberChange],
+    ) -> Result<Result<(), MemberChangeError>, Halt> {
+        let asked =
+            self.quorum.propose_members(disk, now, wishes).map_err(|error| self.io("cannot write to", error))?;
+        self.catch_up(disk, now)?;
+        if asked == Err(MemberChangeError::Transferring) {
+            self.transfer(disk, now)?;
+        }
+        Ok(asked)
+    }
+
+    /// Gives the lead to another voter; see [`Quorum::transfer`]: of those that were heard of lately, to the one that has most of the log.
+    ///
+    /// # Errors
+    /// As [`Self::handle`].
+    pub fn transfer(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
+        let own = self.quorum.id();
+        let others = self.quorum.progress().filter(|(id, _)| *id != own && self.quorum.members().is_voter(*id));
+        let best = others.max_by_key(|(id, matched)| (self.hears_of(*id, now), *matched));
+        let Some((to, _)) = best else { return Ok(()) };
+        let asked = self.quorum.transfer(disk, now, to);
+        self.after(disk, now, asked)
+    }
+
+    /// Takes note that nothing reaches a member at the moment; see [`Quorum::report_unreachable`].
+    ///
+    /// # Errors
+    /// As [`Self::handle`].
+    pub fn report_unreachable(&mut self, disk: &mut dyn Disk, now: Now, to: RaftId) -> Result<(), Halt> {
+        let reported = self.quorum.report_unreachable(disk, now, to);
+        self.after(disk, now, reported)
+    }
+
+    /// Takes note that the connection to another broker broke that had worked: a hint that its process has ended.
+    ///
+    /// # Errors
+    /// As [`Self::handle`].
+    pub fn report_broken(&mut self, disk: &mut dyn Disk, now: Now, broker: BrokerId) -> Result<(), Halt> {
+        if self.may_decide() {
+            return self.handle(disk, now, Request::ConnectionLost { broker, is_refused: false });
+        }
+        let members: Vec<_> = self.quorum.members().of_broker(broker).map(Member::id).collect();
+        for member in members {
+            let reported = self.quorum.report_broken(disk, now, member);
+            self.after(disk, now, reported)?;
+        }
+        Ok(())
+    }
+
+    /// When [`Self::handle_timeout`] is due.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        let all = [self.quorum.poll_timeout(), self.decision_due(), self.voter_change_due(), self.erasure_due()];
+        all.into_iter().flatten().min()
+    }
+
+    /// When time alone makes the controller decide something.
+    fn decision_due(&self) -> Option<Instant> {
+        let due = self.machine.poll_timeout().filter(|_| self.may_decide());
+        due.map(|(due, _)| due.max(self.time_out_from))
+    }
+
+    /// The time of [`Self::poll_timeout`] has come.
+    ///
+    /// # Errors
+    /// As [`Self::handle`].
+    pub fn handle_timeout(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
+        let ticked = self.quorum.handle_timeout(disk, now);
+        self.after(disk, now, ticked)?;
+        self.tick_voter_change(disk, now)?;
+        self.maybe_erase(disk, now)?;
+        if let Some(due) = self.decision_due().filter(|due| *due <= now.mono) {
+            if self.wakefulness.must_listen(due, now.mono) {
+                self.time_out_from = doubtful_deadline(self.machine.image(), now.mono);
+                return Ok(());
+            }
+            self.handle(disk, now, Request::Timeout)?;
+            if self.machine.poll_timeout().is_some_and(|(due, _)| due <= now.mono) {
+                self.time_out_from = now.mono + TIME_OUT_RETRY;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether there is something that no sync was asked for yet.
+    pub fn needs_sync(&self) -> bool {
+        self.quorum.needs_sync()
+    }
+
+    /// What the next sync must cover; see [`Quorum::dirty`].
+    pub fn dirty(&mut self, disk: &dyn Disk) -> Option<Dirty> {
+        self.quorum.dirty(disk)
+    }
+
+    /// The oldest sync under way has ended.
+    ///
+    /// # Errors
+    /// As [`Self::handle`].
+    pub fn handle_synced(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
+        let synced = self.quorum.handle_synced(disk, now);
+        self.after(disk, now, synced)
+    }
+
+    /// Whether nobody waits, and everything is durable.
+    pub fn is_settled(&self) -> bool {
+        self.parked.is_empty() && self.quorum.is_settled()
+    }
+
+    /// Saves what recovery would otherwise have to read again.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn checkpoint(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
+        let saved = self.quorum.checkpoint(disk, now);
+        saved.map_err(|error| self.io("cannot write a checkpoint in", error))
+    }
+
+    /// Makes this member the only voter of its quorum, whose other voters are gone for good. It takes over everything that
+    /// its log holds. Returns the members that are left behind, and how many entries may never have been committed; see
+    /// [`Quorum::force_single_voter`] for what is left to do.
+    ///
+    /// # Errors
+    /// An I/O error, or the log holds what it cannot hold.
+    pub fn force_single_voter(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(Vec<Member>, u64), Halt> {
+        let applied = self.quorum.applied_index();
+        let mut machine = Controller::at(Arc::clone(&self.view));
+        for (index, payload) in self.quorum.payloads_after(applied) {
+            self.apply_payload(&mut machine, index, payload)?;
+        }
+        let forced = self.quorum.force_single_voter(disk, now, encode(&machine.image().to_records()));
+        forced.map_err(|error| self.io("cannot write a snapshot in", error))?;
+        let own = self.quorum.id();
+        let lost = self.quorum.members().iter().filter(|member| member.id() != own).cloned().collect();
+        Ok((lost, self.quorum.last_index() - applied))
+    }
+
+    /// Asserts the invariants of the module's head, and all below. Slow: for tests and the simulator.
+    pub fn check(&self) {
+        self.quorum.check();
+        self.machine.image().check();
+        let applied = Offset(i64::try_from(self.quorum.applied_index()).expect("indexes are offsets"));
+        assert!(self.view.offset() == applied || applied == Offset(0), "the view is at the end of what is committed");
+        assert!(self.parked.iter().is_sorted_by_key(|parked| parked.index), "decisions are parked in order");
+        let first = self.parked.front().map_or(u64::MAX, |parked| parked.index);
+        assert!(first > self.quorum.applied_index(), "what is committed is released");
+        assert_eq!(self.term, self.quorum.leading_term(), "who leads has a machine at the end of its log");
+        let follows = self.parked.is_empty() && Arc::ptr_eq(self.machine.image(), &self.view);
+        assert!(self.term.is_some() || follows, "who does not lead knows only what is committed");
+    }
+
+    /// Decides and appends; the answers wait for the index.
+    fn decide(&mut self, disk: &mut dyn Disk, now: Now, request: &Request) -> Result<Result<Decided, Refusal>, Halt> {
+        if !self.may_decide() {
+            return Ok(Err(Refusal::Deposed));
+        }
+        if self.parked.len() >= UNCOMMITTED_DECISIONS_MAX {
+            return Ok(Err(Refusal::Busy));
+        }
+        // A decision may rely on where it will lie: a broker's epoch is the index of its registration.
+        self.machine.advance(offset(self.quorum.last_index()));
+        let Decision { records, replies, soft } = self.machine.decide(now, request);
+        let events = events::of_records(self.machine.image(), &records);
+        if !records.is_empty() {
+            match self.quorum.propose(disk, now, encode(&records)) {
+                Ok(index) => apply(&mut self.machine, index, &records),
+                Err(ProposeError::Io(error)) => return Err(self.io("cannot append to", error)),
+                Err(ProposeError::NotLeader) => return Ok(Err(Refusal::Deposed)),
+                Err(ProposeError::Busy) => return Ok(Err(Refusal::Busy)),
+                Err(ProposeError::TooLarge) => return Ok(Err(Refusal::TooLarge)),
+                Err(ProposeError::DiskFull) => return Ok(Err(Refusal::DiskFull)),
+            }
+        }
+        soft.into_iter().for_each(|soft| self.machine.absorb(soft));
+        if let Request::Ask { request, .. } = request {
+            self.events.extend(events::of_refusal(request, &replies).map(HostEvent::Controller));
+        }
+        Ok(Ok(Decided { index: self.quorum.last_index(), replies, events }))
+    }
+
+    fn after(&mut self, disk: &mut dyn Disk, now: Now, done: io::Result<()>) -> Result<(), Halt> {
+        done.map_err(|error| self.io("cannot write to", error))?;
+        self.catch_up(disk, now)
+    }
+
+    /// Takes over what the quorum has decided meanwhile: who leads, and what is committed.
+    fn catch_up(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
+        loop {
+            if self.term.is_some() && self.term != self.quorum.leading_term() {
+                self.step_down();
+            }
+            for committed in self.quorum.take_committed() {
+                self.take_committed(committed)?;
+            }
+            self.release();
+            self.settle_voter_change();
+            if self.term.is_none() && self.quorum.leading_term().is_some() {
+                self.step_up(now)?;
+            }
+            self.follow_leader();
+            self.events.extend(self.quorum.take_events().into_iter().map(HostEvent::Quorum));
+            if !self.quorum.wants_snapshot() {
+                return Ok(());
+            }
+            let saved = self.quorum.save_snapshot(disk, now, encode(&self.view.to_records()));
+            saved.map_err(|error| self.io("cannot write a snapshot in", error))?;
+        }
+    }
+
+    fn follow_leader(&mut self) {
+        let leader = self.quorum.standing().leader.and_then(|leader| self.quorum.members().member(leader));
+        self.last_leader = leader.map(Member::broker).or(self.last_leader);
+    }
+
+    /// Another member decides from now on: what is not committed may never be.
+    fn step_down(&mut self) {
+        self.term = None;
+        self.abandon_voter_change();
+        self.machine = Controller::at(Arc::clone(&self.view));
+        for parked in std::mem::take(&mut self.parked) {
+            if let Some(request) = parked.request {
+                self.refuse(&request, Refusal::Deposed);
+            }
+        }
+    }
+
+    /// This member decides from now on, on everything that its log holds.
+    fn step_up(&mut self, now: Now) -> Result<(), Halt> {
+        self.term = self.quorum.leading_term();
+        self.followers = Followers::since(now.mono);
+        let mut machine = Controller::at(Arc::clone(&self.view));
+        let entries: Vec<_> = self.quorum.payloads_after(self.quorum.applied_index()).collect();
+        for (index, payload) in entries {
+            if planted::is(Bug::DecideOnCommitted) {
+                break;
+            }
+            self.apply_payload(&mut machine, index, payload)?;
+            self.parked.push_back(Parked {
+                index,
+                view: machine.view(),
+                request: None,
+                replies: Vec::new(),
+                events: Vec::new(),
+            });
+        }
+        let Decision { soft, .. } = machine.decide(now, &Request::BeginTerm { last_active: self.last_leader });
+        soft.into_iter().for_each(|soft| machine.absorb(soft));
+        self.machine = machine;
+        Ok(())
+    }
+
+    fn take_committed(&mut self, committed: Committed) -> Result<(), Halt> {
+        match committed {
+            Committed::Entry { index, payload } if self.term.is_none() => {
+                let mut machine = Controller::at(Arc::clone(&self.view));
+                self.apply_payload(&mut machine, index, payload)?;
+                self.view = machine.view();
+                self.machine = machine;
+            }
+            // What a leader has appended, it has applied.
+            Committed::Entry { index, .. } => self.show(index),
+            Committed::Snapshot { index, payload } => {
+                assert!(self.term.is_none(), "a leader's log has no gap");
+                let records = decode(&payload).map_err(|error| self.unusable(index, &error))?;
+                let image = Image::from_snapshot(Arc::clone(&self.config), offset(index), &records);
+                self.machine = Controller::at(Arc::new(image));
+                self.view = self.machine.view();
+            }
+        }
+        Ok(())
+    }
+
+    /// The entry at `index` is committed on the leader.
+    fn show(&mut self, index: u64) {
+        while let Some(parked) = self.parked.pop_front_if(|parked| parked.index <= index) {
+            self.view = parked.view;
+            self.released.extend(parked.replies);
+            self.events.extend(parked.events.into_iter().map(HostEvent::Controller));
+        }
+        // The quorum's own entries change nothing but where the state stands.
+        if self.view.offset() < offset(index) {
+            Arc::make_mut(&mut self.view).advance(offset(index));
+        }
+    }
+
+    /// Answers that wait for nothing any more: their decisions changed nothing.
+    fn release(&mut self) {
+        let applied = self.quorum.applied_index();
+        while let Some(parked) = self.parked.pop_front_if(|parked| parked.index <= applied) {
+            self.released.extend(parked.replies);
+        }
+    }
+
+    fn apply_payload(&self, machine: &mut Controller, index: u64, payload: Option<Bytes>) -> Result<(), Halt> {
+        let records = payload.map_or(Ok(Vec::new()), |payload| decode(&payload));
+        let records = records.map_err(|error| self.unusable(index, &error))?;
+        apply(machine, index, &records);
+        Ok(())
+    }
+
+    fn unusable(&self, index: u64, error: &RecordError) -> Halt {
+        Halt::Damaged(format!("cannot use the record at offset {index} of {}: {error}", self.quorum.dir()))
+    }
+
+    fn io(&self, action: &'static str, error: io::Error) -> Halt {
+        Halt::Io { action, path: self.quorum.dir().to_string(), error }
+    }
+}
+
+/// All records of an entry count at the entry's index.
+fn apply(machine: &mut Controller, index: u64, records: &[Record]) {
+    for record in records {
+        machine.apply(offset(index), record);
+    }
+    machine.advance(offset(index));
+}
+
+fn offset(index: u64) -> Offset {
+    Offset(i64::try_from(index).expect("indexes are offsets"))
+}
+
+fn encode(records: &[Record]) -> Bytes {
+    let value = |record: &Record| record.to_key_value().1.expect("a record has a value");
+    Records { records: records.iter().map(value).collect() }.encode_to_vec().into()
+}
+
+fn decode(payload: &Bytes) -> Result<Vec<Record>, RecordError> {
+    let malformed = |error: prost::DecodeError| RecordError::Malformed(error.to_string());
+    let records = Records::decode(payload.clone()).map_err(malformed)?.records.into_iter();
+    let record = |value| Record::from_key_value(None, Some(value))?.ok_or(RecordError::Newer);
+    records.map(|value| record(value).and_then(check_level)).collect()
+}
+
+/// A higher level of the metadata feature means that records mean what this version does not know.
+fn check_level(record: Record) -> Result<Record, RecordError> {
+    let (feature, level_max) = METADATA_FEATURE;
+    match &record {
+        Record::Feature(record) if record.name == feature && record.level > level_max => Err(RecordError::Newer),
+        _ => Ok(record),
+    }
+}
+
+impl From<OpenQuorumError> for Halt {
+    fn from(error: OpenQuorumError) -> Self {
+        match error {
+            OpenQuorumError::Io { dir, error }
+            | OpenQuorumError::Log(highwater_storage::log::OpenLogError::Io { dir, error }) => {
+                Self::Io { action: "cannot open the log in", path: dir.to_string(), error }
+            }
+            error => Self::Damaged(error.to_string()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_metadata::record::FeatureRecord;
+
+    use super::*;
+
+    #[test]
+    fn an_entry_of_a_newer_version_is_refused() {
+        let (feature, level) = METADATA_FEATURE;
+        let entry = |level| encode(&[Record::Feature(FeatureRecord { name: feature.into(), level })]);
+        assert_eq!(decode(&entry(level)).map(|records| records.len()), Ok(1));
+        assert_eq!(decode(&entry(level + 1)), Err(RecordError::Newer));
+    }
+}

@@ -1,0 +1,314 @@
+//! Who votes, where somebody asks for it: AddRaftVoter and RemoveRaftVoter on the quorum's leader.
+//!
+//! An answer waits until the change is in force, and one change is made at a time. A leader that is to lose its vote gives
+//! the lead away first, and has whoever asks ask its successor.
+//!
+//! Who is removed goes on as a member without a vote, and gets none by itself ([`Member::is_dismissed`]). A broker that is
+//! forgotten is a member no longer.
+//!
+//! Source: KIP-853. Kafka lets a voter be removed whose absence leaves no majority of voters that answer; we do not.
+
+use std::time::Duration;
+
+use highwater_base::ids::{BrokerId, RaftId};
+use highwater_base::time::{Instant, Now};
+use highwater_metadata::replicated::{Origin, Refusal};
+use highwater_storage::Halt;
+use highwater_storage::disk::Disk;
+use highwater_wire::unregister_broker::UnregisterBrokerRequest;
+use highwater_wire::{
+    AddRaftVoterRequest, AddRaftVoterResponse, ErrorCode, RemoveRaftVoterRequest, RemoveRaftVoterResponse, Uuid,
+};
+
+use super::QuorumHost;
+use crate::ControllerResponse;
+use crate::decide::{check_unregister, refuse_unregister};
+use crate::error::ApiError;
+use crate::quorum::{Member, MemberChange, MemberChangeError};
+
+/// How long a change may take where the request does not say.
+const CHANGE_MAX: Duration = Duration::from_secs(10);
+
+/// What is said while another change is under way, in Kafka's words.
+const EARLIER_CHANGE: &str = "Request timed out waiting for leader to handle previous voter change request";
+
+/// A change of the voters that somebody waits for.
+#[derive(Debug)]
+pub(super) struct VoterChange {
+    origin: Origin,
+    member: RaftId,
+    gets_vote: bool,
+    deadline: Instant,
+}
+
+impl VoterChange {
+    fn response(&self, error: Option<&ApiError>) -> (Origin, ControllerResponse) {
+        let response = if self.gets_vote {
+            ControllerResponse::AddRaftVoter(error.map_or_else(AddRaftVoterResponse::default, refuse_add))
+        } else {
+            ControllerResponse::RemoveRaftVoter(error.map_or_else(RemoveRaftVoterResponse::default, refuse_remove))
+        };
+        (self.origin, response)
+    }
+}
+
+impl QuorumHost {
+    /// Gives a member a vote that somebody asks for.
+    pub(super) fn add_voter(
+        &mut self,
+        disk: &mut dyn Disk,
+        now: Now,
+        origin: Origin,
+        asked: &AddRaftVoterRequest,
+    ) -> Result<(), Halt> {
+        let timeout = Duration::from_millis(u64::try_from(asked.timeout_ms).unwrap_or(0)).min(CHANGE_MAX);
+        match self.addition(now, asked) {
+            Err(error) => self.released.push((origin, ControllerResponse::AddRaftVoter(refuse_add(&error)))),
+            Ok(member) => {
+                let deadline = now.mono + timeout;
+                self.voter_change = Some(VoterChange { origin, member, gets_vote: true, deadline });
+                self.pursue_voter_change(disk, now)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the vote of a member, as somebody asks for.
+    pub(super) fn remove_voter(
+        &mut self,
+        disk: &mut dyn Disk,
+        now: Now,
+        origin: Origin,
+        asked: &RemoveRaftVoterRequest,
+    ) -> Result<(), Halt> {
+        match self.removal(now, asked) {
+            Err(error) => self.released.push((origin, ControllerResponse::RemoveRaftVoter(refuse_remove(&error)))),
+            Ok(member) => {
+                let deadline = now.mono + CHANGE_MAX;
+                self.voter_change = Some(VoterChange { origin, member, gets_vote: false, deadline });
+                self.pursue_voter_change(disk, now)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes a broker that is to be forgotten out of the quorum, before the machine decides about the broker. True if that
+    /// cannot be done now, which is answered.
+    pub(super) fn remove_members(
+        &mut self,
+        disk: &mut dyn Disk,
+        now: Now,
+        origin: Origin,
+        asked: &UnregisterBrokerRequest,
+    ) -> Result<bool, Halt> {
+        let broker = BrokerId(asked.broker_id);
+        let removed: Vec<_> =
+            self.quorum.members().of_broker(broker).map(Member::id).map(MemberChange::Remove).collect();
+        let is_refused = check_unregister(self.machine.image(), broker).is_err();
+        if is_refused || removed.is_empty() {
+            return Ok(false);
+        }
+        // No fence tells whether a node runs that is no broker.
+        let is_heard = |member: &Member| self.hears_of(member.id(), now);
+        let runs =
+            self.machine.image().broker(broker).is_none() && self.quorum.members().of_broker(broker).any(is_heard);
+        let invalid = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
+        let error = match (!runs).then(|| self.propose_members(disk, now, &removed)).transpose()? {
+            None => invalid(format!("node {broker} is running; stop it first")),
+            Some(Ok(())) => return Ok(false),
+            Some(Err(MemberChangeError::LastVoter)) => {
+                invalid(format!("broker {broker} has the only vote of the cluster; give another one a vote first"))
+            }
+            Some(Err(error)) => error.into(),
+        };
+        let response = ControllerResponse::UnregisterBroker(refuse_unregister(&error));
+        self.released.push((origin, response));
+        Ok(true)
+    }
+
+    /// Whether nothing has come of a voter for so long that another one is to vote in its place. Never before an election
+    /// time-out: a healthy voter is silent between two heartbeats too.
+    pub fn is_silent(&self, member: RaftId, now: Now) -> bool {
+        let patience =
+            self.config.controller_quorum_voter_silence_max.max(self.config.controller_quorum_election_timeout);
+        member != self.quorum.id() && self.followers.silence(member, now.mono) > patience
+    }
+
+    /// Whether a member has sent something within an election time-out, on the leader.
+    pub fn hears_of(&self, member: RaftId, now: Now) -> bool {
+        let patience = self.config.controller_quorum_election_timeout;
+        member == self.quorum.id() || self.followers.last_heard(member).is_some_and(|at| now.mono.since(at) <= patience)
+    }
+
+    /// Answers who waits for a change of the voters that is in force.
+    pub(super) fn settle_voter_change(&mut self) {
+        let members = self.quorum.members();
+        let is_done =
+            |change: &mut VoterChange| !members.is_joint() && members.is_voter(change.member) == change.gets_vote;
+        if let Some(change) = self.voter_change.take_if(is_done) {
+            self.released.push(change.response(None));
+        }
+    }
+
+    /// This member leads no longer.
+    pub(super) fn abandon_voter_change(&mut self) {
+        let change = self.voter_change.take();
+        self.released.extend(change.map(|change| change.response(Some(&Refusal::Deposed.into()))));
+    }
+
+    /// When a change of the voters takes too long.
+    pub(super) fn voter_change_due(&self) -> Option<Instant> {
+        self.voter_change.as_ref().map(|change| change.deadline)
+    }
+
+    /// Time has passed for a change of the voters.
+    pub(super) fn tick_voter_change(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
+        if let Some(change) = self.voter_change.take_if(|change| change.deadline <= now.mono) {
+            let message = "the voters could not be changed in time; whether they are yet to change is not known";
+            self.released.push(change.response(Some(&ApiError::new(ErrorCode::RequestTimedOut, message))));
+        }
+        let own = self.quorum.id();
+        let waits_to_transfer = self.voter_change.as_ref().is_some_and(|change| change.member == own);
+        if waits_to_transfer && !self.quorum.is_transferring() {
+            self.pursue_voter_change(disk, now)?;
+        }
+        Ok(())
+    }
+
+    fn pursue_voter_change(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
+        let Some(change) = &self.voter_change else { return Ok(()) };
+        let wish = if change.gets_vote { MemberChange::Promote } else { MemberChange::Demote }(change.member);
+        match self.propose_members(disk, now, &[wish])? {
+            Ok(()) | Err(MemberChangeError::Transferring) => {}
+            Err(error) => {
+                if let Some(change) = self.voter_change.take() {
+                    self.released.push(change.response(Some(&error.into())));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Who is to get a vote.
+    fn addition(&self, now: Now, asked: &AddRaftVoterRequest) -> Result<RaftId, ApiError> {
+        self.check_cluster(asked.cluster_id.as_deref())?;
+        if asked.voter_id < 0 || asked.voter_directory_id == Uuid::ZERO {
+            return Err(ApiError::new(ErrorCode::InvalidRequest, "Add voter request didn't include a valid voter"));
+        }
+        let listener = &self.config.inter_broker_listener_name;
+        if !asked.listeners.iter().any(|given| given.name.eq_ignore_ascii_case(listener)) {
+            let message = format!("Add voter request didn't include the endpoint for the default listener {listener}");
+            return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+        }
+        self.check_no_change_under_way()?;
+        let key = key(asked.voter_id, asked.voter_directory_id);
+        if self.quorum.members().voters().any(|voter| voter.node_id == asked.voter_id) {
+            let message =
+                format!("The voter id for {key} is already part of the set of voters {}.", self.voters_for_people());
+            return Err(ApiError::new(ErrorCode::DuplicateVoter, message));
+        }
+        let is_meant = |member: &&Member| is_member(member, asked.voter_id, asked.voter_directory_id);
+        let Some(member) = self.quorum.members().learners().find(is_meant) else {
+            let message = format!("New voter {key} is not ready to receive requests: it has not joined the cluster");
+            return Err(ApiError::new(ErrorCode::RequestTimedOut, message));
+        };
+        if member.never_votes {
+            let message =
+                format!("Aborted add voter operation for {key} since its process.roles do not contain controller");
+            return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+        }
+        if !self.hears_of(member.id(), now) || !self.quorum.is_caught_up(member.id()) {
+            let message = format!("Aborted add voter operation for {key} since it is lagging behind");
+            return Err(ApiError::new(ErrorCode::RequestTimedOut, message));
+        }
+        Ok(member.id())
+    }
+
+    /// Who is to lose its vote.
+    fn removal(&self, now: Now, asked: &RemoveRaftVoterRequest) -> Result<RaftId, ApiError> {
+        self.check_cluster(asked.cluster_id.as_deref())?;
+        if asked.voter_id < 0 || asked.voter_directory_id == Uuid::ZERO {
+            return Err(ApiError::new(ErrorCode::InvalidRequest, "Remove voter request didn't include a valid voter"));
+        }
+        self.check_no_change_under_way()?;
+        let key = key(asked.voter_id, asked.voter_directory_id);
+        let is_meant = |member: &&Member| is_member(member, asked.voter_id, asked.voter_directory_id);
+        let voters: Vec<_> = self.quorum.members().voters().collect();
+        let Some(member) = voters.iter().copied().find(is_meant).filter(|_| voters.len() > 1) else {
+            let message = format!("Cannot remove voter {key} from the set of voters {}", self.voters_for_people());
+            return Err(ApiError::new(ErrorCode::VoterNotFound, message));
+        };
+        let heard_of =
+            voters.iter().filter(|voter| voter.id() != member.id() && self.hears_of(voter.id(), now)).count();
+        let left = voters.len() - 1;
+        if heard_of <= left / 2 {
+            let message = format!(
+                "Without voter {key} only {heard_of} of {left} voters would answer, and nothing could be decided"
+            );
+            return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+        }
+        Ok(member.id())
+    }
+
+    fn check_cluster(&self, asked: Option<&str>) -> Result<(), ApiError> {
+        let own = self.view.cluster_id();
+        match asked.filter(|asked| *asked != own) {
+            Some(other) => {
+                let message = format!("The given id \"{other}\" doesn't match the cluster id \"{own}\"");
+                Err(ApiError::new(ErrorCode::InconsistentClusterId, message))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn check_no_change_under_way(&self) -> Result<(), ApiError> {
+        if self.voter_change.is_some() || self.quorum.is_changing_members() {
+            return Err(ApiError::new(ErrorCode::RequestTimedOut, EARLIER_CHANGE));
+        }
+        Ok(())
+    }
+
+    fn voters_for_people(&self) -> String {
+        let mut voters: Vec<_> = self.quorum.members().voters().collect();
+        voters.sort_by_key(|voter| voter.node_id);
+        let voters = voters.iter().map(|voter| key(voter.node_id, Uuid(voter.directory_id.bits())));
+        format!("[{}]", voters.collect::<Vec<_>>().join(", "))
+    }
+}
+
+/// Answers an AddRaftVoter request with an error.
+pub(crate) fn refuse_add(error: &ApiError) -> AddRaftVoterResponse {
+    let error_message = Some(error.message.clone());
+    AddRaftVoterResponse { error_code: error.code.code(), error_message, ..Default::default() }
+}
+
+/// Answers a RemoveRaftVoter request with an error.
+pub(crate) fn refuse_remove(error: &ApiError) -> RemoveRaftVoterResponse {
+    let error_message = Some(error.message.clone());
+    RemoveRaftVoterResponse { error_code: error.code.code(), error_message, ..Default::default() }
+}
+
+fn is_member(member: &Member, node_id: i32, directory: Uuid) -> bool {
+    member.node_id == node_id && member.directory_id.bits() == directory.0
+}
+
+/// A voter for people: its node and its directory.
+fn key(node_id: i32, directory: Uuid) -> String {
+    format!("{node_id} ({directory})")
+}
+
+impl From<MemberChangeError> for ApiError {
+    fn from(error: MemberChangeError) -> Self {
+        let code = match error {
+            MemberChangeError::NotLeader | MemberChangeError::Transferring => ErrorCode::NotController,
+            MemberChangeError::InProgress | MemberChangeError::NotCaughtUp(_) | MemberChangeError::Busy => {
+                ErrorCode::RequestTimedOut
+            }
+            MemberChangeError::LastVoter | MemberChangeError::Mismatch(_) => ErrorCode::VoterNotFound,
+            MemberChangeError::TooMany => ErrorCode::PolicyViolation,
+        };
+        let message =
+            if error == MemberChangeError::InProgress { EARLIER_CHANGE.to_owned() } else { error.to_string() };
+        Self::new(code, message)
+    }
+}

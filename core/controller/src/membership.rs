@@ -1,0 +1,175 @@
+//! How the quorum's leader admits nodes as learners, and promotes learners to voters.
+//!
+//! A new member starts as a learner. The leader promotes learners that have caught up, up to `controller.quorum.voter.count`, and
+//! never to an even number of voters: two voters would fail more often than one. A member that an operator has removed from the
+//! voters is not promoted automatically.
+//!
+//! A voter that is silent for `controller.quorum.voter.silence.max.ms` is replaced by a learner. If there is none, silent voters are
+//! demoted as long as an odd number of at least three remains. Otherwise every lost voter would bring the quorum closer to losing its
+//! majority, however long ago the previous one was lost.
+//!
+//! A node that has lost its log is a new member, and replaces its old one. Its request must name the old member, which the leader
+//! has reported to it. A delayed request of an earlier incarnation therefore cannot remove its successor.
+
+use highwater_base::ids::{BrokerId, RaftId};
+use highwater_base::planted::{self, Bug};
+use highwater_metadata::Image;
+use highwater_metadata::record::Id;
+use highwater_wire::{ErrorCode, JoinQuorumRequest, JoinQuorumResponse};
+
+use crate::quorum::{Member, MemberChange, Quorum};
+
+/// So many vote at least after votes were taken from voters that are silent: one more of them may go.
+const VOTERS_LEFT_MIN: usize = 3;
+
+/// What a node says of the member whose place it takes if its version knows nothing of that.
+const UNSAID: i64 = -1;
+
+/// What the leader does about a node that wants to be a member, and what it answers; `is_heard_of` tells of members. The
+/// node asks again until it is a member, so a wish may come to nothing.
+pub fn decide_join(
+    quorum: &Quorum,
+    image: &Image,
+    request: &JoinQuorumRequest,
+    is_heard_of: impl Fn(RaftId) -> bool,
+) -> (JoinQuorumResponse, Vec<MemberChange>) {
+    let refuse = |code: ErrorCode, message: String| JoinQuorumResponse {
+        error_code: code.code(),
+        error_message: Some(message),
+        ..Default::default()
+    };
+    if image.cluster_id().is_empty() {
+        // It is being founded.
+        return (refuse(ErrorCode::NotController, "there is no cluster yet".into()), Vec::new());
+    }
+    if request.cluster_id != image.cluster_id() {
+        let message = format!("this is cluster {}, not {}", image.cluster_id(), request.cluster_id);
+        return (refuse(ErrorCode::InconsistentClusterId, message), Vec::new());
+    }
+    let founder = image.founder().map_or(0, |founder| founder.0 as i64);
+    if request.founder_raft_id != 0 && request.founder_raft_id != founder {
+        let message = format!(
+            "its metadata are those of another cluster with the id {}; move its data directory away, so that it joins this one",
+            request.cluster_id
+        );
+        return (refuse(ErrorCode::InconsistentClusterId, message), Vec::new());
+    }
+    let broker = BrokerId(request.node_id);
+    let member = Member {
+        raft_id: request.raft_id as u64,
+        node_id: request.node_id,
+        directory_id: Id::new(request.directory_id.0),
+        host: request.host.clone(),
+        port: u32::try_from(request.port).unwrap_or_default(),
+        never_votes: !request.is_controller,
+        is_dismissed: quorum.members().of_broker(broker).any(|earlier| earlier.is_dismissed),
+    };
+    let earlier: Vec<&Member> = quorum.members().of_broker(broker).filter(|it| it.id() != member.id()).collect();
+    let says_whom = request.replaced_raft_id != UNSAID && (earlier.is_empty() || !planted::is(Bug::LateJoinTakesPlace));
+    let unnamed = earlier.iter().find(|earlier| earlier.raft_id != request.replaced_raft_id as u64);
+    if let Some(unnamed) = unnamed.filter(|_| says_whom) {
+        let error_code = ErrorCode::DuplicateVoter.code();
+        let member_raft_id = unnamed.raft_id as i64;
+        return (JoinQuorumResponse { error_code, member_raft_id, ..Default::default() }, Vec::new());
+    }
+    // A directory has one process at a time: who comes with the same one is no rival.
+    let is_elsewhere = |directory: u128| !says_whom || directory != request.directory_id.0;
+    let is_running = image.broker(broker).is_some_and(|it| !it.is_fenced && is_elsewhere(it.directory_id))
+        || says_whom && earlier.iter().any(|it| is_heard_of(it.id()) && is_elsewhere(it.directory_id.bits()));
+    if !earlier.is_empty() && is_running {
+        let message = format!("node.id {broker} is running already; give this node another one, or stop the other");
+        return (refuse(ErrorCode::DuplicateBrokerRegistration, message), Vec::new());
+    }
+    if quorum.members().member(member.id()) == Some(&member) {
+        return (JoinQuorumResponse::default(), Vec::new());
+    }
+    let mut changes: Vec<MemberChange> =
+        earlier.into_iter().map(|earlier| MemberChange::Remove(earlier.id())).collect();
+    changes.push(MemberChange::AddLearner(member));
+    (JoinQuorumResponse::default(), changes)
+}
+
+/// The members that get a vote now, of those that are heard of, where so many are wished to vote; and the voters that lose
+/// theirs because they are silent.
+pub fn decide_votes(
+    quorum: &Quorum,
+    wished: usize,
+    is_heard_of: impl Fn(RaftId) -> bool,
+    is_silent: impl Fn(RaftId) -> bool,
+) -> Vec<MemberChange> {
+    let members = quorum.members();
+    if quorum.is_changing_members() {
+        return Vec::new();
+    }
+    let is_ready = |member: &&Member| {
+        let may_vote = !member.never_votes && !member.is_dismissed;
+        may_vote && is_heard_of(member.id()) && quorum.is_caught_up(member.id())
+    };
+    let ready: Vec<_> = members.learners().filter(is_ready).map(Member::id).collect();
+    let is_gone = |id: &RaftId| is_silent(*id) && !planted::is(Bug::SilentVoterKept);
+    let silent: Vec<_> = members.voters().map(Member::id).filter(is_gone).collect();
+    let (given, taken) = votes_to_move(members.voters().count(), silent.len(), ready.len(), wished);
+    let given = ready.into_iter().take(given).map(MemberChange::Promote);
+    given.chain(silent.into_iter().take(taken).map(MemberChange::Relieve)).collect()
+}
+
+/// How many votes to give to members that are ready, and how many to take from voters that are silent.
+fn votes_to_move(voters: usize, silent: usize, ready: usize, wished: usize) -> (usize, usize) {
+    if silent == 0 {
+        return (votes_to_give(voters, ready, wished), 0);
+    }
+    if ready > 0 {
+        let moved = silent.min(ready);
+        return (moved, moved);
+    }
+    let fewer = (VOTERS_LEFT_MIN..voters).filter(|left| !left.is_multiple_of(2) && voters - left <= silent);
+    (0, fewer.min().map_or(0, |left| voters - left))
+}
+
+/// How many votes to give, so that the largest odd number votes that is not above what is wished.
+fn votes_to_give(voters: usize, ready: usize, wished: usize) -> usize {
+    let reachable = wished.min(voters + ready);
+    let odd = if reachable.is_multiple_of(2) { reachable.saturating_sub(1) } else { reachable };
+    odd.saturating_sub(voters)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_odd_number_votes_and_no_more_than_is_wished() {
+        let check = |voters, ready, wished, expected| {
+            assert_eq!(votes_to_give(voters, ready, wished), expected, "{voters} vote, {ready} could, of {wished}");
+        };
+        check(1, 1, 3, 0);
+        check(1, 2, 3, 2);
+        check(1, 4, 5, 4);
+        check(1, 3, 5, 2);
+        check(3, 1, 5, 0);
+        check(3, 2, 5, 2);
+        check(1, 6, 1, 0);
+        check(2, 1, 3, 1);
+        check(2, 0, 3, 0);
+        check(4, 1, 5, 1);
+        check(3, 2, 1, 0);
+        check(5, 1, 3, 0);
+    }
+
+    #[test]
+    fn who_is_gone_for_long_is_replaced_or_done_without() {
+        let check = |voters, silent, ready, expected| {
+            let moved = votes_to_move(voters, silent, ready, 5);
+            assert_eq!(moved, expected, "{silent} of {voters} are silent, {ready} could vote");
+        };
+        check(3, 0, 2, (2, 0));
+        check(3, 1, 1, (1, 1));
+        check(3, 1, 0, (0, 0));
+        check(5, 1, 0, (0, 0));
+        check(5, 2, 0, (0, 2));
+        check(5, 2, 1, (1, 1));
+        check(4, 1, 0, (0, 1));
+        check(7, 3, 0, (0, 2));
+        check(2, 1, 0, (0, 0));
+    }
+}

@@ -1,0 +1,148 @@
+//! What a peer's message must be like before raft may see it.
+//!
+//! The library trusts its peers: it panics on a heartbeat that commits beyond the log, on entries with a gap before
+//! them, on an acknowledgement of what was never sent, on an impossible configuration, on a term that has no successor.
+//! Whatever passes here, it takes.
+
+use highwater_base::ids::RaftId;
+use highwater_base::limits::QUORUM_TERM_JUMP_MAX;
+use raft::eraftpb::MessageType;
+use raft::{RawNode, StateRole};
+
+use super::files::{Position, SavedSnapshot};
+use super::store::Store;
+use super::wire::{Change, Entry, Message};
+
+/// Why a peer's message is refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MessageError {
+    /// The bytes are no message.
+    #[error("it is malformed: {0}")]
+    Malformed(String),
+    /// Nobody sends such a message over the network.
+    #[error("messages of type {0} are not sent between members")]
+    Kind(i32),
+    /// It is for somebody else, or says that it is from somebody else.
+    #[error("it goes from {from} to {to}")]
+    Address {
+        /// Who has sent it, as it says.
+        from: u64,
+        /// For whom it is, as it says.
+        to: u64,
+    },
+    /// A term that cannot be.
+    #[error("its term {0} is impossible")]
+    Term(u64),
+    /// It contradicts the log or itself.
+    #[error("{0}")]
+    Impossible(&'static str),
+    /// Its snapshot cannot be used.
+    #[error("its snapshot cannot be used: {0}")]
+    Snapshot(String),
+}
+
+/// Checks a message from `from`; `is_usable` looks at what a snapshot says. Returns the message's type.
+pub(super) fn check(
+    node: &RawNode<Store>,
+    from: RaftId,
+    message: &Message,
+    is_usable: impl FnOnce(u64, &[u8]) -> Result<(), String>,
+) -> Result<MessageType, MessageError> {
+    let own = node.raft.id;
+    if message.from != from.0 || message.to != own || from.0 == own || from.0 == 0 {
+        return Err(MessageError::Address { from: message.from, to: message.to });
+    }
+    // A local message has no term; and the term after this one must have a leader epoch, however many follow.
+    let newest = node.raft.term.saturating_add(QUORUM_TERM_JUMP_MAX).min(i32::MAX as u64 - 1);
+    if message.term == 0 || message.term > newest {
+        return Err(MessageError::Term(message.term));
+    }
+    let kind = kind_of(message.kind)?;
+    match kind {
+        MessageType::MsgAppend => check_append(node, message)?,
+        MessageType::MsgHeartbeat => require(message.commit <= last(node), "it commits what is not in the log")?,
+        MessageType::MsgSnapshot => check_snapshot(message, is_usable)?,
+        MessageType::MsgAppendResponse => check_append_response(node, message)?,
+        MessageType::MsgTimeoutNow => check_timeout_now(node, message)?,
+        MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
+            require(node.store().snapshot().is_some(), "who has no log does not vote")?;
+        }
+        _ => {}
+    }
+    Ok(kind)
+}
+
+/// The types that go from member to member. Nobody forwards proposals or reads: whoever does not lead says so.
+fn kind_of(kind: i32) -> Result<MessageType, MessageError> {
+    Ok(match kind {
+        3 => MessageType::MsgAppend,
+        4 => MessageType::MsgAppendResponse,
+        5 => MessageType::MsgRequestVote,
+        6 => MessageType::MsgRequestVoteResponse,
+        7 => MessageType::MsgSnapshot,
+        8 => MessageType::MsgHeartbeat,
+        9 => MessageType::MsgHeartbeatResponse,
+        14 => MessageType::MsgTimeoutNow,
+        17 => MessageType::MsgRequestPreVote,
+        18 => MessageType::MsgRequestPreVoteResponse,
+        other => return Err(MessageError::Kind(other)),
+    })
+}
+
+fn check_append(node: &RawNode<Store>, message: &Message) -> Result<(), MessageError> {
+    let mut before = Position { index: message.index, term: message.log_term };
+    require(before.index > 0 && before.term > 0, "every log begins with a snapshot")?;
+    for entry in &message.entries {
+        require(before.index.checked_add(1) == Some(entry.index), "its entries do not follow one another")?;
+        require(entry.term >= before.term.max(1) && entry.term <= message.term, "its entries' terms are out of order")?;
+        require(i64::try_from(entry.index).is_ok_and(|index| index < i64::MAX - 1), "an index is out of range")?;
+        check_entry(entry)?;
+        // What is committed here is committed for good.
+        let committed = node.raft.raft_log.committed;
+        let own = node.store().term_of(entry.index).filter(|_| entry.index <= committed && message.index >= committed);
+        require(own.is_none_or(|term| term == entry.term), "an entry contradicts a committed one")?;
+        before = Position { index: entry.index, term: entry.term };
+    }
+    Ok(())
+}
+
+fn check_entry(entry: &Entry) -> Result<(), MessageError> {
+    require(matches!(entry.kind, 0 | 2), "an entry is of an unknown kind")?;
+    if entry.kind == 2 {
+        Change::read(entry.data.clone()).map_err(|error| MessageError::Malformed(error.to_string()))?;
+    }
+    Ok(())
+}
+
+fn check_append_response(node: &RawNode<Store>, message: &Message) -> Result<(), MessageError> {
+    if node.raft.state != StateRole::Leader || message.term != node.raft.term {
+        return Ok(());
+    }
+    let last = last(node);
+    require(message.index <= last && message.reject_hint <= last, "it acknowledges what was never sent")?;
+    require(message.request_snapshot == 0, "nobody asks for snapshots")
+}
+
+fn check_snapshot(
+    message: &Message,
+    is_usable: impl FnOnce(u64, &[u8]) -> Result<(), String>,
+) -> Result<(), MessageError> {
+    let snapshot = message.snapshot.clone().ok_or(MessageError::Impossible("it has no snapshot"))?;
+    let snapshot = SavedSnapshot::from_wire(snapshot).map_err(MessageError::Impossible)?;
+    require(snapshot.position.term <= message.term, "its snapshot is of a later term")?;
+    require(i64::try_from(snapshot.position.index).is_ok_and(|at| at < i64::MAX - 1), "an index is out of range")?;
+    is_usable(snapshot.position.index, &snapshot.payload).map_err(MessageError::Snapshot)
+}
+
+fn check_timeout_now(node: &RawNode<Store>, message: &Message) -> Result<(), MessageError> {
+    require(node.raft.prs().get(message.from).is_some(), "it is not from a member")?;
+    require(node.raft.raft_log.persisted == last(node), "the log that it is about is not durable yet")
+}
+
+fn last(node: &RawNode<Store>) -> u64 {
+    node.raft.raft_log.last_index()
+}
+
+fn require(holds: bool, what: &'static str) -> Result<(), MessageError> {
+    if holds { Ok(()) } else { Err(MessageError::Impossible(what)) }
+}

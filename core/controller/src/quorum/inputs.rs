@@ -1,0 +1,289 @@
+//! What a member is told: proposals, messages, time, syncs, wishes.
+
+use std::io;
+
+use bytes::Bytes;
+use highwater_base::ids::RaftId;
+use highwater_base::limits::{
+    METADATA_BATCH_BYTES_MAX, QUORUM_LOG_BYTES, QUORUM_SNAPSHOT_BYTES_MAX, QUORUM_UNCOMMITTED_BYTES_MAX,
+};
+use highwater_base::planted::refuses;
+use highwater_base::time::{Instant, Now};
+use highwater_storage::disk::Disk;
+use highwater_storage::log::{AppendError, Dirty};
+use raft::StateRole;
+use raft::eraftpb::{self, Entry, EntryType, MessageType};
+
+use super::files::{Position, SavedSnapshot};
+use super::journal::Write;
+use super::members::{Member, MemberChange, MemberChangeError};
+use super::{ELECTION_TICKS, HEARTBEAT_TICKS, MessageError, ProposeError, Quorum, QuorumEvent, check, entry, wire};
+
+impl Quorum {
+    /// Appends a payload to the log, if this member leads. Returns its index, at which it comes back once it is committed,
+    /// unless this member loses the lead before.
+    ///
+    /// # Errors
+    /// Nothing was appended; after an I/O error the log's tail is unknown.
+    pub fn propose(&mut self, disk: &mut dyn Disk, now: Now, payload: Bytes) -> Result<u64, ProposeError> {
+        let Some(term) = self.leading_term().filter(|_| self.node.raft.lead_transferee.is_none()) else {
+            return Err(ProposeError::NotLeader);
+        };
+        assert!(!payload.is_empty(), "an empty entry is the quorum's own");
+        if payload.len() + entry::BATCH_OVERHEAD_BYTES > METADATA_BATCH_BYTES_MAX as usize {
+            return Err(ProposeError::TooLarge);
+        }
+        if self.node.raft.uncommitted_size() + payload.len() > QUORUM_UNCOMMITTED_BYTES_MAX {
+            return Err(ProposeError::Busy);
+        }
+        let mut entry = Entry::default();
+        (entry.index, entry.term, entry.data) = (self.last_index() + 1, term, payload.clone());
+        match self.journal.append_ahead(disk, now, &entry) {
+            None => return Err(if self.journal.is_full() { ProposeError::DiskFull } else { ProposeError::Busy }),
+            Some(Err(AppendError::Full(_))) => return Err(ProposeError::DiskFull),
+            Some(Err(AppendError::Io(error))) => return Err(ProposeError::Io(error)),
+            Some(Err(error)) => unreachable!("an entry's batch is valid: {error}"),
+            Some(Ok(())) => {}
+        }
+        self.node.propose(Vec::new(), payload.into()).expect("a leader takes what fits its limits");
+        assert_eq!(self.last_index(), entry.index, "raft has appended what was written");
+        self.pump(disk, now).map_err(ProposeError::Io)?;
+        Ok(entry.index)
+    }
+
+    /// Asks for another membership, if this member leads; an event tells when it is in force. A leader that would lose its
+    /// own vote must give the lead away first.
+    ///
+    /// # Errors
+    /// Nothing was asked for.
+    pub fn propose_members(
+        &mut self,
+        disk: &mut dyn Disk,
+        now: Now,
+        wishes: &[MemberChange],
+    ) -> io::Result<Result<(), MemberChangeError>> {
+        let proposed = self.try_propose_members(wishes);
+        self.pump(disk, now)?;
+        Ok(proposed)
+    }
+
+    /// Gives the lead to another voter, if this member leads. Nothing can be decided until that one takes it, or has not for as long as
+    /// an election takes.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn transfer(&mut self, disk: &mut dyn Disk, now: Now, to: RaftId) -> io::Result<()> {
+        self.node.transfer_leader(to.0);
+        self.pump(disk, now)
+    }
+
+    /// Takes a message of a peer, whose connection says that it is `from`. `is_usable` looks at the payload of a snapshot.
+    /// What cannot be a peer's message changes nothing and is told by an event.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn step(
+        &mut self,
+        disk: &mut dyn Disk,
+        now: Now,
+        from: RaftId,
+        message: Bytes,
+        is_usable: impl FnOnce(u64, &[u8]) -> Result<(), String>,
+    ) -> io::Result<()> {
+        match self.read_message(from, message, is_usable) {
+            Ok(message) => {
+                #[cfg(planted)]
+                super::planted::maybe_take_again(&mut self.node.raft, &message);
+                // The library refuses answers of those it does not know, which is well.
+                _ = self.node.step(message);
+                #[cfg(planted)]
+                super::planted::maybe_commit_early(&mut self.node.raft);
+            }
+            Err(reason) => self.events.push(QuorumEvent::MessageRefused { from, reason }),
+        }
+        self.pump(disk, now)
+    }
+
+    /// A message to this member could not be delivered. To be told of every one, or at least of the last one.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn report_unreachable(&mut self, disk: &mut dyn Disk, now: Now, to: RaftId) -> io::Result<()> {
+        self.node.report_unreachable(to.0);
+        self.pump(disk, now)
+    }
+
+    /// The connection to a member broke that had worked. If that member leads, its process may have ended: unless its next
+    /// heartbeat comes, this member wants to lead, and keeps nobody else from it. Whoever still hears of the leader refuses
+    /// (pre-vote).
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn report_broken(&mut self, disk: &mut dyn Disk, now: Now, to: RaftId) -> io::Result<()> {
+        // One after the other, lest they split the votes.
+        let own = self.id();
+        let earlier = self.members.voters().map(Member::id).filter(|voter| *voter != to && *voter < own).count();
+        let patience = (HEARTBEAT_TICKS + 1 + earlier).min(ELECTION_TICKS);
+        let timeout = ELECTION_TICKS + self.election_lot();
+        let raft = &mut self.node.raft;
+        if raft.state == StateRole::Follower && raft.promotable() && raft.leader_id == to.0 {
+            raft.leader_id = raft::INVALID_ID;
+            raft.election_elapsed = raft.election_elapsed.max(timeout - patience);
+        }
+        self.pump(disk, now)
+    }
+
+    /// The time of [`Self::poll_timeout`] has come.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn handle_timeout(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
+        if self.poll_timeout().is_some_and(|due| due <= now.mono) {
+            // A process that was stopped must not catch up: time that nobody saw has not passed for anybody.
+            self.next_tick = now.mono + self.tick;
+            self.tick();
+        }
+        self.pump(disk, now)
+    }
+
+    /// When [`Self::handle_timeout`] is due; none for a member that leads nobody. A learner's time passes too: it may have a
+    /// vote that it has not heard of, and gives none before its leader was silent for long enough.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        let has_peers = !(self.leading_term().is_some() && self.members.is_alone(self.id()));
+        (has_peers && self.is_member() || self.journal.is_full()).then_some(self.next_tick)
+    }
+
+    /// Whether there is something that no sync was asked for yet.
+    pub fn needs_sync(&self) -> bool {
+        self.journal.needs_sync()
+    }
+
+    /// What the next sync must cover; none if nothing was written. Each answer must come back through
+    /// [`Self::handle_synced`], in order.
+    pub fn dirty(&mut self, disk: &dyn Disk) -> Option<Dirty> {
+        self.journal.dirty(disk)
+    }
+
+    /// The oldest sync that was asked for has ended.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn handle_synced(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
+        self.journal.handle_synced();
+        self.pump(disk, now)?;
+        self.maybe_trim(disk, now)
+    }
+
+    /// Whether [`Self::save_snapshot`] is asked for: the log has grown, somebody needs one, or entries are to be erased.
+    pub fn wants_snapshot(&self) -> bool {
+        let store = self.node.store();
+        let newest = store.snapshot().map_or(0, |snapshot| snapshot.position.index);
+        let is_wanted = store.is_snapshot_wanted() || self.log_bytes > u64::from(QUORUM_LOG_BYTES);
+        is_wanted && self.applied > newest || (newest + 1..=self.applied).contains(&self.erasure.snapshot_due)
+    }
+
+    /// Takes the owner's state after the last entry that was handed out. A state that is too large is not taken: the log
+    /// grows on.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn save_snapshot(&mut self, disk: &mut dyn Disk, now: Now, payload: Bytes) -> io::Result<()> {
+        (self.log_bytes, self.erasure.snapshot_due) = (0, 0);
+        if payload.len() > QUORUM_SNAPSHOT_BYTES_MAX {
+            return Ok(());
+        }
+        let position = self.node.store().term_of(self.applied).map(|term| Position { index: self.applied, term });
+        let position = position.expect("what was applied is in the log");
+        let members = self.members.iter().cloned().collect();
+        let configuration = self.members.configuration.clone();
+        let snapshot = SavedSnapshot { position, configuration, members, payload };
+        self.node.mut_store().offer(snapshot.clone());
+        self.journal.push(Write::Snapshot(snapshot, 0));
+        self.pump(disk, now)
+    }
+
+    /// Makes this member the only voter, with `payload` as the state after the last entry of its log, committed or not: for
+    /// when the others are gone for good. What only they had is lost; should they come back, there are two clusters. Takes
+    /// effect when the sync has ended and the member is opened again, which is all that may be done with this one.
+    ///
+    /// # Errors
+    /// An I/O error, or a full disk.
+    ///
+    /// # Panics
+    /// If it is no member.
+    pub fn force_single_voter(&mut self, disk: &mut dyn Disk, now: Now, payload: Bytes) -> io::Result<()> {
+        let index = self.last_index();
+        let term = self.node.raft.raft_log.last_term();
+        let own = self.members.member(self.id()).cloned().expect("only a member survives its quorum");
+        let configuration = wire::Configuration { voters: vec![own.raft_id], ..wire::Configuration::default() };
+        let members = vec![own];
+        let snapshot = SavedSnapshot { position: Position { index, term }, configuration, members, payload };
+        self.journal.push(Write::Snapshot(snapshot, 0));
+        self.journal.flush(disk, now)?;
+        if self.journal.is_full() { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+    }
+
+    /// Whether everything that this member has taken over is durable.
+    pub fn is_settled(&self) -> bool {
+        self.journal.is_settled()
+    }
+
+    /// Saves what recovery would otherwise have to read again.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn checkpoint(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
+        let state = self.hard_state();
+        self.journal.push(Write::HardState(state));
+        self.journal.flush(disk, now)?;
+        self.journal.checkpoint(disk, now, self.applied)
+    }
+
+    fn tick(&mut self) {
+        let is_leader = self.leading_term().is_some();
+        let raft_log = &self.node.raft.raft_log;
+        // Who wants to lead must hold durably what it would lead with.
+        let may_campaign = raft_log.persisted == raft_log.last_index();
+        if is_leader {
+            self.node.tick();
+        } else if may_campaign && self.node.tick() {
+            self.campaigns += 1;
+        }
+    }
+
+    fn read_message(
+        &self,
+        from: RaftId,
+        message: Bytes,
+        is_usable: impl FnOnce(u64, &[u8]) -> Result<(), String>,
+    ) -> Result<eraftpb::Message, MessageError> {
+        let message = wire::Message::read(message).map_err(MessageError::Malformed)?;
+        let kind = check::check(&self.node, from, &message, is_usable)?;
+        Ok(message.into_raft(kind))
+    }
+
+    fn try_propose_members(&mut self, wishes: &[MemberChange]) -> Result<(), MemberChangeError> {
+        if self.leading_term().is_none() || self.is_transferring() {
+            return Err(MemberChangeError::NotLeader);
+        }
+        if self.is_changing_members() {
+            return Err(MemberChangeError::InProgress);
+        }
+        for wish in wishes {
+            let MemberChange::Promote(id) = wish else { continue };
+            let has_nothing = self.progress().any(|(known, matched)| known == *id && matched == 0);
+            if refuses("a vote for who has nothing yet", has_nothing) {
+                return Err(MemberChangeError::NotCaughtUp(*id));
+            }
+        }
+        let change = self.members.plan(self.id(), wishes)?;
+        let mut entry = Entry::default();
+        entry.set_entry_type(EntryType::EntryConfChangeV2);
+        entry.data = change;
+        let mut message = eraftpb::Message::default();
+        message.set_msg_type(MessageType::MsgPropose);
+        message.from = self.node.raft.id;
+        message.set_entries(vec![entry].into());
+        self.node.step(message).map_err(|_| MemberChangeError::Busy)
+    }
+}

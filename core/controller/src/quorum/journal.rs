@@ -1,0 +1,376 @@
+//! Everything of a member that is on the disk: its log, its hard state, its snapshot.
+//!
+//! Raft asks for writes in an order; they are done in that order, as far as there is room and as far as one may follow
+//! another: what must be durable before the next write can be undone by no power loss. After a *mark* in that queue, what
+//! stands before it is written; once a sync has covered that, the mark comes back and its messages may leave.
+//!
+//! Invariants:
+//! * Marks come back in order, each only when everything before it is durable.
+//! * An entry is appended only when the cut before it is durable: power loss may undo a cut and keep what was written
+//!   behind it, and the log would be a mixture of two that recovery cannot tell from one.
+//! * A leader's snapshot is durable before the entries that it replaces are cut: this member may have acknowledged them.
+//! * The commit index that is written down is not beyond what is synced. Neither is the recovery point, nor any checkpoint
+//!   of the log, beyond what is committed: nothing that claims to be durable is ever cut.
+
+use std::collections::VecDeque;
+use std::io;
+
+use highwater_base::ids::{Offset, RaftId};
+use highwater_base::planted::{self, Bug};
+use highwater_base::time::Now;
+use highwater_storage::disk::{Disk, LogPath, is_refusal};
+use highwater_storage::log::{AppendError, DeleteRecordsError, Dirty, Log};
+use raft::eraftpb::{Entry, Message};
+
+use super::entry::to_batch;
+use super::files::{HardState, Own, SavedSnapshot};
+
+/// The disk side of a member.
+pub(super) struct Journal {
+    log: Log,
+    raft_id: RaftId,
+    writes: VecDeque<Write>,
+    /// How many changes were made to files, how many of them syncs were asked for, and how many are durable.
+    changes: u64,
+    submitted_changes: u64,
+    synced_changes: u64,
+    /// Whether a small file of our own has changed since the last sync was asked for.
+    is_directory_dirty: bool,
+    submitted: VecDeque<Submitted>,
+    /// Marks whose writes are done, with the last change that they wait for.
+    written: VecDeque<(u64, Mark)>,
+    /// What the newest hard state on the disk, and the newest snapshot, say of commits: written, and durable.
+    written_commit: u64,
+    durable_commit: u64,
+    written_snapshot: u64,
+    durable_snapshot: u64,
+    /// Marks that wait, and stand behind a change of term or vote.
+    undurable_terms: usize,
+    /// Whether the last attempt to write met a full disk.
+    is_full: bool,
+}
+
+/// Something to write, or to wait for.
+pub(super) enum Write {
+    /// The commit index is lowered to what is synced.
+    HardState(HardState),
+    /// A snapshot, and from which index on the log is not part of it.
+    Snapshot(SavedSnapshot, u64),
+    /// Cut the log so that it ends before this index.
+    Cut(u64),
+    /// Append, but for what is there already.
+    Append(Vec<Entry>),
+    /// Wait until everything before is durable.
+    Barrier,
+    /// Everything that one step of raft wanted to be durable stands before this.
+    Mark(Mark),
+}
+
+/// What may happen once some writes are durable.
+pub(super) struct Mark {
+    /// Raft's number of the step.
+    pub ready: u64,
+    /// What may be sent then.
+    pub messages: Vec<Message>,
+    /// Whether a term or vote is among the writes.
+    pub has_term: bool,
+}
+
+/// A sync that was asked for.
+struct Submitted {
+    /// What the log is to be told of, if it has a part in the sync.
+    log_upto: Option<Offset>,
+    changes: u64,
+    commit: u64,
+    snapshot: u64,
+}
+
+impl Journal {
+    /// The journal of an open log, of which nothing that was read counts as durable yet.
+    pub fn new(log: Log, raft_id: RaftId, commit: u64, snapshot: u64) -> Self {
+        let recovered = Mark { ready: 0, messages: Vec::new(), has_term: true };
+        Self {
+            log,
+            raft_id,
+            writes: VecDeque::new(),
+            changes: 1,
+            submitted_changes: 0,
+            synced_changes: 0,
+            is_directory_dirty: true,
+            submitted: VecDeque::new(),
+            written: VecDeque::from([(1, recovered)]),
+            // What was read back is as good as written: nothing leaves before the first sync.
+            written_commit: commit,
+            durable_commit: commit,
+            written_snapshot: snapshot,
+            durable_snapshot: snapshot,
+            undurable_terms: 1,
+            is_full: false,
+        }
+    }
+
+    pub fn log(&self) -> &Log {
+        &self.log
+    }
+
+    pub fn dir(&self) -> &LogPath {
+        self.log.dir()
+    }
+
+    /// Whether every term and vote that raft has taken over is durable.
+    pub fn is_term_durable(&self) -> bool {
+        self.undurable_terms == 0
+    }
+
+    /// The commit index that this member will remember whatever happens.
+    pub fn durable_commit(&self) -> u64 {
+        self.durable_commit
+    }
+
+    /// The index of the newest snapshot that is durable.
+    pub fn durable_snapshot(&self) -> u64 {
+        self.durable_snapshot
+    }
+
+    /// Whether something waits for room on the disk.
+    pub fn is_full(&self) -> bool {
+        self.is_full
+    }
+
+    /// Whether everything that was asked for is durable.
+    pub fn is_settled(&self) -> bool {
+        self.writes.is_empty() && self.written.is_empty() && self.synced_changes == self.changes
+    }
+
+    /// Whether there is something that no sync was asked for yet.
+    pub fn needs_sync(&self) -> bool {
+        self.submitted_changes < self.changes
+    }
+
+    /// Adds something to be written.
+    pub fn push(&mut self, write: Write) {
+        if let Write::Mark(Mark { has_term: true, .. }) = &write {
+            self.undurable_terms += 1;
+        }
+        self.writes.push_back(write);
+    }
+
+    /// Appends a leader's own entry ahead of raft, so that a full disk is known before anything was promised. None if
+    /// other writes must come first.
+    pub fn append_ahead(&mut self, disk: &mut dyn Disk, now: Now, entry: &Entry) -> Option<Result<(), AppendError>> {
+        self.writes.is_empty().then(|| self.append(disk, now, entry))
+    }
+
+    /// Writes as much as may be written now.
+    ///
+    /// # Errors
+    /// An I/O error, after which the log's tail is unknown. A full disk is none: what finds no room waits.
+    pub fn flush(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
+        while let Some(write) = self.writes.pop_front() {
+            match self.write(disk, now, &write) {
+                Ok(true) => self.note_written(write),
+                Ok(false) => {
+                    self.writes.push_front(write);
+                    break;
+                }
+                Err(error) if is_refusal(&error) => {
+                    self.writes.push_front(write);
+                    self.is_full = true;
+                    return Ok(());
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        self.is_full = false;
+        Ok(())
+    }
+
+    /// The next mark whose writes are durable.
+    pub fn take_durable(&mut self) -> Option<Mark> {
+        let synced = if planted::is(Bug::PersistedBeforeSync) { self.changes } else { self.synced_changes };
+        let (_, mark) = self.written.pop_front_if(|(change, _)| *change <= synced)?;
+        self.undurable_terms -= usize::from(mark.has_term);
+        Some(mark)
+    }
+
+    /// What the next sync must cover; none if nothing was written. Each answer must come back through
+    /// [`Self::handle_synced`], in order.
+    pub fn dirty(&mut self, disk: &dyn Disk) -> Option<Dirty> {
+        let log = self.log.dirty(disk);
+        if log.is_none() && !self.is_directory_dirty {
+            // What was asked for has changed nothing: the newest sync covers it.
+            self.submitted_changes = self.changes;
+            let covered = self.submitted.back_mut().map_or(&mut self.synced_changes, |newest| &mut newest.changes);
+            *covered = self.changes;
+            return None;
+        }
+        let log_upto = log.as_ref().map(|dirty| dirty.upto);
+        let nothing = Dirty { files: Vec::new(), directories: Vec::new(), upto: self.log.end_offset() };
+        let mut dirty = log.unwrap_or(nothing);
+        if std::mem::take(&mut self.is_directory_dirty) {
+            dirty.directories.push(self.log.dir().clone());
+        }
+        self.submitted_changes = self.changes;
+        let (changes, commit, snapshot) = (self.changes, self.written_commit, self.written_snapshot);
+        self.submitted.push_back(Submitted { log_upto, changes, commit, snapshot });
+        Some(dirty)
+    }
+
+    /// The oldest sync that is under way has ended.
+    pub fn handle_synced(&mut self) {
+        let synced = self.submitted.pop_front().expect("only what was asked for is reported as synced");
+        if let Some(upto) = synced.log_upto {
+            self.log.mark_synced(upto);
+        }
+        self.synced_changes = synced.changes;
+        self.durable_commit = self.durable_commit.max(synced.commit);
+        self.durable_snapshot = self.durable_snapshot.max(synced.snapshot);
+    }
+
+    /// Lets go of entries that a durable snapshot covers. `applied` is where the log is known to be committed.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn trim(&mut self, disk: &mut dyn Disk, now: Now, applied: u64) -> io::Result<()> {
+        let start = Self::offset_after(self.durable_snapshot).min(self.log.end_offset());
+        if start <= self.log.start_offset() && self.log.segment_count() == 1 {
+            return Ok(());
+        }
+        self.changes += u64::from(start > self.log.start_offset());
+        match self.log.delete_records_before(disk, start) {
+            Err(DeleteRecordsError::Io(error)) if is_refusal(&error) => return Ok(()),
+            Err(DeleteRecordsError::Io(error)) => return Err(error),
+            Err(DeleteRecordsError::OutOfRange { .. }) => unreachable!("it is not beyond the log's end"),
+            Ok(()) => {}
+        }
+        // Files go with a checkpoint, which must not cover what may still be cut.
+        if self.log.end_offset() <= Self::offset_after(applied) {
+            self.log.apply_retention(disk, now, start)?;
+        }
+        Ok(())
+    }
+
+    /// Closes the segments that hold entries before `index`, if no write waits that might cut them. Returns the index of the last entry
+    /// in them.
+    ///
+    /// # Errors
+    /// The disk fails or is full.
+    pub fn close_segments_before(&mut self, disk: &mut dyn Disk, index: u64) -> io::Result<u64> {
+        if !self.writes.is_empty() {
+            return Ok(0);
+        }
+        self.changes += 1;
+        let end = self.log.close_segments_before(disk, Self::offset_of(index))?;
+        Ok(end.0.unsigned_abs().saturating_sub(1))
+    }
+
+    /// Whether a file of the log may hold entries before `index`.
+    pub fn has_files_before(&self, index: u64) -> bool {
+        self.log.has_files_before(Self::offset_of(index))
+    }
+
+    /// Has the next sync cover the names in the directory. Returns the change that it then covers.
+    pub fn touch_directory(&mut self) -> u64 {
+        self.is_directory_dirty = true;
+        self.changes += 1;
+        self.changes
+    }
+
+    /// Whether a sync has covered what was read back. A process that was killed may have left its snapshot in the page cache, and
+    /// no entry may go for that one.
+    pub fn has_synced(&self) -> bool {
+        self.synced_changes > 0
+    }
+
+    /// Whether a change is durable.
+    pub fn is_change_synced(&self, change: u64) -> bool {
+        change <= self.synced_changes
+    }
+
+    /// Saves what recovery would otherwise have to read again, if all of the log is committed.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn checkpoint(&mut self, disk: &mut dyn Disk, now: Now, applied: u64) -> io::Result<()> {
+        if self.log.end_offset() <= Self::offset_after(applied) {
+            self.log.checkpoint(disk, now)?;
+            self.changes += 1;
+        }
+        Ok(())
+    }
+
+    /// The offset of the entry behind this one.
+    pub fn offset_after(index: u64) -> Offset {
+        Offset(Self::offset_of(index).0.saturating_add(1))
+    }
+
+    fn offset_of(index: u64) -> Offset {
+        Offset(i64::try_from(index).expect("indexes are offsets"))
+    }
+
+    /// Does one write; false if it has to wait.
+    fn write(&mut self, disk: &mut dyn Disk, now: Now, write: &Write) -> io::Result<bool> {
+        match write {
+            Write::HardState(state) => self.write_hard_state(disk, *state)?,
+            Write::Snapshot(snapshot, cut_from) => {
+                snapshot.write(disk, self.log.dir(), Own { raft_id: self.raft_id, cut_from: *cut_from })?;
+                self.written_snapshot = snapshot.position.index;
+                if planted::is(Bug::SnapshotCountsUnsynced) {
+                    self.durable_snapshot = self.written_snapshot;
+                }
+                self.touch_directory();
+            }
+            Write::Cut(index) => {
+                let end = Self::offset_of(*index);
+                self.changes += u64::from(end < self.log.end_offset());
+                self.log.truncate_to(disk, end)?;
+            }
+            Write::Append(entries) => {
+                for entry in entries {
+                    self.append(disk, now, entry).map_err(to_io)?;
+                }
+            }
+            Write::Barrier => return Ok(self.synced_changes == self.changes),
+            Write::Mark(_) => {}
+        }
+        Ok(true)
+    }
+
+    fn note_written(&mut self, write: Write) {
+        if let Write::Mark(mark) = write {
+            self.written.push_back((self.changes, mark));
+        }
+    }
+
+    fn write_hard_state(&mut self, disk: &mut dyn Disk, state: HardState) -> io::Result<()> {
+        if planted::is(Bug::VoteNotPersisted) {
+            return Ok(());
+        }
+        let synced = u64::try_from(self.log.synced_offset().0).unwrap_or(0).saturating_sub(1);
+        let synced = if state.commit > synced && planted::is(Bug::CommitWrittenAhead) { state.commit } else { synced };
+        let commit = state.commit.min(synced).max(self.written_commit);
+        HardState { commit, ..state }.write(disk, self.log.dir())?;
+        self.written_commit = commit;
+        self.touch_directory();
+        Ok(())
+    }
+
+    fn append(&mut self, disk: &mut dyn Disk, now: Now, entry: &Entry) -> Result<(), AppendError> {
+        let offset = Self::offset_of(entry.index);
+        if offset < self.log.end_offset() {
+            let epoch = self.log.epoch_at(offset).map(|epoch| i64::from(epoch.0));
+            assert_eq!(epoch, i64::try_from(entry.term).ok(), "what was written ahead is what raft has appended");
+            return Ok(());
+        }
+        self.log.append_as_follower(disk, &to_batch(entry, now))?;
+        self.changes += 1;
+        Ok(())
+    }
+}
+
+fn to_io(error: AppendError) -> io::Error {
+    match error {
+        AppendError::Full(error) | AppendError::Io(error) => error,
+        error => panic!("an entry's batch is valid: {error}"),
+    }
+}

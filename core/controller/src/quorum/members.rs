@@ -1,0 +1,256 @@
+//! Who takes part in the quorum, and how that may change.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use highwater_base::ids::{BrokerId, RaftId};
+use highwater_base::limits::QUORUM_MEMBERS_MAX;
+use highwater_metadata::record::Id;
+use prost::Message as _;
+use raft::eraftpb::{ConfChangeTransition, ConfChangeType};
+
+use super::wire::{Change, ChangeContext, Configuration, SingleChange};
+
+/// A member of the quorum, and where it can be reached.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Member {
+    /// The member's [`RaftId`].
+    #[prost(uint64, tag = "1")]
+    pub raft_id: u64,
+    /// Its `node.id`.
+    #[prost(int32, tag = "2")]
+    pub node_id: i32,
+    /// Its data directory.
+    #[prost(message, required, tag = "3")]
+    pub directory_id: Id,
+    /// The host of its internal listener.
+    #[prost(string, tag = "4")]
+    pub host: String,
+    /// The port of its internal listener.
+    #[prost(uint32, tag = "5")]
+    pub port: u32,
+    /// Whether it never gets a vote.
+    #[prost(bool, tag = "6")]
+    pub never_votes: bool,
+    /// Whether its vote was taken from it on purpose: it gets none before somebody asks for that.
+    #[prost(bool, tag = "7")]
+    pub is_dismissed: bool,
+}
+
+impl Member {
+    /// The member's id in the quorum.
+    pub fn id(&self) -> RaftId {
+        RaftId(self.raft_id)
+    }
+
+    /// The broker that it is.
+    pub fn broker(&self) -> BrokerId {
+        BrokerId(self.node_id)
+    }
+}
+
+/// A wish for another membership. Several at once go through a joint configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MemberChange {
+    /// A node follows without a vote from now on; or, if it does already, can be reached elsewhere.
+    AddLearner(Member),
+    /// A learner gets a vote.
+    Promote(RaftId),
+    /// A voter loses its vote and goes on as a learner, one that is dismissed.
+    Demote(RaftId),
+    /// A voter loses its vote and goes on as a learner, which may get one again.
+    Relieve(RaftId),
+    /// A member is one no longer.
+    Remove(RaftId),
+}
+
+/// Why the membership cannot be changed like this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MemberChangeError {
+    /// Somebody else leads.
+    #[error("this member does not lead the quorum")]
+    NotLeader,
+    /// An earlier change is not through yet.
+    #[error("another change of the quorum's members is in progress")]
+    InProgress,
+    /// This member leads and would lose its vote: it must give the lead to another one first, who can then be asked.
+    #[error("the leader would lose its vote, and gives the lead to another member first")]
+    Transferring,
+    /// Nobody would be left to vote.
+    #[error("the quorum needs a voter")]
+    LastVoter,
+    /// Somebody is not a member, or not of the right kind.
+    #[error("member {0:?} is not in the state that the change is for")]
+    Mismatch(RaftId),
+    /// A learner that has acknowledged nothing would count for nothing, and for ever so if it lost its id.
+    #[error("member {0:?} has not caught up")]
+    NotCaughtUp(RaftId),
+    /// There are too many members.
+    #[error("a quorum has at most {QUORUM_MEMBERS_MAX} members")]
+    TooMany,
+    /// The log takes nothing at the moment.
+    #[error("the log cannot be written now")]
+    Busy,
+}
+
+/// The configuration that is in force, and who its members are.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Members {
+    pub(super) configuration: Configuration,
+    known: BTreeMap<RaftId, Member>,
+}
+
+impl Members {
+    pub(super) fn new(configuration: Configuration, members: impl IntoIterator<Item = Member>) -> Self {
+        let mut new = Self::default();
+        new.replace(configuration, members);
+        new
+    }
+
+    /// The configuration is this from now on; `members` are new or have changed.
+    pub(super) fn replace(&mut self, configuration: Configuration, members: impl IntoIterator<Item = Member>) {
+        self.known.extend(members.into_iter().map(|member| (member.id(), member)));
+        let ids: BTreeSet<_> = configuration.ids().collect();
+        self.known.retain(|id, _| ids.contains(id));
+        self.configuration = configuration;
+    }
+
+    /// All members, by id.
+    pub fn iter(&self) -> impl Iterator<Item = &Member> {
+        self.known.values()
+    }
+
+    /// A member by its id.
+    pub fn member(&self, id: RaftId) -> Option<&Member> {
+        self.known.get(&id)
+    }
+
+    /// The members that are this broker: one, unless it has lost its directory and come back as another.
+    pub fn of_broker(&self, broker: BrokerId) -> impl Iterator<Item = &Member> {
+        self.known.values().filter(move |member| member.broker() == broker)
+    }
+
+    /// Whether a member has a vote; those about to lose it in a joint configuration have one.
+    pub fn is_voter(&self, id: RaftId) -> bool {
+        self.configuration.voters.contains(&id.0) || self.configuration.voters_outgoing.contains(&id.0)
+    }
+
+    /// The voters.
+    pub fn voters(&self) -> impl Iterator<Item = &Member> {
+        self.known.values().filter(|member| self.is_voter(member.id()))
+    }
+
+    /// The members without a vote.
+    pub fn learners(&self) -> impl Iterator<Item = &Member> {
+        self.known.values().filter(|member| !self.is_voter(member.id()))
+    }
+
+    /// Whether the configuration is between two.
+    pub fn is_joint(&self) -> bool {
+        !self.configuration.voters_outgoing.is_empty()
+    }
+
+    /// Whether this member alone decides, and nobody follows.
+    pub(super) fn is_alone(&self, id: RaftId) -> bool {
+        self.is_sole_voter(id) && self.configuration.learners.is_empty()
+    }
+
+    /// Whether this member alone decides.
+    pub(super) fn is_sole_voter(&self, id: RaftId) -> bool {
+        self.configuration.voters == [id.0] && !self.is_joint()
+    }
+
+    /// The configuration change that grants `wishes`, as raft's entry has it.
+    pub(super) fn plan(&self, own: RaftId, wishes: &[MemberChange]) -> Result<Bytes, MemberChangeError> {
+        let mut voters: BTreeSet<u64> = self.configuration.voters.iter().copied().collect();
+        let mut ids: BTreeSet<RaftId> = self.known.keys().copied().collect();
+        let (mut changes, mut members) = (Vec::new(), Vec::new());
+        for wish in wishes {
+            let (kind, id) = self.check_wish(wish)?;
+            changes.push(SingleChange { kind: kind as i32, raft_id: id.0 });
+            match wish {
+                MemberChange::AddLearner(member) => {
+                    // To say again where a voter can be reached must not take its vote away.
+                    if let Some(change) = changes.last_mut().filter(|_| self.is_voter(id)) {
+                        change.kind = ConfChangeType::AddNode as i32;
+                    }
+                    members.push(member.clone());
+                    ids.insert(id);
+                }
+                MemberChange::Promote(id) => {
+                    voters.insert(id.0);
+                    members.extend(self.dismissed(*id, false));
+                }
+                MemberChange::Demote(id) => {
+                    voters.remove(&id.0);
+                    members.extend(self.dismissed(*id, true));
+                }
+                MemberChange::Relieve(id) => {
+                    voters.remove(&id.0);
+                }
+                MemberChange::Remove(id) => {
+                    voters.remove(&id.0);
+                    ids.remove(id);
+                }
+            }
+        }
+        if voters.is_empty() || changes.is_empty() {
+            return Err(MemberChangeError::LastVoter);
+        }
+        if ids.len() > QUORUM_MEMBERS_MAX {
+            return Err(MemberChangeError::TooMany);
+        }
+        if self.is_voter(own) && !voters.contains(&own.0) {
+            return Err(MemberChangeError::Transferring);
+        }
+        let context = ChangeContext { members }.encode_to_vec().into();
+        let transition = ConfChangeTransition::Auto as i32;
+        Ok(Change { transition, changes, context }.encode_to_vec().into())
+    }
+
+    /// A member, if it has to be told otherwise whether it is dismissed.
+    fn dismissed(&self, id: RaftId, is_dismissed: bool) -> Option<Member> {
+        let member = self.member(id).filter(|member| member.is_dismissed != is_dismissed)?;
+        Some(Member { is_dismissed, ..member.clone() })
+    }
+
+    fn check_wish(&self, wish: &MemberChange) -> Result<(ConfChangeType, RaftId), MemberChangeError> {
+        let (kind, id, fits) = match wish {
+            MemberChange::AddLearner(member) => (ConfChangeType::AddLearnerNode, member.id(), member.raft_id != 0),
+            MemberChange::Promote(id) => {
+                (ConfChangeType::AddNode, *id, self.known.contains_key(id) && !self.is_voter(*id))
+            }
+            MemberChange::Demote(id) | MemberChange::Relieve(id) => {
+                (ConfChangeType::AddLearnerNode, *id, self.is_voter(*id))
+            }
+            MemberChange::Remove(id) => (ConfChangeType::RemoveNode, *id, self.known.contains_key(id)),
+        };
+        if fits { Ok((kind, id)) } else { Err(MemberChangeError::Mismatch(id)) }
+    }
+}
+
+impl Configuration {
+    /// Everybody in it.
+    pub fn ids(&self) -> impl Iterator<Item = RaftId> {
+        let all = self.voters.iter().chain(&self.learners).chain(&self.voters_outgoing).chain(&self.learners_next);
+        all.copied().map(RaftId)
+    }
+
+    /// Whether raft can take it over: the library panics where it cannot.
+    pub fn is_sound(&self) -> bool {
+        let set = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<_>>();
+        let lists = [&self.voters, &self.learners, &self.voters_outgoing, &self.learners_next];
+        let are_sets = lists.iter().all(|ids| set(ids).len() == ids.len() && !ids.contains(&0));
+        let (voters, learners) = (set(&self.voters), set(&self.learners));
+        let (outgoing, next) = (set(&self.voters_outgoing), set(&self.learners_next));
+        are_sets
+            && !voters.is_empty()
+            && voters.is_disjoint(&learners)
+            && outgoing.is_disjoint(&learners)
+            && next.is_subset(&outgoing)
+            && next.is_disjoint(&voters)
+            && next.is_disjoint(&learners)
+            && !(self.auto_leave && outgoing.is_empty())
+            && self.ids().collect::<BTreeSet<_>>().len() <= QUORUM_MEMBERS_MAX
+    }
+}

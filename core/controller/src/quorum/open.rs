@@ -1,0 +1,239 @@
+//! Starting a member: what the disk says, or a new quorum of one.
+//!
+//! A log belongs to the snapshot beside it. Without a snapshot nothing was ever acknowledged, because every
+//! acknowledgement came after a sync that covered one: whatever is there is thrown away, and the member is a new one. So is
+//! a member whose whole directory is gone: its id went with that, and its votes.
+
+use std::collections::VecDeque;
+use std::io;
+
+use bytes::Bytes;
+use highwater_base::ids::{Offset, RaftId};
+use highwater_base::limits::{METADATA_BATCH_BYTES_MAX, QUORUM_LOG_BYTES};
+use highwater_base::time::Now;
+use highwater_storage::disk::{Disk, LogPath, OpenMode};
+use highwater_storage::log::{Log, LogConfig, OpenLogError, Recovery};
+use raft::eraftpb::Entry;
+
+use super::entry::{self, EntryError};
+use super::files::{self, FileError, HardState, Own, Position, SavedSnapshot};
+use super::journal::{Journal, Write};
+use super::members::Member;
+use super::store::Store;
+use super::wire::Configuration;
+
+/// Why a member cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenQuorumError {
+    /// The log cannot be opened.
+    #[error(transparent)]
+    Log(#[from] OpenLogError),
+    /// A file is not what it was when it was synced.
+    #[error("{file} is damaged: {reason}; {}", remedy(.dir))]
+    Damaged {
+        /// The log's directory.
+        dir: LogPath,
+        /// The file.
+        file: LogPath,
+        /// What is wrong.
+        reason: String,
+    },
+    /// The disk failed, or is full.
+    #[error("cannot start the quorum's log in {dir}: {error}")]
+    Io {
+        /// The log's directory.
+        dir: LogPath,
+        /// What the operating system said.
+        error: io::Error,
+    },
+}
+
+/// What the disk says of a member.
+pub(super) struct Opened {
+    pub journal: Journal,
+    pub store: Store,
+    pub snapshot: Option<SavedSnapshot>,
+    pub raft_id: RaftId,
+    pub recovery: Recovery,
+}
+
+/// Reads what there is. `fresh` is a random id for a member that has no log. Everything below `recovery_point` was
+/// synced, and is committed.
+pub(super) fn open(
+    disk: &mut dyn Disk,
+    dir: LogPath,
+    recovery_point: Offset,
+    fresh: RaftId,
+    now: Now,
+) -> Result<Opened, OpenQuorumError> {
+    let io = |error| OpenQuorumError::Io { dir: dir.clone(), error };
+    let file_error = |name: &str, error| match error {
+        FileError::Io(error) => io(error),
+        error => OpenQuorumError::Damaged { dir: dir.clone(), file: dir.join(name), reason: error.to_string() },
+    };
+    let snapshot = SavedSnapshot::read(disk, &dir).map_err(|error| file_error(files::SNAPSHOT, error))?;
+    if snapshot.is_none() && recovery_point > Offset(0) && holds_records(disk, &dir).map_err(io)? {
+        let reason = "it is missing, although the log beside it was in use".to_owned();
+        let file = dir.join(files::SNAPSHOT);
+        return Err(OpenQuorumError::Damaged { dir, file, reason });
+    }
+    // A leader's snapshot takes the place of the log from `cut_from` on. Power may have been lost when that was cut, and the recovery point
+    // not yet lowered to where the log ends since. The snapshot has what is missing, if the recovery point is not beyond it.
+    let has_replaced = |(own, snapshot): &(Own, SavedSnapshot)| {
+        let replaced = own.cut_from..=snapshot.position.index.saturating_add(1);
+        own.cut_from > 0 && u64::try_from(recovery_point.0).is_ok_and(|point| replaced.contains(&point))
+    };
+    let floor = if snapshot.as_ref().is_none_or(has_replaced) { Offset(0) } else { recovery_point };
+    let (log, recovery) = if snapshot.is_none() && !exists(disk, &dir).map_err(io)? {
+        (Log::create(disk, dir.clone(), log_config()).map_err(io)?, Recovery::default())
+    } else {
+        Log::open(disk, dir.clone(), log_config(), floor, now).map_err(|error| with_remedy(error, &dir))?
+    };
+    match snapshot {
+        Some((own, snapshot)) => {
+            let state = HardState::read(disk, &dir).map_err(|error| file_error(files::HARD_STATE, error))?;
+            resume(disk, (log, recovery), recovery_point, (own, snapshot), state.unwrap_or_default())
+        }
+        None => begin(disk, log, recovery, fresh),
+    }
+}
+
+/// What to do about damage in the member's directory.
+fn remedy(dir: &LogPath) -> String {
+    format!(
+        "restore {dir} from a copy; or, if other nodes have the metadata too, move it away and start this one again: it joins \
+         them anew, by controller.quorum.bootstrap.servers"
+    )
+}
+
+fn with_remedy(error: OpenLogError, dir: &LogPath) -> OpenLogError {
+    match error {
+        OpenLogError::Damaged { file, position, offset, reason, .. } => {
+            OpenLogError::Damaged { file, position, offset, reason, remedy: remedy(dir) }
+        }
+        error @ OpenLogError::Io { .. } => error,
+    }
+}
+
+/// Whether there is anything in the log's files.
+fn holds_records(disk: &mut dyn Disk, dir: &LogPath) -> io::Result<bool> {
+    if !exists(disk, dir)? {
+        return Ok(false);
+    }
+    for entry in disk.list(dir)?.iter().filter(|entry| entry.name.ends_with(".log")) {
+        let file = disk.open(&dir.join(&entry.name), OpenMode::Existing)?;
+        let len = disk.len(file);
+        disk.close(file);
+        if len? > 0 {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The snapshot with which a new quorum begins, with one voter: at index 1, or behind what an interrupted start has left in
+/// the log, which it thereby replaces.
+pub(super) fn founding(log: &Log, member: Member, payload: Bytes) -> SavedSnapshot {
+    let configuration = Configuration { voters: vec![member.raft_id], ..Configuration::default() };
+    let index = u64::try_from(log.end_offset().0).unwrap_or(0).max(1);
+    let term = log.latest_epoch().and_then(|epoch| u64::try_from(epoch.0).ok()).unwrap_or(0).max(1);
+    SavedSnapshot { position: Position { index, term }, configuration, members: vec![member], payload }
+}
+
+/// A member that knows nothing. What an interrupted start has left of a log goes when there is a snapshot.
+fn begin(disk: &mut dyn Disk, log: Log, recovery: Recovery, raft_id: RaftId) -> Result<Opened, OpenQuorumError> {
+    let journal = Journal::new(log, raft_id, 0, 0);
+    let dir = journal.dir().clone();
+    let removed = match disk.remove(&dir.join(files::HARD_STATE)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    };
+    removed.map_err(|error| OpenQuorumError::Io { dir, error })?;
+    let store = Store::new(raft::eraftpb::HardState::default(), None, VecDeque::new());
+    Ok(Opened { journal, store, snapshot: None, raft_id, recovery })
+}
+
+fn resume(
+    disk: &mut dyn Disk,
+    (log, recovery): (Log, Recovery),
+    recovery_point: Offset,
+    (own, snapshot): (Own, SavedSnapshot),
+    state: HardState,
+) -> Result<Opened, OpenQuorumError> {
+    let dir = log.dir().clone();
+    let damaged = |reason: String| OpenQuorumError::Damaged { dir: dir.clone(), file: dir.clone(), reason };
+    let entries = entry::read_all(&log, disk).map_err(|error| match error {
+        EntryError::Io(error) => OpenQuorumError::Io { dir: dir.clone(), error },
+        error => damaged(error.to_string()),
+    })?;
+    let (entries, is_cut_due) = those_behind(&snapshot, own, entries).map_err(|reason| damaged(reason.to_owned()))?;
+    let position = snapshot.position;
+    let last = entries.back().map_or(position, |entry| Position { index: entry.index, term: entry.term });
+    let remembered = state.commit.max(position.index);
+    // What was committed may be forgotten as such; but nobody may come to cut what recovery counts on.
+    let counted_on = recovery_point.max(log.checkpointed());
+    let commit = remembered.max(u64::try_from(counted_on.0).unwrap_or(0).saturating_sub(1));
+    if commit > last.index {
+        return Err(damaged(format!("it ends at index {}, but was committed up to {commit}", last.index)));
+    }
+    let mut journal = Journal::new(log, own.raft_id, remembered, position.index);
+    if is_cut_due {
+        journal.push(Write::Cut(own.cut_from));
+        journal.push(Write::Barrier);
+    }
+    // An entry may have come through a power loss that its term did not: no vote was given in that term.
+    let vote = if state.term >= last.term { state.vote } else { 0 };
+    let state = HardState { term: state.term.max(last.term), vote, commit };
+    let store = Store::new(state.into_raft(), Some(snapshot.clone()), entries);
+    Ok(Opened { journal, store, snapshot: Some(snapshot), raft_id: own.raft_id, recovery })
+}
+
+/// The entries that follow the snapshot, and whether others must be cut off the log first.
+fn those_behind(
+    snapshot: &SavedSnapshot,
+    own: Own,
+    entries: Vec<Entry>,
+) -> Result<(VecDeque<Entry>, bool), &'static str> {
+    let Position { index, term } = snapshot.position;
+    let is_foreign = own.cut_from > 0;
+    let at_snapshot = entries.iter().find(|entry| entry.index == index);
+    if is_foreign && (at_snapshot.is_some() || entries.last().is_some_and(|last| last.index < index)) {
+        // A leader's snapshot is here, and the entries that it replaces are not gone: none of the log is behind it.
+        let is_cut_due = entries.last().is_some_and(|last| last.index >= own.cut_from);
+        return Ok((VecDeque::new(), is_cut_due));
+    }
+    if at_snapshot.is_some_and(|entry| entry.term != term) {
+        return Err("an entry contradicts the snapshot");
+    }
+    let behind: VecDeque<_> = entries.into_iter().filter(|entry| entry.index > index).collect();
+    let mut expected = index;
+    for entry in &behind {
+        expected += 1;
+        if entry.index != expected {
+            return Err("entries are missing");
+        }
+    }
+    Ok((behind, false))
+}
+
+/// The log keeps everything until a snapshot covers it, and takes whatever time its records have.
+fn log_config() -> LogConfig {
+    LogConfig {
+        segment_bytes: QUORUM_LOG_BYTES,
+        retention_ms: None,
+        retention_bytes: None,
+        delete: false,
+        max_message_bytes: METADATA_BATCH_BYTES_MAX,
+        timestamp_before_max_ms: i64::MAX,
+        timestamp_after_max_ms: i64::MAX,
+        ..LogConfig::default()
+    }
+}
+
+fn exists(disk: &dyn Disk, dir: &LogPath) -> io::Result<bool> {
+    match disk.list(dir) {
+        Ok(_) => Ok(true),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(error),
+    }
+}

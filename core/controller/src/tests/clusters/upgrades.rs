@@ -1,0 +1,61 @@
+//! Brokers of this version among older ones. Those of these stories register as the first release does.
+
+use highwater_metadata::TRANSACTIONS_TOPIC;
+use highwater_metadata::features::has_transactions;
+use highwater_wire::CreateAclsRequest;
+use highwater_wire::create_acls::AclCreation;
+
+use super::*;
+
+fn upgrade(cluster: &mut Cluster, broker: i32) {
+    let current_metadata_offset = cluster.offset;
+    cluster.send(
+        broker,
+        BrokerHeartbeatRequest { current_metadata_offset, knowledge: Knowledge::OWN.code(), ..Default::default() },
+    );
+}
+
+#[test]
+fn transactions_are_served_when_the_last_broker_knows_them() {
+    let mut cluster = Cluster::new(2);
+    upgrade(&mut cluster, 1);
+    assert!(!has_transactions(cluster.controller.image()));
+    upgrade(&mut cluster, 2);
+    assert!(has_transactions(cluster.controller.image()));
+}
+
+#[test]
+fn an_older_broker_may_come_back_until_transactions_are_used() {
+    let mut cluster = Cluster::new(1);
+    upgrade(&mut cluster, 1);
+    cluster.start(1, Start::Clean);
+    assert!(!has_transactions(cluster.controller.image()));
+    upgrade(&mut cluster, 1);
+    cluster.create(TRANSACTIONS_TOPIC, &[1]);
+    assert_eq!(cluster.register(1, Start::Clean, None).0, ErrorCode::UnsupportedVersion);
+}
+
+#[test]
+fn no_rule_is_written_while_a_broker_would_stop_at_it_and_then_none_such_comes_back() {
+    let create = |cluster: &mut Cluster| {
+        let (resource_name, principal, host) = ("t".into(), "User:a".into(), "*".into());
+        let rule = AclCreation {
+            resource_type: 2,
+            resource_name,
+            principal,
+            host,
+            operation: 3,
+            permission_type: 3,
+            ..Default::default()
+        };
+        let answer = cluster.ask(ControllerRequest::CreateAcls(CreateAclsRequest { creations: vec![rule] }));
+        let ControllerResponse::CreateAcls(answer) = answer else { panic!("{answer:?}") };
+        answer.results[0].error_code
+    };
+    let mut cluster = Cluster::new(2);
+    upgrade(&mut cluster, 1);
+    assert_eq!(create(&mut cluster), ErrorCode::UnsupportedVersion.code());
+    upgrade(&mut cluster, 2);
+    assert_eq!(create(&mut cluster), ErrorCode::None.code());
+    assert_eq!(cluster.register(2, Start::Clean, None).0, ErrorCode::UnsupportedVersion);
+}

@@ -1,0 +1,248 @@
+//! Votes that somebody takes or gives by hand.
+
+use highwater_base::ids::{BrokerId, Incarnation, RaftId, ShardId, Ticket};
+use highwater_metadata::config::BrokerConfig;
+use highwater_metadata::replicated::Origin;
+use highwater_wire::add_raft_voter::Listener;
+use highwater_wire::unregister_broker::UnregisterBrokerRequest;
+use highwater_wire::{AddRaftVoterRequest, ErrorCode, RemoveRaftVoterRequest, Uuid};
+
+use super::hosts::{Hosts, member};
+use crate::membership::decide_votes;
+use crate::quorum::{Member, MemberChange};
+use crate::{ControllerRequest, ControllerResponse, Registration, Request};
+
+/// All members of these clusters have it.
+const DIRECTORY: Uuid = Uuid(1);
+
+fn add(node: i32) -> AddRaftVoterRequest {
+    AddRaftVoterRequest {
+        cluster_id: Some("c".into()),
+        timeout_ms: 5000,
+        voter_id: node,
+        voter_directory_id: DIRECTORY,
+        listeners: vec![Listener { name: "INTERNAL".into(), host: "h".into(), port: 1 }],
+        ..Default::default()
+    }
+}
+
+fn remove(node: i32) -> RemoveRaftVoterRequest {
+    RemoveRaftVoterRequest { cluster_id: Some("c".into()), voter_id: node, voter_directory_id: DIRECTORY }
+}
+
+fn asked(request: ControllerRequest) -> Request {
+    Request::Ask { origin: Origin::client(ShardId(1), Ticket(1)), entropy: 0, seed: Default::default(), request }
+}
+
+impl Hosts {
+    fn asked_to_add(&mut self, at: usize, request: AddRaftVoterRequest) -> Vec<ErrorCode> {
+        self.ask(at, asked(ControllerRequest::AddRaftVoter(request)));
+        self.codes(at)
+    }
+
+    fn asked_to_remove(&mut self, at: usize, request: RemoveRaftVoterRequest) -> Vec<ErrorCode> {
+        self.ask(at, asked(ControllerRequest::RemoveRaftVoter(request)));
+        self.codes(at)
+    }
+
+    /// What has been answered.
+    fn codes(&mut self, at: usize) -> Vec<ErrorCode> {
+        let code = |response| match response {
+            ControllerResponse::AddRaftVoter(response) => (response.error_code, response.error_message),
+            ControllerResponse::RemoveRaftVoter(response) => (response.error_code, response.error_message),
+            other => panic!("{other:?}"),
+        };
+        let released = self.hosts[at].1.take_released().into_iter().map(|(_, response)| code(response));
+        released
+            .map(|(code, message)| {
+                assert_eq!(code != 0, message.is_some(), "a refusal says why");
+                ErrorCode::try_from(code).unwrap()
+            })
+            .collect()
+    }
+
+    fn voters(&self, at: usize) -> Vec<i32> {
+        let mut voters: Vec<_> = self.hosts[at].1.quorum().members().voters().map(|voter| voter.node_id).collect();
+        voters.sort_unstable();
+        voters
+    }
+
+    fn member(&self, at: usize, node: i32) -> Member {
+        self.hosts[at].1.quorum().members().iter().find(|member| member.node_id == node).expect("it is one").clone()
+    }
+
+    fn promotable(&self, at: usize) -> Vec<MemberChange> {
+        decide_votes(self.hosts[at].1.quorum(), 5, |_| true, |_| false)
+    }
+}
+
+#[test]
+fn who_loses_its_vote_by_hand_follows_on_and_gets_it_back_by_hand_only() {
+    let mut hosts = Hosts::new();
+    assert_eq!(hosts.asked_to_remove(0, remove(2)), [ErrorCode::None]);
+    assert_eq!(hosts.voters(0), [0, 1]);
+    hosts.create(0, "t");
+    hosts.pass(500);
+    hosts.hosts[0].1.take_released();
+    assert_eq!(hosts.topics(2), ["t"], "it has what was decided since");
+    assert!(hosts.member(0, 2).is_dismissed && hosts.promotable(0).is_empty());
+    assert_eq!(hosts.asked_to_add(0, add(2)), [ErrorCode::None]);
+    assert_eq!((hosts.voters(0), hosts.voters(2)), (vec![0, 1, 2], vec![0, 1, 2]));
+    assert!(!hosts.member(0, 2).is_dismissed);
+}
+
+#[test]
+fn who_joins_gets_a_vote_only_while_it_is_heard_of() {
+    let mut hosts = Hosts::new();
+    assert_eq!(hosts.asked_to_remove(0, remove(2)), [ErrorCode::None]);
+    let id = hosts.member(0, 2).id();
+    hosts.change(0, MemberChange::AddLearner(Member { is_dismissed: false, ..hosts.member(0, 2) }));
+    assert_eq!(hosts.promotable(0), [MemberChange::Promote(id)]);
+    let host = &hosts.hosts[0].1;
+    assert!(host.hears_of(id, hosts.now));
+    hosts.cut_off = vec![2];
+    hosts.pass(1500);
+    let host = &hosts.hosts[0].1;
+    assert_eq!(decide_votes(host.quorum(), 5, |member| host.hears_of(member, hosts.now), |_| false), []);
+}
+
+/// Two of three voters died months apart, and the metadata stood still although two other nodes had followed all the time.
+#[test]
+fn a_vote_goes_on_from_who_is_gone_to_who_follows() {
+    let mut hosts = Hosts::new();
+    hosts.join();
+    let gone = hosts.member(0, 1).id();
+    hosts.cut_off = vec![1];
+    let decide = |hosts: &Hosts| {
+        let (host, now) = (&hosts.hosts[0].1, hosts.now);
+        decide_votes(host.quorum(), 3, |it| host.hears_of(it, now), |it| host.is_silent(it, now))
+    };
+    hosts.pass(9_000);
+    assert_eq!(decide(&hosts), []);
+    hosts.pass(2_000);
+    let changes = decide(&hosts);
+    assert_eq!(changes, [MemberChange::Promote(hosts.member(0, 3).id()), MemberChange::Relieve(gone)]);
+    let now = hosts.now;
+    hosts.with(0, |disk, host| host.propose_members(disk, now, &changes).unwrap().unwrap());
+    hosts.pass(500);
+    assert_eq!(hosts.voters(0), [0, 2, 3]);
+    hosts.cut_off = vec![2];
+    hosts.create(0, "t");
+    hosts.pass(500);
+    assert_eq!(hosts.topics(3), ["t"], "another one may go");
+    hosts.cut_off.clear();
+    hosts.pass(3000);
+    assert_eq!((hosts.topics(1), hosts.voters(1)), (vec!["t".to_owned()], vec![0, 2, 3]), "who is back follows");
+    assert!(!hosts.member(0, 1).is_dismissed, "and may vote when there is room");
+}
+
+#[test]
+fn a_broker_that_is_forgotten_is_no_member_any_more() {
+    let mut hosts = Hosts::new();
+    let mut broker = Registration::new(&BrokerConfig::default(), Incarnation(2), 2);
+    broker.broker = BrokerId(2);
+    hosts.ask(0, Request::Register(broker));
+    hosts.cut_off = vec![2];
+    let forget = UnregisterBrokerRequest { broker_id: 2 };
+    hosts.ask(0, asked(ControllerRequest::UnregisterBroker(forget)));
+    hosts.pass(500);
+    assert_eq!((hosts.voters(0), hosts.hosts[0].1.view().broker(BrokerId(2)).is_none()), (vec![0, 1], true));
+}
+
+#[test]
+fn the_active_controller_gives_the_lead_away_before_its_vote_goes() {
+    let mut hosts = Hosts::new();
+    assert_eq!(hosts.asked_to_remove(0, remove(0)), [ErrorCode::NotController], "somebody else is to be asked");
+    let next = hosts.decides();
+    assert!(next.len() == 1 && next != [0], "nobody has waited for a time-out");
+    assert_eq!(hosts.asked_to_remove(next[0], remove(0)), [ErrorCode::None]);
+    assert_eq!(hosts.voters(next[0]), [1, 2]);
+    hosts.pass(3000);
+    assert_eq!((hosts.decides(), hosts.voters(0)), (next, vec![1, 2]));
+}
+
+/// The voter that had most of the log was the one that had just died, and the lead was offered to it again and again.
+#[test]
+fn the_lead_goes_to_somebody_who_lives() {
+    for gone in [1, 2] {
+        let mut hosts = Hosts::new();
+        hosts.cut_off = vec![gone];
+        hosts.pass(2500);
+        assert_eq!(hosts.asked_to_remove(0, remove(0)), [ErrorCode::InvalidRequest], "nothing could be decided");
+        let now = hosts.now;
+        hosts.with(0, |disk, host| host.transfer(disk, now).unwrap());
+        assert_eq!(hosts.decides(), [3 - gone]);
+    }
+}
+
+/// The lead was offered to a voter that had stalled, and to the same one at every time-out again: at that moment nobody counted as
+/// heard of.
+#[test]
+fn a_lead_that_nobody_takes_is_offered_to_another() {
+    for gone in [1, 2] {
+        let mut hosts = Hosts::new();
+        hosts.cut_off = vec![gone];
+        hosts.ask(0, asked(ControllerRequest::RemoveRaftVoter(remove(0))));
+        hosts.pass(3000);
+        assert_eq!(hosts.decides(), [3 - gone]);
+    }
+}
+
+#[test]
+fn a_vote_is_not_given_to_everybody() {
+    let mut hosts = Hosts::new();
+    let mut check = |request: AddRaftVoterRequest, code| {
+        assert_eq!(hosts.asked_to_add(0, request.clone()), [code], "{request:?}");
+    };
+    check(AddRaftVoterRequest { cluster_id: Some("d".into()), ..add(7) }, ErrorCode::InconsistentClusterId);
+    check(AddRaftVoterRequest { voter_directory_id: Uuid::ZERO, ..add(7) }, ErrorCode::InvalidRequest);
+    check(AddRaftVoterRequest { listeners: Vec::new(), ..add(7) }, ErrorCode::InvalidRequest);
+    check(add(-1), ErrorCode::InvalidRequest);
+    check(add(2), ErrorCode::DuplicateVoter);
+    check(AddRaftVoterRequest { voter_directory_id: Uuid(7), ..add(2) }, ErrorCode::DuplicateVoter);
+    check(AddRaftVoterRequest { cluster_id: None, ..add(7) }, ErrorCode::RequestTimedOut);
+    hosts.change(0, MemberChange::AddLearner(Member { never_votes: true, ..member(7, RaftId(7)) }));
+    hosts.change(0, MemberChange::AddLearner(member(8, RaftId(8))));
+    let mut check = |request, code| assert_eq!(hosts.asked_to_add(0, request), [code]);
+    check(add(7), ErrorCode::InvalidRequest);
+    check(add(8), ErrorCode::RequestTimedOut);
+    check(AddRaftVoterRequest { voter_directory_id: Uuid(7), ..add(8) }, ErrorCode::RequestTimedOut);
+    assert_eq!(hosts.voters(0), [0, 1, 2]);
+}
+
+#[test]
+fn a_vote_is_not_taken_where_nothing_could_be_decided_without_it() {
+    let mut hosts = Hosts::new();
+    let mut check = |request: RemoveRaftVoterRequest, code| {
+        assert_eq!(hosts.asked_to_remove(0, request.clone()), [code], "{request:?}");
+    };
+    check(RemoveRaftVoterRequest { cluster_id: Some("d".into()), ..remove(2) }, ErrorCode::InconsistentClusterId);
+    check(RemoveRaftVoterRequest { voter_directory_id: Uuid::ZERO, ..remove(2) }, ErrorCode::InvalidRequest);
+    check(RemoveRaftVoterRequest { voter_directory_id: Uuid(7), ..remove(2) }, ErrorCode::VoterNotFound);
+    check(remove(7), ErrorCode::VoterNotFound);
+    hosts.cut_off = vec![1];
+    hosts.pass(2500);
+    assert_eq!(hosts.asked_to_remove(0, remove(2)), [ErrorCode::InvalidRequest], "one of two would answer");
+    assert_eq!(hosts.asked_to_remove(0, remove(1)), [ErrorCode::None], "who is gone can be removed");
+    assert_eq!(hosts.asked_to_remove(0, remove(2)), [ErrorCode::None]);
+    assert_eq!(hosts.asked_to_remove(0, remove(0)), [ErrorCode::VoterNotFound], "the last one");
+    assert_eq!(hosts.voters(0), [0]);
+}
+
+#[test]
+fn votes_change_one_after_the_other_and_in_time() {
+    let mut hosts = Hosts::new();
+    hosts.cut_off = vec![1, 2];
+    assert_eq!(hosts.asked_to_remove(0, remove(2)), [], "it waits until the voters have that");
+    assert_eq!(hosts.asked_to_remove(0, remove(1)), [ErrorCode::RequestTimedOut]);
+    assert_eq!(hosts.asked_to_add(0, add(7)), [ErrorCode::RequestTimedOut]);
+    hosts.pass(3000);
+    assert_eq!(hosts.codes(0), [ErrorCode::NotController], "it was deposed");
+
+    let mut hosts = Hosts::new();
+    assert_eq!(hosts.asked_to_remove(0, remove(2)), [ErrorCode::None]);
+    hosts.cut_off = vec![1];
+    assert_eq!(hosts.asked_to_add(0, AddRaftVoterRequest { timeout_ms: 200, ..add(2) }), []);
+    hosts.pass(200);
+    assert_eq!(hosts.codes(0), [ErrorCode::RequestTimedOut]);
+}

@@ -1,0 +1,71 @@
+//! All groups of a coordinator at one point of its log. A copy costs next to nothing, so that readers need not wait for what
+//! is not committed: they are answered from the groups as they are where the log is.
+
+use std::sync::Arc;
+
+use highwater_base::ids::{Offset, PartitionId};
+use highwater_metadata::Image;
+use rpds::RedBlackTreeMapSync as Map;
+
+use super::machine::Group;
+use super::{GroupCall, GroupId, GroupResponse, Standing, consumer, groups, offsets};
+
+/// The groups that a coordinator knows, by what is committed.
+#[derive(Clone, Debug)]
+pub struct KnownGroups {
+    pub(super) groups: Map<GroupId, Group>,
+    pub(super) pending: offsets::PendingOffsets,
+    /// The metadata that they were last held against.
+    pub(super) image: Arc<Image>,
+}
+
+impl KnownGroups {
+    /// No groups.
+    pub(super) fn new(image: Arc<Image>) -> Self {
+        Self { groups: Map::new_sync(), pending: offsets::PendingOffsets::default(), image }
+    }
+
+    /// The answer to a call that changes nothing; none to others.
+    pub fn read(&self, call: &GroupCall) -> Option<GroupResponse> {
+        Some(match call {
+            GroupCall::OffsetFetch { group, requires_stable } => {
+                GroupResponse::OffsetFetch(offsets::fetch(self, group, *requires_stable))
+            }
+            GroupCall::DescribeGroups { version, groups: ids } => {
+                GroupResponse::DescribeGroups(groups::describe(self, *version, ids))
+            }
+            GroupCall::ListGroups(request) => GroupResponse::ListGroups(Ok(groups::list(self, request))),
+            GroupCall::ConsumerGroupDescribe(ids) => {
+                GroupResponse::ConsumerGroupDescribe(consumer::describe(self, ids))
+            }
+            GroupCall::JoinGroup { .. }
+            | GroupCall::SyncGroup(_)
+            | GroupCall::Heartbeat(_)
+            | GroupCall::LeaveGroup(_)
+            | GroupCall::OffsetCommit { .. }
+            | GroupCall::OffsetDelete(_)
+            | GroupCall::DeleteGroups(_)
+            | GroupCall::ConsumerGroupHeartbeat { .. } => return None,
+        })
+    }
+
+    /// How each group stands, where it has ever had members.
+    pub fn standings(&self) -> impl Iterator<Item = (&str, Standing)> {
+        self.groups.iter().filter_map(|(id, group)| Some((&**id, group.standing()?)))
+    }
+
+    /// The next offset that each group will read in each partition.
+    pub fn offsets(&self) -> impl Iterator<Item = (&str, PartitionId, Offset)> {
+        self.groups.iter().flat_map(|(id, group)| {
+            group.offsets.positions(&self.image).map(move |(partition, offset)| (&**id, partition, offset))
+        })
+    }
+
+    /// The group of this name that it must change, made if there is none.
+    pub(super) fn entry(&mut self, id: &str) -> &mut Group {
+        if !self.groups.contains_key(id) {
+            self.groups.insert_mut(id.into(), Group::default());
+        }
+        self.groups.get_mut(id).expect("it was made above, if it was not there")
+    }
+}

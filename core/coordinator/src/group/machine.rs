@@ -1,0 +1,402 @@
+//! The coordinator as a machine over its log.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use highwater_base::ids::{Offset, Producer, ProducerId};
+use highwater_base::planted::{self, Bug};
+use highwater_base::time::{Instant, Now, Reason, WallMs};
+use highwater_metadata::Image;
+use highwater_metadata::config::{GroupConfig, MemberTimes};
+use highwater_metadata::replicated::{Decision, Origin, Refusal, StateMachine};
+use highwater_wire::GroupRecord;
+use highwater_wire::describe_groups::LastRebalance;
+use highwater_wire::group_records::GroupMetadataValue;
+use highwater_wire::records::ControlType;
+use rpds::RedBlackTreeMapSync as Map;
+
+use super::classic::{ClassicGroup, State};
+use super::consumer::{ConsumerGroup, MemberState};
+use super::draft::{Draft, Seen, Soft};
+use super::event::Standing;
+use super::offsets::{Offsets, committed};
+use super::request::refusal_code;
+use super::timers::{GroupTimer, Sweep, TimerKey, Timers};
+use super::{GroupEvent, GroupId, GroupRequest, GroupResponse, KnownGroups, dispatch};
+
+/// Decides about the groups of one partition of `__consumer_offsets`.
+#[derive(Clone, Debug)]
+pub struct GroupCoordinator {
+    config: Arc<GroupConfig>,
+    known: KnownGroups,
+    timers: Timers,
+    /// Where the search for offsets to remove goes on.
+    swept_up_to: BTreeMap<Sweep, GroupId>,
+    /// What the log tells before was reported when it happened.
+    is_loaded: bool,
+    events: Vec<GroupEvent>,
+    /// The groups that may stand differently since events were taken.
+    touched: BTreeSet<GroupId>,
+}
+
+/// What is known of one group. One that has lost its last offset is still a group, without members, until the next sweep
+/// removes it: as in Kafka, and like there a failover may be quicker, since the log says nothing of such a group.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Group {
+    /// What the log says of its members.
+    pub recorded: Option<Arc<GroupMetadataValue>>,
+    /// What it has committed.
+    pub offsets: Offsets,
+    /// Its members now; none while the log is being applied, and in groups that only commit.
+    pub classic: Option<ClassicGroup>,
+    /// Its members, if it is one of the consumer protocol.
+    pub consumer: Option<ConsumerGroup>,
+    /// The metadata that it was last held against, if it is one of the consumer protocol.
+    pub seen: Option<Seen>,
+    /// Since when it may have no members, if it is one of the consumer protocol: the log does not say when the last one has left.
+    pub deserted_since: WallMs,
+    /// The last rebalance that has begun here.
+    pub last_rebalance: Option<Rebalance>,
+    /// How it stood when that was told last.
+    told: Option<Standing>,
+}
+
+/// Why and when a rebalance began.
+#[derive(Clone, Debug)]
+pub struct Rebalance {
+    pub began: WallMs,
+    pub reason: Box<str>,
+}
+
+impl Group {
+    /// Its members; who only commits has none.
+    pub fn classic(&self) -> ClassicGroup {
+        self.classic.clone().unwrap_or_else(|| ClassicGroup::new(WallMs::default()))
+    }
+
+    /// Whether it has members.
+    pub fn has_members(&self) -> bool {
+        self.classic.as_ref().is_some_and(|classic| classic.state != State::Empty)
+            || self.consumer.as_ref().is_some_and(|consumer| consumer.member_count() > 0)
+    }
+
+    /// Whether a member reads the topic, as far as that can be told.
+    pub fn is_subscribed_to(&self, topic: &str) -> bool {
+        match &self.consumer {
+            Some(consumer) => consumer.is_subscribed_to(topic),
+            None => self.classic.as_ref().is_some_and(|classic| classic.is_subscribed_to(topic)),
+        }
+    }
+
+    /// The last rebalance, as it is described.
+    pub fn describe_rebalance(&self) -> Option<LastRebalance> {
+        let Rebalance { began, reason } = self.last_rebalance.as_ref()?;
+        Some(LastRebalance { began_ms: began.0, reason: reason.to_string() })
+    }
+
+    /// Where it is; nowhere if it never had members.
+    pub fn standing(&self) -> Option<Standing> {
+        if let Some(consumer) = &self.consumer {
+            let (state, members) = (consumer.state().name(), consumer.member_count());
+            return Some(Standing { protocol: "consumer", state, generation: consumer.epoch, members });
+        }
+        let classic = self.classic.as_ref()?;
+        let (state, members) = (classic.state.name(), classic.member_count());
+        Some(Standing { protocol: "classic", state, generation: classic.generation, members })
+    }
+
+    fn is_nothing(&self) -> bool {
+        self.recorded.is_none() && self.classic.is_none() && self.consumer.is_none() && self.offsets.is_empty()
+    }
+}
+
+impl GroupCoordinator {
+    /// A coordinator that knows nothing yet. It is ready once its log and then [`GroupRequest::Loaded`] have been
+    /// handled.
+    pub fn new(config: Arc<GroupConfig>, image: Arc<Image>) -> Self {
+        Self {
+            config,
+            known: KnownGroups::new(image),
+            timers: Timers::default(),
+            swept_up_to: BTreeMap::new(),
+            is_loaded: false,
+            events: Vec::new(),
+            touched: BTreeSet::new(),
+        }
+    }
+
+    /// What has happened since this was last asked. A decision that is not committed may be among it.
+    pub fn take_events(&mut self) -> Vec<GroupEvent> {
+        let mut events = std::mem::take(&mut self.events);
+        for id in std::mem::take(&mut self.touched) {
+            let Some(group) = self.known.groups.get(&id) else { continue };
+            let standing = group.standing();
+            if group.told != standing {
+                self.change(&id, |group| group.told = standing);
+                events.extend(standing.map(|standing| GroupEvent::Changed { group: id, standing }));
+            }
+        }
+        events
+    }
+
+    pub(super) fn config(&self) -> &GroupConfig {
+        &self.config
+    }
+
+    pub(super) fn image(&self) -> &Image {
+        &self.known.image
+    }
+
+    /// Everything that has been appended.
+    pub(super) fn known(&self) -> &KnownGroups {
+        &self.known
+    }
+
+    /// What members of a consumer group must keep to.
+    pub(super) fn member_times(&self, group: &str) -> MemberTimes {
+        self.image().member_times(group).unwrap_or(self.config.consumer.times)
+    }
+
+    pub(super) fn group(&self, id: &str) -> Option<&Group> {
+        self.known.groups.get(id)
+    }
+
+    pub(super) fn groups(&self) -> &Map<GroupId, Group> {
+        &self.known.groups
+    }
+
+    pub(super) fn timers(&self) -> &Timers {
+        &self.timers
+    }
+
+    /// Where a sweep that is under way goes on.
+    pub(super) fn swept_up_to(&self, sweep: Sweep) -> Option<&GroupId> {
+        self.swept_up_to.get(&sweep)
+    }
+
+    /// Asserts the invariants of the module's head, but for the one about replaying. Slow: for tests and the simulator.
+    pub fn check(&self) {
+        self.timers.check();
+        for (id, group) in self.groups() {
+            if let Some(consumer) = &group.consumer {
+                assert!(group.recorded.is_none() && group.classic.is_none(), "{id} is of one protocol");
+                consumer.check();
+                for member in consumer.members() {
+                    let timer = TimerKey::Group(GroupId::clone(id), GroupTimer::Session(Arc::clone(&member.id)));
+                    assert!(self.timers.deadline(&timer).is_some(), "{}'s session can end", member.id);
+                }
+            }
+            let Some(classic) = &group.classic else { continue };
+            classic.check(group.recorded.as_ref().expect("who can be joined is in the log"));
+            for member in classic.members() {
+                let timer = TimerKey::Group(GroupId::clone(id), GroupTimer::Session(Arc::clone(&member.id)));
+                let is_waiting = member.join.is_some() || member.sync.is_some();
+                assert!(is_waiting || self.timers.deadline(&timer).is_some(), "{}'s session can end", member.id);
+            }
+        }
+        for key in self.timers.keys() {
+            let TimerKey::Group(id, _) = key else { continue };
+            let has_members = |group: &Group| group.classic.is_some() || group.consumer.is_some();
+            assert!(self.group(id).is_some_and(has_members), "{id} exists, since it has a deadline");
+        }
+    }
+
+    /// Asserts that both have the same durable state. Slow: for tests and the simulator.
+    pub fn check_replayed(&self, replayed: &Self) {
+        let durable = |(_, group): &(&GroupId, &Group)| {
+            group.recorded.is_some() || group.consumer.is_some() || !group.offsets.is_empty()
+        };
+        let ours: Vec<_> = self.groups().iter().filter(durable).collect();
+        let theirs: Vec<_> = replayed.groups().iter().filter(durable).collect();
+        assert_eq!(ours.len(), theirs.len(), "the log tells of all groups and of no others");
+        for ((id, group), (other_id, other)) in ours.into_iter().zip(theirs) {
+            assert_eq!(id, other_id, "the log tells of all groups and of no others");
+            assert_eq!(group.recorded, other.recorded, "the log says who is in {id}");
+            assert_eq!(group.consumer, other.consumer, "the log says who is in {id}");
+            assert_eq!(group.offsets, other.offsets, "the log says how far {id} has got");
+        }
+    }
+}
+
+impl StateMachine for GroupCoordinator {
+    type Request = GroupRequest;
+    type Response = GroupResponse;
+    type Record = GroupRecord;
+    type Soft = Soft;
+    type View = KnownGroups;
+
+    fn decide(&self, now: Now, request: &GroupRequest) -> Decision<Self> {
+        let mut draft = Draft::new(self, now);
+        dispatch::decide(&mut draft, request);
+        draft.into_decision()
+    }
+
+    fn refuse(&self, request: &GroupRequest, refusal: Refusal) -> Vec<(Origin, GroupResponse)> {
+        match request {
+            GroupRequest::Call { origin, call, .. } => {
+                vec![(*origin, call.error_response(refusal_code(call, refusal)))]
+            }
+            GroupRequest::Timeout | GroupRequest::Image(_) | GroupRequest::Loaded => Vec::new(),
+        }
+    }
+
+    fn apply(&mut self, offset: Offset, record: &GroupRecord) {
+        match record {
+            GroupRecord::OffsetCommit(key, value) => {
+                self.known.pending.overtake(offset, key);
+                if value.is_some() {
+                    self.known.entry(&key.group).offsets.apply(key, value.as_ref());
+                } else {
+                    self.change(&key.group, |group| group.offsets.apply(key, None));
+                }
+            }
+            GroupRecord::GroupMetadata(key, value) => self.apply_classic(&key.group, value.as_ref()),
+            GroupRecord::ConsumerGroupMetadata(key, None) => self.forget_consumer(&key.group_id),
+            GroupRecord::ConsumerGroupMetadata(key, value) => {
+                self.apply_consumer(&key.group_id, record, value.is_some());
+            }
+            GroupRecord::ConsumerGroupMemberMetadata(key, value) => {
+                self.apply_consumer(&key.group_id, record, value.is_some());
+            }
+            GroupRecord::ConsumerGroupTargetAssignmentMetadata(key, value) => {
+                self.apply_consumer(&key.group_id, record, value.is_some());
+            }
+            GroupRecord::ConsumerGroupTargetAssignmentMember(key, value) => {
+                self.apply_consumer(&key.group_id, record, value.is_some());
+            }
+            GroupRecord::ConsumerGroupCurrentMemberAssignment(key, value) => {
+                self.apply_consumer(&key.group_id, record, value.is_some());
+            }
+            GroupRecord::ConsumerGroupRegularExpression(key, value) => {
+                self.apply_consumer(&key.group_id, record, value.is_some());
+            }
+            // Kafka 4.0 and older kept what topics looked like; a hash in the group's own record says enough.
+            GroupRecord::ConsumerGroupPartitionMetadata(..) => {}
+        }
+    }
+
+    fn transaction_of(request: &GroupRequest) -> Option<Producer> {
+        request.transaction().map(|(producer, _)| producer)
+    }
+
+    fn apply_pending(&mut self, offset: Offset, producer: ProducerId, record: &GroupRecord) {
+        match record {
+            GroupRecord::OffsetCommit(key, Some(value)) if !planted::is(Bug::PendingOffsetsVisible) => {
+                self.known.entry(&key.group);
+                self.known.pending.insert(offset, producer, key, value);
+            }
+            other => self.apply(offset, other),
+        }
+    }
+
+    fn apply_marker(&mut self, producer: ProducerId, control: ControlType) {
+        for (offset, key, value) in
+            self.known.pending.take(producer).into_iter().filter(|_| control == ControlType::Commit)
+        {
+            if self.is_loaded {
+                self.events.push(committed(&key.group, &key.topic, key.partition, value.offset));
+            }
+            self.apply(offset, &GroupRecord::OffsetCommit(key, Some(value)));
+        }
+    }
+
+    fn absorb(&mut self, soft: Soft) {
+        match soft {
+            Soft::Classic(id, classic) => {
+                self.change(&id, |group| group.classic = Some(*classic));
+                self.touched.insert(id);
+            }
+            Soft::SetTimer(key, deadline) => self.timers.set(key, deadline),
+            Soft::CancelTimer(key) => self.timers.cancel(&key),
+            Soft::Image(image) => self.known.image = image,
+            Soft::Loaded(now) => self.begin_sessions(now),
+            Soft::SweptUpTo(sweep, Some(group)) => drop(self.swept_up_to.insert(sweep, group)),
+            Soft::SweptUpTo(sweep, None) => drop(self.swept_up_to.remove(&sweep)),
+            Soft::Seen(id, seen) => self.change(&id, |group| group.seen = Some(seen)),
+            Soft::Left(id, at) => self.change(&id, |group| group.deserted_since = at),
+            Soft::Rebalanced(id, rebalance) => self.change(&id, |group| group.last_rebalance = Some(rebalance)),
+            Soft::Event(event) => self.events.push(event),
+        }
+    }
+
+    /// When [`GroupRequest::Timeout`] is due next.
+    fn poll_timeout(&self) -> Option<(Instant, Reason)> {
+        self.timers.poll_timeout()
+    }
+
+    fn view(&self) -> KnownGroups {
+        self.known.clone()
+    }
+}
+
+impl GroupCoordinator {
+    /// Changes a group, if it is still there.
+    fn change(&mut self, id: &str, change: impl FnOnce(&mut Group)) {
+        if let Some(group) = self.known.groups.get_mut(id) {
+            change(group);
+        }
+    }
+
+    fn apply_classic(&mut self, id: &str, value: Option<&GroupMetadataValue>) {
+        let group = self.known.entry(id);
+        group.recorded = value.cloned().map(Arc::new);
+        if value.is_none() {
+            group.classic = None;
+            self.timers.cancel_group(&id.into());
+        }
+        self.forget_nothing(id);
+    }
+
+    /// Takes over a record of a consumer group. A tombstone of one that is gone says nothing.
+    fn apply_consumer(&mut self, id: &str, record: &GroupRecord, has_value: bool) {
+        self.touched.insert(id.into());
+        if has_value {
+            self.known.entry(id).consumer.get_or_insert_default().apply(record);
+        } else {
+            self.change(id, |group| group.consumer.iter_mut().for_each(|consumer| consumer.apply(record)));
+        }
+    }
+
+    fn forget_consumer(&mut self, id: &str) {
+        self.change(id, |group| (group.consumer, group.seen) = (None, None));
+        self.timers.cancel_group(&id.into());
+        self.forget_nothing(id);
+    }
+
+    /// A group of which nothing is known any more does not exist.
+    fn forget_nothing(&mut self, id: &str) {
+        if self.group(id).is_some_and(Group::is_nothing) {
+            self.known.groups.remove_mut(id);
+        }
+    }
+
+    /// Everybody whom the log tells of has the time of a session to show up.
+    fn begin_sessions(&mut self, now: Now) {
+        self.is_loaded = true;
+        let default = self.config.consumer.times;
+        let ids: Vec<GroupId> = self.groups().keys().cloned().collect();
+        for id in &ids {
+            let group = self.known.groups.get_mut(id).expect("none goes away here");
+            let times = self.known.image.member_times(id).unwrap_or(default);
+            group.deserted_since = now.wall;
+            for member in group.consumer.iter().flat_map(ConsumerGroup::members) {
+                let classic = member.classic.as_ref();
+                let session_timeout = classic.map_or(times.session_timeout, |classic| classic.session_timeout);
+                let timer = GroupTimer::Session(Arc::clone(&member.id));
+                self.timers.set(TimerKey::Group(GroupId::clone(id), timer), now.mono + session_timeout);
+                if classic.is_none() && member.state == MemberState::Unrevoked {
+                    let timer = GroupTimer::Revocation(Arc::clone(&member.id));
+                    self.timers.set(TimerKey::Group(GroupId::clone(id), timer), now.mono + member.rebalance_timeout());
+                }
+            }
+            let Some(recorded) = &group.recorded else { continue };
+            let classic = ClassicGroup::from_value(recorded);
+            for member in classic.members() {
+                let timer = GroupTimer::Session(Arc::clone(&member.id));
+                self.timers.set(TimerKey::Group(GroupId::clone(id), timer), now.mono + member.session_timeout);
+            }
+            group.classic = Some(classic);
+            self.touched.insert(GroupId::clone(id));
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Regular expressions that clients send, over names of topics and transactional ids.
+//!
+//! An expression must match the whole of a name. The states that names lead to are worked out once, by the first name
+//! that gets there, and after that a character is one step. What leads to too many of them is refused: that bounds the work, while
+//! an expression may be as long as people write them. Names of topics are ASCII, and so are classes like `\w`.
+
+mod re2;
+
+use highwater_base::limits::{REGEX_BYTES_MAX, REGEX_PROGRAM_BYTES_MAX, REGEX_STATES_BYTES_MAX};
+use highwater_wire::ErrorCode;
+use regex_automata::hybrid::dfa::DFA;
+use regex_automata::nfa::thompson::{self, WhichCaptures};
+use regex_automata::util::syntax;
+use regex_automata::{Anchored, Input, MatchKind};
+
+/// A regular expression.
+pub struct Pattern(DFA);
+
+impl Pattern {
+    /// # Errors
+    /// It is no regular expression, or too large a one.
+    pub fn new(pattern: &str) -> Result<Self, ErrorCode> {
+        if pattern.len() > REGEX_BYTES_MAX {
+            return Err(ErrorCode::InvalidRegularExpression);
+        }
+        let program = thompson::Config::new()
+            .utf8(false)
+            .which_captures(WhichCaptures::None)
+            .nfa_size_limit(Some(REGEX_PROGRAM_BYTES_MAX));
+        let states = DFA::config()
+            .match_kind(MatchKind::All)
+            .cache_capacity(REGEX_STATES_BYTES_MAX)
+            .skip_cache_capacity_check(true)
+            .minimum_cache_clear_count(Some(1));
+        DFA::builder()
+            .configure(states)
+            .syntax(syntax::Config::new().unicode(false).utf8(false).nest_limit(50))
+            .thompson(program)
+            .build(&re2::translate(pattern)?)
+            .map(Self)
+            .map_err(|_| ErrorCode::InvalidRegularExpression)
+    }
+
+    /// The items whose whole names match.
+    ///
+    /// # Errors
+    /// It takes too much work to tell.
+    pub fn select<T>(&self, items: impl Iterator<Item = T>, name_of: impl Fn(&T) -> &str) -> Result<Vec<T>, ErrorCode> {
+        let mut cache = self.0.create_cache();
+        let mut found = Vec::new();
+        for item in items {
+            let name = name_of(&item);
+            let longest = self.0.try_search_fwd(&mut cache, &Input::new(name).anchored(Anchored::Yes));
+            if longest.map_err(|_| ErrorCode::InvalidRegularExpression)?.is_some_and(|end| end.offset() == name.len()) {
+                found.push(item);
+            }
+        }
+        Ok(found)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_matches_whole_names_and_blows_nothing_up() {
+        let matches = |pattern: &str, name: &str| {
+            let pattern = Pattern::new(pattern).unwrap();
+            !pattern.select([name].into_iter(), |name| name).unwrap().is_empty()
+        };
+        assert!(matches("orders-.*", "orders-eu"));
+        assert!(!matches("orders", "orders-eu"));
+        assert!(matches("a|ab", "ab"), "the longest match counts, not the first");
+        assert!(matches(r"\w+", "topic_1"));
+        assert!(!matches("(a+)+b", &"a".repeat(249)));
+        for bad in ["(", "[z-a]", r"\w{1000}{1000}", &"(".repeat(3000), &"a".repeat(REGEX_BYTES_MAX + 1)] {
+            assert_eq!(Pattern::new(bad).err(), Some(ErrorCode::InvalidRegularExpression), "{bad:.20}");
+        }
+    }
+
+    /// Kafka's broker takes all of these, and consumers could not subscribe by them.
+    #[test]
+    fn a_pattern_may_be_as_long_as_people_write_them() {
+        let fifteen: Vec<String> =
+            (0..15).map(|n| format!("company.some-department.orders-of-country-{n}.v1")).collect();
+        let hundreds: Vec<String> =
+            (0..500).map(|n| format!("company.some-department.orders-of-country-{n}.v1")).collect();
+        for (pattern, name, other) in [
+            (r"\Qorders.eu\E.*", "orders.eu-1", "orders-eu-1"),
+            (&fifteen.join("|"), fifteen[14].as_str(), "company"),
+            (&hundreds.join("|"), hundreds[499].as_str(), "company"),
+            ("(?i)ORDERS-.*", "orders-eu", "order"),
+            ("[a-z0-9-]{1,200}", "orders-eu", "orders.eu"),
+            (r"\pL+", "orders", "orders-eu"),
+        ] {
+            let compiled = Pattern::new(pattern).unwrap_or_else(|_| panic!("{pattern:.40} is refused"));
+            assert_eq!(compiled.select([name, other].into_iter(), |name| name), Ok(vec![name]), "{pattern:.40}");
+        }
+    }
+
+    #[test]
+    fn a_pattern_that_takes_too_much_work_is_given_up() {
+        let pattern = Pattern::new("(a|b)*a(a|b){200}").unwrap();
+        let names = (1_u32..10_000).map(|seed| {
+            let bit = |at: u32| seed.wrapping_mul(0x9e37_79b9).rotate_left(at).wrapping_mul(seed | 1) >> 31;
+            (0..249).map(|at| if bit(at) == 0 { 'a' } else { 'b' }).collect::<String>()
+        });
+        let given_up = pattern.select(names, |name| name).err();
+        assert_eq!(given_up, Some(ErrorCode::InvalidRegularExpression));
+    }
+}

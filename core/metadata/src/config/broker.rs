@@ -1,0 +1,680 @@
+//! A broker's own configuration, as it was started.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_base::Address;
+use highwater_base::ids::BrokerId;
+use highwater_security::HIDDEN;
+
+use super::SecurityProtocol;
+use super::broker_keys::{ALIASES, RACK_AWARE_SELECTOR, acted_on, broker_key};
+use super::encryption::EncryptionConfig;
+use super::error::invalid;
+use super::error::{ConfigError, ConfigErrors, Refusal, nearest};
+use super::group::check_group_defaults;
+use super::key::{Key, Value};
+use super::layers::{Layers, effective};
+use super::listener::{Listener, parse_listeners};
+use super::listener_keys::{self, ListenerKey};
+use super::reader::{Reader, known};
+use super::topic::TopicDefaults;
+use super::topic_keys::topic_key;
+use super::{AccessConfig, Configs, CoordinatorTopicConfig, TlsConfig, TransactionConfig};
+use crate::config::{CleanerConfig, ConsumerGroupConfig, FetcherConfig, GroupConfig, MemberTimes, MigrationPolicy};
+
+/// How the process writes its own log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogFormat {
+    /// For people.
+    Text,
+    /// One JSON object a line.
+    Json,
+}
+
+/// How much the process writes to its own log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LogLevel {
+    /// Only what needs somebody's help.
+    Error,
+    /// And what may need it.
+    Warn,
+    /// And what happens now and then.
+    Info,
+    /// And what happens often.
+    Debug,
+    /// Everything.
+    Trace,
+}
+
+/// What a broker was started with. Fields carry the names of their keys.
+#[derive(Clone, Debug, PartialEq)]
+pub struct BrokerConfig {
+    /// `node.id`.
+    pub node_id: BrokerId,
+    /// `broker.rack`.
+    pub rack: Option<String>,
+    /// `cluster.id`.
+    pub cluster_id: Option<String>,
+    /// `listeners`, with what `advertised.listeners` says about each; never empty.
+    pub listeners: Vec<Listener>,
+    /// The `ssl.*` keys of each listener that is encrypted, by its name.
+    pub tls: BTreeMap<String, TlsConfig>,
+    /// Who gets in, and what they may do.
+    pub access: AccessConfig,
+    /// What encrypted topics need.
+    pub encryption: EncryptionConfig,
+    /// Whether `process.roles` has `broker`: the node holds partitions and serves clients.
+    pub is_broker: bool,
+    /// Whether `process.roles` has `controller`: the node may vote.
+    pub is_controller: bool,
+    /// `controller.quorum.bootstrap.servers`, without this node itself.
+    pub controller_quorum_bootstrap_servers: Vec<Address>,
+    /// The listener for the cluster's other nodes: `controller.listener.names`, or else `inter.broker.listener.name`.
+    pub inter_broker_listener_name: String,
+    /// `unsafe.allow.unauthenticated.nodes`.
+    pub allows_unauthenticated_nodes: bool,
+    /// `controller.quorum.voter.count`.
+    pub controller_quorum_voter_count: usize,
+    /// `controller.quorum.voter.silence.max.ms`.
+    pub controller_quorum_voter_silence_max: Duration,
+    /// `controller.quorum.founding.delay.ms`.
+    pub controller_quorum_founding_delay: Duration,
+    /// `controller.quorum.election.timeout.ms`.
+    pub controller_quorum_election_timeout: Duration,
+    /// `log.dirs`: a path as the operating system knows it, which the core only shows.
+    pub log_dir: String,
+    /// `log.format`.
+    pub log_format: LogFormat,
+    /// `log.level`.
+    pub log_level: LogLevel,
+    /// `num.shards`; 0 is one for each core.
+    pub num_shards: u16,
+    /// `num.partitions`.
+    pub num_partitions: i32,
+    /// `default.replication.factor`; `None` is what suits the cluster's size.
+    pub default_replication_factor: Option<i16>,
+    /// `broker.heartbeat.interval.ms`.
+    pub broker_heartbeat_interval: Duration,
+    /// `broker.session.timeout.ms`.
+    pub broker_session_timeout: Duration,
+    /// `auto.leader.rebalance.enable`.
+    pub auto_leader_rebalance_enable: bool,
+    /// `leader.imbalance.check.interval.seconds`.
+    pub leader_imbalance_check_interval: Duration,
+    /// `auto.create.topics.enable`.
+    pub auto_create_topics_enable: bool,
+    /// `delete.topic.enable`.
+    pub delete_topic_enable: bool,
+    /// `socket.request.max.bytes`.
+    pub socket_request_max_bytes: u32,
+    /// `max.connections`.
+    pub max_connections: u32,
+    /// `max.connections.per.ip`.
+    pub max_connections_per_ip: u32,
+    /// `connections.max.idle.ms`; `None` is never.
+    pub connections_max_idle: Option<Duration>,
+    /// `fetch.backlog.disk.percent`.
+    pub fetch_backlog_disk_percent: u32,
+    /// `fetch.max.bytes`.
+    pub fetch_max_bytes: u32,
+    /// `max.incremental.fetch.session.cache.slots`.
+    pub max_incremental_fetch_session_cache_slots: u32,
+    /// `queued.max.unsynced.bytes`, for each shard.
+    pub queued_max_unsynced_bytes: u64,
+    /// `log.retention.check.interval.ms`.
+    pub log_retention_check_interval: Duration,
+    /// `log.write.ahead.bytes`.
+    pub log_write_ahead_bytes: u64,
+    /// `metrics.listener`; none if there is to be none.
+    pub metrics_listener: Option<SocketAddr>,
+    /// `request.slow.ms`.
+    pub request_slow: Duration,
+    /// The keys that begin with `offsets.topic`.
+    pub offsets_topic: CoordinatorTopicConfig,
+    /// Those that begin with `transaction.state.log`.
+    pub transactions_topic: CoordinatorTopicConfig,
+    /// What transactions go by.
+    pub transactions: TransactionConfig,
+    /// What group coordinators go by.
+    pub groups: Arc<GroupConfig>,
+    /// `replica.fetch.backoff.ms`.
+    pub replica_fetch_backoff: Duration,
+    /// `replica.fetch.max.bytes`.
+    pub replica_fetch_max_bytes: i32,
+    /// `replica.fetch.min.bytes`.
+    pub replica_fetch_min_bytes: i32,
+    /// `replica.fetch.response.max.bytes`.
+    pub replica_fetch_response_max_bytes: i32,
+    /// `replica.fetch.wait.max.ms`.
+    pub replica_fetch_wait_max: Duration,
+    /// `replica.lag.time.max.ms`.
+    pub replica_lag_time_max: Duration,
+    /// Whether `replica.selector.class` is the one that goes by racks.
+    pub replica_selector_is_rack_aware: bool,
+    /// What was set, by key, as it was written; a secret is there without its value.
+    pub settings: Configs,
+}
+
+impl BrokerConfig {
+    /// The configuration that these keys and values make; each comes with its source, for error messages. A later pair
+    /// replaces an earlier one of the same key, so they come in ascending precedence.
+    ///
+    /// # Errors
+    /// Every key that is unknown or has an invalid value, or else the first one that contradicts another.
+    pub fn from_pairs<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str, &'a str)>) -> Result<Self, ConfigErrors> {
+        let mut settings = Configs::new();
+        let mut sources = BTreeMap::new();
+        let mut refused = Vec::new();
+        for (name, value, source) in pairs {
+            let key = canonical(name);
+            if let Err(refusal) = check_broker_value(key, value) {
+                refused.push(ConfigError { refusal, sources: vec![source.to_owned()] });
+                continue;
+            }
+            let weaker = in_other_units(key).filter(|other| sources.get(other).is_some_and(|known| *known != source));
+            for other in weaker.collect::<Vec<_>>() {
+                settings.remove(other);
+                sources.remove(other);
+            }
+            settings.insert(key.to_owned(), value.to_owned());
+            sources.insert(key, source);
+        }
+        if !refused.is_empty() {
+            return Err(ConfigErrors(refused));
+        }
+        Self::from_settings(settings).map_err(|refusal| {
+            let blamed = refusal.keys().into_iter().filter_map(|key| sources.get(key));
+            let mut sources: Vec<_> = blamed.map(|source| (*source).to_owned()).collect();
+            sources.dedup();
+            ConfigErrors(vec![ConfigError { refusal, sources }])
+        })
+    }
+
+    /// The keys that were set and have no effect here.
+    pub fn without_effect(&self) -> impl Iterator<Item = &str> {
+        let is_kept = |key: &&String| broker_key(key).is_some_and(|key| !key.acted_on);
+        self.settings.keys().filter(is_kept).map(String::as_str)
+    }
+
+    /// What counts on this broker for a topic without values of its own.
+    pub fn topic_defaults(&self) -> TopicDefaults {
+        self.with_layers(TopicDefaults::new)
+    }
+
+    /// How each of `shards` compacts, until the metadata say otherwise.
+    pub fn cleaner(&self, shards: u16) -> CleanerConfig {
+        self.with_layers(|layers| layers.cleaner(shards))
+    }
+
+    fn with_layers<T>(&self, f: impl FnOnce(&Layers<'_>) -> T) -> T {
+        let none = Configs::new();
+        f(&Layers { dynamic: &none, dynamic_default: &none, fixed: &self.settings })
+    }
+
+    /// How a shard's followers fetch.
+    pub fn fetcher(&self) -> FetcherConfig {
+        FetcherConfig {
+            wait_max: self.replica_fetch_wait_max,
+            min_bytes: self.replica_fetch_min_bytes,
+            partition_bytes_max: self.replica_fetch_max_bytes,
+            response_bytes_max: self.replica_fetch_response_max_bytes,
+            // Without any pause a broker that is down would be tried without end.
+            backoff: self.replica_fetch_backoff.max(Duration::from_millis(1)),
+        }
+    }
+
+    fn from_settings(settings: Configs) -> Result<Self, Refusal> {
+        let none = Configs::new();
+        let layers = Layers { dynamic: &none, dynamic_default: &none, fixed: &settings };
+        let read = Reader(|name: &str| -> Option<Value> {
+            let key = known(broker_key(name), name);
+            effective(key, &layers.broker_settings(key))
+        });
+        check_group_defaults(&read)?;
+        let listeners = listeners(&read)?;
+        let inter_broker_listener_name = inter_broker_listener_name(&read)?;
+        let is_internal = |listener: &&Listener| listener.name.eq_ignore_ascii_case(&inter_broker_listener_name);
+        let mut bootstrap_servers = bootstrap_servers(&read)?;
+        bootstrap_servers.retain(|server| !listeners.iter().filter(is_internal).any(|own| own.is_at(server)));
+        listener_keys::check_names(&settings, &listeners)?;
+        let mut tls = BTreeMap::new();
+        for listener in listeners.iter().filter(|listener| listener.protocol.is_encrypted()) {
+            tls.insert(listener.name.clone(), TlsConfig::read(&listener_keys::reader(&settings, &listener.name))?);
+        }
+        let config = Self {
+            tls,
+            access: AccessConfig::read(&read, &settings, &listeners, &inter_broker_listener_name)?,
+            encryption: EncryptionConfig::read(&read)?,
+            node_id: BrokerId(read.integer("node.id")),
+            rack: read.maybe_text("broker.rack"),
+            is_broker: read.list("process.roles").iter().any(|role| role == "broker"),
+            is_controller: read.list("process.roles").iter().any(|role| role == "controller"),
+            cluster_id: read.maybe_text("cluster.id"),
+            listeners,
+            controller_quorum_bootstrap_servers: bootstrap_servers,
+            inter_broker_listener_name,
+            allows_unauthenticated_nodes: read.boolean("unsafe.allow.unauthenticated.nodes"),
+            log_dir: read.list("log.dirs").concat(),
+            log_format: if read.text("log.format") == "json" { LogFormat::Json } else { LogFormat::Text },
+            log_level: log_level(&read.text("log.level")),
+            num_shards: read.integer("num.shards"),
+            num_partitions: read.integer("num.partitions"),
+            default_replication_factor: Some(read.integer("default.replication.factor")).filter(|factor| *factor > 0),
+            broker_heartbeat_interval: Duration::from_millis(read.integer("broker.heartbeat.interval.ms")),
+            broker_session_timeout: Duration::from_millis(read.integer("broker.session.timeout.ms")),
+            auto_leader_rebalance_enable: read.boolean("auto.leader.rebalance.enable"),
+            leader_imbalance_check_interval: Duration::from_secs(
+                read.integer("leader.imbalance.check.interval.seconds"),
+            ),
+            auto_create_topics_enable: read.boolean("auto.create.topics.enable"),
+            delete_topic_enable: read.boolean("delete.topic.enable"),
+            socket_request_max_bytes: read.integer("socket.request.max.bytes"),
+            max_connections: read.integer("max.connections"),
+            max_connections_per_ip: read.integer("max.connections.per.ip"),
+            controller_quorum_voter_count: read.integer("controller.quorum.voter.count"),
+            controller_quorum_voter_silence_max: Duration::from_millis(
+                read.integer("controller.quorum.voter.silence.max.ms"),
+            ),
+            controller_quorum_founding_delay: Duration::from_millis(
+                read.integer("controller.quorum.founding.delay.ms"),
+            ),
+            controller_quorum_election_timeout: Duration::from_millis(
+                read.integer("controller.quorum.election.timeout.ms"),
+            ),
+            connections_max_idle: read.limit("connections.max.idle.ms").map(Duration::from_millis),
+            fetch_backlog_disk_percent: read.integer("fetch.backlog.disk.percent"),
+            fetch_max_bytes: read.integer("fetch.max.bytes"),
+            max_incremental_fetch_session_cache_slots: read.integer("max.incremental.fetch.session.cache.slots"),
+            queued_max_unsynced_bytes: read.integer("queued.max.unsynced.bytes"),
+            log_retention_check_interval: Duration::from_millis(read.integer("log.retention.check.interval.ms")),
+            log_write_ahead_bytes: read.integer("log.write.ahead.bytes"),
+            metrics_listener: read.text("metrics.listener").parse().ok(),
+            request_slow: Duration::from_millis(read.integer("request.slow.ms")),
+            offsets_topic: coordinator_topic(&read, "offsets.topic"),
+            transactions_topic: coordinator_topic(&read, "transaction.state.log"),
+            transactions: TransactionConfig {
+                timeout_ms_max: read.integer("transaction.max.timeout.ms"),
+                id_expiration_ms: read.integer("transactional.id.expiration.ms"),
+            },
+            groups: Arc::new(groups(&read)),
+            replica_fetch_backoff: Duration::from_millis(read.integer("replica.fetch.backoff.ms")),
+            replica_fetch_max_bytes: read.integer("replica.fetch.max.bytes"),
+            replica_fetch_min_bytes: read.integer("replica.fetch.min.bytes"),
+            replica_fetch_response_max_bytes: read.integer("replica.fetch.response.max.bytes"),
+            replica_fetch_wait_max: Duration::from_millis(
+                read.integer::<i64>("replica.fetch.wait.max.ms").max(0) as u64
+            ),
+            replica_lag_time_max: Duration::from_millis(read.integer("replica.lag.time.max.ms")),
+            replica_selector_is_rack_aware: read.maybe_text("replica.selector.class").as_deref()
+                == Some(RACK_AWARE_SELECTOR),
+            settings: Configs::new(),
+        };
+        let config = Self { settings: without_secrets(settings), ..config };
+        config.refuse_what_cannot_work()?;
+        Ok(config)
+    }
+
+    /// The listener for the cluster's other brokers, if there is one.
+    pub fn internal_listener(&self) -> Option<&Listener> {
+        self.listeners.iter().find(|listener| listener.name.eq_ignore_ascii_case(&self.inter_broker_listener_name))
+    }
+
+    /// Whether the cluster's nodes know each other by keys of their own: their listener speaks SSL, and has no keystore.
+    pub fn has_own_certificates(&self) -> bool {
+        let is_own = |it: &Listener| it.protocol == SecurityProtocol::Ssl && self.tls[&it.name].keystore.is_none();
+        self.internal_listener().is_some_and(is_own)
+    }
+
+    /// Whether what comes in on a listener comes from a broker of the cluster.
+    pub fn is_internal(&self, listener: usize) -> bool {
+        self.listeners[listener].name.eq_ignore_ascii_case(&self.inter_broker_listener_name)
+    }
+
+    fn refuse_what_cannot_work(&self) -> Result<(), Refusal> {
+        self.refuse_roles_that_cannot_work()?;
+        self.refuse_unmet_protocol()?;
+        let defaults = self.topic_defaults();
+        let topics = defaults.config();
+        if topics.max_message_bytes > self.socket_request_max_bytes {
+            return Err(Refusal::contradiction(
+                "message.max.bytes",
+                "socket.request.max.bytes",
+                "a batch of that size would not fit into any request; lower the one or raise the other",
+            ));
+        }
+        if topics.min_compaction_lag_ms > topics.max_compaction_lag_ms {
+            return Err(Refusal::contradiction(
+                "log.cleaner.min.compaction.lag.ms",
+                "log.cleaner.max.compaction.lag.ms",
+                "the minimum must not be larger than the maximum",
+            ));
+        }
+        if self.groups.min_session_timeout > self.groups.max_session_timeout {
+            return Err(Refusal::contradiction(
+                "group.min.session.timeout.ms",
+                "group.max.session.timeout.ms",
+                "the minimum must not be larger than the maximum",
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl BrokerConfig {
+    /// Kafka chooses the brokers' listener by `security.inter.broker.protocol`. Here only its name does, so the key must not deceive.
+    fn refuse_unmet_protocol(&self) -> Result<(), Refusal> {
+        const KEY: &str = "security.inter.broker.protocol";
+        let wished = self.settings.get(KEY).and_then(|name| SecurityProtocol::named(name.trim()));
+        match wished.filter(|wished| *wished != SecurityProtocol::Plaintext).zip(self.internal_listener()) {
+            Some((wished, listener)) if wished != listener.protocol => {
+                let reason =
+                    format!("nodes talk by the listener {}, which speaks {}", listener.name, listener.protocol.name());
+                Err(Refusal::contradiction(KEY, "listener.security.protocol.map", &reason))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn refuse_roles_that_cannot_work(&self) -> Result<(), Refusal> {
+        let refuse = |key, reason| Err(Refusal::contradiction("process.roles", key, reason));
+        if self.is_broker && self.is_controller {
+            return Ok(());
+        }
+        if !self.is_broker && !self.is_controller {
+            return Err(invalid("process.roles", "", "must name a role: broker, controller or both".into()));
+        }
+        if self.internal_listener().is_none() {
+            return refuse("listeners", "a node with one role needs a listener for the cluster's other nodes");
+        }
+        if !self.is_broker && self.listeners.len() > 1 {
+            return refuse(
+                "listeners",
+                "a node that is no broker serves no clients: leave it the listener for other nodes",
+            );
+        }
+        if !self.is_controller && self.controller_quorum_bootstrap_servers.is_empty() {
+            let reason = "a node that does not vote cannot found a cluster: say where one of the cluster's nodes is";
+            return refuse("controller.quorum.bootstrap.servers", reason);
+        }
+        Ok(())
+    }
+}
+
+impl Default for BrokerConfig {
+    fn default() -> Self {
+        Self::from_pairs([]).expect("a test reads the defaults")
+    }
+}
+
+/// Keys that say the same in different units. Of those that one source sets, the first counts, as in Kafka.
+const UNITS: &[&[&str]] = &[
+    &["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
+    &["log.roll.ms", "log.roll.hours"],
+    &["log.roll.jitter.ms", "log.roll.jitter.hours"],
+];
+
+/// The keys that say the same as this one.
+fn in_other_units(key: &str) -> impl Iterator<Item = &'static str> {
+    let row = UNITS.iter().find(|row| row.contains(&key)).copied().unwrap_or_default();
+    row.iter().copied().filter(move |other| *other != key)
+}
+
+fn canonical(name: &str) -> &str {
+    ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, key)| key)
+}
+
+/// Checks one key and value.
+///
+/// # Errors
+/// If there is no such key or it does not take the value.
+pub fn check_broker_value(name: &str, value: &str) -> Result<(), Refusal> {
+    let Some(key) = key_of(name) else {
+        return Err(Refusal::UnknownKey { key: name.to_owned(), nearest: nearest_broker_key(name) });
+    };
+    let shown = if key.is_sensitive() { HIDDEN } else { value };
+    key.parse(value).map(drop).map_err(|reason| invalid(name, shown, reason))
+}
+
+/// The key that a name sets, for all listeners or for one.
+pub fn key_of(name: &str) -> Option<&'static Key> {
+    broker_key(name).or_else(|| Some(ListenerKey::parse(name)?.key))
+}
+
+/// Settings are shown and printed. What needs a secret has its own copy by now, which is not.
+fn without_secrets(mut settings: Configs) -> Configs {
+    for (_, value) in settings.iter_mut().filter(|(name, _)| key_of(name).is_some_and(Key::is_sensitive)) {
+        HIDDEN.clone_into(value);
+    }
+    settings
+}
+
+/// A topic's key written by mistake is answered with the broker's key that gives topics their default.
+fn nearest_broker_key(name: &str) -> Option<String> {
+    let synonym = topic_key(name).and_then(|key| key.synonyms.first()).map(|synonym| synonym.key);
+    synonym.or_else(|| nearest(name, acted_on().map(|key| key.name))).map(str::to_owned)
+}
+
+fn listeners<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> Result<Vec<Listener>, Refusal> {
+    let (listeners, advertised) = (read.list("listeners"), read.list("advertised.listeners"));
+    let protocols = read.text("listener.security.protocol.map");
+    parse_listeners(&listeners, &advertised, &protocols).map_err(|(key, reason)| {
+        let value = match key {
+            "listeners" => listeners.join(","),
+            "advertised.listeners" => advertised.join(","),
+            _ => protocols,
+        };
+        invalid(key, &value, reason)
+    })
+}
+
+/// The listener for the cluster's other nodes. Kafka has one for controllers and one for brokers, and its own configuration
+/// file lets brokers use the clients'; here both are one, which clients must not reach.
+fn inter_broker_listener_name<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> Result<String, Refusal> {
+    const KEY: &str = "controller.listener.names";
+    let of_controllers = read.list(KEY);
+    match &of_controllers[..] {
+        [] => Ok(read.maybe_text("inter.broker.listener.name").unwrap_or_else(|| "INTERNAL".to_owned())),
+        [name] => Ok(name.clone()),
+        _ => Err(invalid(KEY, &of_controllers.join(","), "must name a single listener".into())),
+    }
+}
+
+fn bootstrap_servers<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> Result<Vec<Address>, Refusal> {
+    const KEY: &str = "controller.quorum.bootstrap.servers";
+    let address = |server: &String| {
+        let (host, port) = server.rsplit_once(':')?;
+        let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+        Some(Address { host: host.to_owned(), port: port.parse().ok().filter(|port| *port > 0)? })
+    };
+    let servers = read.list(KEY);
+    let malformed = |server: &String| invalid(KEY, server, "is not HOST:PORT".into());
+    servers.iter().map(|server| address(server).ok_or_else(|| malformed(server))).collect()
+}
+
+fn groups<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> GroupConfig {
+    let millis = |name| Duration::from_millis(read.integer(name));
+    GroupConfig {
+        min_session_timeout: millis("group.min.session.timeout.ms"),
+        max_session_timeout: millis("group.max.session.timeout.ms"),
+        initial_rebalance_delay: millis("group.initial.rebalance.delay.ms"),
+        max_size: read.integer("group.max.size"),
+        offset_metadata_max_bytes: read.integer("offset.metadata.max.bytes"),
+        offsets_commit_timeout: millis("offsets.commit.timeout.ms"),
+        offsets_retention: Duration::from_secs(60 * read.integer::<u64>("offsets.retention.minutes")),
+        offsets_retention_check_interval: millis("offsets.retention.check.interval.ms"),
+        consumer: ConsumerGroupConfig {
+            times: MemberTimes {
+                session_timeout: millis("group.consumer.session.timeout.ms"),
+                heartbeat_interval: millis("group.consumer.heartbeat.interval.ms"),
+            },
+            max_size: read.integer("group.consumer.max.size"),
+            migration: migration_policy(&read.text("group.consumer.migration.policy")),
+        },
+    }
+}
+
+fn migration_policy(name: &str) -> MigrationPolicy {
+    match name {
+        "disabled" => MigrationPolicy::Disabled,
+        "upgrade" => MigrationPolicy::Upgrade,
+        "downgrade" => MigrationPolicy::Downgrade,
+        "bidirectional" => MigrationPolicy::Bidirectional,
+        other => unreachable!("group.consumer.migration.policy {other} passed its check"),
+    }
+}
+
+fn log_level(name: &str) -> LogLevel {
+    match name {
+        "error" => LogLevel::Error,
+        "warn" => LogLevel::Warn,
+        "info" => LogLevel::Info,
+        "debug" => LogLevel::Debug,
+        "trace" => LogLevel::Trace,
+        other => unreachable!("log.level {other} passed its check"),
+    }
+}
+
+fn coordinator_topic<F: Fn(&str) -> Option<Value>>(read: &Reader<F>, prefix: &str) -> CoordinatorTopicConfig {
+    CoordinatorTopicConfig {
+        partitions: read.integer(&format!("{prefix}.num.partitions")),
+        replication_factor: read.integer(&format!("{prefix}.replication.factor")),
+        segment_bytes: read.integer(&format!("{prefix}.segment.bytes")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refused(pairs: &[(&str, &str, &str)], expected: &str) {
+        let error = BrokerConfig::from_pairs(pairs.iter().copied()).expect_err(expected);
+        assert_eq!(error.to_string(), expected);
+    }
+
+    #[test]
+    fn without_settings_there_is_one_local_broker() {
+        let config = BrokerConfig::default();
+        assert_eq!(config.node_id, BrokerId(1));
+        assert_eq!(config.listeners.len(), 1);
+        assert_eq!(config.log_dir, "highwater-data");
+        assert_eq!(config.connections_max_idle, Some(Duration::from_secs(600)));
+        assert!(config.auto_create_topics_enable);
+    }
+
+    #[test]
+    fn groups_go_by_their_defaults_where_nothing_is_set() {
+        assert_eq!(*BrokerConfig::default().groups, GroupConfig::default());
+    }
+
+    #[test]
+    fn a_later_pair_replaces_an_earlier_one_and_its_alias() {
+        let config = BrokerConfig::from_pairs([("broker.id", "3", "a file"), ("node.id", "4", "--set")]).unwrap();
+        assert_eq!(config.node_id, BrokerId(4));
+        assert_eq!(config.settings.len(), 1);
+    }
+
+    #[test]
+    fn a_bad_setting_is_refused_with_key_reason_and_source() {
+        refused(
+            &[("num.partition", "1", "--set")],
+            "unknown key num.partition: did you mean num.partitions? (set by --set)",
+        );
+        refused(
+            &[("retention.ms", "1", "--set")],
+            "unknown key retention.ms: did you mean log.retention.ms? (set by --set)",
+        );
+        refused(
+            &[("num.partitions", "0", "highwater.toml")],
+            "invalid value \"0\" for num.partitions: it must be at least 1 (set by highwater.toml)",
+        );
+        refused(
+            &[("listeners", "PLAINTEXT://h", "--set")],
+            "invalid value \"PLAINTEXT://h\" for listeners: \
+             it holds \"PLAINTEXT://h\", which is not NAME://HOST:PORT (set by --set)",
+        );
+    }
+
+    #[test]
+    fn everything_that_is_refused_is_told_at_once() {
+        refused(
+            &[("zookeeper.connect", "h:1", "a file"), ("num.partitions", "0", "a file"), ("node.id", "1", "a file")],
+            "2 settings are refused:\n  unknown key zookeeper.connect (set by a file)\n  \
+             invalid value \"0\" for num.partitions: it must be at least 1 (set by a file)",
+        );
+    }
+
+    #[test]
+    fn a_stronger_source_counts_whatever_its_unit_and_within_one_the_finest() {
+        let retention_ms = |pairs: &[(&str, &str, &str)]| {
+            let config = BrokerConfig::from_pairs(pairs.iter().copied()).unwrap();
+            config.topic_defaults().config().retention_ms
+        };
+        let (hours, ms) = ("log.retention.hours", "log.retention.ms");
+        assert_eq!(retention_ms(&[(hours, "168", "a file"), (ms, "5", "the environment")]), Some(5));
+        assert_eq!(retention_ms(&[(ms, "5", "a file"), (hours, "1", "the environment")]), Some(3_600_000));
+        assert_eq!(retention_ms(&[(ms, "5", "a file"), (hours, "1", "a file")]), Some(5));
+    }
+
+    #[test]
+    fn the_file_that_comes_with_kafka_makes_a_broker_that_founds_its_own_cluster() {
+        let pairs = [
+            ("process.roles", "broker,controller"),
+            ("node.id", "1"),
+            ("controller.quorum.bootstrap.servers", "localhost:9093"),
+            ("listeners", "PLAINTEXT://:9092,CONTROLLER://:9093"),
+            ("inter.broker.listener.name", "PLAINTEXT"),
+            ("advertised.listeners", "PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093"),
+            ("controller.listener.names", "CONTROLLER"),
+            (
+                "listener.security.protocol.map",
+                "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL",
+            ),
+            ("num.network.threads", "3"),
+            ("num.io.threads", "8"),
+            ("log.retention.hours", "168"),
+        ];
+        let config = BrokerConfig::from_pairs(pairs.map(|(key, value)| (key, value, "server.properties"))).unwrap();
+        assert_eq!(config.controller_quorum_bootstrap_servers, []);
+        assert_eq!([0, 1].map(|listener| config.is_internal(listener)), [false, true], "clients reach no private API");
+        assert_eq!(config.without_effect().collect::<Vec<_>>(), ["num.io.threads", "num.network.threads"]);
+    }
+
+    #[test]
+    fn roles_that_cannot_work_are_refused() {
+        let check = |pairs: &[(&str, &str)], expected: Option<&str>| {
+            let result = BrokerConfig::from_pairs(pairs.iter().map(|(key, value)| (*key, *value, "the test")));
+            let refusal = result.as_ref().err().map(ToString::to_string);
+            let is_expected = match (expected, &refusal) {
+                (Some(expected), Some(refusal)) => refusal.contains(expected),
+                (expected, refusal) => expected.is_none() && refusal.is_none(),
+            };
+            assert!(is_expected, "{pairs:?}: {refusal:?}");
+        };
+        let (internal, both) = ("INTERNAL://127.0.0.1:1", "PLAINTEXT://127.0.0.1:2,INTERNAL://127.0.0.1:1");
+        let bootstrap = ("controller.quorum.bootstrap.servers", "127.0.0.1:3");
+        check(&[("process.roles", "controller"), ("listeners", internal)], None);
+        check(&[("process.roles", "controller"), ("listeners", both)], Some("serves no clients"));
+        check(&[("process.roles", "controller")], Some("a listener for the cluster's other nodes"));
+        check(&[("process.roles", "broker"), ("listeners", both), bootstrap], None);
+        check(&[("process.roles", "broker"), ("listeners", both)], Some("cannot found a cluster"));
+        check(&[("process.roles", "")], Some("must name a role"));
+        check(&[("process.roles", "observer")], Some("process.roles"));
+    }
+
+    #[test]
+    fn contradictory_settings_are_refused_with_both_sources() {
+        refused(
+            &[("group.consumer.session.timeout.ms", "30000", "--set")],
+            "group.consumer.session.timeout.ms and group.consumer.min.session.timeout.ms contradict each other: \
+             the default must not be smaller than the minimum (set by --set)",
+        );
+        refused(
+            &[("socket.request.max.bytes", "1000", "--set")],
+            "message.max.bytes and socket.request.max.bytes contradict each other: a batch of that size would not fit \
+             into any request; lower the one or raise the other (set by --set)",
+        );
+    }
+}

@@ -1,0 +1,48 @@
+//! Which partition's leader coordinates a group or a transactional id.
+
+use highwater_base::ids::{PartitionId, PartitionIndex};
+
+use super::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::config::{BrokerConfig, CoordinatorTopicConfig};
+
+/// The topics that coordinators keep their state in, and how they are made.
+pub fn coordinator_topics(config: &BrokerConfig) -> [(&'static str, CoordinatorTopicConfig); 2] {
+    [(OFFSETS_TOPIC, config.offsets_topic), (TRANSACTIONS_TOPIC, config.transactions_topic)]
+}
+
+/// The partition of such a topic that a key belongs to; none before the topic is there.
+pub fn coordinator_partition(image: &Image, topic: &str, key: &str) -> Option<PartitionId> {
+    let topic = image.topic(topic)?;
+    let partitions = i32::try_from(topic.partition_count()).ok().filter(|count| *count > 0)?;
+    Some(PartitionId { topic: topic.id, index: coordinator_index(key, partitions) })
+}
+
+/// Which of so many partitions a key belongs to.
+pub fn coordinator_index(key: &str, partitions: i32) -> PartitionIndex {
+    PartitionIndex((java_hash(key) % partitions.unsigned_abs()).cast_signed())
+}
+
+/// The absolute value of Java's `String.hashCode`, as Kafka takes it.
+fn java_hash(text: &str) -> u32 {
+    let hash = text.encode_utf16().fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
+    hash.checked_abs().unwrap_or(0).unsigned_abs()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn groups_hash_as_in_java() {
+        // What Java says of each: Utils.abs("…".hashCode()).
+        for (text, hash) in [
+            ("", 0),
+            ("a", 97),
+            ("console-consumer-77", 1_109_249_185),
+            ("é水🌊", 35_334_137),
+            ("polygenelubricants", 0),
+        ] {
+            assert_eq!(java_hash(text), hash, "{text}");
+        }
+    }
+}

@@ -1,0 +1,547 @@
+//! The cluster's metadata at one offset of its log.
+//!
+//! An image is immutable once it is shared, and a new one shares everything that has not changed with the one before:
+//! the newest appended image, on which decisions are made, and the newest committed one, which everyone else sees,
+//! cost little more than one.
+//!
+//! Invariants, asserted by [`Image::check`]:
+//! * A topic has a name, an id, and partitions numbered from 0 without a gap.
+//! * An encrypted topic has the data key that its configuration names, and no newer one.
+//! * No two topics have names that differ in `.` and `_` only.
+//! * What [`Partition`] says of each partition.
+//! * Every member of an ISR is registered and not fenced.
+
+mod access;
+mod broker;
+mod changes;
+mod partition;
+
+use std::sync::Arc;
+
+pub use access::Access;
+pub use broker::Broker;
+use highwater_base::ids::{BrokerId, Offset, PartitionId, PartitionIndex, RaftId, TopicId};
+use highwater_security::acl::Authorizer;
+pub use partition::Partition;
+use rpds::RedBlackTreeMapSync as Map;
+
+use super::record::{
+    BrokerChangeRecord, BrokerRecord, ClusterRecord, ConfigOwner, ConfigRecord, FeatureRecord, PartitionRecord,
+    ProducerIdsRecord, Record, RemoveTopicRecord, TopicRecord,
+};
+use super::{DataKeyRecord, KeysRetiredRecord, Roster, TopicKeys, is_internal};
+use crate::config::{
+    BrokerConfig, CleanerConfig, Configs, Layers, MemberTimes, TopicConfig, TopicDefaults, Value, resolve_group,
+    topic_key,
+};
+
+/// Brokers, topics, partitions, configuration: what the log says up to one offset.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Image {
+    offset: Offset,
+    cluster_id: Arc<str>,
+    founder: Option<RaftId>,
+    brokers: Map<BrokerId, Arc<Broker>>,
+    topics: Map<TopicId, Arc<Topic>>,
+    ids: Map<Arc<str>, TopicId>,
+    collision_keys: Map<Arc<str>, TopicId>,
+    broker_configs: Map<Option<BrokerId>, Arc<Configs>>,
+    /// Only the groups on which something was set.
+    group_configs: Map<Arc<str>, Arc<ConfiguredGroup>>,
+    features: Map<Arc<str>, i32>,
+    next_producer_id: i64,
+    access: Arc<Access>,
+    roster: Arc<Roster>,
+    data_key_count: usize,
+    keys_retired_at: Option<Offset>,
+    broker: Arc<BrokerConfig>,
+    topic_defaults: Arc<TopicDefaults>,
+}
+
+/// A topic.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Topic {
+    /// Its id, unique for ever.
+    pub id: TopicId,
+    /// Its name.
+    pub name: Arc<str>,
+    /// What was set on it.
+    pub configs: Arc<Configs>,
+    /// What therefore counts for it on this broker.
+    pub config: Arc<TopicConfig>,
+    /// Its data keys, if it is encrypted.
+    pub keys: Option<Arc<TopicKeys>>,
+    partitions: Map<PartitionIndex, Arc<Partition>>,
+}
+
+/// A group with a configuration of its own.
+#[derive(Clone, Debug, PartialEq)]
+struct ConfiguredGroup {
+    configs: Arc<Configs>,
+    times: MemberTimes,
+}
+
+impl Image {
+    /// The image before the first record, as this broker sees it.
+    pub fn new(broker: Arc<BrokerConfig>) -> Self {
+        let topic_defaults = Arc::new(broker.topic_defaults());
+        Self {
+            offset: Offset(-1),
+            cluster_id: "".into(),
+            founder: None,
+            brokers: Map::new_sync(),
+            topics: Map::new_sync(),
+            ids: Map::new_sync(),
+            collision_keys: Map::new_sync(),
+            broker_configs: Map::new_sync(),
+            group_configs: Map::new_sync(),
+            features: Map::new_sync(),
+            next_producer_id: 0,
+            access: Arc::default(),
+            roster: Arc::default(),
+            data_key_count: 0,
+            keys_retired_at: None,
+            broker,
+            topic_defaults,
+        }
+    }
+
+    /// The offset of the last record applied, -1 before the first.
+    pub fn offset(&self) -> Offset {
+        self.offset
+    }
+
+    /// The cluster's id, empty before it was founded.
+    pub fn cluster_id(&self) -> &str {
+        &self.cluster_id
+    }
+
+    /// The member of the quorum that has founded the cluster, if that is known. It tells apart clusters that have one id.
+    pub fn founder(&self) -> Option<RaftId> {
+        self.founder
+    }
+
+    /// The keys of the nodes, and the open invitations.
+    pub fn roster(&self) -> &Arc<Roster> {
+        &self.roster
+    }
+
+    /// How many data keys all topics have together.
+    pub fn data_key_count(&self) -> usize {
+        self.data_key_count
+    }
+
+    /// Where wrapped keys last left the metadata, if any ever did.
+    pub fn keys_retired_at(&self) -> Option<Offset> {
+        self.keys_retired_at
+    }
+
+    /// How this broker was started.
+    pub fn broker_config(&self) -> &Arc<BrokerConfig> {
+        &self.broker
+    }
+
+    /// All brokers, by id.
+    pub fn brokers(&self) -> impl Iterator<Item = &Broker> {
+        self.brokers.values().map(AsRef::as_ref)
+    }
+
+    /// One broker.
+    pub fn broker(&self, id: BrokerId) -> Option<&Broker> {
+        self.brokers.get(&id).map(AsRef::as_ref)
+    }
+
+    /// Whether a broker may be in an ISR.
+    pub fn is_unfenced(&self, id: BrokerId) -> bool {
+        self.broker(id).is_some_and(|broker| !broker.is_fenced)
+    }
+
+    /// Whether a broker may be given partitions to lead: it is not fenced and does not want to stop.
+    pub fn is_active(&self, id: BrokerId) -> bool {
+        self.broker(id).is_some_and(|broker| !broker.is_fenced && broker.stopping_since.is_none())
+    }
+
+    /// All topics, by name.
+    pub fn topics(&self) -> impl Iterator<Item = &Topic> {
+        self.ids.values().map(|id| self.known_topic(*id))
+    }
+
+    /// The topics whose names are not before this one, by name.
+    pub fn topics_from(&self, name: &str) -> impl Iterator<Item = &Topic> {
+        self.ids.range(Arc::<str>::from(name)..).map(|(_, id)| self.known_topic(*id))
+    }
+
+    /// A topic by its name.
+    pub fn topic(&self, name: &str) -> Option<&Topic> {
+        self.ids.get(name).map(|id| self.known_topic(*id))
+    }
+
+    /// A topic by its id.
+    pub fn topic_by_id(&self, id: TopicId) -> Option<&Topic> {
+        self.topics.get(&id).map(AsRef::as_ref)
+    }
+
+    /// The topic whose name differs from this one in `.` and `_` at most.
+    pub fn colliding_topic(&self, name: &str) -> Option<&Topic> {
+        self.collision_keys.get(collision_key(name).as_str()).map(|id| self.known_topic(*id))
+    }
+
+    /// A partition by its topic's id and its number.
+    pub fn partition(&self, id: PartitionId) -> Option<&Partition> {
+        self.topic_by_id(id.topic)?.partition(id.index)
+    }
+
+    /// All partitions, by the names of their topics.
+    pub fn partitions(&self) -> impl Iterator<Item = (&Topic, PartitionIndex, &Partition)> {
+        self.topics().flat_map(|topic| topic.partitions().map(move |(index, partition)| (topic, index, partition)))
+    }
+
+    /// How many partitions there are in all.
+    pub fn partition_count(&self) -> usize {
+        self.topics.values().map(|topic| topic.partitions.size()).sum()
+    }
+
+    /// What counts for a topic where it has no value of its own.
+    pub fn topic_defaults(&self) -> &TopicDefaults {
+        &self.topic_defaults
+    }
+
+    /// The `min.insync.replicas` of a topic, if it was set anywhere.
+    pub fn min_insync_replicas(&self, topic: &Topic) -> Option<usize> {
+        let key = topic_key("min.insync.replicas").expect("the key is in the table");
+        match self.with_layers(|layers| layers.set_for_topic(&topic.configs, key))? {
+            Value::Integer(count) => usize::try_from(count).ok(),
+            other => unreachable!("min.insync.replicas is a number, not {other:?}"),
+        }
+    }
+
+    /// How many bytes a second throttled replicas get from leaders on this broker, and take as followers on it.
+    pub fn replication_rates(&self) -> (u64, u64) {
+        let rate = |name| {
+            let rate = self.with_layers(|layers| layers.integer(name));
+            u64::try_from(rate).expect("a rate passed its check")
+        };
+        (rate("leader.replication.throttled.rate"), rate("follower.replication.throttled.rate"))
+    }
+
+    /// After how long a partition on this broker forgets a producer that has fallen silent, in milliseconds.
+    pub fn producer_id_expiration_ms(&self) -> i64 {
+        self.with_layers(|layers| layers.integer("producer.id.expiration.ms"))
+    }
+
+    /// How each of `shards` of this broker compacts.
+    pub fn cleaner(&self, shards: u16) -> CleanerConfig {
+        self.with_layers(|layers| layers.cleaner(shards))
+    }
+
+    /// What was set on one broker, or with `None` on all, while they ran.
+    pub fn dynamic_configs(&self, broker: Option<BrokerId>) -> Arc<Configs> {
+        self.broker_configs.get(&broker).cloned().unwrap_or_default()
+    }
+
+    /// What was set on a group, whether it exists or not.
+    pub fn group_configs(&self, group: &str) -> Arc<Configs> {
+        self.group_configs.get(group).map(|group| Arc::clone(&group.configs)).unwrap_or_default()
+    }
+
+    /// What members of a consumer group must keep to on this broker; none if nothing was set on the group.
+    pub fn member_times(&self, group: &str) -> Option<MemberTimes> {
+        self.group_configs.get(group).map(|group| group.times)
+    }
+
+    /// The level that a feature was set to.
+    pub fn feature(&self, name: &str) -> Option<i32> {
+        self.features.get(name).copied()
+    }
+
+    /// The partition with this topic's name and index.
+    pub fn partition_named(&self, (topic, index): (&str, i32)) -> Option<(PartitionId, &Partition)> {
+        let (topic, index) = (self.topic(topic)?, PartitionIndex(index));
+        Some((PartitionId { topic: topic.id, index }, topic.partition(index)?))
+    }
+
+    /// The first producer id that no broker has got.
+    pub fn next_producer_id(&self) -> i64 {
+        self.next_producer_id
+    }
+
+    /// Users, their rights and their quotas.
+    pub fn access(&self) -> &Access {
+        &self.access
+    }
+
+    /// What says who may do what on this broker, whichever way they ask; none where everybody may do everything.
+    pub fn authorizer(&self) -> Option<Authorizer<'_>> {
+        let policy = self.broker.access.policy.as_ref()?;
+        Some(Authorizer { policy, administrator: self.access.administrator(), acls: self.access.acls() })
+    }
+
+    /// Calls `f` with the places where this broker's keys are set.
+    pub fn with_layers<T>(&self, f: impl FnOnce(&Layers<'_>) -> T) -> T {
+        let dynamic = self.dynamic_configs(Some(self.broker.node_id));
+        let dynamic_default = self.dynamic_configs(None);
+        f(&Layers { dynamic: &dynamic, dynamic_default: &dynamic_default, fixed: &self.broker.settings })
+    }
+
+    /// The records that make this image from an empty one, its offset aside.
+    pub fn to_records(&self) -> Vec<Record> {
+        let mut records = Vec::new();
+        if !self.cluster_id.is_empty() {
+            records.push(Record::Cluster(ClusterRecord {
+                cluster_id: self.cluster_id.to_string(),
+                founder: self.founder.map_or(0, |founder| founder.0),
+            }));
+        }
+        records.extend(
+            self.features
+                .iter()
+                .map(|(name, level)| Record::Feature(FeatureRecord { name: name.to_string(), level: *level })),
+        );
+        records.extend(self.brokers().map(Broker::to_record));
+        for (broker, configs) in &self.broker_configs {
+            let owner = broker.map_or(ConfigOwner::AllBrokers(true), |id| ConfigOwner::Broker(id.0));
+            records.extend(config_records(owner, configs));
+        }
+        for (group, configured) in &self.group_configs {
+            records.extend(config_records(ConfigOwner::Group(group.to_string()), &configured.configs));
+        }
+        for topic in self.topics() {
+            records.push(Record::Topic(TopicRecord { topic_id: topic.id.into(), name: topic.name.to_string() }));
+            let keys = topic.keys.iter().flat_map(|keys| keys.iter());
+            records.extend(keys.map(|(record, _)| Record::DataKey(record.clone())));
+            let partitions = topic.partitions().map(|(index, partition)| partition.to_record(topic.id, index));
+            records.extend(partitions.map(Record::Partition));
+            records.extend(config_records(ConfigOwner::Topic(topic.id.into()), &topic.configs));
+        }
+        records.extend(self.keys_retired_at.map(|offset| Record::KeysRetired(KeysRetiredRecord { offset: offset.0 })));
+        if self.roster.version > 0 {
+            records.push(Record::Roster(self.roster.as_ref().clone()));
+        }
+        if self.next_producer_id > 0 {
+            let next_producer_id = self.next_producer_id;
+            records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next_producer_id }));
+        }
+        records.extend(self.access.to_records());
+        records
+    }
+
+    /// The image at `offset` that was written down as [`Image::to_records`].
+    pub fn from_snapshot(broker: Arc<BrokerConfig>, offset: Offset, records: &[Record]) -> Self {
+        let mut image = Self { offset, ..Self::new(broker) };
+        for record in records {
+            image.take_over(record);
+        }
+        image
+    }
+
+    /// Takes over one record of the log. The records of a decision may lie at one offset.
+    pub fn apply(&mut self, offset: Offset, record: &Record) {
+        self.advance(offset);
+        self.take_over(record);
+    }
+
+    /// Takes note that the log was applied up to here: not every entry is a change, and a decision is one entry.
+    pub fn advance(&mut self, offset: Offset) {
+        assert!(offset >= self.offset, "entries are applied in order");
+        self.offset = offset;
+    }
+
+    fn take_over(&mut self, record: &Record) {
+        match record {
+            Record::Cluster(record) => {
+                self.cluster_id = record.cluster_id.as_str().into();
+                self.founder = Some(RaftId(record.founder)).filter(|founder| founder.0 != 0);
+            }
+            Record::Feature(record) => self.features.insert_mut(record.name.as_str().into(), record.level),
+            Record::Broker(record) => self.apply_broker(record),
+            Record::BrokerChange(record) => self.apply_broker_change(record),
+            Record::RemoveBroker(record) => {
+                self.brokers.remove_mut(&BrokerId(record.broker_id));
+            }
+            Record::Topic(record) => self.apply_topic(record),
+            Record::Partition(record) => self.apply_partition(record),
+            Record::RemoveTopic(record) => self.apply_remove_topic(record),
+            Record::Config(record) => self.apply_config(record),
+            Record::DataKey(record) => self.apply_data_key(record),
+            Record::KeysRetired(record) => self.keys_retired_at = Some(Offset(record.offset)),
+            Record::Roster(roster) => self.roster = Arc::new(roster.clone()),
+            Record::ProducerIds(record) => self.next_producer_id = record.next_producer_id,
+            Record::Credential(record) => Arc::make_mut(&mut self.access).apply_credential(record),
+            Record::Acl(record) => Arc::make_mut(&mut self.access).apply_acl(record),
+            Record::Token(record) => Arc::make_mut(&mut self.access).apply_token(record),
+            Record::Quota(record) => Arc::make_mut(&mut self.access).apply_quota(record),
+        }
+    }
+
+    /// Asserts the invariants of the module's head.
+    pub fn check(&self) {
+        assert_eq!(self.ids.size(), self.topics.size(), "every topic has one name");
+        assert_eq!(self.collision_keys.size(), self.topics.size(), "no two topics collide");
+        for topic in self.topics() {
+            assert_eq!(self.ids.get(&topic.name), Some(&topic.id), "a name leads to its topic");
+            assert!(topic.partition_count() > 0, "topic {} has partitions", topic.name);
+            let newest = topic.keys.as_ref().map(|keys| keys.newest());
+            assert_eq!(newest, topic.config.key_version, "topic {} has the key that it is said to have", topic.name);
+            for (expected, (index, partition)) in topic.partitions().enumerate() {
+                assert_eq!(usize::try_from(index.0), Ok(expected), "partitions of {} have no gap", topic.name);
+                partition.check();
+                let is_unfenced = partition.isr.iter().all(|broker| self.is_unfenced(*broker));
+                assert!(is_unfenced, "no fenced broker is in the ISR of {}-{index}: {partition:?}", topic.name);
+            }
+        }
+    }
+
+    fn apply_broker(&mut self, record: &BrokerRecord) {
+        let broker = Broker::new(record, self.offset);
+        let before = self.broker(broker.id).map(|before| before.epoch);
+        assert!(before.is_none_or(|before| broker.epoch > before), "every registration has a higher epoch");
+        self.brokers.insert_mut(broker.id, Arc::new(broker));
+    }
+
+    fn apply_broker_change(&mut self, record: &BrokerChangeRecord) {
+        let broker = self.broker(BrokerId(record.broker_id)).expect("a broker registers before it changes");
+        let changed = broker.changed(record, self.offset);
+        self.brokers.insert_mut(changed.id, Arc::new(changed));
+    }
+
+    fn apply_topic(&mut self, record: &TopicRecord) {
+        let (id, name) = (TopicId::from(record.topic_id), Arc::<str>::from(record.name.as_str()));
+        assert!(!self.topics.contains_key(&id), "topic id {id} is used once");
+        assert!(self.colliding_topic(&name).is_none(), "topic name {name} collides with none");
+        self.collision_keys.insert_mut(collision_key(&name).into(), id);
+        self.ids.insert_mut(Arc::clone(&name), id);
+        let config = Arc::clone(self.topic_defaults.config());
+        let topic = Topic { id, name, configs: Arc::default(), config, keys: None, partitions: Map::new_sync() };
+        self.topics.insert_mut(id, Arc::new(topic));
+    }
+
+    fn apply_partition(&mut self, record: &PartitionRecord) {
+        let (partition, index) = (Partition::from(record), PartitionIndex(record.index));
+        partition.check();
+        let mut topic = self.known_topic(record.topic_id.into()).clone();
+        if let Some(before) = topic.partition(index) {
+            assert!(partition.leader_epoch >= before.leader_epoch, "leader epochs never go back");
+            assert!(partition.partition_epoch > before.partition_epoch, "every change raises the partition epoch");
+        }
+        topic.partitions.insert_mut(index, Arc::new(partition));
+        self.topics.insert_mut(topic.id, Arc::new(topic));
+    }
+
+    fn apply_data_key(&mut self, record: &DataKeyRecord) {
+        let mut topic = self.known_topic(record.topic_id.into()).clone();
+        let keys = Arc::make_mut(topic.keys.get_or_insert_default());
+        self.data_key_count += usize::from(keys.apply(record, &self.broker.encryption.master_keys));
+        self.topics.insert_mut(topic.id, Arc::new(topic));
+    }
+
+    fn apply_remove_topic(&mut self, record: &RemoveTopicRecord) {
+        let topic = self.known_topic(record.topic_id.into()).clone();
+        self.data_key_count -= topic.keys.as_ref().map_or(0, |keys| keys.iter().count());
+        self.topics.remove_mut(&topic.id);
+        self.ids.remove_mut(&topic.name);
+        self.collision_keys.remove_mut(collision_key(&topic.name).as_str());
+    }
+
+    fn apply_config(&mut self, record: &ConfigRecord) {
+        match record.owner.as_ref().expect("decoding refuses a configuration of nobody") {
+            ConfigOwner::Topic(id) => self.apply_topic_config((*id).into(), record),
+            ConfigOwner::Broker(id) => self.apply_broker_config(Some(BrokerId(*id)), record),
+            ConfigOwner::AllBrokers(_) => self.apply_broker_config(None, record),
+            ConfigOwner::Group(id) => self.apply_group_config(id, record),
+        }
+    }
+
+    fn apply_topic_config(&mut self, id: TopicId, record: &ConfigRecord) {
+        let mut topic = self.known_topic(id).clone();
+        set(Arc::make_mut(&mut topic.configs), record);
+        topic.config = self.topic_defaults.resolve(&topic.configs);
+        self.topics.insert_mut(id, Arc::new(topic));
+    }
+
+    fn apply_broker_config(&mut self, broker: Option<BrokerId>, record: &ConfigRecord) {
+        let mut configs = self.dynamic_configs(broker);
+        set(Arc::make_mut(&mut configs), record);
+        if configs.is_empty() {
+            self.broker_configs.remove_mut(&broker);
+        } else {
+            self.broker_configs.insert_mut(broker, configs);
+        }
+        self.resolve_all();
+    }
+
+    fn apply_group_config(&mut self, group: &str, record: &ConfigRecord) {
+        let mut configs = self.group_configs(group);
+        set(Arc::make_mut(&mut configs), record);
+        if configs.is_empty() {
+            self.group_configs.remove_mut(group);
+            return;
+        }
+        // The broker's keys that count here change only at a start.
+        let times = self.with_layers(|layers| resolve_group(&configs, layers));
+        self.group_configs.insert_mut(group.into(), Arc::new(ConfiguredGroup { configs, times }));
+    }
+
+    /// Takes a change of the broker's own keys over into every topic that they may concern.
+    fn resolve_all(&mut self) {
+        self.topic_defaults = Arc::new(self.with_layers(TopicDefaults::new));
+        let topics: Vec<_> = self.topics.values().cloned().collect();
+        for topic in topics {
+            let config = self.topic_defaults.resolve(&topic.configs);
+            self.topics.insert_mut(topic.id, Arc::new(Topic { config, ..Topic::clone(&topic) }));
+        }
+    }
+
+    fn known_topic(&self, id: TopicId) -> &Topic {
+        self.topic_by_id(id).unwrap_or_else(|| panic!("topic {id} was created before it is named"))
+    }
+}
+
+impl Topic {
+    /// How many partitions it has.
+    pub fn partition_count(&self) -> usize {
+        self.partitions.size()
+    }
+
+    /// Its partitions, by number.
+    pub fn partitions(&self) -> impl Iterator<Item = (PartitionIndex, &Partition)> {
+        self.partitions.iter().map(|(index, partition)| (*index, partition.as_ref()))
+    }
+
+    /// The partitions from this number on.
+    pub fn partitions_from(&self, index: PartitionIndex) -> impl Iterator<Item = (PartitionIndex, &Partition)> {
+        self.partitions.range(index..).map(|(index, partition)| (*index, partition.as_ref()))
+    }
+
+    /// One partition.
+    pub fn partition(&self, index: PartitionIndex) -> Option<&Partition> {
+        self.partitions.get(&index).map(AsRef::as_ref)
+    }
+
+    /// What counts as `min.insync.replicas`, for its first partition at least.
+    pub fn isr_min(&self) -> usize {
+        self.partition(PartitionIndex(0)).map_or(1, |partition| partition.isr_min)
+    }
+
+    /// Whether only the broker itself may write to it.
+    pub fn is_internal(&self) -> bool {
+        is_internal(&self.name)
+    }
+}
+
+/// What two names share that would collide where `.` and `_` are the same, as in the names of metrics.
+fn collision_key(name: &str) -> String {
+    name.replace('.', "_")
+}
+
+fn set(configs: &mut Configs, record: &ConfigRecord) {
+    match &record.value {
+        Some(value) => configs.insert(record.key.clone(), value.clone()),
+        None => configs.remove(&record.key),
+    };
+}
+
+fn config_records(owner: ConfigOwner, configs: &Configs) -> impl Iterator<Item = Record> {
+    configs.iter().map(move |(key, value)| {
+        Record::Config(ConfigRecord { owner: Some(owner.clone()), key: key.clone(), value: Some(value.clone()) })
+    })
+}

@@ -1,0 +1,117 @@
+//! Users, their rights and their quotas, as the metadata have them.
+
+use std::sync::Arc;
+
+use highwater_security::acl::AclSet;
+use highwater_security::sasl::{Credential, Hash};
+use rpds::RedBlackTreeMapSync as Map;
+
+use crate::quota::{Entity, QuotaKind};
+use crate::record::{AclRecord, CredentialRecord, QuotaRecord, Record, Token, TokenRecord};
+
+const KNOWN: &str = "decoding refuses what this version does not know";
+
+/// Credentials, rules, delegation tokens and quotas.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Access {
+    credentials: Map<(Arc<str>, Hash), Credential>,
+    administrator: Option<Arc<str>>,
+    acls: AclSet,
+    tokens: Map<Arc<str>, Token>,
+    quotas: Map<(Entity, QuotaKind), f64>,
+}
+
+impl Access {
+    /// A user's credential for one mechanism.
+    pub fn credential(&self, user: &str, hash: Hash) -> Option<&Credential> {
+        self.credentials.get(&(user.into(), hash))
+    }
+
+    /// All credentials, by user.
+    pub fn credentials(&self) -> impl ExactSizeIterator<Item = (&str, &Credential)> {
+        self.credentials.iter().map(|((user, _), credential)| (&**user, credential))
+    }
+
+    /// The user that the cluster was founded with, while it has a password.
+    pub fn administrator(&self) -> Option<&str> {
+        self.administrator.as_deref()
+    }
+
+    /// Who may do what.
+    pub fn acls(&self) -> &AclSet {
+        &self.acls
+    }
+
+    /// A delegation token, even one that has expired.
+    pub fn token(&self, id: &str) -> Option<&Token> {
+        self.tokens.get(id)
+    }
+
+    /// All such tokens, with their ids.
+    pub fn tokens(&self) -> impl ExactSizeIterator<Item = (&str, &Token)> {
+        self.tokens.iter().map(|(id, token)| (&**id, token))
+    }
+
+    /// A quota that was set for exactly this entity.
+    pub fn quota(&self, entity: Entity, kind: QuotaKind) -> Option<f64> {
+        self.quotas.get(&(entity, kind)).copied()
+    }
+
+    /// Whether anybody has a quota.
+    pub fn has_quotas(&self) -> bool {
+        !self.quotas.is_empty()
+    }
+
+    /// Whether no quota has changed between the two.
+    pub fn has_quotas_of(&self, other: &Self) -> bool {
+        self.quotas.ptr_eq(&other.quotas) || self.quotas == other.quotas
+    }
+
+    /// All quotas, by entity.
+    pub fn quotas(&self) -> impl ExactSizeIterator<Item = (&Entity, QuotaKind, f64)> {
+        self.quotas.iter().map(|((entity, kind), rate)| (entity, *kind, *rate))
+    }
+
+    /// The records that make all of this from nothing.
+    pub fn to_records(&self) -> impl Iterator<Item = Record> {
+        let credentials = self.credentials().map(|(user, credential)| {
+            Record::Credential(CredentialRecord::new(user, credential, self.administrator() == Some(user)))
+        });
+        let acls = self.acls.iter().map(|acl| Record::Acl(AclRecord::new(acl, true)));
+        let tokens = self
+            .tokens()
+            .map(|(id, token)| Record::Token(TokenRecord { id: id.to_owned(), token: Some(token.clone()) }));
+        let quotas =
+            self.quotas().map(|(entity, kind, rate)| Record::Quota(QuotaRecord::new(entity, kind, Some(rate))));
+        credentials.chain(acls).chain(tokens).chain(quotas)
+    }
+
+    pub(super) fn apply_credential(&mut self, record: &CredentialRecord) {
+        let ((hash, credential), user) = (record.read().expect(KNOWN), Arc::<str>::from(record.user.as_str()));
+        put(&mut self.credentials, (Arc::clone(&user), hash), credential);
+        if record.is_administrator {
+            self.administrator = Some(user);
+        } else if Hash::ALL.iter().all(|hash| self.credential(&user, *hash).is_none()) {
+            self.administrator.take_if(|administrator| *administrator == user);
+        }
+    }
+
+    pub(super) fn apply_acl(&mut self, record: &AclRecord) {
+        self.acls.set(&record.read().expect(KNOWN), record.holds);
+    }
+
+    pub(super) fn apply_token(&mut self, record: &TokenRecord) {
+        put(&mut self.tokens, record.id.as_str().into(), record.token.clone());
+    }
+
+    pub(super) fn apply_quota(&mut self, record: &QuotaRecord) {
+        put(&mut self.quotas, record.read().expect(KNOWN), record.rate);
+    }
+}
+
+fn put<K: Ord, V>(map: &mut Map<K, V>, key: K, value: Option<V>) {
+    match value {
+        Some(value) => map.insert_mut(key, value),
+        None => drop(map.remove_mut(&key)),
+    }
+}

@@ -1,0 +1,92 @@
+//! A broker as the controller knows it.
+
+use highwater_base::ids::{BrokerId, Incarnation, Offset};
+use highwater_security::encryption::MasterKeyId;
+
+use crate::features::Knowledge;
+use crate::record::{BrokerChangeRecord, BrokerRecord, Endpoint, Id, Record};
+
+/// A broker that has registered.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Broker {
+    /// Its `node.id`.
+    pub id: BrokerId,
+    /// A later registration has a higher epoch. It is about where the registration lies in the log, never above.
+    pub epoch: i64,
+    /// The start of the process that registered.
+    pub incarnation: Incarnation,
+    /// Its data directory.
+    pub directory_id: u128,
+    /// `broker.rack`.
+    pub rack: Option<String>,
+    /// Where it can be reached.
+    pub endpoints: Vec<Endpoint>,
+    /// Whether it leads nothing and is in no ISR: it has not caught up since it started, or was not heard of.
+    pub is_fenced: bool,
+    /// Since which offset it wants to stop: it leads only what nobody else can.
+    pub stopping_since: Option<Offset>,
+    /// Whether it is to get rid of its replicas.
+    pub is_drained: bool,
+    /// The time in which its page cache has lost nothing, if that is known.
+    pub page_cache_id: Option<u128>,
+    /// What its version knows.
+    pub knowledge: Knowledge,
+    /// Its master keys, the one that it prefers first.
+    pub master_keys: Vec<MasterKeyId>,
+}
+
+impl Broker {
+    /// The broker of a registration that lies at `offset`.
+    pub(super) fn new(record: &BrokerRecord, offset: Offset) -> Self {
+        Self {
+            id: BrokerId(record.broker_id),
+            epoch: record.epoch.unwrap_or(offset.0),
+            incarnation: record.incarnation.into(),
+            directory_id: record.directory_id.bits(),
+            rack: record.rack.clone(),
+            endpoints: record.endpoints.clone(),
+            is_fenced: record.is_fenced,
+            stopping_since: record.stopping_since.map(Offset),
+            is_drained: record.is_drained,
+            page_cache_id: record.page_cache_id.map(Id::bits),
+            knowledge: Knowledge::from_code(record.knowledge),
+            master_keys: record.master_keys.iter().copied().map(MasterKeyId).collect(),
+        }
+    }
+
+    /// The broker after a change that lies at `offset`.
+    pub(super) fn changed(&self, record: &BrokerChangeRecord, offset: Offset) -> Self {
+        Self {
+            is_fenced: record.is_fenced.unwrap_or(self.is_fenced),
+            stopping_since: match record.is_stopping {
+                Some(is_stopping) => is_stopping.then_some(offset),
+                None => self.stopping_since,
+            },
+            is_drained: record.is_drained.unwrap_or(self.is_drained),
+            knowledge: record.knowledge.map_or(self.knowledge, Knowledge::from_code),
+            ..self.clone()
+        }
+    }
+
+    /// Where it can be reached by who came in on this listener.
+    pub fn endpoint(&self, listener: &str) -> Option<&Endpoint> {
+        self.endpoints.iter().find(|endpoint| endpoint.listener == listener)
+    }
+
+    pub(super) fn to_record(&self) -> Record {
+        Record::Broker(BrokerRecord {
+            broker_id: self.id.0,
+            incarnation: self.incarnation.into(),
+            directory_id: Id::new(self.directory_id),
+            rack: self.rack.clone(),
+            endpoints: self.endpoints.clone(),
+            epoch: Some(self.epoch),
+            is_fenced: self.is_fenced,
+            stopping_since: self.stopping_since.map(|offset| offset.0),
+            is_drained: self.is_drained,
+            page_cache_id: self.page_cache_id.map(Id::new),
+            knowledge: self.knowledge.code().into(),
+            master_keys: self.master_keys.iter().map(|key| key.0).collect(),
+        })
+    }
+}

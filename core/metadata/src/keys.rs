@@ -1,0 +1,96 @@
+//! The data keys of encrypted topics: wrapped, as the metadata hold them, and unwrapped, as far as this node can.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use highwater_base::ids::{KeyVersion, PartitionIndex, TopicId};
+use highwater_security::encryption::{DataKey, MasterKey, MasterKeyId, MasterKeys};
+use highwater_storage::encryption::{DataKeys, PartitionKeys};
+
+use super::record::Id;
+
+/// A topic has this data key, wrapped in this way from now on.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct DataKeyRecord {
+    /// The topic.
+    #[prost(message, required, tag = "1")]
+    pub topic_id: Id,
+    /// Which of its keys.
+    #[prost(uint32, tag = "2")]
+    pub version: u32,
+    /// The master key that has wrapped it.
+    #[prost(fixed64, tag = "3")]
+    pub master_key_id: u64,
+    /// The key, of no use without that one.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub wrapped: Bytes,
+}
+
+/// The log holds wrapped keys before an offset that are not part of the metadata any more. Every node is to erase them.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct KeysRetiredRecord {
+    /// Where this was decided.
+    #[prost(int64, tag = "1")]
+    pub offset: i64,
+}
+
+impl DataKeyRecord {
+    /// What a key is known by.
+    pub fn name(topic: TopicId, version: KeyVersion) -> Vec<u8> {
+        [&topic.0.to_be_bytes()[..], &version.0.to_be_bytes()].concat()
+    }
+
+    /// The record of a key under a master key.
+    pub fn wrap(master: &MasterKey, topic: TopicId, version: KeyVersion, key: &DataKey) -> Self {
+        let wrapped = master.wrap(&Self::name(topic, version), key).into();
+        Self { topic_id: topic.into(), version: version.0, master_key_id: master.id().0, wrapped }
+    }
+
+    fn unwrap(&self, masters: &MasterKeys) -> Option<DataKey> {
+        let name = Self::name(self.topic_id.into(), KeyVersion(self.version));
+        masters.find(MasterKeyId(self.master_key_id))?.unwrap(&name, &self.wrapped)
+    }
+}
+
+/// The data keys of one topic.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct TopicKeys {
+    wrapped: BTreeMap<KeyVersion, DataKeyRecord>,
+    unwrapped: DataKeys,
+}
+
+impl TopicKeys {
+    /// Takes over a key. True if it is a new one.
+    pub fn apply(&mut self, record: &DataKeyRecord, masters: &MasterKeys) -> bool {
+        let (version, unwrapped) = (KeyVersion(record.version), Arc::make_mut(&mut self.unwrapped));
+        match record.unwrap(masters) {
+            Some(key) => unwrapped.insert(version, key),
+            None => unwrapped.remove(&version),
+        };
+        self.wrapped.insert(version, record.clone()).is_none()
+    }
+
+    /// The version that seals.
+    pub fn newest(&self) -> KeyVersion {
+        self.wrapped.keys().next_back().copied().unwrap_or_default()
+    }
+
+    /// All keys, each unwrapped too if this node has its master key.
+    pub fn iter(&self) -> impl Iterator<Item = (&DataKeyRecord, Option<&DataKey>)> {
+        self.wrapped.iter().map(|(version, record)| (record, self.unwrapped.get(version)))
+    }
+
+    /// A master key that this node would need and has not.
+    pub fn missing_master_key(&self) -> Option<MasterKeyId> {
+        if self.unwrapped.len() == self.wrapped.len() {
+            return None;
+        }
+        self.iter().find(|(_, key)| key.is_none()).map(|(record, _)| MasterKeyId(record.master_key_id))
+    }
+
+    /// What one partition needs of them.
+    pub fn of_partition(&self, index: PartitionIndex) -> PartitionKeys {
+        PartitionKeys { keys: Arc::clone(&self.unwrapped), index }
+    }
+}

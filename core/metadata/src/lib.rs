@@ -1,0 +1,42 @@
+//! The cluster's metadata: brokers, topics, partitions, configuration, producer ids, users and their rights.
+//!
+//! Every shard of every broker reads them as an [`Image`], which is what the [records](record) of the metadata log say up to some
+//! offset. What they should say next, only the controller decides.
+//!
+//! This crate also has what the controller and the coordinators both build on: the [`config`] keys, and [`replicated`] state machines.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod config;
+mod coordinators;
+pub mod features;
+mod image;
+mod keys;
+pub mod quota;
+pub mod record;
+pub mod replicated;
+mod roster;
+
+pub use coordinators::{coordinator_index, coordinator_partition, coordinator_topics};
+use highwater_base::ids::{PartitionId, PartitionIndex, TopicId};
+pub use image::{Access, Broker, Image, Partition, Topic};
+pub use keys::{DataKeyRecord, KeysRetiredRecord, TopicKeys};
+pub use record::Endpoint;
+pub use roster::{Invitation, NodeKey, Roster};
+
+/// The name by which tools ask for the metadata log.
+pub const METADATA_TOPIC: &str = "__cluster_metadata";
+
+/// The metadata log, by the id that Kafka gives to the topic `__cluster_metadata`.
+pub const METADATA_PARTITION: PartitionId = PartitionId { topic: TopicId(1), index: PartitionIndex(0) };
+
+/// The topic that group coordinators keep their state in.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// The topic that coordinators of transactions keep their state in.
+pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+
+/// Whether a topic of this name is the broker's own.
+pub fn is_internal(name: &str) -> bool {
+    matches!(name, OFFSETS_TOPIC | TRANSACTIONS_TOPIC | METADATA_TOPIC)
+}

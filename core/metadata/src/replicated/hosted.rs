@@ -1,0 +1,331 @@
+//! A machine at the end of a log, and the answers that wait for that log's commit.
+//!
+//! The machine decides on everything that has been appended. What others see is what is committed, and so are the
+//! answers: an answer waits for the end of the log as it was when the machine decided, whether the decision changed
+//! something or only looked. Who only wants to look need not ask the machine: there is the view of what is committed.
+//!
+//! Invariants, asserted by [`Hosted::check`]:
+//! * `committed` never goes back.
+//! * Views and answers wait in the order of their ends, all above `committed`.
+//!
+//! Deliberately absent: the log. Who owns it says what is appended and what is committed.
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::io;
+
+use bytes::Bytes;
+use highwater_base::ids::{Offset, Producer, ProducerId};
+use highwater_base::limits::{METADATA_BATCH_BYTES_MAX, UNCOMMITTED_DECISIONS_MAX};
+use highwater_base::time::{Instant, Now};
+use highwater_storage::disk::FileSlice;
+use highwater_storage::log::AppendError;
+use highwater_wire::records::{
+    BatchBuilder, BatchError, Compression, ControlType, Marker, Record, SoundBatches, records,
+};
+
+use super::{Decision, LogRecord, Origin, RecordError, Refusal, StateMachine};
+
+/// A machine, and what waits for a commit.
+pub struct Hosted<M: StateMachine> {
+    machine: M,
+    /// The end of what is committed.
+    committed: Offset,
+    /// What others see; none before everything that was there at first is committed.
+    view: Option<M::View>,
+    /// What others will see, and up to where the log must be committed for that.
+    views: VecDeque<(Offset, M::View)>,
+    parked: VecDeque<Parked<M::Response>>,
+    released: Vec<(Origin, M::Response)>,
+    /// Whether the machine's invariants were asserted since it last changed.
+    is_checked: Cell<bool>,
+}
+
+/// An answer that waits for the commit of what was decided before it.
+struct Parked<R> {
+    end: Offset,
+    since: Instant,
+    origin: Origin,
+    response: R,
+}
+
+/// The log that a machine decides about, as far as the machine's host must know it.
+pub trait MachineLog {
+    /// The end of the log.
+    fn end_offset(&self) -> Offset;
+
+    /// Appends one batch; returns its first offset.
+    ///
+    /// # Errors
+    /// Nothing was appended, unless the error is an I/O error: then the log's tail is unknown.
+    fn append(&mut self, batch: &Bytes, now: Now) -> Result<Offset, Unwritten>;
+}
+
+/// Why a decision is not in the log.
+#[derive(Debug)]
+pub enum Unwritten {
+    /// It cannot be written now, or not at all.
+    Refused(Refusal),
+    /// The log cannot be written, so that its tail is unknown.
+    Io(io::Error),
+}
+
+/// Why bytes of a log are not records of a machine.
+#[derive(Debug, thiserror::Error)]
+pub enum ReplayError {
+    /// They cannot be read.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// They are not batches.
+    #[error(transparent)]
+    Batch(#[from] BatchError),
+    /// A record is not one of the machine's.
+    #[error("the record at offset {offset}: {error}")]
+    Record {
+        /// The record's offset.
+        offset: Offset,
+        /// What is wrong.
+        error: RecordError,
+    },
+}
+
+/// What a machine's log has at one offset.
+#[derive(Debug)]
+pub enum Entry<R> {
+    /// A record, and the producer in whose transaction it is.
+    Record(R, Option<ProducerId>),
+    /// The end of a transaction.
+    Marker(ProducerId, ControlType),
+}
+
+/// The records of a run of whole batches.
+#[derive(Debug)]
+pub struct Replay<R> {
+    /// The records, in order.
+    pub records: Vec<(Offset, Entry<R>)>,
+    /// How many more there were, which mean nothing to the machine.
+    pub skipped: u64,
+    /// Where the run ends.
+    pub end: Offset,
+}
+
+impl<M: StateMachine> Hosted<M> {
+    /// A machine of whose log nothing has been applied; below `committed` the log is committed.
+    pub fn new(machine: M, committed: Offset) -> Self {
+        Self {
+            machine,
+            committed,
+            view: None,
+            views: VecDeque::new(),
+            parked: VecDeque::new(),
+            released: Vec::new(),
+            is_checked: Cell::new(false),
+        }
+    }
+
+    /// The machine.
+    pub fn machine(&self) -> &M {
+        &self.machine
+    }
+
+    /// The machine, for who takes something out of it that is no part of its state.
+    pub fn machine_mut(&mut self) -> &mut M {
+        &mut self.machine
+    }
+
+    /// What is committed; none before everything that was there at first is.
+    pub fn view(&self) -> Option<&M::View> {
+        self.view.as_ref()
+    }
+
+    /// The end of what is committed.
+    pub fn committed(&self) -> Offset {
+        self.committed
+    }
+
+    /// Applies a part of the log that the machine has not decided: it was there before, or is a marker.
+    pub fn replay(&mut self, entries: &[(Offset, Entry<M::Record>)]) {
+        self.is_checked.set(false);
+        for (offset, entry) in entries {
+            match entry {
+                Entry::Record(record, producer) => self.apply(*offset, record, *producer),
+                Entry::Marker(producer, control) => self.machine.apply_marker(*producer, *control),
+            }
+        }
+    }
+
+    /// Takes note that the whole log has been applied: what it says is shown once it is committed.
+    pub fn reach(&mut self, end: Offset) {
+        self.views.push_back((end, self.machine.view()));
+        self.release();
+    }
+
+    /// Decides a request and appends the decision. The answers come out of [`Self::take_released`] once it is committed.
+    ///
+    /// # Errors
+    /// The decision is not in the log. A refusal has been answered.
+    pub fn handle(&mut self, log: &mut impl MachineLog, now: Now, request: &M::Request) -> Result<(), Unwritten> {
+        let decided = self.decide(log, now, request);
+        if let Err(Unwritten::Refused(refusal)) = decided {
+            self.refuse(request, refusal);
+        }
+        decided
+    }
+
+    /// Answers a request that is not to be decided.
+    pub fn refuse(&mut self, request: &M::Request, refusal: Refusal) {
+        self.released.extend(self.machine.refuse(request, refusal));
+    }
+
+    /// Everything below `upto` is committed.
+    pub fn commit(&mut self, upto: Offset) {
+        self.committed = self.committed.max(upto);
+        self.release();
+    }
+
+    /// The answers that may leave, in order.
+    pub fn take_released(&mut self) -> Vec<(Origin, M::Response)> {
+        std::mem::take(&mut self.released)
+    }
+
+    /// Whose answers wait for a commit.
+    pub fn parked_origins(&self) -> impl Iterator<Item = Origin> {
+        self.parked.iter().map(|parked| parked.origin)
+    }
+
+    /// Since when the answer waits that has waited longest for its commit.
+    pub fn waiting_since(&self) -> Option<Instant> {
+        self.parked.front().map(|parked| parked.since)
+    }
+
+    /// Gives up that answer, and says whose it was. What was decided may be committed yet.
+    pub fn give_up(&mut self) -> Option<Origin> {
+        self.parked.pop_front().map(|parked| parked.origin)
+    }
+
+    /// Asserts the invariants of the module's head, and with `machine` the machine's own if it has changed since they
+    /// last were.
+    pub fn check(&self, machine: impl FnOnce(&M)) {
+        if !self.is_checked.replace(true) {
+            machine(&self.machine);
+        }
+        assert!(self.views.iter().is_sorted_by_key(|(end, _)| *end), "views wait in order");
+        assert!(self.parked.iter().is_sorted_by_key(|parked| (parked.end, parked.since)), "answers wait in order");
+        let next = self.views.front().map(|(end, _)| *end);
+        assert!(next.is_none_or(|end| end > self.committed), "what is committed is seen");
+        assert!(self.parked.front().is_none_or(|parked| parked.end > self.committed), "what is committed is released");
+    }
+
+    fn decide(&mut self, log: &mut impl MachineLog, now: Now, request: &M::Request) -> Result<(), Unwritten> {
+        if self.views.len() >= UNCOMMITTED_DECISIONS_MAX {
+            return Err(Unwritten::Refused(Refusal::Busy));
+        }
+        let Decision { records, replies, soft } = self.machine.decide(now, request);
+        self.is_checked.set(false);
+        if !records.is_empty() {
+            self.append(log, now, &records, M::transaction_of(request))?;
+        }
+        soft.into_iter().for_each(|soft| self.machine.absorb(soft));
+        let end = log.end_offset();
+        // Nobody has seen what it says of the same log already.
+        self.views.pop_back_if(|(known, _)| *known == end);
+        self.views.push_back((end, self.machine.view()));
+        let parked = |(origin, response)| Parked { end, since: now.mono, origin, response };
+        self.parked.extend(replies.into_iter().map(parked));
+        self.release();
+        Ok(())
+    }
+
+    /// Appends one decision as one batch and applies it.
+    fn append(
+        &mut self,
+        log: &mut impl MachineLog,
+        now: Now,
+        records: &[M::Record],
+        producer: Option<Producer>,
+    ) -> Result<(), Unwritten> {
+        let mut batch = BatchBuilder::new(Compression::None);
+        if let Some(Producer { id, epoch }) = producer {
+            batch = batch.producer(id.0, epoch.0, 0).transactional();
+        }
+        for record in records {
+            let (key, value) = record.to_key_value();
+            batch.push(&Record { timestamp: now.wall.0, key, value, ..Record::default() });
+        }
+        let mut offset = log.append(&batch.build(), now)?;
+        for record in records {
+            self.apply(offset, record, producer.map(|producer| producer.id));
+            offset = offset.advanced(1);
+        }
+        assert_eq!(offset, log.end_offset(), "every record of the batch was applied");
+        Ok(())
+    }
+
+    fn apply(&mut self, offset: Offset, record: &M::Record, producer: Option<ProducerId>) {
+        match producer {
+            Some(producer) => self.machine.apply_pending(offset, producer, record),
+            None => self.machine.apply(offset, record),
+        }
+    }
+
+    fn release(&mut self) {
+        let committed = self.committed;
+        while let Some((_, view)) = self.views.pop_front_if(|(end, _)| *end <= committed) {
+            self.view = Some(view);
+        }
+        while let Some(parked) = self.parked.pop_front_if(|parked| parked.end <= committed) {
+            self.released.push((parked.origin, parked.response));
+        }
+    }
+}
+
+impl<R: LogRecord> Replay<R> {
+    /// Reads what a log says in `slices`, which follow one another.
+    ///
+    /// # Errors
+    /// They cannot be read, or are not what a machine has written.
+    pub fn read(slices: &[FileSlice]) -> Result<Self, ReplayError> {
+        let mut replay = Self { records: Vec::new(), skipped: 0, end: Offset(0) };
+        for slice in slices {
+            replay.add(slice.read()?)?;
+        }
+        Ok(replay)
+    }
+
+    fn add(&mut self, bytes: Bytes) -> Result<(), ReplayError> {
+        for batch in SoundBatches(bytes) {
+            let (header, batch) = batch?;
+            self.end = Offset(header.next_offset());
+            let producer = ProducerId(header.producer_id);
+            if header.is_control() {
+                let marker = Marker::of(&header, &batch).map(|marker| Entry::Marker(producer, marker.control));
+                self.records.extend(marker.map(|marker| (Offset(header.base_offset), marker)));
+                continue;
+            }
+            for record in records(&batch, METADATA_BATCH_BYTES_MAX.into())? {
+                let record = record?;
+                let offset = Offset(record.offset);
+                let record = R::from_key_value(record.key, record.value)
+                    .map_err(|error| ReplayError::Record { offset, error })?;
+                match record {
+                    Some(record) => self
+                        .records
+                        .push((offset, Entry::Record(record, header.is_transactional().then_some(producer)))),
+                    None => self.skipped += 1,
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl From<AppendError> for Unwritten {
+    fn from(error: AppendError) -> Self {
+        match error {
+            AppendError::Full(_) => Self::Refused(Refusal::DiskFull),
+            AppendError::MessageTooLarge(_) | AppendError::RecordListTooLarge(_) => Self::Refused(Refusal::TooLarge),
+            AppendError::Io(error) => Self::Io(error),
+            error => panic!("a machine's batch is valid: {error}"),
+        }
+    }
+}

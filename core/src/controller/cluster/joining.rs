@@ -1,0 +1,233 @@
+//! The joining node's side of joining the metadata quorum. The leader's side is [`decide_join`](highwater_controller::membership::decide_join).
+//!
+//! A node that was given bootstrap addresses asks there until it is a member. A node without any learns one from the first node
+//! that connects to it.
+
+use std::time::Duration;
+
+use highwater_wire::{ErrorCode, JoinQuorumRequest, JoinQuorumResponse};
+
+use crate::client::Address;
+use crate::ids::{BrokerId, RaftId};
+use crate::peer::Peer;
+use crate::time::Instant;
+
+/// How often a node asks to be let in.
+const RETRY: Duration = Duration::from_millis(500);
+
+/// How soon it asks on if the leader that it was told of does not decide: one that has just been elected syncs its first
+/// entry before that.
+const RETRY_SOON: Duration = Duration::from_millis(10);
+
+/// A node that wants to be a member.
+#[derive(Debug)]
+pub struct Joining {
+    request: JoinQuorumRequest,
+    /// Who leads, as far as was told.
+    whom: Option<Peer>,
+    next_at: Instant,
+    is_waiting: bool,
+    /// How long its id may be taken: by what it was itself, before it was started without its disk.
+    patience: Duration,
+    /// Which controller says that it is, and since when. The next one gives everybody a fresh session.
+    taken: Option<(i32, Instant)>,
+    asked_at: Instant,
+}
+
+impl Joining {
+    /// A node that asks at once. It does not give up before its id has been taken for longer than `patience`.
+    pub fn new(request: JoinQuorumRequest, patience: Duration, now: Instant) -> Self {
+        Self { request, whom: None, next_at: now, is_waiting: false, patience, taken: None, asked_at: now }
+    }
+
+    /// Whom to ask now, and what: who leads, or else `anyone`. `founder` is that of the cluster whose log the node has.
+    pub fn next(
+        &mut self,
+        now: Instant,
+        anyone: Option<Peer>,
+        founder: Option<RaftId>,
+    ) -> Option<(Peer, JoinQuorumRequest)> {
+        if self.is_waiting || self.next_at > now {
+            return None;
+        }
+        let whom = self.whom.or(anyone)?;
+        self.is_waiting = true;
+        (self.asked_at, self.next_at) = (now, now + RETRY);
+        let founder_raft_id = founder.map_or(0, |founder| founder.0 as i64);
+        Some((whom, JoinQuorumRequest { founder_raft_id, ..self.request.clone() }))
+    }
+
+    /// When [`next`](Self::next) may have something.
+    pub fn poll_timeout(&self, anyone: Option<Peer>) -> Option<Instant> {
+        (!self.is_waiting && self.whom.or(anyone).is_some()).then_some(self.next_at)
+    }
+
+    /// Takes an answer, or its loss.
+    ///
+    /// # Errors
+    /// The cluster does not want this node.
+    pub fn handle_answer(&mut self, now: Instant, response: Option<&JoinQuorumResponse>) -> Result<Hint, String> {
+        self.is_waiting = false;
+        let asked_leader = self.whom.take().is_some();
+        let Some(response) = response else { return Ok(Hint::None) };
+        // Others may follow what this node was before it lost its disk.
+        let leader = leader_of(response).filter(|(leader, _)| leader.0 != self.request.node_id);
+        let code = ErrorCode::try_from(response.error_code).unwrap_or(ErrorCode::UnknownServerError);
+        let is_taken = code == ErrorCode::DuplicateBrokerRegistration;
+        let by_same = self.taken.filter(|(controller, _)| *controller == response.leader_id);
+        self.taken = by_same.or(Some((response.leader_id, now))).filter(|_| is_taken);
+        // An answer that was long on its way speaks of the time of its question.
+        let is_over = self.taken.is_some_and(|(_, since)| self.asked_at > since + self.patience);
+        match code {
+            ErrorCode::DuplicateVoter if self.request.replaced_raft_id != response.member_raft_id => {
+                self.request.replaced_raft_id = response.member_raft_id;
+                self.whom = leader.as_ref().map(|(broker, _)| Peer::Broker(*broker));
+                self.next_at = now;
+            }
+            ErrorCode::InconsistentClusterId => return Err(response.error_message.clone().unwrap_or_default()),
+            ErrorCode::DuplicateBrokerRegistration if is_over => {
+                return Err(response.error_message.clone().unwrap_or_default());
+            }
+            ErrorCode::NotController => match &leader {
+                Some((broker, _)) => {
+                    self.whom = Some(Peer::Broker(*broker));
+                    self.next_at = if asked_leader { now + RETRY_SOON } else { now };
+                }
+                None => return Ok(Hint::Elsewhere),
+            },
+            _ => {}
+        }
+        Ok(leader.map_or(Hint::None, |(broker, address)| Hint::Leader(broker, address)))
+    }
+}
+
+/// What an answer to a node that wants to be a member says beyond that.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Hint {
+    /// Nothing.
+    None,
+    /// Who leads.
+    Leader(BrokerId, Address),
+    /// Whoever has answered knows nothing, and may never.
+    Elsewhere,
+}
+
+fn leader_of(response: &JoinQuorumResponse) -> Option<(BrokerId, Address)> {
+    let port = u16::try_from(response.leader_port).ok()?;
+    let address = Address { host: response.leader_host.clone(), port };
+    (response.leader_id >= 0 && port > 0).then_some((BrokerId(response.leader_id), address))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PATIENCE: Duration = Duration::from_secs(4);
+
+    fn joining() -> Joining {
+        Joining::new(JoinQuorumRequest::default(), PATIENCE, Instant::default())
+    }
+
+    fn answer(code: ErrorCode) -> JoinQuorumResponse {
+        JoinQuorumResponse { error_code: code.code(), ..Default::default() }
+    }
+
+    /// A broker lost its disk and was started again at once: what it had been still counted as running, and the new start
+    /// took that for another broker of its id.
+    #[test]
+    fn an_id_that_is_taken_may_be_the_nodes_own_for_a_while() {
+        let (mut joining, taken) = (joining(), answer(ErrorCode::DuplicateBrokerRegistration));
+        assert!(joining.handle_answer(Instant::default(), Some(&taken)).is_ok());
+        assert!(joining.handle_answer(Instant::default() + PATIENCE, Some(&taken)).is_ok());
+        let too_late = Instant::default() + PATIENCE + RETRY;
+        joining.next(too_late, Some(Peer::Broker(BrokerId(1))), None).unwrap();
+        assert!(joining.handle_answer(too_late, Some(&taken)).is_err());
+        assert!(joining.handle_answer(too_late, Some(&answer(ErrorCode::None))).is_ok());
+        assert!(joining.handle_answer(too_late, Some(&taken)).is_ok(), "somebody has taken it anew");
+    }
+
+    #[test]
+    fn a_node_names_the_member_whose_place_it_takes_once_it_was_told() {
+        let (mut joining, now) = (joining(), Instant::default());
+        let anyone = Some(Peer::Anyone);
+        joining.next(now, anyone, None);
+        let told = JoinQuorumResponse { member_raft_id: 7, ..answer(ErrorCode::DuplicateVoter) };
+        assert_eq!(joining.handle_answer(now, Some(&told)), Ok(Hint::None));
+        assert_eq!(
+            joining.next(now, anyone, None).map(|(_, request)| request.replaced_raft_id),
+            Some(7),
+            "it asks again at once"
+        );
+        assert_eq!(joining.handle_answer(now, Some(&told)), Ok(Hint::None));
+        assert_eq!(joining.next(now, anyone, None), None, "and not again and again");
+    }
+
+    /// It asked a leader that was just elected three thousand times a second.
+    #[test]
+    fn a_leader_that_cannot_decide_yet_is_given_time() {
+        let (mut joining, now) = (joining(), Instant::default());
+        let undecided = JoinQuorumResponse {
+            leader_id: joining.request.node_id + 1,
+            leader_host: "b".into(),
+            leader_port: 1,
+            ..answer(ErrorCode::NotController)
+        };
+        let leader = Some(Peer::Broker(BrokerId(undecided.leader_id)));
+        let mut asks = |at| {
+            let whom = joining.next(at, Some(Peer::Anyone), None).map(|(whom, _)| whom);
+            if whom.is_some() {
+                joining.handle_answer(at, Some(&undecided)).unwrap();
+            }
+            whom
+        };
+        assert_eq!(asks(now), Some(Peer::Anyone));
+        assert_eq!(asks(now), leader, "who leads is asked at once");
+        assert_eq!(asks(now), None);
+        assert_eq!(asks(now + RETRY_SOON), leader);
+    }
+
+    /// Two nodes that wanted to join asked each other without end. One that had lost its disk was told by those who followed
+    /// what it had been that it led, and asked itself.
+    #[test]
+    fn a_node_that_is_told_of_nobody_but_itself_asks_elsewhere() {
+        let mut joining = joining();
+        let led_by = |node: i32| JoinQuorumResponse {
+            leader_id: node,
+            leader_host: "b".into(),
+            leader_port: 1,
+            ..answer(ErrorCode::NotController)
+        };
+        let own = joining.request.node_id;
+        let address = Address { host: "b".into(), port: 1 };
+        let mut told = |response| joining.handle_answer(Instant::default(), Some(&response)).unwrap();
+        assert_eq!(told(led_by(own + 1)), Hint::Leader(BrokerId(own + 1), address));
+        assert_eq!(told(led_by(own)), Hint::Elsewhere);
+        assert_eq!(told(led_by(-1)), Hint::Elsewhere);
+        assert_eq!(
+            joining.next(Instant::default() + RETRY, Some(Peer::Anyone), None).map(|(whom, _)| whom),
+            Some(Peer::Anyone)
+        );
+    }
+
+    #[test]
+    fn a_node_does_not_stay_where_its_cluster_is_not() {
+        let answer = answer(ErrorCode::InconsistentClusterId);
+        assert!(joining().handle_answer(Instant::default(), Some(&answer)).is_err());
+    }
+
+    #[test]
+    fn a_node_gives_its_id_up_only_when_one_controller_has_refused_it_for_long() {
+        let at = |seconds| Instant(0) + Duration::from_secs(seconds);
+        let mut joining = Joining::new(JoinQuorumRequest::default(), Duration::from_secs(5), at(0));
+        let mut gives_up = |asked, answered, leader_id| {
+            joining.next(at(asked), Some(Peer::Broker(BrokerId(leader_id))), None).unwrap();
+            let error_code = ErrorCode::DuplicateBrokerRegistration.code();
+            let refusal = JoinQuorumResponse { error_code, leader_id, ..Default::default() };
+            joining.handle_answer(at(answered), Some(&refusal)).is_err()
+        };
+        assert!(!gives_up(0, 0, 1));
+        assert!(!gives_up(1, 9, 1), "the answer is late");
+        assert!(!gives_up(10, 10, 2), "another controller counts anew");
+        assert!(gives_up(16, 16, 2));
+    }
+}

@@ -1,0 +1,292 @@
+//! Room that is kept for what makes room.
+//!
+//! Where a log starts is written down before its old files go, and that a topic is deleted before its partitions are. On a disk
+//! without a free byte neither could be, and the disk would stay full for good. So every shard has some files of no other use, which
+//! take a little room in advance. Whatever finds no room removes one of them and tries again, until they are used up.
+//!
+//! Invariants:
+//! * Logs and metadata [grow](DiskWithReserve::growing) only while the reserve is whole: what it gives up is not for them.
+//! * A file of the reserve is there with all its bytes or not at all, whatever has crashed.
+//!
+//! Deliberately absent: a promise. Others write to the same disk, and may take what is given up before it is used.
+
+use std::any::Any;
+use std::collections::BTreeSet;
+use std::io;
+
+use highwater_base::ids::{FileId, ShardId};
+use highwater_base::limits::{RESERVE_FILE_BYTES, RESERVE_FILES};
+
+use super::{DirEntry, Disk, LogPath, OpenMode, Pin, Space};
+
+const DIRECTORY: &str = "reserve";
+
+/// A shard's disk, whose verbs use the shard's part of the reserve where there is no room.
+#[derive(Debug)]
+pub struct DiskWithReserve {
+    disk: Box<dyn Disk>,
+    shard: ShardId,
+    /// The numbers of the files that are not there.
+    missing: BTreeSet<usize>,
+    /// Whether the next sync must cover the directory.
+    is_dirty: bool,
+    /// Whether no room is to be made for what is done now.
+    is_growing: bool,
+}
+
+impl DiskWithReserve {
+    /// Finds what there is of the shard's reserve, and makes the rest, if there is room.
+    ///
+    /// # Errors
+    /// An I/O error. A full disk is none.
+    pub fn open(disk: Box<dyn Disk>, shard: ShardId) -> io::Result<Self> {
+        let missing = (0..RESERVE_FILES).collect();
+        let mut opened = Self { disk, shard, missing, is_dirty: false, is_growing: false };
+        let there = match opened.disk.list(&directory()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            listed => listed?,
+        };
+        opened.missing.retain(|&number| !there.iter().any(|entry| entry.name == name(shard, number)));
+        opened.refill()?;
+        Ok(opened)
+    }
+
+    /// Removes what shards have left that are no more, now that there are so many.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn remove_beyond(&mut self, shards: u16) -> io::Result<()> {
+        let entries = match self.disk.list(&directory()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            listed => listed?,
+        };
+        let is_left = |name: &str| name.split_once('.').and_then(|(shard, _)| shard.parse::<u16>().ok()) > Some(shards);
+        entries.iter().filter(|entry| is_left(&entry.name)).try_for_each(|entry| self.disk.remove(&path(&entry.name)))
+    }
+
+    /// Does what makes logs or metadata grow: to that, the disk is full for as long as a part of the reserve is missing.
+    pub fn growing<T>(&mut self, grow: impl FnOnce(&mut Self) -> T) -> T {
+        self.is_growing = true;
+        let grown = grow(self);
+        self.is_growing = false;
+        grown
+    }
+
+    /// Whether a part of the reserve is missing.
+    pub fn is_short(&self) -> bool {
+        !self.missing.is_empty()
+    }
+
+    /// Makes what is missing of the reserve, as far as there is room.
+    ///
+    /// # Errors
+    /// An I/O error. A full disk is none.
+    pub fn refill(&mut self) -> io::Result<()> {
+        match self.try_refill() {
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => Ok(()),
+            refilled => refilled,
+        }
+    }
+
+    /// The directory of the reserve, if the next sync must cover it.
+    pub fn take_dirty(&mut self) -> Option<LogPath> {
+        std::mem::take(&mut self.is_dirty).then(directory)
+    }
+
+    /// Whether [`take_dirty`](Self::take_dirty) has something.
+    pub fn is_dirty(&self) -> bool {
+        self.is_dirty
+    }
+
+    /// The disk itself, to look at.
+    pub fn inner(&self) -> &dyn Disk {
+        self.disk.as_ref()
+    }
+
+    /// The disk itself, if it is a `D`: tests change its capacity.
+    pub fn downcast_mut<D: Disk>(&mut self) -> Option<&mut D> {
+        (self.disk.as_mut() as &mut dyn Any).downcast_mut()
+    }
+
+    fn try_refill(&mut self) -> io::Result<()> {
+        if self.is_short() {
+            self.disk.create_dir(&directory())?;
+        }
+        while let Some(&number) = self.missing.first() {
+            self.disk.replace(&path(&name(self.shard, number)), &noise(self.shard, number))?;
+            self.missing.pop_first();
+            self.is_dirty = true;
+        }
+        Ok(())
+    }
+
+    /// Removes a file of the reserve; false if none is left.
+    fn give_up(&mut self) -> io::Result<bool> {
+        let Some(number) = (0..RESERVE_FILES).find(|number| !self.missing.contains(number)) else { return Ok(false) };
+        self.missing.insert(number);
+        match self.disk.remove(&path(&name(self.shard, number))) {
+            // Somebody who looked for room has found it.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
+            removed => removed.map(|()| true),
+        }
+    }
+
+    /// Does what needs room.
+    fn with_room<T>(&mut self, mut verb: impl FnMut(&mut dyn Disk) -> io::Result<T>) -> io::Result<T> {
+        if self.is_growing {
+            self.try_refill()?;
+            return verb(self.disk.as_mut());
+        }
+        loop {
+            match verb(self.disk.as_mut()) {
+                Err(error) if error.kind() == io::ErrorKind::StorageFull && self.give_up()? => {}
+                done => return done,
+            }
+        }
+    }
+}
+
+impl Disk for DiskWithReserve {
+    fn open(&mut self, path: &LogPath, mode: OpenMode) -> io::Result<FileId> {
+        match mode {
+            OpenMode::Existing => self.disk.open(path, mode),
+            OpenMode::New => self.with_room(|disk| disk.open(path, mode)),
+        }
+    }
+
+    fn close(&mut self, file: FileId) {
+        self.disk.close(file);
+    }
+
+    fn len(&self, file: FileId) -> io::Result<u64> {
+        self.disk.len(file)
+    }
+
+    fn append(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64> {
+        self.with_room(|disk| disk.append(file, parts))
+    }
+
+    fn overwrite(&mut self, file: FileId, pos: u64, bytes: &[u8]) -> io::Result<()> {
+        self.disk.overwrite(file, pos, bytes)
+    }
+
+    fn read_at(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
+        self.disk.read_at(file, pos, out)
+    }
+
+    fn truncate(&mut self, file: FileId, len: u64) -> io::Result<()> {
+        self.disk.truncate(file, len)
+    }
+
+    fn pin(&self, file: FileId) -> Pin {
+        self.disk.pin(file)
+    }
+
+    fn create_dir(&mut self, path: &LogPath) -> io::Result<()> {
+        self.with_room(|disk| disk.create_dir(path))
+    }
+
+    fn list(&self, dir: &LogPath) -> io::Result<Vec<DirEntry>> {
+        self.disk.list(dir)
+    }
+
+    fn rename(&mut self, from: &LogPath, to: &LogPath) -> io::Result<()> {
+        self.disk.rename(from, to)
+    }
+
+    /// Removes something, and makes the reserve again from the room that it leaves, before anybody else takes that.
+    fn remove(&mut self, path: &LogPath) -> io::Result<()> {
+        self.disk.remove(path)?;
+        self.refill()
+    }
+
+    fn replace(&mut self, path: &LogPath, bytes: &[u8]) -> io::Result<()> {
+        self.with_room(|disk| disk.replace(path, bytes))
+    }
+
+    fn space(&self) -> io::Result<Space> {
+        self.disk.space()
+    }
+}
+
+fn directory() -> LogPath {
+    LogPath::root().join(DIRECTORY)
+}
+
+fn path(name: &str) -> LogPath {
+    directory().join(name)
+}
+
+fn name(shard: ShardId, number: usize) -> String {
+    format!("{shard}.{number}")
+}
+
+/// What no file system stores in less room than it has bytes.
+fn noise(shard: ShardId, number: usize) -> Vec<u8> {
+    let mut state = u64::from(shard.0) << 32 | (number as u64 + 1);
+    let mut bytes = vec![0; RESERVE_FILE_BYTES];
+    for word in bytes.chunks_exact_mut(size_of::<u64>()) {
+        // Marsaglia's xorshift.
+        state ^= state << 13;
+        state ^= state >> 7;
+        state ^= state << 17;
+        word.copy_from_slice(&state.to_le_bytes());
+    }
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::memory::MemoryDisk;
+
+    const SHARD: ShardId = ShardId(1);
+
+    fn full() -> DiskWithReserve {
+        let mut disk = DiskWithReserve::open(Box::new(MemoryDisk::new()), SHARD).unwrap();
+        let memory = disk.downcast_mut::<MemoryDisk>().unwrap();
+        memory.set_capacity(memory.used());
+        disk
+    }
+
+    fn is_full<T>(result: io::Result<T>) -> bool {
+        result.is_err_and(|error| error.kind() == io::ErrorKind::StorageFull)
+    }
+
+    #[test]
+    fn what_makes_room_finds_some_and_what_grows_waits_until_the_reserve_is_whole() {
+        let mut disk = full();
+        let small = LogPath::root().join("small");
+        assert!(is_full(disk.growing(|disk| disk.replace(&small, b"1"))));
+        assert!(!disk.is_short(), "it is not for that");
+        disk.replace(&small, b"12").unwrap();
+        assert!(disk.is_short());
+        assert!(is_full(disk.growing(|disk| disk.open(&LogPath::root().join("new"), OpenMode::New))));
+        disk.remove(&small).unwrap();
+        assert!(!disk.is_short(), "what is removed makes room for the reserve first");
+    }
+
+    #[test]
+    fn a_write_that_needs_much_gets_all_that_there_is() {
+        let mut disk = full();
+        let large = LogPath::root().join("large");
+        assert!(is_full(disk.replace(&large, &vec![0; RESERVE_FILES * RESERVE_FILE_BYTES + 1])));
+        disk.refill().unwrap();
+        disk.replace(&large, &vec![0; RESERVE_FILES * RESERVE_FILE_BYTES]).unwrap();
+        assert!(is_full(disk.replace(&LogPath::root().join("small"), b"1")));
+    }
+
+    #[test]
+    fn the_next_start_goes_on_with_what_is_left_and_takes_what_nobody_uses() {
+        let mut disk = full();
+        disk.replace(&LogPath::root().join("small"), b"1").unwrap();
+        let disk = DiskWithReserve::open(disk.disk, SHARD).unwrap();
+        assert_eq!(disk.missing.len(), 1, "there is no room for more");
+        let mut disk = DiskWithReserve::open(disk.disk, ShardId::CONTROLLER).unwrap();
+        assert_eq!(disk.missing.len(), RESERVE_FILES);
+        disk.remove_beyond(1).unwrap();
+        assert_eq!(disk.list(&directory()).unwrap().len(), RESERVE_FILES - 1);
+        disk.remove_beyond(0).unwrap();
+        assert!(disk.list(&directory()).unwrap().is_empty());
+    }
+}

@@ -1,0 +1,93 @@
+//! A run of bytes in a file, and how they get into memory where they must.
+
+use std::io;
+
+use bytes::Bytes;
+use highwater_wire::records::BatchHeader;
+
+use super::Pin;
+use crate::encryption::{PartitionKeys, Unsealer};
+
+/// A run of bytes in a file, to be sent without being read into the core.
+#[derive(Clone, Debug)]
+pub struct FileSlice {
+    /// The file.
+    pub bytes: Pin,
+    /// Where the run starts.
+    pub pos: u64,
+    /// How many bytes its reader gets.
+    pub len: u64,
+    /// There if the file has other bytes than those: they must be read, and cannot be sent as they lie.
+    pub sealed: Option<Sealed>,
+}
+
+/// How whole batches of an encrypted topic lie in their file.
+#[derive(Clone, Debug)]
+pub struct Sealed {
+    /// What unseals them.
+    pub keys: PartitionKeys,
+    /// How many bytes they have there.
+    pub stored_len: u64,
+}
+
+impl FileSlice {
+    /// Bytes that are read as they lie.
+    pub fn new(bytes: Pin, pos: u64, len: u64) -> Self {
+        Self { bytes, pos, len, sealed: None }
+    }
+
+    /// The bytes in the file that it is made of, the first `len_max` at most.
+    #[must_use]
+    pub fn stored(&self, len_max: u64) -> Self {
+        let len = self.sealed.as_ref().map_or(self.len, |sealed| sealed.stored_len);
+        Self::new(Pin::clone(&self.bytes), self.pos, len.min(len_max))
+    }
+
+    /// Reads all of it.
+    ///
+    /// # Errors
+    /// As [`Self::take_front`].
+    pub fn read(&self) -> io::Result<Bytes> {
+        let mut rest = self.clone();
+        let bytes = rest.take_front(u64::MAX)?;
+        if rest.len == 0 { Ok(bytes) } else { Err(self.no_batches()) }
+    }
+
+    /// Reads its first bytes, and goes on behind them: `len_max` at most, or one sealed batch that is longer.
+    ///
+    /// # Errors
+    /// An I/O error; [`io::ErrorKind::InvalidData`] where sealed batches are not what they were.
+    pub fn take_front(&mut self, len_max: u64) -> io::Result<Bytes> {
+        let mut bytes = self.read_stored(len_max)?;
+        let stored_len = match &self.sealed {
+            None => bytes.len(),
+            Some(sealed) => {
+                let first_len = BatchHeader::parse(&bytes).map_err(|_| self.no_batches())?.size_in_bytes();
+                if first_len > bytes.len() {
+                    bytes = self.read_stored(first_len as u64)?;
+                }
+                Unsealer::new(sealed.keys.clone()).unseal_front(&mut bytes)?
+            }
+        };
+        if bytes.len() as u64 > self.len || bytes.is_empty() && self.len > 0 {
+            return Err(self.no_batches());
+        }
+        self.pos += stored_len as u64;
+        self.len -= bytes.len() as u64;
+        if let Some(sealed) = &mut self.sealed {
+            sealed.stored_len -= stored_len as u64;
+        }
+        Ok(bytes.into())
+    }
+
+    fn read_stored(&self, len_max: u64) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; usize::try_from(self.stored(len_max).len).map_err(|_| io::ErrorKind::FileTooLarge)?];
+        self.bytes.read_exact_at(self.pos, &mut bytes)?;
+        Ok(bytes)
+    }
+
+    fn no_batches(&self) -> io::Error {
+        let reason = format!("the encrypted batches from byte {} on are not as long as their segment says", self.pos);
+        io::Error::new(io::ErrorKind::InvalidData, reason)
+    }
+}

@@ -1,0 +1,346 @@
+//! How a batch of an encrypted topic lies in its segment.
+//!
+//! A *sealed* batch is still a batch: it has its header, and a checksum over what is stored. So recovery, indexes, cuts and retention
+//! need no key, and a crash tears it like any other.
+//!
+//! ```text
+//! header      61   as the producer's, but for length, checksum, and the codec, which is 7
+//! records      n   encrypted; a marker's, which recovery reads and which hold nobody's bytes, are not
+//! tag         16   of AES-256-GCM, over the producer's header, the records, and all that follows
+//! serial      16   the upper 14 bytes choose the cipher, with partition and data key; the lower 2 are the nonce
+//! version      4   of the topic's data key
+//! checksum     4   the producer's
+//! codec        1   the producer's
+//! count        4   batches in the segment up to here, so that two reads tell how long any run of them is once it is unsealed
+//! ```
+//!
+//! Invariants:
+//! * No serial comes twice: each [`Sealer`] counts on from 128 random bits. Offsets would not do, since cuts and compaction put other
+//!   bytes at the same ones.
+//! * Nothing is unsealed that was not sealed for this offset of this partition.
+//!
+//! Deliberately absent: a proof that no batch is missing. Who can write to the disk can take batches away, or bring back older ones.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use bytes::{Buf as _, BufMut as _, Bytes};
+use highwater_base::ids::{KeyVersion, PartitionIndex};
+use highwater_security::encryption::{Cipher, DataKey, TAG_LEN};
+use highwater_wire::records::{BatchHeader, Marker, crc32c};
+
+/// Bytes by which a sealed batch is longer than the producer's.
+pub const OVERHEAD: usize = TAG_LEN + Trailer::LEN;
+
+/// Bytes of the count with which a sealed batch ends.
+pub(crate) const COUNT_LEN: usize = 4;
+
+/// The bits of a batch's attributes that name its codec. No codec has all of them, so no producer's batch does.
+const SEALED: i16 = 0x07;
+
+/// A topic's data keys. The newest seals.
+pub type DataKeys = Arc<BTreeMap<KeyVersion, DataKey>>;
+
+/// What seals and unseals the batches of one partition.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PartitionKeys {
+    /// Its topic's.
+    pub keys: DataKeys,
+    /// Its number.
+    pub index: PartitionIndex,
+}
+
+/// Why a batch cannot be unsealed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UnsealError {
+    /// Somebody has put it into an encrypted log, or it is damaged.
+    #[error("a batch of an encrypted topic is not encrypted")]
+    NotSealed,
+    /// The metadata have no such key, or the batch is damaged.
+    #[error("the batch at offset {0} is encrypted with a data key that its topic does not have, version {1}")]
+    UnknownKey(i64, KeyVersion),
+    /// Some byte has changed.
+    #[error("the batch at offset {0} is not as it was encrypted")]
+    Changed(i64),
+}
+
+impl From<UnsealError> for io::Error {
+    fn from(error: UnsealError) -> Self {
+        Self::new(io::ErrorKind::InvalidData, format!("{error}; `highwater log verify` with the master key finds it"))
+    }
+}
+
+/// Seals the batches of one log.
+#[derive(Debug)]
+pub struct Sealer {
+    ciphers: Ciphers,
+    serial: u128,
+}
+
+impl Sealer {
+    /// `random` must be drawn anew for every sealer.
+    pub fn new(keys: PartitionKeys, random: u128) -> Self {
+        Self { ciphers: Ciphers::new(keys), serial: random }
+    }
+
+    /// Its keys.
+    pub fn keys(&self) -> &PartitionKeys {
+        &self.ciphers.keys
+    }
+
+    /// Adds a batch to `out` as the `count`th of its segment. Returns the header that it has there.
+    pub fn seal(&mut self, header: &BatchHeader, records: &[u8], count: u32, out: &mut Vec<u8>) -> BatchHeader {
+        self.serial = self.serial.wrapping_add(1);
+        let (&version, _) = self.keys().keys.last_key_value().expect("an encrypted topic has a key");
+        let codec = (header.attributes & SEALED).to_be_bytes()[1];
+        let trailer = Trailer { serial: self.serial, version, crc: header.crc, codec, count };
+        out.reserve(header.size_in_bytes() + OVERHEAD);
+        let at = out.len();
+        out.put_bytes(0, BatchHeader::LEN);
+        out.put_slice(records);
+        let (public, secret) = trailer.divide(header, &mut out[at + BatchHeader::LEN..]);
+        let tag = self.ciphers.of(&trailer).expect("it is the newest").seal(trailer.nonce(), &public, secret);
+        out.put_slice(&tag);
+        trailer.write(out);
+        let mut stored = stored_header(header);
+        stored.crc = crc32c(&[&stored.to_bytes()[BatchHeader::CHECKSUMMED_FROM..], &out[at + BatchHeader::LEN..]]);
+        out[at..][..BatchHeader::LEN].copy_from_slice(&stored.to_bytes());
+        stored
+    }
+}
+
+/// Unseals batches of one partition.
+#[derive(Debug)]
+pub struct Unsealer(Ciphers);
+
+impl Unsealer {
+    /// With these keys.
+    pub fn new(keys: PartitionKeys) -> Self {
+        Self(Ciphers::new(keys))
+    }
+
+    /// One whole batch as its producer has made it.
+    ///
+    /// # Errors
+    /// It is not what was sealed.
+    pub fn unseal(&mut self, stored: &[u8]) -> Result<(BatchHeader, Bytes), UnsealError> {
+        let mut batch = stored.to_vec();
+        let header = self.unseal_in_place(&mut batch)?;
+        batch.truncate(header.size_in_bytes());
+        Ok((header, batch.into()))
+    }
+
+    /// Unseals the whole batches with which `bytes` begin, and leaves only them. Returns how many bytes they had.
+    ///
+    /// # Errors
+    /// One is not what was sealed.
+    pub fn unseal_front(&mut self, bytes: &mut Vec<u8>) -> Result<usize, UnsealError> {
+        let (mut read, mut written) = (0, 0);
+        while let Ok(stored) = BatchHeader::parse(&bytes[read..])
+            && let Some(batch) = bytes[read..].get_mut(..stored.size_in_bytes())
+        {
+            let len = self.unseal_in_place(batch)?.size_in_bytes();
+            bytes.copy_within(read..read + len, written);
+            (read, written) = (read + len + OVERHEAD, written + len);
+        }
+        bytes.truncate(written);
+        Ok(read)
+    }
+
+    fn unseal_in_place(&mut self, batch: &mut [u8]) -> Result<BatchHeader, UnsealError> {
+        let (header, tag, trailer) = take_apart(batch).ok_or(UnsealError::NotSealed)?;
+        let cipher = self.0.of(&trailer).ok_or(UnsealError::UnknownKey(header.base_offset, trailer.version))?;
+        let (public, secret) = trailer.divide(&header, &mut batch[BatchHeader::LEN..header.size_in_bytes()]);
+        if !cipher.open(trailer.nonce(), &public, secret, tag) {
+            return Err(UnsealError::Changed(header.base_offset));
+        }
+        batch[..BatchHeader::LEN].copy_from_slice(&header.to_bytes());
+        Ok(header)
+    }
+}
+
+/// Whether a batch in a segment is sealed.
+pub fn is_sealed(header: &BatchHeader) -> bool {
+    header.attributes & SEALED == SEALED
+}
+
+/// The version of the key that a batch in a segment is sealed with, if it is sealed.
+pub fn key_version(stored: &[u8]) -> Option<KeyVersion> {
+    take_apart(stored).map(|(_, _, trailer)| trailer.version)
+}
+
+/// The marker in a batch of a segment, sealed or not; none if it holds records.
+pub fn marker_of(header: &BatchHeader, stored: &[u8]) -> Option<Marker> {
+    if !(header.is_control() && is_sealed(header)) {
+        return Marker::of(header, stored);
+    }
+    let (header, ..) = take_apart(stored)?;
+    Marker::of(&header, &[&header.to_bytes(), &stored[BatchHeader::LEN..header.size_in_bytes()]].concat())
+}
+
+/// The header of a batch once it is sealed, but for its checksum.
+fn stored_header(header: &BatchHeader) -> BatchHeader {
+    let batch_length = header.batch_length + OVERHEAD as i32;
+    BatchHeader { batch_length, attributes: header.attributes | SEALED, ..*header }
+}
+
+/// The producer's header, the tag and the trailer of one whole sealed batch.
+fn take_apart(stored: &[u8]) -> Option<(BatchHeader, [u8; TAG_LEN], Trailer)> {
+    let is_whole = |header: &BatchHeader| is_sealed(header) && header.size_in_bytes() == stored.len();
+    let header = BatchHeader::parse(stored).ok().filter(is_whole)?;
+    let (rest, trailer) = stored[BatchHeader::LEN..].split_last_chunk()?;
+    let (tag, trailer) = (*rest.last_chunk()?, Trailer::read(trailer));
+    let (batch_length, attributes) =
+        (header.batch_length - OVERHEAD as i32, header.attributes & !SEALED | i16::from(trailer.codec));
+    Some((BatchHeader { batch_length, attributes, crc: trailer.crc, ..header }, tag, trailer))
+}
+
+/// What follows the tag.
+struct Trailer {
+    serial: u128,
+    version: KeyVersion,
+    crc: u32,
+    codec: u8,
+    count: u32,
+}
+
+impl Trailer {
+    const LEN: usize = 16 + 4 + 4 + 1 + COUNT_LEN;
+
+    fn write(&self, out: &mut Vec<u8>) {
+        out.put_u128(self.serial);
+        out.put_u32(self.version.0);
+        out.put_u32(self.crc);
+        out.put_u8(self.codec);
+        out.put_u32(self.count);
+    }
+
+    fn read(bytes: &[u8; Self::LEN]) -> Self {
+        let mut bytes = &bytes[..];
+        let (serial, version) = (bytes.get_u128(), KeyVersion(bytes.get_u32()));
+        Self { serial, version, crc: bytes.get_u32(), codec: bytes.get_u8(), count: bytes.get_u32() }
+    }
+
+    /// The part of the serial that the batches of one cipher share. Few do, so that AES-GCM stays far from its limits.
+    fn series(&self) -> u128 {
+        self.serial >> u16::BITS
+    }
+
+    fn nonce(&self) -> [u8; 12] {
+        *self.serial.to_be_bytes().last_chunk().expect("a serial is longer than a nonce")
+    }
+
+    /// What of a batch is only vouched for, and what is encrypted too.
+    fn divide<'a>(&self, header: &BatchHeader, records: &'a mut [u8]) -> (Vec<u8>, &'a mut [u8]) {
+        let (readable, secret) = records.split_at_mut(if header.is_control() { records.len() } else { 0 });
+        let mut public = Vec::with_capacity(BatchHeader::LEN + Self::LEN + readable.len());
+        public.put_slice(&header.to_bytes());
+        self.write(&mut public);
+        public.put_slice(readable);
+        (public, secret)
+    }
+}
+
+/// The ciphers of a partition. Neighbours mostly share one, so the last is kept.
+#[derive(Debug)]
+struct Ciphers {
+    keys: PartitionKeys,
+    last: Option<Box<((KeyVersion, u128), Cipher)>>,
+}
+
+impl Ciphers {
+    fn new(keys: PartitionKeys) -> Self {
+        Self { keys, last: None }
+    }
+
+    fn of(&mut self, trailer: &Trailer) -> Option<&Cipher> {
+        let name = (trailer.version, trailer.series());
+        if self.last.as_ref().is_none_or(|last| last.0 != name) {
+            let context = [&self.keys.index.0.to_be_bytes()[..], &trailer.series().to_be_bytes()];
+            self.last = Some(Box::new((name, self.keys.keys.get(&trailer.version)?.cipher(&context))));
+        }
+        self.last.as_ref().map(|last| &last.1)
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use highwater_security::encryption::Seed;
+    use highwater_wire::records::{BatchBuilder, Compression, ControlType, Record, verify_crc};
+
+    use super::*;
+
+    /// The keys of a partition whose topic has these versions.
+    pub(crate) fn keys(index: i32, versions: &[u32]) -> PartitionKeys {
+        let key = |version: &u32| (KeyVersion(*version), DataKey::new(&Seed([1; 32]), &version.to_be_bytes()));
+        PartitionKeys { keys: Arc::new(versions.iter().map(key).collect()), index: PartitionIndex(index) }
+    }
+
+    fn batch(compression: Compression) -> Bytes {
+        let mut builder = BatchBuilder::new(compression).base_offset(5).leader_epoch(2);
+        builder.push(&Record { value: Some("a secret".into()), ..Record::default() });
+        builder.build()
+    }
+
+    fn sealed(sealer: &mut Sealer, batch: &[u8]) -> Vec<u8> {
+        let mut stored = Vec::new();
+        sealer.seal(&BatchHeader::parse(batch).unwrap(), &batch[BatchHeader::LEN..], 1, &mut stored);
+        stored
+    }
+
+    fn unsealed(keys: PartitionKeys, stored: &[u8]) -> Result<Bytes, UnsealError> {
+        Unsealer::new(keys).unseal(stored).map(|(_, batch)| batch)
+    }
+
+    #[test]
+    fn a_sealed_batch_is_a_sound_one_that_hides_its_records_and_comes_back_as_it_was() {
+        for batch in [batch(Compression::None), batch(Compression::Zstd)] {
+            let stored = sealed(&mut Sealer::new(keys(0, &[1]), 0), &batch);
+            assert_eq!((verify_crc(&stored), stored.len()), (Ok(()), batch.len() + OVERHEAD));
+            assert!(!stored.windows(6).any(|window| window == b"secret"));
+            assert_eq!(unsealed(keys(0, &[1, 2]), &stored), Ok(batch));
+        }
+    }
+
+    #[test]
+    fn every_changed_bit_is_noticed_by_the_tag_or_by_the_checksum_that_it_is() {
+        let marker = Marker { control: ControlType::Commit, coordinator_epoch: 3 }.to_batch(7, 0, 0);
+        for batch in [batch(Compression::None), marker] {
+            let stored = sealed(&mut Sealer::new(keys(0, &[1]), 0), &batch);
+            for bit in 0..8 * stored.len() {
+                let mut changed = stored.clone();
+                changed[bit / 8] ^= 1 << (bit % 8);
+                let is_checksum = (17..BatchHeader::CHECKSUMMED_FROM).contains(&(bit / 8));
+                assert_eq!(unsealed(keys(0, &[1]), &changed).ok(), is_checksum.then(|| batch.clone()), "bit {bit}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_batch_is_refused_in_another_partition_without_its_key_or_unsealed() {
+        let batch = batch(Compression::None);
+        let stored = sealed(&mut Sealer::new(keys(0, &[1, 2]), 0), &batch);
+        assert_eq!(unsealed(keys(1, &[1, 2]), &stored), Err(UnsealError::Changed(5)));
+        assert_eq!(unsealed(keys(0, &[1]), &stored), Err(UnsealError::UnknownKey(5, KeyVersion(2))));
+        assert_eq!(unsealed(keys(0, &[1, 2]), &batch), Err(UnsealError::NotSealed));
+    }
+
+    #[test]
+    fn the_same_batch_is_never_sealed_the_same_way_also_where_the_cipher_changes() {
+        let (batch, mut sealer) = (batch(Compression::None), Sealer::new(keys(0, &[1]), u128::MAX - 2));
+        let all: Vec<_> = (0..4).map(|_| sealed(&mut sealer, &batch)).collect();
+        let records = all.iter().map(|stored| &stored[BatchHeader::LEN..batch.len()]);
+        assert_eq!(records.collect::<std::collections::BTreeSet<_>>().len(), 4);
+        let mut bytes = [&all.concat(), &all[0][..70]].concat();
+        assert_eq!(Unsealer::new(keys(0, &[1])).unseal_front(&mut bytes), Ok(4 * all[0].len()));
+        assert_eq!(bytes, batch.repeat(4));
+    }
+
+    #[test]
+    fn a_marker_is_read_without_a_key() {
+        let marker = Marker { control: ControlType::Abort, coordinator_epoch: 3 };
+        let stored = sealed(&mut Sealer::new(keys(0, &[1]), 0), &marker.to_batch(7, 0, 0));
+        assert_eq!(marker_of(&BatchHeader::parse(&stored).unwrap(), &stored), Some(marker));
+    }
+}

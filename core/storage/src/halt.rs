@@ -1,0 +1,38 @@
+//! The reasons for which a broker stops.
+
+use std::io;
+
+use crate::log::RecoveryPointsError;
+
+/// Why a broker stops.
+#[derive(Debug, thiserror::Error)]
+pub enum Halt {
+    /// It was asked to, and everything accepted is durable.
+    #[error("stopped on request")]
+    Stopped,
+    /// A file holds what it cannot hold.
+    #[error("{0}")]
+    Damaged(String),
+    /// The cluster does not want this node.
+    #[error("this node cannot be part of the cluster: {0}")]
+    Refused(String),
+    /// The operating system failed in a log directory; the page cache is unknown.
+    #[error("{action} {path}: {error}")]
+    Io {
+        /// What was tried, as in "cannot append to".
+        action: &'static str,
+        /// Where, relative to the data directory.
+        path: String,
+        /// What the operating system said.
+        error: io::Error,
+    },
+}
+
+impl From<RecoveryPointsError> for Halt {
+    fn from(error: RecoveryPointsError) -> Self {
+        match error {
+            RecoveryPointsError::Io(error) => Self::Io { action: "cannot read", path: "recovery-points".into(), error },
+            error @ RecoveryPointsError::Damaged(_) => Self::Damaged(error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! Appending to a log: a producer's batch, a machine's, or a leader's.
+
+use std::io;
+
+use bytes::Bytes;
+use highwater_base::ids::{LeaderEpoch, Offset};
+use highwater_base::planted::refuses;
+use highwater_base::time::Now;
+use highwater_wire::records::{BatchHeader, Codecs, SoundBatches};
+
+use super::history::{History, first_batch_of};
+use super::segment::Segment;
+use super::validate::{Accepted, AppendError, Origin, validate};
+use super::{Log, names};
+use crate::disk::Disk;
+
+/// What came of an append.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Appended {
+    /// The first record's offset.
+    pub base_offset: Offset,
+    /// The last record's offset.
+    pub last_offset: Offset,
+    /// The broker's time, where the topic says that it is the records' time.
+    pub log_append_time: Option<i64>,
+    /// Whether the batch was in the log already; the offsets are the ones it has there.
+    pub duplicate: bool,
+    /// Where the log starts.
+    pub log_start_offset: Offset,
+    /// The first offset of the segment that was opened for the batch.
+    pub rolled: Option<Offset>,
+}
+
+impl Log {
+    /// Appends what a producer sent, if it is exactly one good batch, as the leader in `epoch`.
+    ///
+    /// A repetition of one of its producer's last batches is not appended again: it gets the original's offsets. The caller has
+    /// verified a batch that begins a transaction.
+    ///
+    /// # Errors
+    /// One of Kafka's error codes, a full disk, or a broken one.
+    pub fn append_as_leader(
+        &mut self,
+        disk: &mut dyn Disk,
+        codecs: &mut Codecs,
+        epoch: LeaderEpoch,
+        records: &Bytes,
+        now: Now,
+    ) -> Result<Appended, AppendError> {
+        self.append_batch(disk, codecs, epoch, records, now, Origin::Client)
+    }
+
+    /// Appends a batch that a machine of this broker made: it may be a marker or belong to a transaction.
+    ///
+    /// # Errors
+    /// As [`Self::append_as_leader`].
+    pub fn append_internal(
+        &mut self,
+        disk: &mut dyn Disk,
+        epoch: LeaderEpoch,
+        records: &Bytes,
+        now: Now,
+    ) -> Result<Appended, AppendError> {
+        self.append_batch(disk, &mut Codecs::default(), epoch, records, now, Origin::Internal)
+    }
+
+    fn append_batch(
+        &mut self,
+        disk: &mut dyn Disk,
+        codecs: &mut Codecs,
+        epoch: LeaderEpoch,
+        records: &Bytes,
+        now: Now,
+        origin: Origin,
+    ) -> Result<Appended, AppendError> {
+        assert!(self.latest_epoch().is_none_or(|latest| latest <= epoch), "only the newest leader appends");
+        let accepted = validate(codecs, &self.config, records, origin, epoch, self.end_offset(), now)?;
+        let Accepted { header, body, log_append_time } = accepted;
+        if origin == Origin::Client && header.has_producer_id() {
+            if let Some(original) = self.producers.duplicate_of(&header) {
+                return Ok(self.duplicate_at(original.base_offset, original.last_offset));
+            }
+            self.producers.admit(&header)?;
+            self.ended.admit(&header)?;
+        }
+        let rolled = self.maybe_roll(disk, &header).map_err(AppendError::of_disk)?;
+        self.epochs.assign(epoch, self.end_offset());
+        self.write(disk, &header, &body).map_err(AppendError::of_disk)?;
+        self.ended.note(&mut self.producers, &header, records);
+        Ok(Appended {
+            base_offset: Offset(header.base_offset),
+            last_offset: Offset(header.last_offset()),
+            log_append_time,
+            duplicate: false,
+            log_start_offset: self.start,
+            rolled,
+        })
+    }
+
+    pub(super) fn duplicate_at(&self, base_offset: Offset, last_offset: Offset) -> Appended {
+        Appended {
+            base_offset,
+            last_offset,
+            log_append_time: None,
+            duplicate: true,
+            log_start_offset: self.start,
+            rolled: None,
+        }
+    }
+
+    /// Appends batches as the leader has them, whose offsets and epochs are theirs.
+    ///
+    /// # Errors
+    /// Bytes that are not batches, or batches that do not go on where the log ends; a full disk, or a broken one. The
+    /// batches before the one at fault are appended.
+    pub fn append_as_follower(&mut self, disk: &mut dyn Disk, records: &Bytes) -> Result<Appended, AppendError> {
+        self.append_copies(disk, records, &History::default())
+    }
+
+    /// Appends batches as the leader has them, with what they do not tell of its log's history.
+    ///
+    /// # Errors
+    /// As [`Self::append_as_follower`].
+    pub fn append_copies(
+        &mut self,
+        disk: &mut dyn Disk,
+        records: &Bytes,
+        history: &History,
+    ) -> Result<Appended, AppendError> {
+        let base_offset = self.end_offset();
+        let mut rolled = None;
+        for batch in SoundBatches(records.clone()) {
+            let (header, bytes) = batch.map_err(|error| AppendError::CorruptMessage(error.to_string()))?;
+            let is_behind = Offset(header.base_offset) < self.end_offset() || header.last_offset_delta < 0;
+            if refuses("a fetched batch that does not follow", is_behind) {
+                let (end, base) = (self.end_offset(), header.base_offset);
+                let message = format!("a batch at offset {base} cannot follow a log that ends at {end}");
+                return Err(AppendError::CorruptMessage(message));
+            }
+            for first in self.emptied_before(&header, history) {
+                rolled = self.append_copy(disk, &first, &[])?.or(rolled);
+            }
+            if history.ends_before(Offset(header.base_offset)) {
+                break;
+            }
+            rolled = self.append_copy(disk, &header, &bytes[BatchHeader::LEN..])?.or(rolled);
+            if Offset(header.last_offset()) >= history.producers_from || header.is_transactional() {
+                self.ended.note(&mut self.producers, &header, &bytes);
+            }
+        }
+        Ok(Appended {
+            base_offset,
+            last_offset: Offset(self.end_offset().0 - 1),
+            log_append_time: None,
+            duplicate: false,
+            log_start_offset: self.start,
+            rolled,
+        })
+    }
+
+    /// What stands for the epochs that begin between the log's end and the next batch, whose own first batches are gone.
+    fn emptied_before(&self, next: &BatchHeader, history: &History) -> Vec<BatchHeader> {
+        let (end, latest) = (self.end_offset(), self.latest_epoch());
+        let is_emptied = |&&(epoch, start): &&(LeaderEpoch, Offset)| {
+            let is_next = latest.is_none_or(|latest| latest < epoch) && epoch.0 <= next.partition_leader_epoch;
+            is_next && (end.0..next.base_offset).contains(&start.0)
+        };
+        history.epochs.iter().filter(is_emptied).map(|&(epoch, start)| first_batch_of(epoch, start, next)).collect()
+    }
+
+    /// Appends one batch as it is. Returns the first offset of the segment that was opened for it.
+    fn append_copy(
+        &mut self,
+        disk: &mut dyn Disk,
+        header: &BatchHeader,
+        records: &[u8],
+    ) -> Result<Option<Offset>, AppendError> {
+        let rolled = self.maybe_roll(disk, header).map_err(AppendError::of_disk)?;
+        let epoch = LeaderEpoch(header.partition_leader_epoch);
+        self.epochs.assign(epoch, Offset(header.base_offset));
+        if let Err(error) = self.write(disk, header, records) {
+            // The epoch may begin behind a gap, where the log does not reach without the batch.
+            self.end_epoch();
+            return Err(AppendError::of_disk(error));
+        }
+        Ok(rolled)
+    }
+
+    fn write(&mut self, disk: &mut dyn Disk, header: &BatchHeader, records: &[u8]) -> io::Result<()> {
+        let interval = self.config.index_interval_bytes;
+        let segment = self.segments.last_entry().expect("a log always has a segment").into_mut();
+        match &mut self.sealer {
+            None => segment.append(disk, &[&header.to_bytes(), records], &[*header], interval)?,
+            Some(sealer) => segment.append_sealed(disk, sealer, [(header, records)], interval)?,
+        }
+        self.lowered = None;
+        self.durability.touch(segment.file);
+        Ok(())
+    }
+
+    /// Opens a new segment if the batch does not belong into the current one. Returns its base offset.
+    fn maybe_roll(&mut self, disk: &mut dyn Disk, header: &BatchHeader) -> io::Result<Option<Offset>> {
+        let active = self.active();
+        let size = active.size + header.size_in_bytes() as u64 + self.overhead();
+        let waited = active.first_timestamp.map_or(0, |first| header.max_timestamp.saturating_sub(first));
+        let full = size > u64::from(self.config.segment_bytes)
+            || waited > self.config.roll_ms()
+            || active.relative(Offset(header.next_offset())).is_none();
+        if active.is_empty() || !full {
+            return Ok(None);
+        }
+        self.roll(disk).map(Some)
+    }
+
+    /// Closes the segment that is written to and opens the next one. Leaves the log as it was if there is no space.
+    pub(super) fn roll(&mut self, disk: &mut dyn Disk) -> io::Result<Offset> {
+        let base = self.end_offset();
+        disk.replace(&names::snapshot(&self.dir, base), &self.producers.to_bytes(base))?;
+        self.durability.touch_directory();
+        self.flush_active_index(disk)?;
+        let next = Segment::create(disk, &self.dir, base)?;
+        self.rolled_at = self.durability.touch_new_segment(next.file);
+        let dir = self.dir.clone();
+        let nothing_left = !self.active_mut().seal_index(disk, &dir)?;
+        assert!(nothing_left, "the index was flushed before");
+        self.segments.insert(base, next);
+        Ok(base)
+    }
+
+    pub(super) fn flush_active_index(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
+        let dir = self.dir.clone();
+        if let Some(file) = self.active_mut().flush_index(disk, &dir)? {
+            self.durability.touch(file);
+            self.durability.touch_derived();
+        }
+        Ok(())
+    }
+}

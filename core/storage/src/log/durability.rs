@@ -1,0 +1,209 @@
+//! What of a log is durable, and what the next sync must cover.
+//!
+//! Invariants:
+//! * Each [`Dirty`] that was handed out comes back once, in order, through [`Durability::mark_synced`].
+//! * What was touched after a `Dirty` was made is not covered by it.
+//! * A log has a [`Tail`] only while the bytes of its last segment are all that its records lack to be durable.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use highwater_base::ids::{FileId, Offset};
+use highwater_base::planted::{self, Bug};
+
+use crate::disk::{Disk, LogPath, Pin};
+
+/// What the next sync must cover for a log to be durable up to an offset.
+#[derive(Debug)]
+pub struct Dirty {
+    /// Files with new bytes.
+    pub files: Vec<Pin>,
+    /// Directories with new names.
+    pub directories: Vec<LogPath>,
+    /// What to tell [`Log::mark_synced`](super::Log::mark_synced) when the sync has ended.
+    pub upto: Offset,
+}
+
+/// The end of a log's last segment, which is not durable yet. A durable copy of these bytes anywhere makes the log so.
+#[derive(Debug)]
+pub struct Tail {
+    /// The segment.
+    pub segment: LogPath,
+    /// The same, open.
+    pub file: FileId,
+    /// Where the bytes begin.
+    pub position: u64,
+    /// How many they are.
+    pub len: u32,
+    /// The offset after them.
+    pub(super) upto: Offset,
+    /// The change that they come after.
+    pub(super) change: u64,
+}
+
+#[cfg(test)]
+impl Tail {
+    pub(crate) fn of(segment: LogPath, file: FileId, position: u64, len: u32) -> Self {
+        Self { segment, file, position, len, upto: Offset(0), change: 0 }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Durability {
+    settled: Offset,
+    /// Below this, what is not settled was written ahead.
+    written_ahead: Offset,
+    /// How many bytes of the last segment are durable; none while a change must be first.
+    durable_len: Option<u64>,
+    /// The newest change that later records rely on.
+    relied_on: u64,
+    files: BTreeSet<FileId>,
+    /// Files that may hold a change of an earlier process: the next sync, whatever it is for, covers them too.
+    doubtful: BTreeSet<FileId>,
+    directory: bool,
+    /// The directory itself may be new in its parent.
+    parent: bool,
+    /// How often names or small files in the directory were changed.
+    changes: u64,
+    changes_synced: u64,
+    submitted: VecDeque<Submitted>,
+}
+
+#[derive(Debug)]
+struct Submitted {
+    upto: Offset,
+    /// Lower than `upto` if the log was cut meanwhile.
+    counts: Offset,
+    changes: u64,
+    /// The length of the last segment.
+    len: u64,
+}
+
+impl Durability {
+    pub fn new(settled: Offset) -> Self {
+        Self {
+            settled,
+            written_ahead: Offset(0),
+            durable_len: None,
+            relied_on: 0,
+            files: BTreeSet::new(),
+            doubtful: BTreeSet::new(),
+            directory: false,
+            parent: false,
+            changes: 0,
+            changes_synced: 0,
+            submitted: VecDeque::new(),
+        }
+    }
+
+    /// Everything below is durable.
+    pub fn synced(&self) -> Offset {
+        self.settled.max(self.written_ahead)
+    }
+
+    /// Everything below is durable in the log's own files.
+    pub fn settled(&self) -> Offset {
+        self.settled
+    }
+
+    /// Where the [`Tail`] begins, and the change that it comes after. A log's first records are synced in its own files: with that
+    /// its recovery point says that there is something to lose.
+    pub fn tail_start(&self) -> Option<(u64, u64)> {
+        self.durable_len.filter(|_| self.settled > Offset(0)).map(|position| (position, self.relied_on))
+    }
+
+    /// A copy of these bytes is durable.
+    pub fn mark_written_ahead(&mut self, tail: &Tail) {
+        self.written_ahead = self.written_ahead.max(tail.upto);
+        if tail.change == self.relied_on {
+            self.durable_len = self.durable_len.max(Some(tail.position + u64::from(tail.len)));
+        }
+    }
+
+    /// A file has new bytes or another length.
+    pub fn touch(&mut self, file: FileId) {
+        self.files.insert(file);
+    }
+
+    /// A file may have been changed by an earlier process. That alone needs no sync, but what comes after it does.
+    pub fn doubt(&mut self, file: FileId) {
+        self.doubtful.insert(file);
+    }
+
+    /// Names or small files changed. Returns the change's number.
+    pub fn touch_directory(&mut self) -> u64 {
+        (self.relied_on, self.durable_len) = (self.touch_derived(), None);
+        self.relied_on
+    }
+
+    /// A new segment is the last one. Returns the change's number.
+    pub fn touch_new_segment(&mut self, file: FileId) -> u64 {
+        self.touch(file);
+        let change = self.touch_directory();
+        self.durable_len = planted::is(Bug::AheadOfItsSegment).then_some(0);
+        change
+    }
+
+    /// A name or small file changed without which recovery only has more to read. Returns the change's number.
+    pub fn touch_derived(&mut self) -> u64 {
+        self.directory = true;
+        self.changes += 1;
+        self.changes
+    }
+
+    /// The directory may be new. Returns the change's number.
+    pub fn touch_parent(&mut self) -> u64 {
+        self.parent = true;
+        self.touch_directory()
+    }
+
+    /// Whether the change with this number is durable.
+    pub fn is_change_synced(&self, change: u64) -> bool {
+        change <= self.changes_synced
+    }
+
+    /// The file is closed; its bytes no longer matter.
+    pub fn forget(&mut self, file: FileId) {
+        self.files.remove(&file);
+        self.doubtful.remove(&file);
+    }
+
+    /// The log was cut to `end`.
+    pub fn truncate(&mut self, end: Offset) {
+        (self.settled, self.written_ahead) = (self.settled.min(end), self.written_ahead.min(end));
+        for submitted in &mut self.submitted {
+            submitted.counts = submitted.counts.min(end);
+        }
+    }
+
+    /// Hands out what a sync must cover now, once. The last segment has `len` bytes, and reaches to `end`.
+    pub fn submit(&mut self, disk: &dyn Disk, dir: &LogPath, end: Offset, len: u64) -> Option<Dirty> {
+        if self.files.is_empty() && !self.directory {
+            return None;
+        }
+        // Names that the earlier process removed are in doubt with the files that it cut.
+        self.directory |= !self.doubtful.is_empty();
+        self.files.append(&mut self.doubtful);
+        let files = std::mem::take(&mut self.files).into_iter().map(|file| disk.pin(file)).collect();
+        let own = self.directory.then(|| dir.clone());
+        let parent = dir.parent().filter(|_| self.parent);
+        (self.directory, self.parent) = (false, false);
+        self.submitted.push_back(Submitted { upto: end, counts: end, changes: self.changes, len });
+        Some(Dirty { files, directories: own.into_iter().chain(parent).collect(), upto: end })
+    }
+
+    /// The oldest sync that is under way has ended.
+    pub fn mark_synced(&mut self, upto: Offset) {
+        let submitted = self.submitted.pop_front().expect("only what was submitted is reported as synced");
+        assert_eq!(submitted.upto, upto, "syncs are reported in the order in which they were submitted");
+        self.settled = self.settled.max(submitted.counts);
+        self.changes_synced = submitted.changes;
+        if self.is_change_synced(self.relied_on) {
+            self.durable_len = self.durable_len.max(Some(submitted.len));
+        }
+    }
+
+    pub fn check(&self, end: Offset) {
+        assert!(self.synced() <= end, "nothing beyond the log's end is durable");
+        assert!(self.submitted.iter().all(|submitted| submitted.counts <= end), "no sync covers more than there is");
+    }
+}

@@ -1,0 +1,72 @@
+//! What is otherwise in the log of an encrypted topic: it writes [sealed](crate::encryption) batches, and its readers unseal them.
+
+use std::io;
+
+use highwater_wire::records::BatchHeader;
+
+use super::Log;
+use super::segment::Segment;
+use crate::disk::{Disk, FileSlice, Sealed};
+use crate::encryption::{COUNT_LEN, OVERHEAD, PartitionKeys, Sealer};
+
+impl Log {
+    /// Seals all that is written from now on. A log that has sealed batches opens without keys, but must get them before it is used.
+    pub fn seal_with(&mut self, sealer: Sealer) {
+        self.sealer = Some(sealer);
+    }
+
+    /// What unseals its batches, if it is encrypted.
+    pub fn keys(&self) -> Option<&PartitionKeys> {
+        self.sealer.as_ref().map(Sealer::keys)
+    }
+
+    /// Bytes by which each batch is longer in the files than its producer has made it.
+    pub fn overhead(&self) -> u64 {
+        if self.sealer.is_some() { OVERHEAD as u64 } else { 0 }
+    }
+
+    /// The batches between two places of a segment, as readers get them.
+    pub(super) fn slice(&self, disk: &dyn Disk, segment: &Segment, from: u64, to: u64) -> io::Result<FileSlice> {
+        let stored = FileSlice::new(disk.pin(segment.file), from, to - from);
+        let Some(keys) = self.keys() else { return Ok(stored) };
+        let count = segment.count_at(disk, to)?.wrapping_sub(segment.count_at(disk, from)?);
+        let len =
+            stored.len.checked_sub(u64::from(count) * self.overhead()).filter(|len| *len > 0).ok_or_else(|| {
+                let reason = format!("{count} encrypted batches do not fit between the bytes {from} and {to}");
+                io::Error::new(io::ErrorKind::InvalidData, reason)
+            })?;
+        Ok(FileSlice { len, sealed: Some(Sealed { keys: keys.clone(), stored_len: stored.len }), ..stored })
+    }
+}
+
+impl Segment {
+    /// Seals batches, given by their headers and records, and appends them. An error leaves the segment as it was.
+    pub(super) fn append_sealed<'a>(
+        &mut self,
+        disk: &mut dyn Disk,
+        sealer: &mut Sealer,
+        batches: impl IntoIterator<Item = (&'a BatchHeader, &'a [u8])>,
+        index_interval_bytes: u32,
+    ) -> io::Result<()> {
+        let (mut count, mut bytes) = (self.count_at(disk, self.size)?, Vec::new());
+        let mut headers = Vec::new();
+        for (header, records) in batches {
+            count = count.wrapping_add(1);
+            headers.push(sealer.seal(header, records, count, &mut bytes));
+        }
+        self.append(disk, &[&bytes], &headers, index_interval_bytes)?;
+        self.sealed_count = Some(count);
+        Ok(())
+    }
+
+    /// How many sealed batches lie before a place where one ends.
+    fn count_at(&self, disk: &dyn Disk, position: u64) -> io::Result<u32> {
+        if let Some(count) = self.sealed_count.filter(|_| position == self.size) {
+            return Ok(count);
+        }
+        let Some(at) = position.checked_sub(COUNT_LEN as u64) else { return Ok(0) };
+        let mut count = [0; COUNT_LEN];
+        disk.read_at(self.file, at, &mut count)?;
+        Ok(u32::from_be_bytes(count))
+    }
+}

@@ -1,0 +1,87 @@
+//! What a copy of a log must know that the batches do not tell.
+//!
+//! A replica learns from the batches that it copies where leader epochs began and what producers did last. Where compaction has
+//! taken away all records at an epoch's beginning, it would take the epoch to begin too late, and a leader that comes back
+//! with records of the epoch before would find no divergence. So a leader sends its own [`History`] along, and the copy gets a
+//! batch without records where such an epoch began: what follows from the batches is right again, for recovery, for a cut,
+//! for who copies the copy. Compaction keeps such a batch for each epoch.
+//!
+//! Deliberately absent: what went wrong before. A copy that was made without a history keeps what it has guessed.
+
+use highwater_base::ids::{LeaderEpoch, Offset};
+use highwater_base::limits::EPOCHS_TOLD_MAX;
+use highwater_base::planted::{self, Bug};
+use highwater_wire::fetch::{EpochStart, LogHistory};
+use highwater_wire::records::{BatchHeader, crc32c};
+
+use super::Log;
+
+/// What a replica must know beside the batches that it copies.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct History {
+    /// Where the leader epochs began that the replica has no record of: the first ones, up to [`EPOCHS_TOLD_MAX`].
+    pub epochs: Vec<(LeaderEpoch, Offset)>,
+    /// Nobody knows any more of producers who have written nothing from here on.
+    pub producers_from: Offset,
+    /// The leader's log lacks tombstones below ([`Log::tombstones_from`]).
+    pub tombstones_from: Offset,
+}
+
+impl Log {
+    /// What a replica must know whose log ends at `offset`, with a record of `last_epoch` if it has any.
+    pub fn history(&self, offset: Offset, last_epoch: Option<LeaderEpoch>) -> History {
+        let is_told = !(self.config.compact && planted::is(Bug::EpochStartsGuessed));
+        let epochs = self.epochs.after(last_epoch).filter(|(_, start)| is_told && *start < self.end_offset());
+        let producers_from = Some(self.producers_from).filter(|from| *from > offset).unwrap_or_default();
+        let tombstones_from = self.tombstones_from;
+        History { epochs: epochs.take(EPOCHS_TOLD_MAX).collect(), producers_from, tombstones_from }
+    }
+}
+
+impl History {
+    /// Whether a batch at `offset` lies behind epochs of which nothing was told.
+    pub(super) fn ends_before(&self, offset: Offset) -> bool {
+        self.epochs.len() >= EPOCHS_TOLD_MAX && self.epochs.last().is_some_and(|(_, start)| *start < offset)
+    }
+
+    /// As it is sent; none if there is nothing to tell.
+    pub fn into_wire(self) -> Option<LogHistory> {
+        let start = |(epoch, start): (LeaderEpoch, Offset)| EpochStart { epoch: epoch.0, start_offset: start.0 };
+        let is_empty = self == Self::default();
+        let Self { epochs, producers_from, tombstones_from } = self;
+        (!is_empty).then(|| LogHistory {
+            epochs: epochs.into_iter().map(start).collect(),
+            producers_from: producers_from.0,
+            tombstones_from: tombstones_from.0,
+        })
+    }
+
+    /// As it has come. Who tells nothing knows no better.
+    pub fn from_wire(history: Option<LogHistory>) -> Self {
+        let Some(LogHistory { epochs, producers_from, tombstones_from }) = history else { return Self::default() };
+        let start = |EpochStart { epoch, start_offset }| (LeaderEpoch(epoch), Offset(start_offset));
+        let epochs = epochs.into_iter().map(start).collect();
+        Self { epochs, producers_from: Offset(producers_from), tombstones_from: Offset(tombstones_from) }
+    }
+}
+
+/// A batch without records, which stands for the first offset of an epoch. `next` is the first batch behind it that is left.
+pub(super) fn first_batch_of(epoch: LeaderEpoch, start: Offset, next: &BatchHeader) -> BatchHeader {
+    let mut header = BatchHeader {
+        base_offset: start.0,
+        batch_length: i32::try_from(BatchHeader::LEN - BatchHeader::LENGTH_END).expect("a header is small"),
+        partition_leader_epoch: epoch.0,
+        magic: next.magic,
+        crc: 0,
+        attributes: 0,
+        last_offset_delta: 0,
+        base_timestamp: next.max_timestamp,
+        max_timestamp: next.max_timestamp,
+        producer_id: i64::from(BatchHeader::NONE),
+        producer_epoch: -1,
+        base_sequence: BatchHeader::NONE,
+        record_count: 0,
+    };
+    header.crc = crc32c(&[&header.to_bytes()[BatchHeader::CHECKSUMMED_FROM..]]);
+    header
+}

@@ -1,0 +1,481 @@
+//! How far the logs of a shard had been synced when the last sync ended.
+//!
+//! One journal a shard: each sync appends, for every log that the previous sync covered, how far that reached, and is
+//! itself what makes the entries durable. An entry that is there was true when it was written, so what survives of a
+//! torn journal is still right, only older: entries that are not whole are skipped.
+//!
+//! Directories do not name shards, so a partition may have entries in several journals: the newest one counts, by the
+//! number of the start of the broker that wrote it, and then by its place.
+//!
+//! A point of 0 says that nothing is claimed: that is written before a log is removed for good, and no other one begins in
+//! its place before it is durable. So a point never speaks for another log than its own, and a log that is missing while
+//! its point is above 0 was lost.
+//!
+//! The controller's journal says besides whose points these are, by the data directory's id, and since when this node has
+//! been the member of the quorum that it is: what is recorded since then follows from the metadata that it knows.
+//!
+//! Invariants:
+//! * An entry is durable only after what it speaks of.
+//! * A journal holds no more than a few entries for each partition: it is rewritten when it has grown.
+//! * A point of 0 is forgotten only when no journal can say anything else of its partition.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use highwater_base::ids::{FileId, Offset, PartitionId, PartitionIndex, ShardId, TopicId};
+use highwater_base::planted::{self, Bug};
+
+use crate::disk::{Disk, LogPath, OpenMode, Pin, read_file};
+
+const DIRECTORY: &str = "recovery-points";
+const ENTRY_LEN: usize = 40;
+const HEADER: [u8; 8] = *b"HWrp\0\0\0\x01";
+
+/// Bytes from which on a journal is rewritten once most of it is out of date.
+const JOURNAL_BYTES_MIN: u64 = 1024 * 1024;
+
+/// Bytes of a journal that is worth reading.
+const JOURNAL_BYTES_MAX: u64 = 1024 * 1024 * 1024;
+
+/// Whose points these are, in the controller's journal: no partition, but a digest of the data directory's id, or 0.
+const DIRECTORY_NOTE: PartitionId = PartitionId { topic: TopicId(0), index: PartitionIndex(0) };
+
+/// Which member of the quorum this node is, in the controller's journal; its generation says since when.
+const MEMBER_NOTE: PartitionId = PartitionId { topic: TopicId(0), index: PartitionIndex(1) };
+
+/// Why the recovery points cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum RecoveryPointsError {
+    /// A journal is not what it was.
+    #[error(
+        "{0} is not a journal of recovery points; move the whole directory {DIRECTORY} away: what this broker has is then \
+         compared with its other replicas before it counts"
+    )]
+    Damaged(LogPath),
+    /// The disk failed.
+    #[error("cannot read the recovery points: {0}")]
+    Io(#[from] io::Error),
+}
+
+/// The recovery points of a shard's logs.
+#[derive(Debug)]
+pub struct RecoveryPoints {
+    path: LogPath,
+    /// The number of this start.
+    generation: u64,
+    known: BTreeMap<PartitionId, Point>,
+    /// Of whom some journal claimed something when this process began: another shard may write that down again.
+    inherited: BTreeSet<PartitionId>,
+    file: FileId,
+    len: u64,
+    dirty: bool,
+    dirty_directory: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Point {
+    generation: u64,
+    offset: Offset,
+}
+
+impl RecoveryPoints {
+    /// Reads the journals of all shards and goes on with this one's, which is made if it is not there.
+    ///
+    /// # Errors
+    /// Damage in a journal, or an I/O error.
+    pub fn open(disk: &mut dyn Disk, shard: ShardId) -> Result<Self, RecoveryPointsError> {
+        let directory = LogPath::root().join(DIRECTORY);
+        disk.create_dir(&directory)?;
+        let path = directory.join(&shard.to_string());
+        let journals = read_journals(disk, &directory)?;
+        let claimed = journals.iter().flatten().filter(|(_, point)| point.offset > Offset(0));
+        let inherited = claimed.map(|(partition, _)| *partition).collect();
+        let mut known = newest(journals);
+        let generation = 1 + known.values().map(|point| point.generation).max().unwrap_or(0);
+        let mut first = HEADER.to_vec();
+        if shard == ShardId::CONTROLLER {
+            // Whoever moves the points away has a directory that nobody vouches for, until it is noted whose these are.
+            first.extend_from_slice(&entry_to_bytes(DIRECTORY_NOTE, Point { generation, offset: Offset(0) }));
+        } else {
+            known.retain(|partition, _| !is_note(*partition));
+        }
+        let (file, len, is_new) = open_journal(disk, &path, &first)?;
+        if is_new && shard == ShardId::CONTROLLER {
+            known.insert(DIRECTORY_NOTE, Point { generation, offset: Offset(0) });
+        }
+        Ok(Self { path, generation, known, inherited, file, len, dirty: true, dirty_directory: true })
+    }
+
+    /// What the journals of all shards say, for whoever looks in from outside: nothing is changed.
+    ///
+    /// # Errors
+    /// Damage in a journal, or an I/O error.
+    pub fn read(disk: &mut dyn Disk) -> Result<BTreeMap<PartitionId, Offset>, RecoveryPointsError> {
+        let known = newest(read_journals(disk, &LogPath::root().join(DIRECTORY))?).into_iter();
+        let known = known.filter(|(partition, _)| !is_note(*partition));
+        Ok(known.map(|(partition, point)| (partition, point.offset)).collect())
+    }
+
+    /// Up to where this partition's log was durable; none if nothing is claimed.
+    pub fn get(&self, partition: PartitionId) -> Option<Offset> {
+        self.known.get(&partition).map(|point| point.offset).filter(|offset| *offset > Offset(0))
+    }
+
+    /// The partitions of which something is claimed.
+    pub fn claimed(&self) -> impl Iterator<Item = PartitionId> {
+        let claimed = self.known.iter().filter(|(partition, point)| point.offset > Offset(0) && !is_note(**partition));
+        claimed.map(|(partition, _)| *partition)
+    }
+
+    /// Whether the points are those of the data directory with this id. Beside others' points, or new ones, nobody can tell
+    /// how much of a log was durable.
+    pub fn are_of(&self, directory_id: u128) -> bool {
+        // Earlier versions did not write down whose they are.
+        self.known.get(&DIRECTORY_NOTE).is_none_or(|point| point.offset == digest(directory_id))
+    }
+
+    /// Notes, in the controller's journal, whose points these are from now on.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn note_directory(&mut self, disk: &mut dyn Disk, directory_id: u128) -> io::Result<()> {
+        self.note(disk, DIRECTORY_NOTE, digest(directory_id))
+    }
+
+    /// Notes, in the controller's journal, which member of the quorum this node is.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn note_member(&mut self, disk: &mut dyn Disk, raft_id: u64) -> io::Result<()> {
+        self.note(disk, MEMBER_NOTE, Offset(raft_id.cast_signed()))
+    }
+
+    fn note(&mut self, disk: &mut dyn Disk, note: PartitionId, value: Offset) -> io::Result<()> {
+        let before = self.known.get(&note).map(|point| point.offset);
+        if before == Some(value) {
+            return Ok(());
+        }
+        match self.record(disk, &[(note, value)]) {
+            // Nothing relies on a note that never was.
+            Err(error) if error.kind() == io::ErrorKind::StorageFull && before.is_none() => Ok(()),
+            recorded => recorded,
+        }
+    }
+
+    /// The start of the broker since which this node has been the member of the quorum that it is, if that is known.
+    ///
+    /// # Errors
+    /// Damage in the controller's journal, or an I/O error.
+    pub fn member_since(disk: &mut dyn Disk) -> Result<Option<u64>, RecoveryPointsError> {
+        let path = LogPath::root().join(DIRECTORY).join(&ShardId::CONTROLLER.to_string());
+        Ok(read_journal(disk, &path)?.get(&MEMBER_NOTE).map(|point| point.generation))
+    }
+
+    /// Whether something was recorded of this partition in that start of the broker, or later.
+    pub fn is_recorded_since(&self, partition: PartitionId, start: u64) -> bool {
+        self.known.get(&partition).is_some_and(|point| point.generation >= start)
+    }
+
+    /// Notes how far logs are durable, to be covered by the next sync. Lower than before is right after a truncation.
+    ///
+    /// # Errors
+    /// An I/O error; a full disk leaves the older points.
+    pub fn record(&mut self, disk: &mut dyn Disk, points: &[(PartitionId, Offset)]) -> io::Result<()> {
+        let point = |offset| Point { generation: self.generation, offset };
+        let fresh = points.iter().map(|&(partition, offset)| (partition, point(offset)));
+        let fresh: Vec<_> = fresh.filter(|(partition, point)| self.known.get(partition) != Some(point)).collect();
+        if fresh.is_empty() {
+            return Ok(());
+        }
+        let bytes: Vec<u8> = fresh.iter().flat_map(|(partition, point)| entry_to_bytes(*partition, *point)).collect();
+        self.len = disk.append(self.file, &[&bytes])?;
+        self.known.extend(fresh);
+        self.dirty = true;
+        if self.len > JOURNAL_BYTES_MIN && self.len > 4 * (self.known.len() * ENTRY_LEN) as u64 {
+            self.rewrite(disk)?;
+        }
+        Ok(())
+    }
+
+    /// Forgets a partition of which durably nothing is claimed, if no journal can say anything else.
+    pub fn forget(&mut self, partition: PartitionId) {
+        let is_gone = self.get(partition).is_none() && !self.inherited.contains(&partition);
+        if is_gone || planted::is(Bug::PointOutlivesLog) {
+            self.known.remove(&partition);
+        }
+    }
+
+    /// Forgets all partitions but these; what is known of other shards' partitions would stay for ever otherwise.
+    pub fn retain(&mut self, exists: impl Fn(PartitionId) -> bool) {
+        self.known.retain(|partition, _| is_note(*partition) || exists(*partition));
+    }
+
+    /// Adds what the next sync must cover.
+    pub fn add_dirty(&mut self, disk: &dyn Disk, files: &mut Vec<Pin>, directories: &mut Vec<LogPath>) {
+        if std::mem::take(&mut self.dirty) {
+            files.push(disk.pin(self.file));
+        }
+        if std::mem::take(&mut self.dirty_directory) {
+            directories.extend(self.path.parent());
+            directories.push(LogPath::root());
+        }
+    }
+
+    fn rewrite(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
+        let mut bytes = HEADER.to_vec();
+        for (partition, point) in &self.known {
+            bytes.extend_from_slice(&entry_to_bytes(*partition, *point));
+        }
+        disk.replace(&self.path, &bytes)?;
+        disk.close(self.file);
+        self.file = disk.open(&self.path, OpenMode::Existing)?;
+        self.len = bytes.len() as u64;
+        (self.dirty, self.dirty_directory) = (true, true);
+        Ok(())
+    }
+}
+
+fn entry_to_bytes(partition: PartitionId, point: Point) -> [u8; ENTRY_LEN] {
+    let mut bytes = [0; ENTRY_LEN];
+    bytes[0..16].copy_from_slice(&partition.topic.0.to_be_bytes());
+    bytes[16..20].copy_from_slice(&partition.index.0.to_be_bytes());
+    bytes[20..28].copy_from_slice(&point.offset.0.to_be_bytes());
+    bytes[28..36].copy_from_slice(&point.generation.to_be_bytes());
+    let checksum = crc32fast::hash(&bytes[..36]);
+    bytes[36..40].copy_from_slice(&checksum.to_be_bytes());
+    bytes
+}
+
+fn entry_from_bytes(bytes: &[u8]) -> Option<(PartitionId, Point)> {
+    let (topic, rest) = bytes.split_first_chunk()?;
+    let (index, rest) = rest.split_first_chunk()?;
+    let (offset, rest) = rest.split_first_chunk()?;
+    let (generation, rest) = rest.split_first_chunk()?;
+    let (checksum, _) = rest.split_first_chunk()?;
+    (u32::from_be_bytes(*checksum) == crc32fast::hash(&bytes[..36])).then(|| {
+        let topic = TopicId(u128::from_be_bytes(*topic));
+        let partition = PartitionId { topic, index: PartitionIndex(i32::from_be_bytes(*index)) };
+        (partition, Point { generation: u64::from_be_bytes(*generation), offset: Offset(i64::from_be_bytes(*offset)) })
+    })
+}
+
+fn is_note(partition: PartitionId) -> bool {
+    partition.topic == TopicId(0)
+}
+
+/// Tells directories apart; never 0.
+fn digest(directory_id: u128) -> Offset {
+    let bytes = directory_id.to_be_bytes();
+    let (high, low) = bytes.split_at(8);
+    let half = |bytes: &[u8]| i64::from_be_bytes(bytes.try_into().expect("an id has two halves of 8 bytes"));
+    Offset((half(high) ^ half(low)) | 1)
+}
+
+/// Opens a shard's own journal and cuts off an entry that is not whole; makes one that begins with `first` if there is
+/// none, and says so.
+fn open_journal(disk: &mut dyn Disk, path: &LogPath, first: &[u8]) -> io::Result<(FileId, u64, bool)> {
+    let (file, is_new) = match disk.open(path, OpenMode::Existing) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            disk.replace(path, first)?;
+            (disk.open(path, OpenMode::Existing)?, true)
+        }
+        opened => (opened?, false),
+    };
+    let len = disk.len(file)?;
+    let whole = len - (len - HEADER.len() as u64) % ENTRY_LEN as u64;
+    if whole < len {
+        disk.truncate(file, whole)?;
+    }
+    Ok((file, whole, is_new))
+}
+
+/// Reads the journals of all shards, each by itself.
+fn read_journals(
+    disk: &mut dyn Disk,
+    directory: &LogPath,
+) -> Result<Vec<BTreeMap<PartitionId, Point>>, RecoveryPointsError> {
+    let entries = disk.list(directory)?;
+    let journals = entries.iter().filter(|entry| entry.name.bytes().all(|c| c.is_ascii_digit()));
+    journals.map(|entry| read_journal(disk, &directory.join(&entry.name))).collect()
+}
+
+/// The newest good entry of each partition in one journal.
+fn read_journal(disk: &mut dyn Disk, path: &LogPath) -> Result<BTreeMap<PartitionId, Point>, RecoveryPointsError> {
+    let Some(bytes) = read_file(disk, path, JOURNAL_BYTES_MAX)? else { return Ok(BTreeMap::new()) };
+    let entries = bytes.strip_prefix(&HEADER).ok_or_else(|| RecoveryPointsError::Damaged(path.clone()))?;
+    Ok(newest(entries.chunks(ENTRY_LEN).filter_map(entry_from_bytes).map(|entry| [entry])))
+}
+
+/// Of each partition the point of the newest start of the broker, and of these the last.
+fn newest(
+    journals: impl IntoIterator<Item = impl IntoIterator<Item = (PartitionId, Point)>>,
+) -> BTreeMap<PartitionId, Point> {
+    let mut known = BTreeMap::new();
+    for (partition, point) in journals.into_iter().flatten() {
+        let newest = known.entry(partition).or_insert(point);
+        if point.generation >= newest.generation {
+            *newest = point;
+        }
+    }
+    known
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::memory::MemoryDisk;
+
+    fn partition(topic: u128, index: i32) -> PartitionId {
+        PartitionId { topic: TopicId(topic), index: PartitionIndex(index) }
+    }
+
+    fn journal(shard: u16) -> LogPath {
+        LogPath::root().join(DIRECTORY).join(&shard.to_string())
+    }
+
+    fn open(disk: &mut MemoryDisk, shard: u16) -> RecoveryPoints {
+        RecoveryPoints::open(disk, ShardId(shard)).unwrap()
+    }
+
+    #[test]
+    fn the_newest_start_of_the_broker_counts_whichever_shard_wrote_it() {
+        let mut disk = MemoryDisk::new();
+        let mut first = open(&mut disk, 1);
+        first.record(&mut disk, &[(partition(7, 0), Offset(100)), (partition(7, 1), Offset(5))]).unwrap();
+        first.record(&mut disk, &[(partition(7, 0), Offset(200))]).unwrap();
+        let mut second = open(&mut disk, 2);
+        assert_eq!(second.get(partition(7, 0)), Some(Offset(200)));
+        second.record(&mut disk, &[(partition(7, 0), Offset(150))]).unwrap();
+        let third = open(&mut disk, 1);
+        assert_eq!(third.get(partition(7, 0)), Some(Offset(150)), "a truncation lowers a point");
+        assert_eq!(third.get(partition(7, 1)), Some(Offset(5)));
+        assert_eq!(third.get(partition(8, 0)), None);
+    }
+
+    #[test]
+    fn a_journal_cut_or_flipped_anywhere_only_forgets() {
+        let mut disk = MemoryDisk::new();
+        let mut points = open(&mut disk, 1);
+        for offset in 1..=5 {
+            points.record(&mut disk, &[(partition(1, 0), Offset(offset))]).unwrap();
+        }
+        let len = disk.bytes(&journal(1)).unwrap().len();
+        for at in HEADER.len()..len {
+            let whole = i64::try_from((at - HEADER.len()) / ENTRY_LEN).unwrap();
+            let mut cut = disk.clone();
+            cut.bytes_mut(&journal(1)).unwrap().truncate(at);
+            let mut points = open(&mut cut, 1);
+            assert_eq!(points.get(partition(1, 0)), (whole > 0).then_some(Offset(whole)));
+            points.record(&mut cut, &[(partition(1, 0), Offset(9))]).unwrap();
+            assert_eq!(open(&mut cut, 1).get(partition(1, 0)), Some(Offset(9)), "what follows a torn end is read");
+            let mut flipped = disk.clone();
+            flipped.bytes_mut(&journal(1)).unwrap()[at] ^= 4;
+            let expected = if whole == 4 { 4 } else { 5 };
+            assert_eq!(open(&mut flipped, 1).get(partition(1, 0)), Some(Offset(expected)));
+        }
+        for at in 0..HEADER.len() {
+            let mut flipped = disk.clone();
+            flipped.bytes_mut(&journal(1)).unwrap()[at] ^= 4;
+            assert!(matches!(RecoveryPoints::open(&mut flipped, ShardId(2)), Err(RecoveryPointsError::Damaged(_))));
+        }
+    }
+
+    #[test]
+    fn a_journal_that_has_grown_is_rewritten() {
+        let mut disk = MemoryDisk::new();
+        let mut points = open(&mut disk, 1);
+        points.record(&mut disk, &[(partition(2, 0), Offset(1)), (partition(3, 0), Offset(1))]).unwrap();
+        points.record(&mut disk, &[(partition(2, 0), Offset(0))]).unwrap();
+        points.forget(partition(2, 0));
+        let mut longest = 0;
+        for offset in 0..60_000 {
+            points.record(&mut disk, &[(partition(1, 0), Offset(offset))]).unwrap();
+            points.record(&mut disk, &[(partition(1, 0), Offset(offset))]).unwrap();
+            longest = longest.max(points.len);
+        }
+        assert!((JOURNAL_BYTES_MIN - 100..JOURNAL_BYTES_MIN + 100).contains(&longest), "{longest}");
+        let (mut files, mut directories) = (Vec::new(), Vec::new());
+        points.add_dirty(&disk, &mut files, &mut directories);
+        assert_eq!((files.len(), directories.len()), (1, 2));
+        let mut again = open(&mut disk, 1);
+        assert_eq!(again.get(partition(1, 0)), Some(Offset(59_999)));
+        assert_eq!([2, 3].map(|topic| again.get(partition(topic, 0))), [None, Some(Offset(1))]);
+        assert!(!again.known.contains_key(&partition(2, 0)), "what was made and removed in one start leaves nothing");
+        again.retain(|partition| partition.topic == TopicId(1));
+        assert_eq!(again.get(partition(3, 0)), None);
+    }
+
+    /// A shard rewrites its journal with what it has read of others' partitions: what says that nothing is there any more must
+    /// outlive that.
+    #[test]
+    fn a_point_of_0_stays_while_another_journal_may_contradict_it() {
+        let (mut disk, gone) = (MemoryDisk::new(), partition(1, 0));
+        open(&mut disk, 1).record(&mut disk, &[(gone, Offset(5))]).unwrap();
+        let (mut first, mut second) = (open(&mut disk, 1), open(&mut disk, 2));
+        first.record(&mut disk, &[(gone, Offset(0))]).unwrap();
+        first.forget(gone);
+        second.rewrite(&mut disk).unwrap();
+        first.rewrite(&mut disk).unwrap();
+        let mut again = open(&mut disk, 1);
+        assert_eq!(again.get(gone), None);
+        // The second shard learns of it when it starts again, and forgets what it has.
+        let mut second = open(&mut disk, 2);
+        second.retain(|_| false);
+        second.rewrite(&mut disk).unwrap();
+        again.forget(gone);
+        assert!(again.known.contains_key(&gone), "the second journal spoke when this start began");
+        let mut last = open(&mut disk, 1);
+        last.forget(gone);
+        assert!(!last.known.contains_key(&gone));
+    }
+
+    #[test]
+    fn points_belong_to_one_directory_and_new_ones_to_none() {
+        let (mut disk, controller) = (MemoryDisk::new(), ShardId::CONTROLLER.0);
+        let mut points = open(&mut disk, controller);
+        assert!(!points.are_of(7), "who has moved the old ones away cannot tell what was durable");
+        points.note_directory(&mut disk, 7).unwrap();
+        points.retain(|_| false);
+        points.rewrite(&mut disk).unwrap();
+        let points = open(&mut disk, controller);
+        assert_eq!((points.are_of(7), points.are_of(8)), (true, false));
+        assert_eq!((points.claimed().count(), RecoveryPoints::read(&mut disk).unwrap().len()), (0, 0));
+        // As an earlier version has left it.
+        disk.put(&journal(controller), HEADER.to_vec());
+        assert!(open(&mut disk, controller).are_of(8));
+    }
+
+    #[test]
+    fn it_is_known_since_which_start_a_node_has_been_the_same_member() {
+        let (mut disk, old) = (MemoryDisk::new(), partition(1, 0));
+        let mut controller = open(&mut disk, ShardId::CONTROLLER.0);
+        controller.note_member(&mut disk, 1 << 63).unwrap();
+        open(&mut disk, 1).record(&mut disk, &[(old, Offset(5))]).unwrap();
+        let since = |disk: &mut MemoryDisk| RecoveryPoints::member_since(disk).unwrap().unwrap();
+        let first = since(&mut disk);
+        open(&mut disk, ShardId::CONTROLLER.0).note_member(&mut disk, 1 << 63).unwrap();
+        assert_eq!(since(&mut disk), first);
+        assert!(open(&mut disk, 1).is_recorded_since(old, first));
+        open(&mut disk, ShardId::CONTROLLER.0).note_member(&mut disk, 2).unwrap();
+        let second = since(&mut disk);
+        assert!(!open(&mut disk, 1).is_recorded_since(old, second), "another member may know nothing of it");
+    }
+
+    #[test]
+    fn a_full_disk_keeps_the_older_points() {
+        let mut disk = MemoryDisk::new();
+        let mut points = open(&mut disk, 1);
+        points.record(&mut disk, &[(partition(1, 0), Offset(1))]).unwrap();
+        disk.set_capacity(0);
+        let error = points.record(&mut disk, &[(partition(1, 0), Offset(2))]).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+        assert_eq!(open(&mut disk, 1).get(partition(1, 0)), Some(Offset(1)));
+        disk.set_capacity(u64::MAX);
+        points.record(&mut disk, &[(partition(1, 0), Offset(2))]).unwrap();
+        assert_eq!(
+            open(&mut disk, 1).get(partition(1, 0)),
+            Some(Offset(2)),
+            "the point is recorded when there is room"
+        );
+    }
+}

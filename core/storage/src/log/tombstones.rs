@@ -1,0 +1,68 @@
+//! From where on a log has every tombstone.
+//!
+//! A replica that was away learns from tombstones what was deleted meanwhile. So compaction leaves those that some replica
+//! may not have (its owner says up to where they may go), and notes how far it has dropped others: whoever follows this log from
+//! below there, with records that it had before, would keep what was deleted.
+//!
+//! Invariants:
+//! * The note is durable before the first tombstone is gone, and before anything is copied from a log that lacks some.
+
+use std::io;
+
+use bytes::BufMut;
+use highwater_base::ids::Offset;
+
+use super::small_file::{self, SmallFileError};
+use super::{Log, names};
+use crate::disk::Disk;
+
+const TAG: [u8; 4] = *b"HWtb";
+const VERSION: u16 = 1;
+
+impl Log {
+    /// Every tombstone from here on is there, unless a newer record of its key is; below, some may be missing.
+    pub fn tombstones_from(&self) -> Offset {
+        self.tombstones_from
+    }
+
+    /// What is copied into this log next comes from one that lacks tombstones below `offset`. That must be durable first, as a
+    /// log's start must.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn copy_without_tombstones(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<()> {
+        if let Some(change) = self.raise_tombstones_from(disk, offset)? {
+            self.start_change = change;
+        }
+        Ok(())
+    }
+
+    /// Tombstones below `offset` may be missing from now on. Returns the change that must be durable before they are.
+    pub(super) fn raise_tombstones_from(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Option<u64>> {
+        if offset <= self.tombstones_from {
+            return Ok(None);
+        }
+        disk.replace(&self.dir.join(names::TOMBSTONES), &tombstones_to_bytes(offset))?;
+        self.tombstones_from = offset;
+        Ok(Some(self.durability.touch_directory()))
+    }
+
+    /// Whether a compaction is under way that may drop tombstones from `offset` on.
+    pub fn drops_tombstones_from(&self, offset: Offset) -> bool {
+        self.compaction.as_ref().is_some_and(|compaction| offset < compaction.tombstones_until())
+    }
+}
+
+fn tombstones_to_bytes(offset: Offset) -> Vec<u8> {
+    let mut contents = Vec::new();
+    contents.put_i64(offset.0);
+    small_file::frame(TAG, VERSION, &contents)
+}
+
+/// Reads the file.
+pub(super) fn tombstones_from_bytes(bytes: &[u8]) -> Result<Offset, SmallFileError> {
+    let mut contents = small_file::unframe(TAG, VERSION, bytes)?;
+    let offset = Offset(contents.i64()?);
+    contents.end()?;
+    Ok(offset)
+}

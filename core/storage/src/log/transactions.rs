@@ -1,0 +1,252 @@
+//! What a log knows of transactions that have ended: which were aborted, and what readers may see because of them.
+//!
+//! Those that are open belong to their [producers](super::producers). Everything here follows from the batches; checkpoints carry
+//! the aborted ones, so that recovery need not read the whole log for them.
+//!
+//! Example: A writes 10, B writes 11, A aborts at 12, B commits at 13. With the high watermark at 12 the last stable offset is 10,
+//! at 13 it is 11, at 14 it is 14. A reader of 10 to 13 is told "A from 10", and drops A's records until it meets A's marker.
+//!
+//! Invariants:
+//! * Both lists are in the order of their markers.
+//! * A transaction is listed as aborted while a record of it is there, and never longer than its marker: without that, a reader
+//!   would drop the producer's later transactions too.
+//!
+//! Source: KIP-98.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::BufMut;
+use highwater_base::ids::{LeaderEpoch, Offset, Producer, ProducerId};
+use highwater_base::limits::ABORTED_TRANSACTIONS_MAX;
+use highwater_base::planted::{self, Bug};
+use highwater_base::time::Now;
+use highwater_wire::describe_producers::ProducerState;
+use highwater_wire::fetch::AbortedTransaction;
+use highwater_wire::records::{BatchHeader, ControlType, Marker};
+
+use super::producers::Producers;
+use super::small_file::{Contents, SmallFileError};
+use super::{AppendError, Appended, Log};
+use crate::disk::Disk;
+use crate::encryption::marker_of;
+
+/// The end of a transaction, as a partition is told to write it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TransactionEnd {
+    /// Whose transaction it is.
+    pub producer: Producer,
+    /// How it ends.
+    pub marker: Marker,
+    /// Whether the epoch is already that of the next transaction (KIP-890).
+    pub bumps_epoch: bool,
+    /// Where the coordinator's log has the decision; none if an operator has made it.
+    pub decision: Option<Offset>,
+}
+
+/// How a log stands to a producer that wants to write in a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProducerStanding {
+    /// It has never heard of the producer, or has forgotten it.
+    Unknown,
+    /// It has no open transaction of this epoch.
+    Idle,
+    /// It has one.
+    InTransaction,
+    /// It knows a later epoch.
+    Fenced,
+}
+
+/// See the [module](self).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct EndedTransactions {
+    aborted: VecDeque<Ended>,
+    /// Those whose markers may not be replicated yet, committed ones too.
+    recent: VecDeque<Ended>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Ended {
+    producer: ProducerId,
+    first: Offset,
+    marker: Offset,
+    /// Where the oldest transaction began that was open just before the marker. None that ends later begins before.
+    oldest_open: Offset,
+}
+
+/// The first offsets of aborted transactions by producer and marker, for a compaction.
+#[derive(Debug, Default)]
+pub(super) struct AbortedBatches(BTreeMap<(ProducerId, Offset), Offset>);
+
+impl Log {
+    /// Up to where every transaction has ended, by markers below the high watermark.
+    pub fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
+        let unreplicated = ending_from(&self.ended.recent, high_watermark).next().map(|ended| ended.oldest_open);
+        let Some(open) = unreplicated.or(self.producers.oldest_open()) else { return high_watermark };
+        open.advanced(planted::is(Bug::StableOffsetOffByOne).into()).max(self.start).min(high_watermark)
+    }
+
+    /// The aborted transactions that reach into the offsets from `from` up to `end`.
+    pub fn aborted_between(&self, from: Offset, end: Offset) -> impl Iterator<Item = AbortedTransaction> {
+        self.ended
+            .aborted_between(from, end)
+            .map(|ended| AbortedTransaction { producer_id: ended.producer.0, first_offset: ended.first.0 })
+    }
+
+    /// Forgets transactions that no reader will ask for.
+    pub fn forget_transactions(&mut self, high_watermark: Offset) {
+        while self.ended.recent.pop_front_if(|ended| ended.marker < high_watermark).is_some() {}
+        // Power loss could bring deleted records back, and keep the checkpoint that lacks their abort.
+        if self.is_start_synced() {
+            self.ended.forget_aborted(self.start);
+        }
+    }
+
+    /// How the log stands to a producer.
+    pub fn standing_of(&self, producer: Producer) -> ProducerStanding {
+        self.producers.standing_of(producer)
+    }
+
+    /// All producers that the log knows.
+    pub fn describe_producers(&self) -> Vec<ProducerState> {
+        self.producers.describe()
+    }
+
+    /// The producer and first offset of the oldest open transaction, if nothing was written in it for so many milliseconds.
+    pub fn stalled_transaction(&self, silent_ms: i64) -> Option<(ProducerId, Offset)> {
+        self.producers.stalled(silent_ms)
+    }
+
+    /// Writes the end of a transaction, as the leader in `epoch`. One that was written before gets the log's last offset.
+    ///
+    /// # Errors
+    /// Its producer or coordinator was replaced, or the disk is full or broken.
+    pub fn append_marker(
+        &mut self,
+        disk: &mut dyn Disk,
+        epoch: LeaderEpoch,
+        end: &TransactionEnd,
+        now: Now,
+    ) -> Result<Appended, AppendError> {
+        if self.producers.has_ended(end) && !planted::is(Bug::CompletedTwice) {
+            let last = self.end_offset().advanced(-1);
+            return Ok(self.duplicate_at(last, last));
+        }
+        self.producers.admit_marker(end)?;
+        let batch = end.marker.to_batch(end.producer.id.0, end.producer.epoch.0, now.wall.0);
+        let appended = self.append_internal(disk, epoch, &batch, now)?;
+        self.producers.note_decision(end);
+        Ok(appended)
+    }
+}
+
+impl EndedTransactions {
+    /// Takes note of a batch that is in the log, and has its producer do so.
+    pub fn note(&mut self, producers: &mut Producers, header: &BatchHeader, batch: &[u8]) {
+        let (producer, marker) = (ProducerId(header.producer_id), marker_of(header, batch));
+        if let Some(Marker { control, .. }) = marker
+            && let Some((first, oldest_open)) = producers.open_since(producer).zip(producers.oldest_open())
+        {
+            let ended = Ended { producer, first, marker: Offset(header.base_offset), oldest_open };
+            self.recent.push_back(ended);
+            self.aborted.extend((control == ControlType::Abort).then_some(ended));
+        }
+        producers.update(header, marker);
+    }
+
+    /// Whether there is room for the abort of a client's batch.
+    pub fn admit(&self, header: &BatchHeader) -> Result<(), AppendError> {
+        if header.is_transactional() && self.aborted.len() >= ABORTED_TRANSACTIONS_MAX {
+            return Err(AppendError::InvalidTxnState(format!(
+                "the partition holds {ABORTED_TRANSACTIONS_MAX} aborted transactions; delete old records to go on"
+            )));
+        }
+        Ok(())
+    }
+
+    /// The log was cut to `end`.
+    pub fn truncate(&mut self, end: Offset) {
+        for list in [&mut self.aborted, &mut self.recent] {
+            list.truncate(list.partition_point(|ended| ended.marker < end));
+        }
+    }
+
+    /// No record of an aborted transaction is left below `offset`.
+    pub fn forget_aborted(&mut self, offset: Offset) {
+        while self.aborted.pop_front_if(|ended| ended.marker < offset).is_some() {}
+    }
+
+    /// What a checkpoint at `offset` holds.
+    pub fn before(&self, offset: Offset) -> Self {
+        let aborted = self
+            .aborted
+            .iter()
+            .copied()
+            .take_while(|ended| ended.marker < offset && !planted::is(Bug::AbortsForgotten));
+        Self { aborted: aborted.collect(), recent: VecDeque::new() }
+    }
+
+    /// What a compaction up to `end` must know.
+    pub fn aborted_batches(&self, end: Offset) -> AbortedBatches {
+        let aborted = self.aborted_between(Offset(0), end).filter(|_| !planted::is(Bug::AbortedRecordsCompacted));
+        AbortedBatches(aborted.map(|ended| ((ended.producer, ended.marker), ended.first)).collect())
+    }
+
+    pub fn has_aborted(&self) -> bool {
+        !self.aborted.is_empty()
+    }
+
+    /// Writes the aborted ones into a file's contents.
+    pub fn put(&self, out: &mut Vec<u8>) {
+        out.put_u32(u32::try_from(self.aborted.len()).expect("their number is limited"));
+        for Ended { producer, first, marker, oldest_open } in &self.aborted {
+            [producer.0, first.0, marker.0, oldest_open.0].into_iter().for_each(|field| out.put_i64(field));
+        }
+    }
+
+    /// Reads them from there.
+    pub fn take(contents: &mut Contents<'_>) -> Result<Self, SmallFileError> {
+        let mut all = Self::default();
+        for _ in 0..contents.count(size_of::<[i64; 4]>())? {
+            all.aborted.push_back(Ended {
+                producer: ProducerId(contents.i64()?),
+                first: Offset(contents.i64()?),
+                marker: Offset(contents.i64()?),
+                oldest_open: Offset(contents.i64()?),
+            });
+        }
+        Ok(all)
+    }
+
+    /// Asserts the invariants for a log that ends at `end`.
+    pub fn check(&self, end: Offset) {
+        for list in [&self.aborted, &self.recent] {
+            assert!(
+                list.iter().map(|ended| ended.marker).chain([end]).is_sorted_by(|a, b| a < b),
+                "markers are in the log, in order"
+            );
+        }
+    }
+
+    fn aborted_between(&self, from: Offset, end: Offset) -> impl Iterator<Item = &Ended> {
+        ending_from(&self.aborted, from)
+            .take_while(move |ended| ended.oldest_open < end)
+            .filter(move |ended| ended.first < end)
+    }
+}
+
+impl AbortedBatches {
+    /// Whether a batch of records belongs to an aborted transaction.
+    pub fn contains(&self, header: &BatchHeader) -> bool {
+        let (producer, base) = (ProducerId(header.producer_id), Offset(header.base_offset));
+        header.is_transactional()
+            && self
+                .0
+                .range((producer, base)..)
+                .next()
+                .is_some_and(|((next, _), first)| *next == producer && *first <= base)
+    }
+}
+
+fn ending_from(list: &VecDeque<Ended>, offset: Offset) -> impl Iterator<Item = &Ended> {
+    list.range(list.partition_point(|ended| ended.marker < offset)..)
+}

@@ -1,0 +1,177 @@
+//! What a start does with the rings that the last one has left.
+//!
+//! It gives the segments what they lack, syncs them, removes the rings, and syncs that. A crash before the end changes nothing: the
+//! next start does the same again.
+//!
+//! | what is found | what it means |
+//! |---|---|
+//! | the newest round is not whole | a crash tore it, and nothing in it was acknowledged |
+//! | another round that is needed is missing or not whole | damage |
+//! | a segment is not there | retention or compaction removed it, or its partition left |
+//! | a segment ends before the bytes of a round begin | damage of that log: what came before them was durable |
+
+use std::collections::BTreeMap;
+use std::io;
+
+use highwater_base::ids::FileId;
+use highwater_base::limits::WRITE_AHEAD_BYTES_MAX;
+use highwater_base::planted::{self, Bug};
+
+use super::round::{Entry, Header};
+use super::unfilled::salt_of;
+use super::{BLOCK_BYTES, DIRECTORY, directory};
+use crate::Halt;
+use crate::disk::{Disk, LogPath, OpenMode, Pin, read_file};
+use crate::log;
+
+/// The rings of the last start, whose bytes are in the segments again.
+#[derive(Debug)]
+pub struct Replayed {
+    rings: Vec<LogPath>,
+    /// None for one that is not there.
+    segments: BTreeMap<LogPath, Option<FileId>>,
+    restored_bytes: u64,
+    /// Whether the next sync must cover the directory. A ring that the last start removed may come back until one has.
+    is_pending: bool,
+}
+
+impl Replayed {
+    /// Reads all rings, and writes to the segments what they lack.
+    ///
+    /// # Errors
+    /// Damage, or an I/O error.
+    pub fn run(disk: &mut dyn Disk) -> Result<Self, Halt> {
+        let entries = match disk.list(&directory()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            listed => listed.map_err(failed("cannot list", &directory()))?,
+        };
+        let mut replayed = Self { rings: Vec::new(), segments: BTreeMap::new(), restored_bytes: 0, is_pending: true };
+        for (salt, name) in entries.iter().filter_map(|entry| Some((salt_of(&entry.name)?, &entry.name))) {
+            let path = directory().join(name);
+            let ring = read_file(disk, &path, WRITE_AHEAD_BYTES_MAX).map_err(failed("cannot read", &directory()))?;
+            let ring = ring.unwrap_or_default();
+            for entry in unreleased(needed(salt, &ring).map_err(damaged)?) {
+                let Entry::Bytes { segment, position, bytes } = entry else { continue };
+                replayed.restore(disk, &segment, position, bytes)?;
+            }
+            replayed.rings.push(path);
+        }
+        Ok(replayed)
+    }
+
+    /// How many bytes the segments lacked.
+    pub fn restored_bytes(&self) -> u64 {
+        self.restored_bytes
+    }
+
+    /// Whether more syncs are needed before logs may be opened.
+    pub fn is_pending(&self) -> bool {
+        self.is_pending
+    }
+
+    /// Adds what the next sync must cover.
+    pub fn add_dirty(&self, disk: &dyn Disk, files: &mut Vec<Pin>, directories: &mut Vec<LogPath>) {
+        let open = self.segments.values().flatten().filter(|_| !planted::is(Bug::RingRemovedBeforeSync));
+        files.extend(open.map(|file| disk.pin(*file)));
+        directories.extend(self.is_pending.then(directory));
+    }
+
+    /// That sync has ended.
+    ///
+    /// # Errors
+    /// A ring cannot be removed.
+    pub fn handle_synced(&mut self, disk: &mut dyn Disk) -> Result<(), Halt> {
+        std::mem::take(&mut self.segments).into_values().flatten().for_each(|file| disk.close(file));
+        self.is_pending = !self.rings.is_empty();
+        self.rings.drain(..).try_for_each(|ring| disk.remove(&ring).map_err(failed("cannot remove from", &directory())))
+    }
+
+    fn restore(&mut self, disk: &mut dyn Disk, segment: &LogPath, position: u64, bytes: &[u8]) -> Result<(), Halt> {
+        let Some(file) = self.open(disk, segment).map_err(failed("cannot open", segment))? else { return Ok(()) };
+        let len = disk.len(file).map_err(failed("cannot read", segment))?;
+        if len < position {
+            let remedy = log::remedy(&segment.parent().unwrap_or_else(LogPath::root));
+            return Err(Halt::Damaged(format!("{segment} has {len} bytes instead of at least {position}; {remedy}")));
+        }
+        self.restored_bytes += put_back(disk, file, position, bytes).map_err(failed("cannot restore", segment))?;
+        Ok(())
+    }
+
+    fn open(&mut self, disk: &mut dyn Disk, segment: &LogPath) -> io::Result<Option<FileId>> {
+        if let Some(known) = self.segments.get(segment) {
+            return Ok(*known);
+        }
+        let file = match disk.open(segment, OpenMode::Existing) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            opened => Some(opened?),
+        };
+        self.segments.insert(segment.clone(), file);
+        Ok(file)
+    }
+}
+
+/// The entries of the rounds that are needed, in order.
+///
+/// # Errors
+/// The number of a round that is missing.
+fn needed(salt: u64, ring: &[u8]) -> Result<Vec<Entry<'_>>, u64> {
+    let blocks = (0..ring.len()).step_by(BLOCK_BYTES as usize).map(|position| &ring[position..]);
+    let rounds: BTreeMap<_, _> =
+        blocks.filter_map(|round| Header::parse(salt, round).map(|header| (header.number, (header, round)))).collect();
+    let whole = |number| rounds.get(&number).and_then(|(header, round)| header.entries(round)).ok_or(number);
+    let newest = rounds.keys().next_back().copied();
+    let Some(last) = newest.and_then(|newest| newest.checked_sub(u64::from(whole(newest).is_err()))) else {
+        return Ok(Vec::new());
+    };
+    let (header, _) = rounds.get(&last).ok_or(last)?;
+    let mut entries = Vec::new();
+    for number in header.needed_from..=last {
+        entries.append(&mut whole(number)?);
+    }
+    Ok(entries)
+}
+
+/// Those entries that no later one releases.
+fn unreleased(entries: Vec<Entry<'_>>) -> impl Iterator<Item = Entry<'_>> {
+    let mut released_at = BTreeMap::new();
+    for (at, entry) in entries.iter().enumerate() {
+        if let Entry::Release(directory) = entry {
+            released_at.insert(Some(directory.clone()), at);
+        }
+    }
+    let counts = move |(at, entry): &(usize, Entry<'_>)| match entry {
+        Entry::Release(_) => false,
+        Entry::Bytes { segment, .. } => released_at.get(&segment.parent()).is_none_or(|released| released < at),
+    };
+    entries.into_iter().enumerate().filter(counts).map(|(_, entry)| entry)
+}
+
+/// Writes `bytes` to a file at `position`, which it reaches. Returns how many of them it lacked.
+///
+/// Bytes that read right are written too. After a write to the medium has failed, Linux keeps them in the page cache and takes them for
+/// clean: no sync would write them, and the ring has the only durable copy.
+fn put_back(disk: &mut dyn Disk, file: FileId, position: u64, bytes: &[u8]) -> io::Result<u64> {
+    let mut found = vec![0; bytes.len()];
+    let read = disk.read_at(file, position, &mut found)?;
+    let (inside, beyond) = bytes.split_at(read);
+    let is_torn = *inside != found[..read];
+    if !(is_torn && planted::is(Bug::TornSegmentNotRestored)) {
+        disk.overwrite(file, position, inside)?;
+    }
+    if !beyond.is_empty() {
+        disk.append(file, &[beyond])?;
+    }
+    Ok(if is_torn { bytes.len() } else { beyond.len() } as u64)
+}
+
+fn damaged(round: u64) -> Halt {
+    Halt::Damaged(format!(
+        "a file in {DIRECTORY} is damaged: its round {round} is missing; move the directories {DIRECTORY} and recovery-points \
+         away: what this broker has is then compared with its other replicas before it counts"
+    ))
+}
+
+/// A ring's own name is never told: it has the salt.
+fn failed(action: &'static str, path: &LogPath) -> impl FnOnce(io::Error) -> Halt {
+    move |error| Halt::Io { action, path: path.to_string(), error }
+}

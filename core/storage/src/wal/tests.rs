@@ -1,0 +1,171 @@
+//! A ring and its replay, over segments that are plain bytes.
+
+use highwater_base::ids::{FileId, PartitionId, PartitionIndex, ShardId, SyncToken, TopicId};
+
+use super::*;
+use crate::disk::memory::MemoryDisk;
+use crate::disk::{Disk, OpenMode};
+use crate::disk::{Overwrite, SyncRequest};
+use crate::log::Tail;
+
+const SALT: u64 = 0x5a17;
+const BLOCK: usize = BLOCK_BYTES as usize;
+const LOG: PartitionId = PartitionId { topic: TopicId(1), index: PartitionIndex(0) };
+
+struct Shard {
+    disk: MemoryDisk,
+    ring: Ring,
+    file: FileId,
+}
+
+fn segment() -> LogPath {
+    LogPath::root().join("t-0").join("0.log")
+}
+
+impl Shard {
+    fn new(blocks: u64) -> Self {
+        let mut disk = MemoryDisk::new();
+        let mut unfilled = Unfilled::new(ShardId(1), SALT, blocks * BLOCK_BYTES);
+        let mut sync = SyncRequest { token: SyncToken(0), files: Vec::new(), directories: Vec::new() };
+        unfilled.fill(&mut disk, &mut sync).unwrap();
+        disk.create_dir(&segment().parent().unwrap()).unwrap();
+        Self { file: disk.open(&segment(), OpenMode::New).unwrap(), ring: unfilled.into_ring(&mut disk), disk }
+    }
+
+    /// Appends, and begins a round with that; none if it does not fit.
+    fn begin(&mut self, bytes: &[u8]) -> Option<Overwrite> {
+        let position = self.disk.len(self.file).unwrap();
+        self.disk.append(self.file, &[bytes]).unwrap();
+        let tail = Tail::of(segment(), self.file, position, bytes.len() as u32);
+        let round = self.ring.begin_round(&self.disk, &mut vec![(LOG, tail)]).unwrap();
+        self.ring.check();
+        round
+    }
+
+    /// Returns the block at which the round lies.
+    fn end(&mut self, round: &Overwrite) -> usize {
+        let position = round.position as usize;
+        self.ring_bytes()[position..][..round.bytes.len()].copy_from_slice(&round.bytes);
+        self.ring.end_round();
+        self.ring.check();
+        position / BLOCK
+    }
+
+    fn write(&mut self, bytes: &[u8]) -> Option<usize> {
+        self.begin(bytes).map(|round| self.end(&round))
+    }
+
+    fn write_news(&mut self) {
+        assert!(self.ring.has_news());
+        let round = self.ring.begin_round(&self.disk, &mut Vec::new()).unwrap().unwrap();
+        self.end(&round);
+    }
+
+    fn ring_bytes(&mut self) -> &mut Vec<u8> {
+        self.disk.bytes_mut(self.ring.path()).unwrap()
+    }
+
+    /// What a start makes of the segment if a loss of power has left this of it.
+    fn restore(&self, left: &[u8]) -> Result<Vec<u8>, String> {
+        let mut disk = self.disk.clone();
+        disk.put(&segment(), left.to_vec());
+        Replayed::run(&mut disk).map_err(|halt| halt.to_string())?;
+        Ok(disk.bytes(&segment()).unwrap().to_vec())
+    }
+}
+
+#[test]
+fn a_start_puts_back_what_is_lost_or_torn_and_leaves_what_follows() {
+    let mut shard = Shard::new(8);
+    assert_eq!([b"abc", b"def"].map(|bytes| shard.write(bytes)), [Some(0), Some(1)]);
+    for (left, restored) in [("", "abcdef"), ("abcd", "abcdef"), ("a\0\0d\0", "abcdef"), ("a\0cdefgh", "abcdefgh")] {
+        assert_eq!(shard.restore(left.as_bytes()).unwrap(), restored.as_bytes(), "{left:?}");
+    }
+}
+
+#[test]
+fn the_last_round_may_be_torn_and_any_other_is_damaged() {
+    for in_round in [3, 12, round::HEADER_LEN + 2] {
+        let mut shard = Shard::new(8);
+        assert_eq!([b"a", b"b", b"c"].map(|bytes| shard.write(bytes)), [Some(0), Some(1), Some(2)]);
+        let mut restore_with_flip_in = |block: usize| {
+            shard.ring_bytes()[block * BLOCK + in_round] ^= 1;
+            let restored = shard.restore(b"");
+            shard.ring_bytes()[block * BLOCK + in_round] ^= 1;
+            restored
+        };
+        assert_eq!(restore_with_flip_in(2).unwrap(), b"ab");
+        assert!(restore_with_flip_in(1).unwrap_err().contains("damaged: its round 1 is missing; move"));
+        assert!(restore_with_flip_in(0).unwrap_err().contains("damaged: its round 0 is missing; move"));
+    }
+}
+
+#[test]
+fn a_full_ring_takes_nothing_before_a_round_has_said_what_is_free() {
+    let mut shard = Shard::new(5);
+    assert_eq!([b"a", b"b", b"c"].map(|bytes| shard.write(bytes)), [Some(0), Some(1), Some(2)]);
+    assert!(shard.ring.is_filling_up());
+    let settled = shard.ring.head();
+    assert_eq!([b"d", b"e"].map(|bytes| shard.write(bytes)), [Some(3), None], "the last block is spare");
+    shard.ring.free_before(settled);
+    shard.write_news();
+    assert!(shard.ring.holds(LOG));
+    assert_eq!(shard.write(b"f"), Some(0));
+    assert_eq!(shard.restore(b"abc\0e").unwrap(), b"abcdef");
+    assert!(shard.restore(b"ab").unwrap_err().starts_with("t-0/0.log has 2 bytes instead of at least 3; restore t-0"));
+    shard.ring.free_before(shard.ring.head());
+    shard.write_news();
+    assert!(!shard.ring.holds(LOG));
+    assert_eq!(shard.restore(b"x").unwrap(), b"x");
+}
+
+#[test]
+fn a_round_that_would_cross_the_end_begins_at_the_start() {
+    let mut shard = Shard::new(8);
+    assert_eq!(shard.write(&[1; 5 * BLOCK]), Some(0));
+    shard.ring.free_before(shard.ring.head());
+    shard.write_news();
+    assert_eq!(shard.write(&[2; BLOCK]), Some(0));
+    assert!(shard.restore(&[1; 5 * BLOCK]).unwrap() == [&[1; 5 * BLOCK][..], &[2; BLOCK]].concat());
+}
+
+#[test]
+fn what_was_released_does_not_come_back_over_what_took_its_place() {
+    let mut shard = Shard::new(8);
+    shard.write(b"old records");
+    shard.ring.release(LOG);
+    assert!(shard.ring.is_releasing(LOG));
+    shard.write_news();
+    assert!(!shard.ring.is_releasing(LOG) && !shard.ring.holds(LOG));
+    shard.disk.truncate(shard.file, 3).unwrap();
+    shard.write(b"er");
+    assert_eq!(shard.restore(b"old").unwrap(), b"older");
+}
+
+/// Without the salt, a record that lies at the start of a block could tell a start what to write into any segment.
+#[test]
+fn a_record_that_looks_like_a_round_is_none() {
+    let mut forged = round::Draft::new(BLOCK);
+    forged.room_for(&segment(), 0, 4).unwrap().copy_from_slice(b"evil");
+    let mut shard = Shard::new(8);
+    shard.write(b"good");
+    let forged = forged.finish(SALT + 1, 1, 1);
+    shard.ring_bytes()[BLOCK..][..forged.len()].copy_from_slice(&forged);
+    assert_eq!(shard.restore(b"").unwrap(), b"good");
+}
+
+#[test]
+fn rings_go_when_the_segments_are_synced_and_logs_open_when_that_is() {
+    let mut shard = Shard::new(4);
+    shard.write(b"a");
+    let mut replayed = Replayed::run(&mut shard.disk).unwrap();
+    for (files_synced, rings_there) in [(1, 1), (0, 0)] {
+        let (mut files, mut directories) = (Vec::new(), Vec::new());
+        assert!(replayed.is_pending());
+        replayed.add_dirty(&shard.disk, &mut files, &mut directories);
+        assert_eq!((files.len(), directories), (files_synced, vec![directory()]));
+        assert_eq!(shard.disk.list(&directory()).unwrap().len(), rings_there);
+        replayed.handle_synced(&mut shard.disk).unwrap();
+    }
+    assert!(!replayed.is_pending());
+}
