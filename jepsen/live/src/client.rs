@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use highwater_base::ids::CommandId;
 use highwater_client::Session;
-use highwater_core::client::{ClientConfig, Command, Completion, Target};
-use highwater_core::ids::CommandId;
+use highwater_client_machine::{ClientConfig, Command, Completion, Target};
 use highwater_wire::{AnyRequest, RequestMessage};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{sleep, timeout_at};

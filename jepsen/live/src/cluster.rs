@@ -9,7 +9,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use highwater_core::client::Address;
+use highwater_client_machine::Address;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::network::{Network, Side};

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use highwater_core::client::{Address, ClientConfig};
+use highwater_client_machine::{Address, ClientConfig};
 use highwater_jepsen::format::{self, Unreadable};
 use highwater_jepsen::history::{Action, History, OperationId, Outcome};
 use rustix::time::{ClockId, clock_gettime};

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use highwater_core::client::Address;
+use highwater_client_machine::Address;
 
 use crate::context::{PARTITIONS, QUEUE};
 

@@ -3,8 +3,8 @@
 use std::thread;
 use std::time::Duration;
 
-use highwater_core::client::Target;
-use highwater_core::ids::BrokerId;
+use highwater_base::ids::BrokerId;
+use highwater_client_machine::Target;
 use highwater_jepsen::history::{Action, Offsets};
 use highwater_jepsen::random::Random;
 use highwater_wire::find_coordinator::FindCoordinatorRequest;

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::thread;
 use std::time::Duration;
 
-use highwater_core::ids::BrokerId;
+use highwater_base::ids::BrokerId;
 use highwater_jepsen::history::{Action, Ownership};
 use highwater_jepsen::random::Random;
 use highwater_wire::Uuid;

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
-use highwater_core::client::Target;
+use highwater_client_machine::Target;
 use highwater_jepsen::random::Random;
 use highwater_wire::ErrorCode;
 use highwater_wire::alter_partition_reassignments::{

@@ -8,7 +8,7 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use highwater_core::client::Address;
+use highwater_client_machine::Address;
 
 /// See the [module](self).
 pub enum Network {

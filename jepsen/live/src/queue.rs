@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use highwater_core::client::{Command, Completion, NewRecord, Position, TopicPartition};
-use highwater_core::ids::PartitionIndex;
+use highwater_base::ids::PartitionIndex;
+use highwater_client_machine::{Command, Completion, NewRecord, Position, TopicPartition};
 use highwater_jepsen::history::{Action, Messages, Name, OperationId, Polled, Step, Value};
 use highwater_jepsen::random::Random;
 use highwater_wire::records::Record;

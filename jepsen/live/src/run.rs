@@ -11,8 +11,8 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
-use highwater_core::client::{Address, Target};
-use highwater_core::planted::Bug;
+use highwater_base::planted::Bug;
+use highwater_client_machine::{Address, Target};
 use highwater_jepsen::{Options, check, format};
 use highwater_wire::Uuid;
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};

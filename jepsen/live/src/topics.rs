@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use highwater_core::client::Target;
+use highwater_client_machine::Target;
 use highwater_jepsen::history::{Action, Topic, Verb};
 use highwater_jepsen::random::Random;
 use highwater_wire::ErrorCode;

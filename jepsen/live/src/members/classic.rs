@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use highwater_core::client::Target;
-use highwater_core::ids::BrokerId;
+use highwater_base::ids::BrokerId;
+use highwater_client_machine::Target;
 use highwater_wire::consumer_protocol::TopicPartition;
 use highwater_wire::heartbeat::HeartbeatRequest;
 use highwater_wire::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};

@@ -1,7 +1,7 @@
 //! The consumer protocol (KIP-848), in which the heartbeat carries everything.
 
-use highwater_core::client::Target;
-use highwater_core::ids::BrokerId;
+use highwater_base::ids::BrokerId;
+use highwater_client_machine::Target;
 use highwater_wire::ErrorCode;
 use highwater_wire::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest, TopicPartitions};
 
