@@ -143,7 +143,7 @@ def forgotten_stays_out(machines, join):
     machines.kill(3)
     wait_for("broker 3 to be forgotten", lambda: machines.run(1, "broker", "forget", "3", *ADMIN).returncode == 0)
     machines.start(3, *join)
-    machines.await_refusal(3, "was forgotten")
+    machines.await_refusal(3, "was unregistered")
     assert machines.broker_ids() == [1, 2]
     print("a broker that was forgotten stays out")
 
