@@ -23,6 +23,8 @@ impl Pattern {
         if pattern.len() > REGEX_BYTES_MAX {
             return Err(ErrorCode::InvalidRegularExpression);
         }
+        let translated = re2::translate(pattern)?;
+        re2::check_flags(&translated)?;
         let program = thompson::Config::new()
             .utf8(false)
             .which_captures(WhichCaptures::None)
@@ -34,9 +36,9 @@ impl Pattern {
             .minimum_cache_clear_count(Some(1));
         DFA::builder()
             .configure(states)
-            .syntax(syntax::Config::new().unicode(false).utf8(false).nest_limit(50))
+            .syntax(syntax::Config::new().unicode(false).utf8(false).nest_limit(re2::NESTING_MAX))
             .thompson(program)
-            .build(&re2::translate(pattern)?)
+            .build(&translated)
             .map(Self)
             .map_err(|_| ErrorCode::InvalidRegularExpression)
     }
@@ -77,6 +79,14 @@ mod tests {
         for bad in ["(", "[z-a]", r"\w{1000}{1000}", &"(".repeat(3000), &"a".repeat(REGEX_BYTES_MAX + 1)] {
             assert_eq!(Pattern::new(bad).err(), Some(ErrorCode::InvalidRegularExpression), "{bad:.20}");
         }
+    }
+
+    #[test]
+    fn the_unicode_flag_is_rejected_as_in_re2() {
+        for bad in [r"(?u)\w", r"(?iu:[a-z])", r"a(b(?u)c)"] {
+            assert_eq!(Pattern::new(bad).err(), Some(ErrorCode::InvalidRegularExpression), "{bad}");
+        }
+        assert!(Pattern::new(r"[(?u)]\(?u").is_ok(), "these are not flags");
     }
 
     /// Kafka's broker takes all of these, and consumers could not subscribe by them.

@@ -6,6 +6,41 @@
 use std::fmt::Write as _;
 
 use highwater_wire::ErrorCode;
+use regex_syntax::ast::parse::ParserBuilder;
+use regex_syntax::ast::{self, Ast, Flag};
+
+/// How deeply groups and classes may be nested.
+pub(super) const NESTING_MAX: u32 = 50;
+
+/// Rejects the flag `u`, which RE2 does not have. It would switch on the library's Unicode tables, and case-folding those takes
+/// more time than a client may ask for.
+pub(super) fn check_flags(pattern: &str) -> Result<(), ErrorCode> {
+    let parsed = ParserBuilder::new().nest_limit(NESTING_MAX).build().parse(pattern);
+    ast::visit(&parsed.map_err(|_| ErrorCode::InvalidRegularExpression)?, NoUnicodeFlag)
+}
+
+struct NoUnicodeFlag;
+
+impl ast::Visitor for NoUnicodeFlag {
+    type Output = ();
+    type Err = ErrorCode;
+
+    fn finish(self) -> Result<(), ErrorCode> {
+        Ok(())
+    }
+
+    fn visit_pre(&mut self, node: &Ast) -> Result<(), ErrorCode> {
+        let flags = match node {
+            Ast::Flags(set) => Some(&set.flags),
+            Ast::Group(group) => group.flags(),
+            _ => None,
+        };
+        match flags.and_then(|flags| flags.flag_state(Flag::Unicode)) {
+            Some(true) => Err(ErrorCode::InvalidRegularExpression),
+            Some(false) | None => Ok(()),
+        }
+    }
+}
 
 /// Says the same without what only RE2 knows: quotes (`\Q…\E`) and classes of Unicode (`\pL`, `\P{Nd}`, `\p{^Lu}`).
 ///

@@ -20,7 +20,7 @@ pub struct SyncRequest {
 pub struct Overwrite {
     /// The file.
     pub path: LogPath,
-    /// Where to begin: a multiple of [`BLOCK_BYTES`](crate::write_ahead::BLOCK_BYTES).
+    /// Where to begin: a multiple of [`BLOCK_BYTES`](crate::wal::BLOCK_BYTES).
     pub position: u64,
     /// What to write. Anything may follow it up to the end of its last block.
     pub bytes: Vec<u8>,
