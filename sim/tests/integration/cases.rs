@@ -1,6 +1,4 @@
-//! Worlds as cases, and those that are kept: they once failed, and `sim shrink` has made them small.
-//!
-//! A test that runs a world belongs beside this one. Among the library's own tests it would have the whole broker compiled again.
+//! Cases, and the regression cases in `cases/`: failures that `sim shrink` has reduced.
 
 use std::path::{Path, PathBuf};
 

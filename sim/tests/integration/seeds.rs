@@ -20,7 +20,7 @@ fn three_hundred_seeds_hold() {
 
 #[test]
 fn seeds_that_once_failed_hold() {
-    let lines = include_str!("../seeds.txt").lines().filter(|line| !line.starts_with('#'));
+    let lines = include_str!("../../seeds.txt").lines().filter(|line| !line.starts_with('#'));
     let seeds: Vec<u64> = lines.filter_map(|line| line.split(' ').next()?.parse().ok()).collect();
     assert!(!seeds.is_empty(), "the corpus is read");
     let variation = Variation { encrypted: Some(false), ..Variation::default() };
