@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::Place;
+use super::{Oracle, Place, Violation};
 use crate::clock::SimTime;
 
 /// The partitions that healthy brokers have enough of.
@@ -76,6 +76,34 @@ impl Promise {
     /// When it is to be written to next.
     fn due(&self, patience: Duration) -> SimTime {
         self.written_at.map_or(self.since + patience, |at| at + WRITTEN_EVERY)
+    }
+}
+
+impl Oracle {
+    /// These brokers are healthy together now. How long the others may be missed is `patience`.
+    pub fn health(&mut self, now: SimTime, healthy: BTreeSet<usize>, patience: Duration) {
+        self.patience = patience;
+        let places =
+            self.places().into_iter().filter(|place| self.images.has_enough(self.partition_id(*place), &healthy));
+        let places = places.collect();
+        self.availability.look(now, healthy, &places);
+        if let Some((place, since)) = self.availability.overdue(now, patience) {
+            let healthy: Vec<usize> = self.availability.healthy().iter().map(|index| index + 1).collect();
+            let row = self.partition_id(place).and_then(|id| self.images.newest()?.partition(id).cloned());
+            let witness =
+                format!("{place} takes nothing, though brokers {healthy:?} are healthy since {since}: {row:?}");
+            self.violate(Violation { property: "Available", witness });
+        }
+    }
+
+    /// The partitions that must be writable by now, whatever is broken.
+    pub fn places_to_write(&self, now: SimTime) -> Vec<Place> {
+        self.availability.places_to_write(now, self.patience)
+    }
+
+    /// What was sent there at a time was acknowledged.
+    pub fn written(&mut self, place: Place, sent_at: SimTime) {
+        self.availability.written(place, sent_at);
     }
 }
 

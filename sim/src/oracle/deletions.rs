@@ -1,0 +1,46 @@
+//! How far `DeleteRecords` and retention may have moved the log start offset.
+
+use highwater_core::ids::Offset;
+
+use super::{Oracle, Place};
+
+impl Oracle {
+    /// Whether a partition's records may be deleted, by retention or because somebody asks for it.
+    pub fn loses_records(&self, place: Place) -> bool {
+        let topic = &self.topics[place.topic];
+        topic.retention || topic.delete_records
+    }
+
+    /// The first offset that any leader of a partition has begun with last.
+    pub(super) fn start_of(&self, place: Place) -> i64 {
+        self.partition_id(place).map_or(0, |id| self.replicas.start_of(id).0)
+    }
+
+    /// Somebody asks to delete what lies before an offset.
+    pub fn delete_asked(&mut self, place: Place, offset: i64) {
+        let partition = self.partitions.entry(place).or_default();
+        partition.delete_asked = partition.delete_asked.max(offset);
+        // The request has only the topic's name, and a broker that is cut off may still lead a deleted topic of that name.
+        for topic in 0..=place.topic {
+            let is_namesake = self.topics[topic].name == self.topics[place.topic].name;
+            if let Some(id) = self.partition_id(Place { topic, ..place }).filter(|_| is_namesake) {
+                self.replicas.delete_asked(id, Offset(offset));
+            }
+        }
+    }
+
+    /// That was done, wherever somebody is in sync.
+    pub fn delete_acked(&mut self, place: Place, offset: i64) {
+        if let Some((id, newest)) = self.partition_id(place).zip(self.images.newest()) {
+            let judged = self.replicas.judge_deletion(id, Offset(offset), newest);
+            self.note(judged);
+        }
+        let partition = self.partitions.entry(place).or_default();
+        partition.delete_acked = partition.delete_acked.max(offset);
+    }
+
+    /// The lowest offset that a reader who asks now may be given.
+    pub fn log_start_at_least(&self, place: Place) -> i64 {
+        self.partitions.get(&place).map_or(0, |partition| partition.delete_acked)
+    }
+}

@@ -1,0 +1,79 @@
+//! The injected faults that change what clients may observe: late clocks, crashes, power loss and corruption.
+
+use std::collections::BTreeSet;
+
+use highwater_core::ids::PartitionId;
+
+use super::{Oracle, Place};
+use crate::clock::SimTime;
+
+impl Oracle {
+    /// Which era a partition is in: what was learnt in an earlier one counts no more.
+    pub fn era(&self, place: Place) -> u32 {
+        self.partitions.get(&place).map_or(0, |partition| partition.era)
+    }
+
+    /// Somebody has set the clock of a broker: hours late, or right.
+    pub fn clock_set(&mut self, broker: usize, is_late: bool, now: SimTime) {
+        if is_late {
+            self.clocks_late.insert(broker, SimTime::NEVER);
+        } else if let Some(until) = self.clocks_late.get_mut(&broker) {
+            *until = now.min(*until);
+        }
+    }
+
+    /// Whether a broker may have taken what was sent at a time for records from the future.
+    pub fn was_late(&self, broker: usize, sent_at: SimTime) -> bool {
+        self.clocks_late.get(&broker).is_some_and(|until| sent_at <= *until)
+    }
+
+    /// A broker's process is gone, and what its coordinators had decided last, maybe. Its logs may start again where they did before somebody
+    /// asked to delete records, or before retention.
+    pub fn process_ended(&mut self) {
+        self.coordinators_died();
+        for (place, partition) in &mut self.partitions {
+            let start_at_most = if self.topics[place.topic].retention { i64::MAX } else { partition.delete_asked };
+            partition.lookups.iter_mut().for_each(|lookup| lookup.start_at_most = start_at_most);
+        }
+    }
+
+    /// A broker has lost power: partitions that count on the page cache may have lost anything, if nobody else has everything, all
+    /// others nothing that counts.
+    pub fn power_lost(&mut self, broker: usize) {
+        let newest = self.images.newest().cloned();
+        let lost = newest.map(|newest| self.replicas.power_lost(broker, &newest)).unwrap_or_default();
+        self.begin_eras(&lost);
+    }
+
+    /// Nobody has everything of these partitions any more: what was learnt of them counts no more.
+    pub(super) fn begin_eras(&mut self, lost: &[PartitionId]) {
+        if lost.is_empty() {
+            return;
+        }
+        let places = self.places().into_iter();
+        let is_lost = |place: &Place| self.partition_id(*place).is_some_and(|id| lost.contains(&id));
+        let lost: BTreeSet<Place> = places.filter(is_lost).collect();
+        let lost = self.partitions.iter_mut().filter(|(place, _)| lost.contains(place));
+        lost.for_each(|(_, partition)| partition.begin_era());
+    }
+
+    /// Whether the answer that a client is about to read was damaged where it lay: it must notice.
+    pub fn set_answer_damaged(&mut self, is_damaged: bool) {
+        self.is_answer_damaged = is_damaged;
+    }
+
+    /// Whether the answer that is read now was damaged.
+    pub fn is_answer_damaged(&self) -> bool {
+        self.is_answer_damaged
+    }
+
+    /// A message is damaged on its way.
+    pub fn note_noise(&mut self, now: SimTime) {
+        self.noisy_at = Some(now);
+    }
+
+    /// Whether what was sent at a time may have arrived damaged.
+    pub fn may_be_damaged(&self, sent_at: SimTime) -> bool {
+        self.noisy_at.is_some_and(|at| at >= sent_at)
+    }
+}
