@@ -58,7 +58,7 @@ impl BrokerMachine for Shard {
 /// Why a shard does not start.
 pub fn boot(broker: &mut Broker, at: SimTime) -> Result<Vec<Box<dyn BrokerMachine>>, Halt> {
     let now = broker.now(at);
-    let (config, disk, shards) = (&config_of_life(broker), &broker.disk, broker.shards);
+    let (config, disk, shards) = (&config_of_incarnation(broker), &broker.disk, broker.shards);
     let seed = broker.seeds.seed();
     let controller =
         ControllerShard::open(Arc::clone(config), Box::new(disk.clone()), seed, Some(broker.boot), now, shards)?;
@@ -71,7 +71,7 @@ pub fn boot(broker: &mut Broker, at: SimTime) -> Result<Vec<Box<dyn BrokerMachin
 }
 
 /// The configuration of this start.
-fn config_of_life(broker: &Broker) -> Arc<BrokerConfig> {
+fn config_of_incarnation(broker: &Broker) -> Arc<BrokerConfig> {
     let mut config = Arc::clone(&broker.config);
     if broker.has_new_master_key {
         Arc::make_mut(&mut config).encryption.master_keys =

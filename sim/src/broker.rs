@@ -59,7 +59,7 @@ pub struct Broker {
     /// The time since when the machine has not lost power.
     pub boot: BootId,
     /// How often a process was started: events of an earlier life concern nobody.
-    pub life: u64,
+    pub incarnation: u64,
     /// When the last of them was.
     pub started_at: SimTime,
     /// When it was asked to stop last.
@@ -141,7 +141,7 @@ pub struct Hosted {
     /// Syncs in progress, in order; the first is being carried out.
     pub lane: VecDeque<(SyncToken, SyncScope)>,
     /// What it is writing ahead, beside those.
-    pub round: Option<SyncScope>,
+    pub wal_write: Option<SyncScope>,
     /// What it wants as soon as its calls to the disk return, and when that is: it stands still until then.
     pub held: Option<(SimTime, Outbox)>,
 }
@@ -170,7 +170,7 @@ impl Broker {
             },
             process: None,
             boot: BootId(0),
-            life: 0,
+            incarnation: 0,
             started_at: SimTime::default(),
             leaves_since: SimTime::default(),
             fenced_at: SimTime::default(),
@@ -258,7 +258,7 @@ impl Process {
     /// For how long somebody has waited for the disk, and for how long a shard has, as far as was looked.
     pub fn disk_wait(&mut self, now: SimTime) -> (Duration, Duration) {
         let is_held = self.hosted.iter().any(|shard| shard.held.is_some());
-        let is_syncing = self.hosted.iter().any(|shard| !shard.lane.is_empty() || shard.round.is_some());
+        let is_syncing = self.hosted.iter().any(|shard| !shard.lane.is_empty() || shard.wal_write.is_some());
         let (any, held) = self.disk_waits;
         let since = |is_waiting: bool, since: Option<SimTime>| is_waiting.then(|| since.unwrap_or(now));
         self.disk_waits = (since(is_held || is_syncing, any), since(is_held, held));
@@ -311,7 +311,7 @@ impl Hosted {
             runs_unchecked: 0,
             image_seen: None,
             lane: VecDeque::new(),
-            round: None,
+            wal_write: None,
             held: None,
         }
     }

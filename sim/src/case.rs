@@ -8,13 +8,13 @@ mod text;
 use std::collections::BTreeSet;
 
 use crate::clock::SimTime;
-pub use crate::faults::{FaultClass, Strike};
+pub use crate::faults::{FaultClass, ScheduledFault};
 use crate::options::{Options, Variation};
 use crate::plant::while_planted;
 use crate::report::Outcome;
-use crate::runner::run_world;
-use crate::trace::Story;
-pub use text::Broken;
+use crate::runner::run_simulation;
+use crate::trace::EventLog;
+pub use text::ParseError;
 
 /// See the [module](self).
 #[derive(Clone, Debug, PartialEq)]
@@ -24,13 +24,13 @@ pub struct Case {
     /// What is otherwise than the seed says.
     pub variation: Variation,
     /// What is thrown for everything that happens by chance once the world goes on: the seed, unless this is.
-    pub dice: Option<u64>,
+    pub rng_seed: Option<u64>,
     /// The clients that are not there, by number.
     pub left_out: BTreeSet<usize>,
     /// When everything is healed.
     pub heal_at: SimTime,
     /// What strikes, and when.
-    pub strikes: Vec<Strike>,
+    pub schedule: Vec<ScheduledFault>,
     /// The property that it violates; none if it holds.
     pub shows: Option<String>,
 }
@@ -42,10 +42,10 @@ impl Case {
         Self {
             seed,
             variation: variation.clone(),
-            dice: None,
+            rng_seed: None,
             left_out: BTreeSet::new(),
             heal_at: drawn.heal_at,
-            strikes: drawn.faults,
+            schedule: drawn.faults,
             shows: None,
         }
     }
@@ -54,18 +54,18 @@ impl Case {
     pub fn options(&self) -> Options {
         let drawn = Options::draw(self.seed, &self.variation);
         let healed = Options { heal_at: self.heal_at, ..drawn };
-        healed.without_clients(&self.left_out).struck_by(self.strikes.clone())
+        healed.without_clients(&self.left_out).with_schedule(self.schedule.clone())
     }
 
     /// Runs it.
-    pub fn run(&self, story: Option<&Story>) -> Outcome {
-        self.run_within(u64::MAX, story)
+    pub fn run(&self, event_log: Option<&EventLog>) -> Outcome {
+        self.run_within(u64::MAX, event_log)
     }
 
     /// Runs it, and gives up after so many events.
-    pub fn run_within(&self, events_max: u64, story: Option<&Story>) -> Outcome {
-        let dice = self.dice.unwrap_or(self.seed);
-        let run = || run_world(dice, self.options(), events_max, story);
+    pub fn run_within(&self, events_max: u64, event_log: Option<&EventLog>) -> Outcome {
+        let rng_seed = self.rng_seed.unwrap_or(self.seed);
+        let run = || run_simulation(rng_seed, self.options(), events_max, event_log);
         Outcome { seed: self.seed, ..while_planted(self.variation.plant, run) }
     }
 
@@ -76,7 +76,7 @@ impl Case {
 
     /// The classes of what strikes.
     pub fn classes(&self) -> BTreeSet<FaultClass> {
-        self.strikes.iter().map(Strike::class).collect()
+        self.schedule.iter().map(ScheduledFault::class).collect()
     }
 
     /// The clients that are there, by number.

@@ -1,23 +1,23 @@
 //! What is broken, and when: a schedule drawn before the run, so that it can be printed, replayed and cut down.
 
 mod class;
-mod moment;
+mod degradation;
 mod schedule;
-mod smaller;
+mod simplify;
 mod text;
-mod worse;
+mod trigger;
 
 use std::time::Duration;
 
 use crate::clock::SimTime;
-use crate::cut::Cut;
 use crate::disk::Hang;
 use crate::rng::Stream;
+use crate::topology::LinkSet;
 pub use class::FaultClass;
-pub use moment::Moment;
+pub use degradation::Degradation;
 pub use schedule::{draw_apart, draw_schedule};
 pub use text::parse_duration;
-pub use worse::Worse;
+pub use trigger::Trigger;
 
 /// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,24 +34,24 @@ pub enum Death {
 
 /// One entry of the schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Strike {
+pub struct ScheduledFault {
     /// When it begins.
     pub at: SimTime,
     /// Whom it strikes, unless it strikes the network.
-    pub whom: Whom,
+    pub target: Target,
     /// What it is.
     pub fault: Fault,
 }
 
 /// Whom something strikes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Whom {
+pub enum Target {
     /// A broker, by its index.
     Broker(usize),
     /// Who leads a partition by then: of the topic of this number, the one with this index.
     LeaderOf(usize, i32),
     /// The next broker that comes to a moment: the fault waits for it.
-    Next(Moment),
+    Next(Trigger),
     /// Every broker at once.
     Everybody,
 }
@@ -74,13 +74,13 @@ pub enum Fault {
     /// Nothing of the broker runs.
     Stall(Duration),
     /// Something goes on, but so much worse than it should.
-    Worse(Worse, u64, Duration),
+    Degraded(Degradation, u64, Duration),
     /// All connections to the broker break.
     Resets,
     /// Nothing crosses a cut through the whole world: it arrives when that is over.
-    Partition(Cut, Duration),
+    Partition(LinkSet, Duration),
     /// Nothing crosses a cut that others go round.
-    PartialPartition(Cut, Duration),
+    PartialPartition(LinkSet, Duration),
     /// The broker does not hear everybody else, or is not heard, or both.
     Isolation {
         /// Whether it hears them.
@@ -93,7 +93,7 @@ pub enum Fault {
     /// The broker is cut off from the other brokers, while clients reach it.
     Apart(Duration),
     /// What crosses a cut takes this many times longer.
-    SlowLinks(Cut, u32, Duration),
+    SlowLinks(LinkSet, u32, Duration),
     /// The wall clock is set by this many milliseconds.
     ClockStep(i64),
     /// The wall clock is off by this many milliseconds, hours or days of them, until somebody sets it right.
@@ -158,7 +158,7 @@ impl Fault {
             Self::Death { death: Death::Stop, .. } => FaultClass::Stop,
             Self::Death { death: Death::Wipe, .. } => FaultClass::Wipe,
             Self::Stall(_) => FaultClass::Stall,
-            Self::Worse(what, ..) => what.class(),
+            Self::Degraded(what, ..) => what.class(),
             Self::Resets => FaultClass::Resets,
             Self::ClockStep(_) => FaultClass::ClockStep,
             Self::ClockLeap(..) => FaultClass::ClockLeap,
@@ -166,8 +166,8 @@ impl Fault {
             Self::Rot(_) => FaultClass::Rot,
             Self::LostDirectory(_) => FaultClass::LostDirectory,
             Self::OldCopy(..) => FaultClass::OldCopy,
-            Self::Partition(Cut { both_ways: true, .. }, _) => FaultClass::Partition,
-            Self::Partition(Cut { both_ways: false, .. }, _) => FaultClass::OneWayPartition,
+            Self::Partition(LinkSet { both_ways: true, .. }, _) => FaultClass::Partition,
+            Self::Partition(LinkSet { both_ways: false, .. }, _) => FaultClass::OneWayPartition,
             Self::PartialPartition(..) | Self::Apart(_) => FaultClass::PartialPartition,
             Self::Isolation { hears: false, is_heard: false, .. } => FaultClass::Partition,
             Self::Isolation { .. } => FaultClass::OneWayPartition,
@@ -176,11 +176,11 @@ impl Fault {
     }
 }
 
-impl Strike {
+impl ScheduledFault {
     /// Which class it belongs to.
     pub fn class(&self) -> FaultClass {
-        match (self.whom, self.fault) {
-            (Whom::Everybody, Fault::Death { .. }) => FaultClass::Blackout,
+        match (self.target, self.fault) {
+            (Target::Everybody, Fault::Death { .. }) => FaultClass::Blackout,
             (_, fault) => fault.class(),
         }
     }

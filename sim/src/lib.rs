@@ -14,7 +14,6 @@ mod boot;
 mod broker;
 pub mod case;
 mod client;
-mod cut;
 mod faults;
 mod network;
 mod noise;
@@ -28,8 +27,9 @@ pub mod report;
 pub mod runner;
 pub mod scenario;
 pub mod shrink;
+mod simulation;
 pub mod timeline;
+mod topology;
 pub mod trace;
-mod world;
 
 pub use highwater_machine::{clock, digest, disk, rng};

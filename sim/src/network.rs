@@ -8,9 +8,9 @@ use highwater_core::gateway::FrameReader;
 use highwater_core::ids::{ConnectionId, ShardId};
 
 use crate::clock::SimTime;
-use crate::cut::{Cut, Node};
 use crate::options::{Options, Range};
 use crate::rng::Stream;
+use crate::topology::{LinkSet, Node};
 
 /// Who makes a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,7 +22,7 @@ pub enum Dialler {
         /// Which broker.
         broker: usize,
         /// In which of its lives.
-        life: u64,
+        incarnation: u64,
         /// Which shard.
         shard: ShardId,
         /// What the shard calls the connection.
@@ -77,7 +77,7 @@ pub struct Network {
 /// What happens to bytes that cross a cut.
 #[derive(Clone, Copy, Debug)]
 struct Disturbance {
-    cut: Cut,
+    links: LinkSet,
     until: SimTime,
     /// How many times longer they take; `None` if they wait until it is over.
     slowness: Option<u32>,
@@ -196,19 +196,19 @@ impl Network {
     }
 
     /// Lets nothing cross a cut for a while. What is sent meanwhile is not lost: it arrives later.
-    pub fn clog(&mut self, cut: Cut, until: SimTime) {
-        self.disturbances.push(Disturbance { cut, until, slowness: None });
+    pub fn clog(&mut self, links: LinkSet, until: SimTime) {
+        self.disturbances.push(Disturbance { links, until, slowness: None });
     }
 
     /// Lets what crosses a cut take longer for a while.
-    pub fn slow_down(&mut self, cut: Cut, slowness: u32, until: SimTime) {
-        self.disturbances.push(Disturbance { cut, until, slowness: Some(slowness) });
+    pub fn slow_down(&mut self, links: LinkSet, slowness: u32, until: SimTime) {
+        self.disturbances.push(Disturbance { links, until, slowness: Some(slowness) });
     }
 
     /// Whether something is wrong between two nodes, in any direction.
     pub fn is_disturbed(&self, one: Node, other: Node, now: SimTime) -> bool {
-        let crosses = |cut: &Cut| cut.is_between(one, other) || cut.is_between(other, one);
-        self.disturbances.iter().any(|disturbance| disturbance.until > now && crosses(&disturbance.cut))
+        let crosses = |links: &LinkSet| links.is_between(one, other) || links.is_between(other, one);
+        self.disturbances.iter().any(|disturbance| disturbance.until > now && crosses(&disturbance.links))
     }
 
     /// Whether nothing is wrong with the whole network.
@@ -222,7 +222,7 @@ impl Network {
     }
 
     /// Nothing is wrong with the network from now on.
-    pub fn mend(&mut self) {
+    pub fn heal(&mut self) {
         (self.slowness, self.lost_per_mille) = (1, 0);
         self.disturbances.clear();
     }
@@ -231,7 +231,7 @@ impl Network {
     fn arrival(&mut self, sender: Node, receiver: Node, now: SimTime) -> SimTime {
         self.disturbances.retain(|disturbance| disturbance.until > now);
         let (mut leaves, mut slowness) = (now, self.slowness);
-        for disturbance in self.disturbances.iter().filter(|known| known.cut.is_between(sender, receiver)) {
+        for disturbance in self.disturbances.iter().filter(|known| known.links.is_between(sender, receiver)) {
             match disturbance.slowness {
                 Some(times) => slowness = slowness.max(times),
                 None => leaves = leaves.max(disturbance.until),

@@ -1,7 +1,6 @@
 //! What one seed draws: topology, timing, workload and faults. Printed when a run fails.
 
 mod ageing;
-mod ambushed;
 mod cluster;
 mod damaged;
 mod encrypted;
@@ -12,10 +11,11 @@ mod kind;
 mod lasting;
 mod library;
 mod operators;
+mod overrides;
 mod replaced;
 mod steady;
-mod told;
 mod transactions;
+mod triggered;
 mod variation;
 mod write_ahead;
 
@@ -34,7 +34,7 @@ pub use self::operators::Duty;
 pub use self::transactions::{TransactionOptions, Transactor};
 pub use self::variation::{Variation, parse_brokers};
 use crate::clock::SimTime;
-use crate::faults::{Death, FaultClass, Strike, draw_schedule};
+use crate::faults::{Death, FaultClass, ScheduledFault, draw_schedule};
 use crate::rng::{Concern, Stream};
 
 /// The options of one run.
@@ -79,7 +79,7 @@ pub struct Options {
     /// How its faults were drawn.
     pub kind: Kind,
     /// What is broken when.
-    pub faults: Vec<Strike>,
+    pub faults: Vec<ScheduledFault>,
     /// When everything is healed.
     pub heal_at: SimTime,
     /// Whether hours pass, or days.
@@ -235,7 +235,7 @@ impl Options {
             Some(story) => story.scenario().options(seed),
             None => Self::of_any(seed, variation),
         };
-        options.faults.retain(|strike| variation.allows(strike.class()));
+        options.faults.retain(|scheduled| variation.allows(scheduled.class()));
         options.judge = variation.judge;
         options.with_encryption(seed, variation).with_write_ahead(seed, variation)
     }
@@ -254,8 +254,10 @@ impl Options {
         let kind = variation.kind;
         let options = options.with_lasting_fault(seed, kind);
         let options = if kind.is_none() { options.with_ageing(seed, variation.ageing) } else { options };
-        let options =
-            options.with_forgetting(seed, kind).with_replaced_machine(seed, kind).with_ambushes(seed, variation);
+        let options = options
+            .with_forgetting(seed, kind)
+            .with_replaced_machine(seed, kind)
+            .with_triggered_faults(seed, variation);
         Self { runs_twice: Stream::new(seed, Concern::Options, 3).chance(TWICE_PER_MILLE), ..options }
             .with_unclean_elections()
             .with_operators(seed)

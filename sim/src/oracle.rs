@@ -12,7 +12,7 @@
 //! * **LogStart**: nothing before it is read; it moves only as far as somebody has asked.
 //! * **FetchFenced**: a broker refuses a fetch in a leader epoch that it knows to be over (KIP-320).
 //! * **TimestampLookup**: a look-up finds the first record at or after a timestamp.
-//! * Those of [`availability`], [`decisions`], [`groups`], [`images`], [`ledger`], [`moves`], [`quorum`] and [`replicas`].
+//! * Those of [`availability`], [`decisions`], [`groups`], [`images`], [`ledger`], [`reassignments`], [`quorum`] and [`replicas`].
 
 mod audit;
 mod availability;
@@ -27,10 +27,10 @@ mod history;
 mod images;
 pub mod ledger;
 mod library;
-mod moves;
-mod namesakes;
 mod quorum;
 mod reads;
+mod reassignments;
+mod recreated_topics;
 mod replicas;
 mod writes;
 
@@ -43,13 +43,13 @@ use highwater_wire::records::Codecs;
 
 use availability::Availability;
 use batches::Batches;
-pub use groups::{CommitAnswer, Generation, GroupHistory, Told};
+pub use groups::{Assigned, CommitAnswer, Generation, GroupHistory};
 use history::Partition;
 use images::Images;
 use library::LibraryGroup;
-use moves::Moves;
-use namesakes::Namesakes;
 use quorum::QuorumHistory;
+use reassignments::Reassignments;
+use recreated_topics::RecreatedTopics;
 use replicas::Replicas;
 
 use crate::clock::SimTime;
@@ -120,8 +120,8 @@ pub struct Oracle {
     decisions: decisions::Decisions,
     quorum: QuorumHistory,
     replicas: Replicas,
-    moves: Moves,
-    namesakes: Namesakes,
+    reassignments: Reassignments,
+    recreated_topics: RecreatedTopics,
     /// Topics that let somebody lead who may lack something, by the newest image that was looked at.
     unclean: BTreeSet<TopicId>,
     /// Until when the clock of each broker was hours late, if it ever was.
@@ -174,8 +174,8 @@ impl Oracle {
             decisions: decisions::Decisions::default(),
             quorum: QuorumHistory::default(),
             replicas: Replicas::default(),
-            moves: Moves::default(),
-            namesakes: Namesakes::new(options),
+            reassignments: Reassignments::default(),
+            recreated_topics: RecreatedTopics::new(options),
             unclean: BTreeSet::new(),
             clocks_late: BTreeMap::new(),
             availability: Availability::default(),

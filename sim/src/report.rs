@@ -120,7 +120,7 @@ pub struct Summary {
     events: u64,
     simulated: Duration,
     acked_records: Vec<u64>,
-    faults_struck: Vec<u64>,
+    faults_injected: Vec<u64>,
     faults: BTreeMap<FaultClass, u64>,
     branches: BTreeMap<&'static str, u64>,
     disk_errors: u64,
@@ -213,7 +213,7 @@ impl Summary {
         self.events += outcome.events;
         self.simulated += outcome.simulated;
         self.acked_records.push(outcome.acked_records);
-        self.faults_struck.push(outcome.faults.values().sum());
+        self.faults_injected.push(outcome.faults.values().sum());
         for (class, count) in &outcome.faults {
             *self.faults.entry(*class).or_default() += count;
         }
@@ -241,7 +241,7 @@ impl Summary {
         let (simulated, wall) = (self.simulated.as_secs_f64(), wall.as_secs_f64());
         let count = |branch| self.branches.get(branch).copied().unwrap_or(0);
         let operations = (count(PRODUCED) + count(FETCHED)) as f64;
-        let (seeds, faults, failed) = (self.seeds, self.faults_struck.iter().sum::<u64>(), self.failed.len());
+        let (seeds, faults, failed) = (self.seeds, self.faults_injected.iter().sum::<u64>(), self.failed.len());
         format!(
             "{seeds} worlds, {faults} faults, {failed} failed: {simulated:.0} simulated seconds in {wall:.0} s, {:.0} times real \
              time\n{:.1} operations of clients and {:.2} faults in a simulated second; {:.0} events/s, {:.1} seeds/s\n",
@@ -256,7 +256,7 @@ impl Summary {
     /// What the runs reached, for people.
     pub fn describe(&self) -> String {
         let mut text = format!("{:<22} {:>8} {:>8} {:>8} {:>8}\n", "per seed", "min", "median", "p90", "max");
-        let rows = [("acknowledged records", &self.acked_records), ("faults", &self.faults_struck)];
+        let rows = [("acknowledged records", &self.acked_records), ("faults", &self.faults_injected)];
         for (name, values) in rows {
             let [min, median, p90, max] = quantiles(values);
             let _ = writeln!(text, "{name:<22} {min:>8} {median:>8} {p90:>8} {max:>8}");

@@ -13,18 +13,18 @@ use crate::options::{Options, Variation};
 use crate::oracle::Violation;
 use crate::plant::while_planted;
 use crate::report::{Outcome, Summary};
-use crate::trace::Story;
-use crate::world::World;
+use crate::simulation::Simulation;
+use crate::trace::EventLog;
 
 /// Runs one seed. A panic is a violation too.
-pub fn run_seed(seed: u64, variation: &Variation, story: Option<&Story>) -> Outcome {
-    while_planted(variation.plant, || run_world(seed, Options::draw(seed, variation), u64::MAX, story))
+pub fn run_seed(seed: u64, variation: &Variation, event_log: Option<&EventLog>) -> Outcome {
+    while_planted(variation.plant, || run_simulation(seed, Options::draw(seed, variation), u64::MAX, event_log))
 }
 
 /// Runs a world of these options, and gives up after so many events.
-pub fn run_world(seed: u64, options: Options, events_max: u64, story: Option<&Story>) -> Outcome {
+pub fn run_simulation(seed: u64, options: Options, events_max: u64, event_log: Option<&EventLog>) -> Outcome {
     let other = options.runs_twice.then(|| run_once(seed, options.clone(), events_max, None).trace_hash);
-    let mut outcome = run_once(seed, options, events_max, story);
+    let mut outcome = run_once(seed, options, events_max, event_log);
     if let Some(other) = other.filter(|other| *other != outcome.trace_hash) {
         let witness = format!("one run leaves the trace {other:016x}, the next {:016x}", outcome.trace_hash);
         outcome.violation.get_or_insert(Violation { property: "Deterministic", witness });
@@ -32,14 +32,14 @@ pub fn run_world(seed: u64, options: Options, events_max: u64, story: Option<&St
     outcome
 }
 
-fn run_once(seed: u64, options: Options, events_max: u64, story: Option<&Story>) -> Outcome {
-    let mut world = None;
-    let run = || world.insert(World::new(seed, options, story.cloned())).run(events_max);
+fn run_once(seed: u64, options: Options, events_max: u64, event_log: Option<&EventLog>) -> Outcome {
+    let mut simulation = None;
+    let run = || simulation.insert(Simulation::new(seed, options, event_log.cloned())).run(events_max);
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
         let witness = text.unwrap_or_else(|| "a panic without a message".to_owned());
-        let so_far = world.map_or_else(|| Outcome::new(seed), |mut world| world.take_outcome());
+        let so_far = simulation.map_or_else(|| Outcome::new(seed), |mut simulation| simulation.take_outcome());
         Outcome { violation: Some(Violation { property: "NoPanic", witness }), ..so_far }
     })
 }

@@ -1,23 +1,23 @@
 //! Worlds that are told, not drawn: so many brokers, and what strikes them when. The rest (machines, latencies, writers and
 //! readers) is drawn, so that a scenario holds over several seeds.
 
-mod told;
+mod named;
 
 use std::time::Duration;
 
 use crate::clock::SimTime;
 use crate::disk::Hang;
-use crate::faults::{Death, FaultClass, Strike, Worse};
-pub use crate::faults::{Fault, Whom};
+use crate::faults::{Death, Degradation, FaultClass, ScheduledFault};
+pub use crate::faults::{Fault, Target};
 use crate::options::Options;
-pub use told::Told;
+pub use named::NamedScenario;
 
 /// See the [module](self).
 #[derive(Clone, Debug)]
 pub struct Scenario {
     brokers: usize,
     partitions: Option<i32>,
-    strikes: Vec<Strike>,
+    schedule: Vec<ScheduledFault>,
     lasts: Duration,
 }
 
@@ -25,7 +25,7 @@ impl Scenario {
     /// So many brokers, of which as many as possible, up to three, have every partition, and two must have a record before
     /// it is acknowledged.
     pub fn of(brokers: usize) -> Self {
-        Self { brokers, partitions: None, strikes: Vec::new(), lasts: Duration::from_secs(5) }
+        Self { brokers, partitions: None, schedule: Vec::new(), lasts: Duration::from_secs(5) }
     }
 
     /// The first topic has so many partitions.
@@ -35,21 +35,21 @@ impl Scenario {
     }
 
     /// Something strikes so many milliseconds after the beginning.
-    pub fn at_ms(mut self, ms: u64, whom: Whom, fault: Fault) -> Self {
+    pub fn at_ms(mut self, ms: u64, target: Target, fault: Fault) -> Self {
         let at = SimTime(0) + Duration::from_millis(ms);
         self.lasts = self.lasts.max(Duration::from_millis(ms + 2000));
-        self.strikes.push(Strike { at, whom, fault });
+        self.schedule.push(ScheduledFault { at, target, fault });
         self
     }
 
     /// The classes of what is told.
     pub fn classes(&self) -> impl Iterator<Item = FaultClass> {
-        self.strikes.iter().map(Strike::class)
+        self.schedule.iter().map(ScheduledFault::class)
     }
 
     /// The world of a seed, in which it happens.
     pub(crate) fn options(&self, seed: u64) -> Options {
-        Options::told(seed, self.brokers, self.partitions, &self.strikes, SimTime(0) + self.lasts)
+        Options::scripted(seed, self.brokers, self.partitions, &self.schedule, SimTime(0) + self.lasts)
     }
 }
 
@@ -75,7 +75,7 @@ pub fn restarted_after_ms(down: u64) -> Fault {
 
 /// The disk has no room for so many milliseconds.
 pub fn full_disk_for_ms(ms: u64) -> Fault {
-    Fault::Worse(Worse::DiskFull, 0, Duration::from_millis(ms))
+    Fault::Degraded(Degradation::DiskFull, 0, Duration::from_millis(ms))
 }
 
 /// Nothing that would change the disk returns for so many milliseconds.

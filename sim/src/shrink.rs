@@ -16,12 +16,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::case::Case;
 use crate::clock::SimTime;
-use crate::faults::Strike;
+use crate::faults::ScheduledFault;
 use crate::oracle::Violation;
 
 /// How often the dice are thrown for a world without something, and for one in which something is only simpler.
-const THROWS_WITHOUT: usize = 8;
-const THROWS_SIMPLER: usize = 3;
+const ATTEMPTS_WITHOUT: usize = 8;
+const ATTEMPTS_SIMPLER: usize = 3;
 
 /// How many times as many events as the smallest case so far needs a smaller one may take, and how many it always may.
 const EVENTS_TIMES: u64 = 2;
@@ -37,7 +37,7 @@ pub fn shrink(case: &Case, progress: impl FnMut(&Progress<'_>)) -> Option<Case> 
         outcome.violation.is_some_and(|violation| Symptom::of(&violation) == symptom).then_some(outcome.events)
     };
     let smallest = Case { shows: Some(violation.property.to_owned()), ..case.clone() };
-    Some(Shrinker { smallest, fails, events: outcome.events, worlds: 1, told: None, progress }.run())
+    Some(Shrinker { smallest, fails, events: outcome.events, runs: 1, reported: None, progress }.run())
 }
 
 /// How far it has got.
@@ -50,7 +50,7 @@ pub struct Progress<'a> {
     /// How many events it takes until it fails.
     pub events: u64,
     /// How many worlds had to be tried.
-    pub worlds: usize,
+    pub runs: usize,
 }
 
 struct Shrinker<F, P> {
@@ -58,41 +58,41 @@ struct Shrinker<F, P> {
     /// Tells after how many events a case fails as the first one did, if it does within so many.
     fails: F,
     events: u64,
-    worlds: usize,
+    runs: usize,
     /// What was told last.
-    told: Option<Case>,
+    reported: Option<Case>,
     progress: P,
 }
 
 impl<F: Fn(&Case, u64) -> Option<u64> + Sync, P: FnMut(&Progress<'_>)> Shrinker<F, P> {
     fn run(mut self) -> Case {
-        self.tell("as it is");
+        self.report("as it is");
         loop {
             let before = self.smallest.clone();
-            self.go_round();
+            self.run_pass();
             if self.smallest == before {
                 return before;
             }
         }
     }
 
-    fn go_round(&mut self) {
+    fn run_pass(&mut self) {
         let classes = self.smallest.classes().into_iter().collect();
         self.take_out(classes, |case, left| {
-            let strikes = case.strikes.iter().filter(|strike| left.contains(&strike.class()));
-            Case { strikes: strikes.copied().collect(), ..case.clone() }
+            let schedule = case.schedule.iter().filter(|scheduled| left.contains(&scheduled.class()));
+            Case { schedule: schedule.copied().collect(), ..case.clone() }
         });
-        self.tell("without classes of faults");
+        self.report("without classes of faults");
         let clients = self.smallest.clients();
         self.take_out(clients.clone(), |case, left| case.with_clients(&clients, left));
-        self.tell("without clients");
+        self.report("without clients");
         self.take_out_brokers();
-        self.tell("without brokers");
-        let strikes = self.smallest.strikes.clone();
-        self.take_out(strikes, |case, left| Case { strikes: left.to_vec(), ..case.clone() });
-        self.tell("without single faults");
-        while self.try_all(&self.smallest.simpler(), THROWS_SIMPLER).is_some() {}
-        self.tell("shorter and simpler");
+        self.report("without brokers");
+        let schedule = self.smallest.schedule.clone();
+        self.take_out(schedule, |case, left| Case { schedule: left.to_vec(), ..case.clone() });
+        self.report("without single faults");
+        while self.try_all(&self.smallest.simpler(), ATTEMPTS_SIMPLER).is_some() {}
+        self.report("shorter and simpler");
     }
 
     /// Takes things out for as long as the case fails without them: all at once, half of them, ever fewer, then each alone.
@@ -106,7 +106,7 @@ impl<F: Fn(&Case, u64) -> Option<u64> + Sync, P: FnMut(&Progress<'_>)> Shrinker<
             starts.rotate_left(behind);
             let without = |start: &usize| [&things[..*start], &things[things.len().min(start + count)..]].concat();
             let cases: Vec<Case> = starts.iter().map(|start| with(&self.smallest, &without(start))).collect();
-            match self.try_all(&cases, THROWS_WITHOUT) {
+            match self.try_all(&cases, ATTEMPTS_WITHOUT) {
                 Some(index) => {
                     things = without(&starts[index]);
                     begin = starts[index];
@@ -125,18 +125,19 @@ impl<F: Fn(&Case, u64) -> Option<u64> + Sync, P: FnMut(&Progress<'_>)> Shrinker<
                 return;
             }
             let cases: Vec<Case> = (0..brokers).rev().map(|gone| self.smallest.without_broker(gone, brokers)).collect();
-            if self.try_all(&cases, THROWS_WITHOUT).is_none() {
+            if self.try_all(&cases, ATTEMPTS_WITHOUT).is_none() {
                 return;
             }
         }
     }
 
     /// Runs cases on all cores, each with the same dice first. The first that fails as it should is the smallest from now on.
-    fn try_all(&mut self, cases: &[Case], throws: usize) -> Option<usize> {
-        let others = (0..).map(Some).filter(|dice| *dice != self.smallest.dice);
-        let dice = [self.smallest.dice].into_iter().chain(others).take(throws);
-        let tries: Vec<(usize, Case)> =
-            dice.flat_map(|dice| (0..).zip(cases.iter().map(move |case| Case { dice, ..case.clone() }))).collect();
+    fn try_all(&mut self, cases: &[Case], attempts: usize) -> Option<usize> {
+        let others = (0..).map(Some).filter(|rng_seed| *rng_seed != self.smallest.rng_seed);
+        let rng_seed = [self.smallest.rng_seed].into_iter().chain(others).take(attempts);
+        let tries: Vec<(usize, Case)> = rng_seed
+            .flat_map(|rng_seed| (0..).zip(cases.iter().map(move |case| Case { rng_seed, ..case.clone() })))
+            .collect();
         let events_max = EVENTS_MIN.max(self.events * EVENTS_TIMES);
         let (next, first, fails) = (AtomicUsize::new(0), Mutex::new(None), &self.fails);
         let run = || {
@@ -158,7 +159,7 @@ impl<F: Fn(&Case, u64) -> Option<u64> + Sync, P: FnMut(&Progress<'_>)> Shrinker<
             }
         });
         let first = first.into_inner().expect("nobody panics with it");
-        self.worlds += first.map_or(tries.len(), |(at, _)| at + 1);
+        self.runs += first.map_or(tries.len(), |(at, _)| at + 1);
         let (at, events) = first?;
         self.events = events;
         self.smallest = tries[at].1.clone();
@@ -166,13 +167,13 @@ impl<F: Fn(&Case, u64) -> Option<u64> + Sync, P: FnMut(&Progress<'_>)> Shrinker<
     }
 
     /// Tells what has become of the case, if anything has.
-    fn tell(&mut self, step: &'static str) {
-        if self.told.as_ref() == Some(&self.smallest) {
+    fn report(&mut self, step: &'static str) {
+        if self.reported.as_ref() == Some(&self.smallest) {
             return;
         }
-        let Self { smallest, events, worlds, progress, .. } = self;
-        progress(&Progress { step, smallest, events: *events, worlds: *worlds });
-        self.told = Some(smallest.clone());
+        let Self { smallest, events, runs, progress, .. } = self;
+        progress(&Progress { step, smallest, events: *events, runs: *runs });
+        self.reported = Some(smallest.clone());
     }
 }
 
@@ -180,15 +181,16 @@ impl Case {
     /// The same with only those of its clients that are left.
     fn with_clients(&self, clients: &[usize], left: &[usize]) -> Self {
         let gone: BTreeSet<usize> = clients.iter().filter(|client| !left.contains(client)).copied().collect();
-        let strikes = self.strikes.iter().filter_map(|strike| strike.without_clients(|client| gone.contains(&client)));
-        Self { strikes: strikes.collect(), left_out: &self.left_out | &gone, ..self.clone() }
+        let schedule =
+            self.schedule.iter().filter_map(|scheduled| scheduled.without_clients(|client| gone.contains(&client)));
+        Self { schedule: schedule.collect(), left_out: &self.left_out | &gone, ..self.clone() }
     }
 
     /// The same with one broker less, of so many.
     fn without_broker(&self, gone: usize, brokers: usize) -> Self {
         let mut case = self.clone();
         case.variation.brokers = Some(brokers - 1);
-        case.strikes = self.strikes.iter().filter_map(|strike| strike.without_broker(gone)).collect();
+        case.schedule = self.schedule.iter().filter_map(|scheduled| scheduled.without_broker(gone)).collect();
         // Smaller clusters may have no witness.
         let there: BTreeSet<usize> = Self { left_out: BTreeSet::new(), ..case.clone() }.clients().into_iter().collect();
         case.left_out = &self.left_out & &there;
@@ -198,15 +200,15 @@ impl Case {
     /// Everything that is one step simpler.
     fn simpler(&self) -> Vec<Self> {
         const MS: u64 = 1_000_000;
-        let with = |index: usize, strike: Strike| {
+        let with = |index: usize, scheduled: ScheduledFault| {
             let mut case = self.clone();
-            case.strikes[index] = strike;
+            case.schedule[index] = scheduled;
             case
         };
-        let each = self.strikes.iter().enumerate();
-        let simpler =
-            each.flat_map(|(index, strike)| strike.simpler().into_iter().map(move |simpler| with(index, simpler)));
-        let last = self.strikes.iter().map(|strike| strike.at.0).max().unwrap_or(0);
+        let each = self.schedule.iter().enumerate();
+        let simpler = each
+            .flat_map(|(index, scheduled)| scheduled.simpler().into_iter().map(move |simpler| with(index, simpler)));
+        let last = self.schedule.iter().map(|scheduled| scheduled.at.0).max().unwrap_or(0);
         let sooner = [8, 2].map(|times| SimTime((last + (self.heal_at.0 - last) / times) / MS * MS + MS));
         let sooner = sooner.into_iter().filter(|heal_at| *heal_at < self.heal_at);
         simpler.chain(sooner.map(|heal_at| Self { heal_at, ..self.clone() })).collect()
@@ -238,12 +240,19 @@ mod tests {
     /// Shrinks a case that fails whenever this is true, without any world.
     fn smallest(case: &Case, fails: impl Fn(&Case) -> bool + Sync) -> Case {
         let fails = |case: &Case, _| fails(case).then_some(1000);
-        Shrinker { smallest: case.clone(), fails, events: 1000, worlds: 1, told: None, progress: |_: &Progress<'_>| {} }
-            .run()
+        Shrinker {
+            smallest: case.clone(),
+            fails,
+            events: 1000,
+            runs: 1,
+            reported: None,
+            progress: |_: &Progress<'_>| {},
+        }
+        .run()
     }
 
     fn count(case: &Case, class: FaultClass) -> usize {
-        case.strikes.iter().filter(|strike| strike.class() == class).count()
+        case.schedule.iter().filter(|scheduled| scheduled.class() == class).count()
     }
 
     #[test]
@@ -262,21 +271,21 @@ mod tests {
         for case in cases {
             let smallest = smallest(&case, fails);
             assert!(fails(&smallest));
-            assert_eq!((smallest.strikes.len(), smallest.clients()), (2, vec![1, 3]), "{smallest}");
+            assert_eq!((smallest.schedule.len(), smallest.clients()), (2, vec![1, 3]), "{smallest}");
             assert!(smallest.options().brokers.len() <= 2, "nobody needs the others: {smallest}");
-            let shortest = smallest.strikes.iter().filter(|strike| strike.to_string().contains("=1ms")).count();
+            let shortest = smallest.schedule.iter().filter(|scheduled| scheduled.to_string().contains("=1ms")).count();
             assert_eq!(shortest, 2, "both are as short as they get: {smallest}");
             assert_eq!(Case::parse(&smallest.to_string()).as_ref(), Ok(&smallest), "it can be written and read");
         }
     }
 
     #[test]
-    fn other_dice_are_thrown_where_a_smaller_world_has_no_luck() {
+    fn other_seeds_are_tried_where_a_smaller_case_passes_by_chance() {
         let case = Case::of_seed(4, &Variation::default());
         let smallest = smallest(&case, |case| {
-            case.strikes == Case::of_seed(4, &Variation::default()).strikes || case.dice == Some(5)
+            case.schedule == Case::of_seed(4, &Variation::default()).schedule || case.rng_seed == Some(5)
         });
-        assert_eq!((smallest.strikes.len(), smallest.dice), (0, Some(5)));
+        assert_eq!((smallest.schedule.len(), smallest.rng_seed), (0, Some(5)));
     }
 
     #[test]

@@ -19,16 +19,16 @@ use crate::timeline::Recorder;
 pub struct Trace {
     digest: Digest,
     events: u64,
-    story: Option<Story>,
+    event_log: Option<EventLog>,
 }
 
 /// What a run did in words: the last lines of it, all of them as they happen, or what a page needs. Clones share what they keep, so
 /// that it can be read after a panic.
 #[derive(Clone, Debug)]
-pub struct Story(Listener);
+pub struct EventLog(Sink);
 
 #[derive(Clone, Debug)]
-enum Listener {
+enum Sink {
     /// Keeps so many lines.
     Ending(Rc<RefCell<VecDeque<String>>>, usize),
     /// Prints them.
@@ -37,27 +37,27 @@ enum Listener {
     Recorder(Rc<RefCell<Recorder>>),
 }
 
-impl Story {
+impl EventLog {
     /// Keeps the last lines.
     pub fn ending(lines_max: usize) -> Self {
-        Self(Listener::Ending(Rc::default(), lines_max))
+        Self(Sink::Ending(Rc::default(), lines_max))
     }
 
     /// Prints every line to stdout.
     pub fn printed() -> Self {
-        Self(Listener::Printed)
+        Self(Sink::Printed)
     }
 
     /// Keeps everything, for [`Self::write_html`].
     pub fn recorded() -> Self {
-        Self(Listener::Recorder(Rc::new(RefCell::new(Recorder::new()))))
+        Self(Sink::Recorder(Rc::new(RefCell::new(Recorder::new()))))
     }
 
     /// The lines that were kept.
     pub fn lines(&self) -> Vec<String> {
         match &self.0 {
-            Listener::Ending(lines, _) => lines.borrow().iter().cloned().collect(),
-            Listener::Printed | Listener::Recorder(_) => Vec::new(),
+            Sink::Ending(lines, _) => lines.borrow().iter().cloned().collect(),
+            Sink::Printed | Sink::Recorder(_) => Vec::new(),
         }
     }
 
@@ -67,22 +67,22 @@ impl Story {
     /// Whatever `out` fails with.
     pub fn write_html(&self, out: impl Write, outcome: &Outcome, command: String) -> io::Result<()> {
         match &self.0 {
-            Listener::Recorder(recorder) => recorder.borrow_mut().write(out, outcome, command),
-            Listener::Ending(..) | Listener::Printed => Ok(()),
+            Sink::Recorder(recorder) => recorder.borrow_mut().write(out, outcome, command),
+            Sink::Ending(..) | Sink::Printed => Ok(()),
         }
     }
 
-    fn tell(&self, at: SimTime, who: &str, what: String) {
+    fn log(&self, at: SimTime, who: &str, what: String) {
         match &self.0 {
-            Listener::Ending(lines, lines_max) => {
+            Sink::Ending(lines, lines_max) => {
                 let mut lines = lines.borrow_mut();
                 if lines.len() == *lines_max {
                     lines.pop_front();
                 }
                 lines.push_back(line(at, who, &what));
             }
-            Listener::Printed => print_line(line(at, who, &what)),
-            Listener::Recorder(recorder) => recorder.borrow_mut().note(at, who, &what),
+            Sink::Printed => print_line(line(at, who, &what)),
+            Sink::Recorder(recorder) => recorder.borrow_mut().note(at, who, &what),
         }
     }
 }
@@ -100,17 +100,17 @@ fn line(at: SimTime, who: &str, what: &str) -> String {
 
 impl Trace {
     /// An empty trace; words are only made where somebody reads them.
-    pub fn new(story: Option<Story>) -> Self {
-        Self { story, ..Self::default() }
+    pub fn new(event_log: Option<EventLog>) -> Self {
+        Self { event_log, ..Self::default() }
     }
 
     /// Notes that something happened, in at most 16 letters.
-    pub fn event(&mut self, at: SimTime, what: &str, whom: u64) {
+    pub fn event(&mut self, at: SimTime, what: &str, target: u64) {
         self.events += 1;
         let mut entry = [0; 32];
         let (numbers, name) = entry.split_at_mut(16);
         numbers[..8].copy_from_slice(&at.0.to_le_bytes());
-        numbers[8..].copy_from_slice(&whom.to_le_bytes());
+        numbers[8..].copy_from_slice(&target.to_le_bytes());
         name[..what.len()].copy_from_slice(what.as_bytes());
         self.digest.record(&entry);
     }
@@ -126,21 +126,21 @@ impl Trace {
     }
 
     /// Tells a line of the story, if there is one: when, who, what.
-    pub fn tell(&mut self, at: SimTime, who: impl fmt::Display, what: impl FnOnce() -> String) {
-        if let Some(story) = &self.story {
-            story.tell(at, &who.to_string(), what());
+    pub fn log(&mut self, at: SimTime, who: impl fmt::Display, what: impl FnOnce() -> String) {
+        if let Some(event_log) = &self.event_log {
+            event_log.log(at, &who.to_string(), what());
         }
     }
 
     /// Tells what a shard of a broker reports.
     pub fn core_event(&mut self, at: SimTime, (broker, shard): (usize, ShardId), event: &Event) {
-        self.tell(at, format_args!("broker {}/{shard}", broker + 1), || format!("{event:?}"));
+        self.log(at, format_args!("broker {}/{shard}", broker + 1), || format!("{event:?}"));
         self.record(|recorder| recorder.core_event(at, broker, event));
     }
 
     /// Lets whoever records the run take note of something, if anybody does.
     pub fn record(&mut self, note: impl FnOnce(&mut Recorder)) {
-        if let Some(Story(Listener::Recorder(recorder))) = &self.story {
+        if let Some(EventLog(Sink::Recorder(recorder))) = &self.event_log {
             note(&mut recorder.borrow_mut());
         }
     }

@@ -37,7 +37,7 @@ pub enum Concern {
     /// Whether hours pass, or days, what is kept for how long, and who comes back after that.
     Ageing,
     /// Which faults wait for which moments.
-    Ambushes,
+    TriggeredFaults,
     /// Whether clients write in transactions, and what each of them does.
     Transactions,
 }

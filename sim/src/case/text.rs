@@ -23,12 +23,12 @@ use clap::Parser;
 
 use super::Case;
 use crate::clock::SimTime;
-use crate::faults::{Strike, parse_duration};
+use crate::faults::{ScheduledFault, parse_duration};
 use crate::options::Variation;
 
 /// Why a text is no case.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Broken {
+pub struct ParseError {
     /// The line, counted from 1.
     pub line: usize,
     /// What is wrong with it.
@@ -48,13 +48,14 @@ impl Case {
     ///
     /// # Errors
     /// The first line that says what no world can do.
-    pub fn parse(text: &str) -> Result<Self, Broken> {
+    pub fn parse(text: &str) -> Result<Self, ParseError> {
         let mut lines = Lines::of(text);
-        let seed = lines.take("seed", parse_number)?.ok_or_else(|| Broken::at(1, "a line `seed NUMBER` is missing"))?;
+        let seed =
+            lines.take("seed", parse_number)?.ok_or_else(|| ParseError::at(1, "a line `seed NUMBER` is missing"))?;
         let variation = lines.take("options", parse_flags)?.map(|(_, variation)| variation).unwrap_or_default();
         let mut case = Self::of_seed(seed.1, &variation);
-        case.strikes = Vec::new();
-        case.dice = lines.take("dice", parse_number)?.map(|(_, dice)| dice);
+        case.schedule = Vec::new();
+        case.rng_seed = lines.take("dice", parse_number)?.map(|(_, rng_seed)| rng_seed);
         case.shows = lines.take("shows", parse_name)?.map(|(_, property)| property);
         if let Some((_, heal_at)) = lines.take("heals", parse_time)? {
             case.heal_at = heal_at;
@@ -62,7 +63,7 @@ impl Case {
         if let Some((line, numbers)) = lines.take("without-clients", parse_numbers)? {
             let there = case.clients();
             if let Some(nobody) = numbers.iter().find(|number| !there.contains(number)) {
-                return Err(Broken::at(line, format!("there is no client {nobody}, but 0 to {}", there.len() - 1)));
+                return Err(ParseError::at(line, format!("there is no client {nobody}, but 0 to {}", there.len() - 1)));
             }
             case.left_out = numbers.into_iter().collect();
         }
@@ -70,11 +71,11 @@ impl Case {
         for (line, words) in lines.0 {
             if !words.starts_with(|letter: char| letter.is_ascii_digit()) {
                 let known = "a time, seed, options, without-clients, dice, heals or shows";
-                return Err(Broken::at(line, format!("`{words}` begins with none of these: {known}")));
+                return Err(ParseError::at(line, format!("`{words}` begins with none of these: {known}")));
             }
-            let strike = Strike::parse(words).map_err(|cause| Broken::at(line, cause))?;
-            options.require_possible(&strike).map_err(|cause| Broken::at(line, cause))?;
-            case.strikes.push(strike);
+            let scheduled = ScheduledFault::parse(words).map_err(|cause| ParseError::at(line, cause))?;
+            options.require_possible(&scheduled).map_err(|cause| ParseError::at(line, cause))?;
+            case.schedule.push(scheduled);
         }
         Ok(case)
     }
@@ -91,27 +92,27 @@ impl Display for Case {
             let numbers: Vec<String> = self.left_out.iter().map(usize::to_string).collect();
             writeln!(f, "without-clients {}", numbers.join(" "))?;
         }
-        if let Some(dice) = self.dice {
-            writeln!(f, "dice {dice}")?;
+        if let Some(rng_seed) = self.rng_seed {
+            writeln!(f, "dice {rng_seed}")?;
         }
         writeln!(f, "heals {:?}", self.heal_at.since(SimTime(0)))?;
         if let Some(property) = &self.shows {
             writeln!(f, "shows {property}")?;
         }
-        if !self.strikes.is_empty() {
+        if !self.schedule.is_empty() {
             writeln!(f)?;
         }
-        self.strikes.iter().try_for_each(|strike| writeln!(f, "{strike}"))
+        self.schedule.iter().try_for_each(|scheduled| writeln!(f, "{scheduled}"))
     }
 }
 
-impl Broken {
+impl ParseError {
     fn at(line: usize, cause: impl Into<String>) -> Self {
         Self { line, cause: cause.into() }
     }
 }
 
-impl Display for Broken {
+impl Display for ParseError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "line {}: {}", self.line, self.cause)
     }
@@ -129,18 +130,22 @@ impl<'a> Lines<'a> {
     }
 
     /// Takes out the line that begins with a word, and reads what it says.
-    fn take<T>(&mut self, key: &str, read: impl Fn(&str) -> Result<T, String>) -> Result<Option<(usize, T)>, Broken> {
+    fn take<T>(
+        &mut self,
+        key: &str,
+        read: impl Fn(&str) -> Result<T, String>,
+    ) -> Result<Option<(usize, T)>, ParseError> {
         let rest_of = |line: &'a str| match line.split_once(char::is_whitespace) {
             Some((word, rest)) => (word == key).then_some(rest.trim()),
             None => (line == key).then_some(""),
         };
         let found: Vec<_> = self.0.iter().filter_map(|(line, said)| Some((*line, rest_of(said)?))).collect();
         if let Some((line, _)) = found.get(1) {
-            return Err(Broken::at(*line, format!("`{key}` is said twice")));
+            return Err(ParseError::at(*line, format!("`{key}` is said twice")));
         }
         let Some((line, rest)) = found.first().copied() else { return Ok(None) };
         self.0.retain(|(number, _)| *number != line);
-        read(rest).map(|value| Some((line, value))).map_err(|cause| Broken::at(line, cause))
+        read(rest).map(|value| Some((line, value))).map_err(|cause| ParseError::at(line, cause))
     }
 }
 

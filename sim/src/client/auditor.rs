@@ -159,9 +159,9 @@ impl Auditor {
             let (start, end) = (bounds.0.unwrap_or(0), self.reader.positions[place]);
             context.oracle.judge(*place, start, end);
         }
-        context.oracle.judge_moves();
+        context.oracle.judge_reassignments();
         context.notes.has_read_everything(context.now, self.links.name(), self.bounds.keys());
-        context.trace.tell(context.now, self.links.name(), || format!("has judged {:?}", self.bounds));
+        context.trace.log(context.now, self.links.name(), || format!("has judged {:?}", self.bounds));
         self.judged = true;
         self.links.hang_up(context);
     }

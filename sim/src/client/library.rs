@@ -36,7 +36,7 @@ pub struct LibraryMember {
     crash_per_mille: u32,
     brokers: usize,
     rng: Stream,
-    process: Option<Life>,
+    process: Option<Incarnation>,
     /// When it starts, if it does not run.
     starts_at: SimTime,
     healed: bool,
@@ -47,7 +47,7 @@ pub struct LibraryMember {
 
 /// One life of it.
 #[derive(Debug)]
-struct Life {
+struct Incarnation {
     library: Process,
     /// Records that it has not processed yet.
     in_hand: BTreeMap<TopicPartition, Vec<Offset>>,
@@ -96,7 +96,7 @@ impl LibraryMember {
     }
 
     fn start(&mut self, context: &mut Context<'_>) {
-        self.process = Some(Life {
+        self.process = Some(Incarnation {
             library: Process::start(&Process::config(&self.name, self.brokers, &mut self.rng)),
             in_hand: BTreeMap::new(),
             ends: BTreeMap::new(),
@@ -109,7 +109,7 @@ impl LibraryMember {
 
     /// Its process is gone, and with it what it had in hand.
     fn end(&mut self, how: &str, context: &mut Context<'_>) {
-        context.trace.tell(context.now, &self.name, || how.to_owned());
+        context.trace.log(context.now, &self.name, || how.to_owned());
         if let Some(process) = self.process.take() {
             process.library.end(context);
         }
@@ -154,7 +154,7 @@ impl LibraryMember {
         let Some(process) = &mut self.process else { return };
         match completion {
             Completion::Fetched { partition, records, .. } => {
-                context.trace.tell(context.now, &self.name, || {
+                context.trace.log(context.now, &self.name, || {
                     format!("is given {} records of {partition} from {} on", records.len(), records[0].offset)
                 });
                 let offsets = records.iter().map(|record| Offset(record.offset));

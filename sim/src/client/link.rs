@@ -150,7 +150,7 @@ impl<T> Link<T> {
 
     fn encode(&mut self, request: AnyRequest, version: i16, context: &mut Context<'_>) -> Bytes {
         self.correlation_id += 1;
-        context.trace.tell(context.now, &self.name, || format!("asks {} v{version}", request.key()));
+        context.trace.log(context.now, &self.name, || format!("asks {} v{version}", request.key()));
         let frame = request.encode_frame(version, self.correlation_id, Some(&self.name));
         frame.expect("a client sends what its version can say").bytes
     }
@@ -168,7 +168,7 @@ impl<T> Link<T> {
         self.failures = 0;
         match AnyResponse::decode_frame(frame, api, version) {
             Ok((answered, response)) if answered == correlation_id => {
-                context.trace.tell(context.now, &self.name, || format!("is answered {api} v{version}"));
+                context.trace.log(context.now, &self.name, || format!("is answered {api} v{version}"));
                 Some((about, response))
             }
             Ok((answered, _)) => {

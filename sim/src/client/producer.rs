@@ -307,9 +307,7 @@ impl Producer {
         let oldest = queue.batches.front().is_some_and(|front| front.number == number);
         let name = self.links.name();
         let error = ErrorCode::try_from(answer.error_code);
-        context
-            .trace
-            .tell(context.now, name, || format!("{place} batch {number}: {error:?} at {}", answer.base_offset));
+        context.trace.log(context.now, name, || format!("{place} batch {number}: {error:?} at {}", answer.base_offset));
         let unexpected = |what: &str| format!("{name}: {place} batch {number}: {what}: {answer:?}");
         match error {
             Ok(ErrorCode::None) => {

@@ -29,7 +29,7 @@ impl Planted {
     pub fn run(&self) -> ExitCode {
         let wanted = Bug::ALL.iter().copied().filter(|plant| self.only.is_empty() || self.only.contains(plant));
         let mut searches = Vec::new();
-        for (variation, plants) in by_worlds(wanted) {
+        for (variation, plants) in by_variation(wanted) {
             let begun = plants.into_iter().map(|plant| Search::new(Flaw::Planted(plant), self.seeds)).collect();
             searches.extend(search(begun, self.from, &variation, None));
         }
@@ -58,19 +58,19 @@ impl Planted {
 }
 
 /// The bugs by the worlds in which they are searched for.
-pub fn by_worlds(bugs: impl Iterator<Item = Bug>) -> Vec<(Variation, Vec<Bug>)> {
+pub fn by_variation(bugs: impl Iterator<Item = Bug>) -> Vec<(Variation, Vec<Bug>)> {
     let mut sets: Vec<(Variation, Vec<Bug>)> = Vec::new();
     for bug in bugs {
-        match sets.iter_mut().find(|(variation, _)| *variation == worlds_of(bug)) {
+        match sets.iter_mut().find(|(variation, _)| *variation == variation_of(bug)) {
             Some((_, set)) => set.push(bug),
-            None => sets.push((worlds_of(bug), vec![bug])),
+            None => sets.push((variation_of(bug), vec![bug])),
         }
     }
     sets
 }
 
 /// The worlds in which a bug is searched for. Seeds draw all of these by themselves; leaving out the others saves time.
-pub fn worlds_of(bug: Bug) -> Variation {
+pub fn variation_of(bug: Bug) -> Variation {
     let with_transactions = |brokers, kind| Variation {
         brokers: Some(brokers),
         kind: Some(kind),

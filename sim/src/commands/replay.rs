@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use highwater_sim::options::Variation;
 use highwater_sim::report::{command, how_to_shrink};
-use highwater_sim::trace::{Story, print_line};
+use highwater_sim::trace::{EventLog, print_line};
 
 use super::refuse;
 use super::subject::Subject;
@@ -37,17 +37,18 @@ impl Replay {
         if self.history.is_some() {
             case.variation = case.variation.with_history();
         }
-        let story = if self.html.is_some() { Story::recorded() } else { Story::printed() };
+        let event_log = if self.html.is_some() { EventLog::recorded() } else { EventLog::printed() };
         if self.html.is_none() {
             print_line(format_args!("{:#?}", case.options()));
         }
-        let outcome = case.run(Some(&story));
+        let outcome = case.run(Some(&event_log));
         if let Some(Err(error)) = self.history.as_ref().map(|path| outcome.write_history(path)) {
             return refuse(&format!("the history is not written: {error}"));
         }
         if let Some(path) = &self.html {
             let again = command("replay", self.subject.with(&self.variation));
-            let written = File::create(path).and_then(|file| story.write_html(BufWriter::new(file), &outcome, again));
+            let written =
+                File::create(path).and_then(|file| event_log.write_html(BufWriter::new(file), &outcome, again));
             if let Err(error) = written {
                 return refuse(&format!("cannot write {}: {error}", path.display()));
             }

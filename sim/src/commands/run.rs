@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use highwater_sim::options::{Options, Variation};
 use highwater_sim::report::how_to_replay;
 use highwater_sim::runner::{Plan, run_many, run_seed};
-use highwater_sim::trace::Story;
+use highwater_sim::trace::EventLog;
 
 use super::progress::Progress;
 use super::{refuse, silence_panics};
@@ -31,7 +31,7 @@ pub struct Run {
 }
 
 /// Lines of a failed seed's story that are printed.
-const STORY_LINES: usize = 60;
+const LOG_LINES: usize = 60;
 /// Failed seeds that are explained; more are only listed.
 const EXPLAINED_MAX: usize = 3;
 /// Seeds that are run unless somebody wants another number.
@@ -70,14 +70,14 @@ impl Run {
 
 /// Runs a failed seed again, to tell how it ends.
 fn explain(seed: u64, variation: &Variation) {
-    let story = Story::ending(STORY_LINES);
-    let outcome = run_seed(seed, variation, Some(&story));
+    let event_log = EventLog::ending(LOG_LINES);
+    let outcome = run_seed(seed, variation, Some(&event_log));
     let Some(violation) = &outcome.violation else {
         return println!("seed {seed} failed, but not again: something draws from outside of its seed");
     };
     println!("seed {seed} violates {}: {}", violation.property, violation.witness);
     println!("{:#?}", Options::draw(seed, variation));
     println!("the end of its story:");
-    story.lines().iter().for_each(|line| println!("{line}"));
+    event_log.lines().iter().for_each(|line| println!("{line}"));
     println!("{}", how_to_replay(format_args!("{seed}{variation}")));
 }

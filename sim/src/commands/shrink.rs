@@ -61,14 +61,14 @@ impl Shrink {
 }
 
 fn describe(progress: &Progress<'_>) -> String {
-    let Progress { step, smallest, events, worlds } = progress;
-    let faults = count(smallest.strikes.len(), "fault");
+    let Progress { step, smallest, events, runs } = progress;
+    let faults = count(smallest.schedule.len(), "fault");
     let classes = count(smallest.classes().len(), "class");
     let (clients, brokers) = (smallest.clients().len(), smallest.options().brokers.len());
     let (clients, brokers) = (count(clients, "client"), count(brokers, "broker"));
     let property = smallest.shows.as_deref().unwrap_or_default();
     format!(
-        "{step:<26} {faults} of {classes}, {clients}, {brokers}: {property} after {events} events ({worlds} worlds tried)"
+        "{step:<26} {faults} of {classes}, {clients}, {brokers}: {property} after {events} events ({runs} worlds tried)"
     )
 }
 

@@ -3,10 +3,10 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::{Copied, Death, Directory, Fault, Rot, Worse};
-use crate::cut::{Cut, Nodes};
+use super::{Copied, Death, Degradation, Directory, Fault, Rot};
 use crate::disk::Hang;
 use crate::rng::Stream;
+use crate::topology::{LinkSet, Nodes};
 
 macro_rules! classes {
     ($($(#[$says:meta])* $name:ident,)*) => {
@@ -33,17 +33,17 @@ classes! {
     Stop,
     /// `Fault::Stall`.
     Stall,
-    /// `Worse::DiskErrors`.
+    /// `Degradation::DiskErrors`.
     DiskErrors,
-    /// `Worse::SyncErrors`.
+    /// `Degradation::SyncErrors`.
     SyncErrors,
-    /// `Worse::DiskFull`.
+    /// `Degradation::DiskFull`.
     DiskFull,
-    /// `Worse::DiskRefusals`.
+    /// `Degradation::DiskRefusals`.
     DiskRefusals,
-    /// `Worse::SlowSync`.
+    /// `Degradation::SlowSync`.
     SlowSync,
-    /// `Worse::SlowNetwork`.
+    /// `Degradation::SlowNetwork`.
     SlowNetwork,
     /// `Fault::Resets`.
     Resets,
@@ -67,19 +67,19 @@ classes! {
     HungDisk,
     /// `Fault::Rot`.
     Rot,
-    /// `Worse::Noise`.
+    /// `Degradation::Noise`.
     Noise,
     /// `Fault::LostDirectory`.
     LostDirectory,
     /// `Fault::OldCopy`.
     OldCopy,
-    /// `Worse::LostPackets`.
+    /// `Degradation::LostPackets`.
     LostPackets,
-    /// `Worse::NarrowLink`.
+    /// `Degradation::NarrowLink`.
     NarrowLink,
-    /// `Worse::Echo`.
+    /// `Degradation::Echo`.
     Echo,
-    /// `Worse::Repeat`.
+    /// `Degradation::Repeat`.
     Repeat,
 }
 
@@ -132,7 +132,7 @@ impl FaultClass {
             Self::Stall => Fault::Stall(lasting),
             Self::LostPackets => {
                 let lasting = Duration::from_millis(rng.between(200, 5_000));
-                Worse::LostPackets.draw(lasting, rng)
+                Degradation::LostPackets.draw(lasting, rng)
             }
             Self::Resets => Fault::Resets,
             Self::ClockStep => Fault::ClockStep(rng.skewed(1, 300_000) as i64 * if rng.chance(500) { 1 } else { -1 }),
@@ -150,16 +150,16 @@ impl FaultClass {
                 Fault::LostDirectory(*rng.pick(&[Directory::Partition, Directory::Metadata, Directory::RecoveryPoints]))
             }
             Self::OldCopy => Fault::OldCopy(*rng.pick(&[Copied::Disk, Copied::Partition]), lasting),
-            Self::Partition => Fault::Partition(cut(nodes, true, rng), lasting),
-            Self::OneWayPartition => Fault::Partition(cut(nodes, false, rng), lasting),
+            Self::Partition => Fault::Partition(links(nodes, true, rng), lasting),
+            Self::OneWayPartition => Fault::Partition(links(nodes, false, rng), lasting),
             Self::PartialPartition => {
                 let from = nodes.draw_one(rng);
                 let to = nodes.without(from).draw_one(rng);
-                Fault::PartialPartition(Cut { from, to, both_ways: rng.chance(500) }, lasting)
+                Fault::PartialPartition(LinkSet { from, to, both_ways: rng.chance(500) }, lasting)
             }
-            Self::SlowLinks => Fault::SlowLinks(cut(nodes, rng.chance(500), rng), rng.skewed(2, 50) as u32, lasting),
+            Self::SlowLinks => Fault::SlowLinks(links(nodes, rng.chance(500), rng), rng.skewed(2, 50) as u32, lasting),
             _ => {
-                let what = Worse::ALL.iter().find(|what| what.class() == self);
+                let what = Degradation::ALL.iter().find(|what| what.class() == self);
                 what.expect("the others are drawn above").draw(lasting, rng)
             }
         }
@@ -173,9 +173,9 @@ const CLOCK_LEAP_HOURS_MAX: u64 = 20 * 24;
 const HANG_MS_MAX: u64 = 60_000;
 
 /// A cut through the whole world.
-fn cut(nodes: Nodes, both_ways: bool, rng: &mut Stream) -> Cut {
+fn links(nodes: Nodes, both_ways: bool, rng: &mut Stream) -> LinkSet {
     let from = nodes.draw_part(rng);
-    Cut { from, to: nodes.without(from), both_ways }
+    LinkSet { from, to: nodes.without(from), both_ways }
 }
 
 impl fmt::Display for FaultClass {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::{FaultClass, Strike, Whom};
+use super::{FaultClass, ScheduledFault, Target};
 use crate::clock::SimTime;
-use crate::cut::Nodes;
 use crate::rng::{Concern, Stream};
+use crate::topology::Nodes;
 
 /// Streams for one round.
 const STREAMS_PER_ROUND: u64 = 8;
@@ -21,7 +21,7 @@ pub fn draw_schedule(
     (brokers, clients): (usize, usize),
     (from, to): (SimTime, SimTime),
     lasting: Duration,
-) -> Vec<Strike> {
+) -> Vec<ScheduledFault> {
     let mut schedule = Vec::new();
     let (mut begin, mut round) = (from, 0);
     while begin < to {
@@ -34,40 +34,50 @@ pub fn draw_schedule(
         schedule.extend(apart.flat_map(|class| draw_apart((seed, round), class, nodes, (begin, end))));
         (begin, round) = (end, round + 1);
     }
-    schedule.sort_by_key(|strike| strike.at);
+    schedule.sort_by_key(|scheduled| scheduled.at);
     schedule
 }
 
-fn draw_round(seed: u64, round: u64, (brokers, clients): (usize, usize), from: SimTime, to: SimTime) -> Vec<Strike> {
+fn draw_round(
+    seed: u64,
+    round: u64,
+    (brokers, clients): (usize, usize),
+    from: SimTime,
+    to: SimTime,
+) -> Vec<ScheduledFault> {
     // The second stream is the world's own.
     let stream = |index| Stream::new(seed, Concern::Faults, round * STREAMS_PER_ROUND + index);
     let nodes = Nodes::all(brokers, clients);
     let (rng, targets) = (&mut stream(0), &mut stream(2));
     let classes = draw_classes(&FaultClass::OF_BROKERS, rng);
     let count = rng.between(2, 9);
-    let mut strike = |rng: &mut Stream, classes: &[FaultClass]| {
+    let mut scheduled = |rng: &mut Stream, classes: &[FaultClass]| {
         let at = SimTime(rng.between(from.0, to.0 - 1));
-        Strike { at, whom: Whom::Broker(targets.index(brokers)), fault: rng.pick(classes).draw(nodes, rng) }
+        ScheduledFault { at, target: Target::Broker(targets.index(brokers)), fault: rng.pick(classes).draw(nodes, rng) }
     };
-    let mut schedule: Vec<Strike> = (0..count).map(|_| strike(rng, &classes)).collect();
+    let mut schedule: Vec<ScheduledFault> = (0..count).map(|_| scheduled(rng, &classes)).collect();
     let rng = &mut stream(4);
     if brokers > 1 && rng.chance(500) {
         let class = *rng.pick(&FaultClass::OF_CLUSTERS);
-        let drawn = strike(rng, &[class]);
-        schedule.push(if class == FaultClass::Blackout { Strike { whom: Whom::Everybody, ..drawn } } else { drawn });
+        let drawn = scheduled(rng, &[class]);
+        schedule.push(if class == FaultClass::Blackout {
+            ScheduledFault { target: Target::Everybody, ..drawn }
+        } else {
+            drawn
+        });
     }
     let rng = &mut stream(3);
     if rng.chance(400) {
         let classes = draw_classes(&FaultClass::OF_LINKS, rng);
         let count = rng.between(1, 4);
-        schedule.extend((0..count).map(|_| strike(rng, &classes)));
+        schedule.extend((0..count).map(|_| scheduled(rng, &classes)));
     }
     let rng = &mut stream(5);
-    schedule.iter_mut().for_each(|strike| strike.fault.maybe_silence(rng));
+    schedule.iter_mut().for_each(|scheduled| scheduled.fault.maybe_silence(rng));
     schedule.extend(draw_lasting(seed, round, nodes, (from, to)));
     let rng = &mut stream(6);
     if rng.chance(LOSSY_PER_MILLE) {
-        schedule.push(strike(rng, &[FaultClass::LostPackets]));
+        schedule.push(scheduled(rng, &[FaultClass::LostPackets]));
     }
     schedule
 }
@@ -78,31 +88,31 @@ pub fn draw_apart(
     class: FaultClass,
     nodes: Nodes,
     (from, to): (SimTime, SimTime),
-) -> Vec<Strike> {
+) -> Vec<ScheduledFault> {
     let rng = &mut Stream::new(seed, Concern::Damage, round * FaultClass::ALL.len() as u64 + class as u64);
     let count = rng.between(1, 4);
-    let strike = |_| {
+    let scheduled = |_| {
         let at = SimTime(rng.between(from.0, to.0 - 1));
-        let broker = Whom::Broker(rng.index(nodes.brokers()));
-        let whom = if class == FaultClass::Blackout { Whom::Everybody } else { broker };
-        Strike { at, whom, fault: class.draw(nodes, rng) }
+        let broker = Target::Broker(rng.index(nodes.brokers()));
+        let target = if class == FaultClass::Blackout { Target::Everybody } else { broker };
+        ScheduledFault { at, target, fault: class.draw(nodes, rng) }
     };
-    (0..count).map(strike).collect()
+    (0..count).map(scheduled).collect()
 }
 
 /// What strikes machines for longer, or for good, in some rounds.
-fn draw_lasting(seed: u64, round: u64, nodes: Nodes, (from, to): (SimTime, SimTime)) -> Vec<Strike> {
+fn draw_lasting(seed: u64, round: u64, nodes: Nodes, (from, to): (SimTime, SimTime)) -> Vec<ScheduledFault> {
     let rng = &mut Stream::new(seed, Concern::Machines, round * STREAMS_PER_ROUND);
     if !rng.chance(250) {
         return Vec::new();
     }
     let classes = draw_classes(&FaultClass::OF_MACHINES, rng);
     let brokers = nodes.brokers();
-    let strike = |rng: &mut Stream| {
+    let scheduled = |rng: &mut Stream| {
         let at = SimTime(rng.between(from.0, to.0 - 1));
-        Strike { at, whom: Whom::Broker(rng.index(brokers)), fault: rng.pick(&classes).draw(nodes, rng) }
+        ScheduledFault { at, target: Target::Broker(rng.index(brokers)), fault: rng.pick(&classes).draw(nodes, rng) }
     };
-    (0..rng.between(1, 2)).map(|_| strike(rng)).collect()
+    (0..rng.between(1, 2)).map(|_| scheduled(rng)).collect()
 }
 
 /// Draws which classes are on: one at least.

@@ -6,11 +6,11 @@
 use std::fmt::{self, Debug, Display};
 use std::time::Duration;
 
-use super::worse::{Measure, Worse};
-use super::{Copied, Death, Directory, Fault, Moment, Rot, Strike, Whom};
+use super::degradation::{Degradation, Measure};
+use super::{Copied, Death, Directory, Fault, Rot, ScheduledFault, Target, Trigger};
 use crate::clock::SimTime;
-use crate::cut::{BROKERS_MAX, Cut, Node, Nodes};
 use crate::disk::Hang;
+use crate::topology::{BROKERS_MAX, LinkSet, Node, Nodes};
 
 /// How long anything lasts at most.
 const LASTING_MAX: Duration = Duration::from_secs(1000 * 3600);
@@ -27,7 +27,7 @@ const TIMES: &str = "a number from 1 to 1000";
 const DURATION: &str = "a duration such as 300ms or 1.5s";
 const NODES: &str = "a list of nodes such as b1,c3: broker 1 and client 3";
 
-impl Strike {
+impl ScheduledFault {
     /// Reads a line.
     ///
     /// # Errors
@@ -37,31 +37,31 @@ impl Strike {
         let mut next = |what: &str| words.next().ok_or_else(|| format!("{what} is missing"));
         let at = next("when")?;
         let at = parse_duration(at).ok_or_else(|| format!("`{at}` is not {DURATION}"))?;
-        let whom = next("whom it strikes")?;
+        let target = next("whom it strikes")?;
         let name = next("what strikes")?;
         let mut fields = Fields(words.collect());
         let fault = Fault::parse(name, &mut fields)?;
         fields.end()?;
-        let whom = match (fault.is_of_network(), whom) {
-            (true, "network") => Whom::Broker(0),
-            (true, _) => return Err(format!("{name} strikes the `network`, not `{whom}`")),
-            (false, _) => Whom::parse(whom)?,
+        let target = match (fault.is_of_network(), target) {
+            (true, "network") => Target::Broker(0),
+            (true, _) => return Err(format!("{name} strikes the `network`, not `{target}`")),
+            (false, _) => Target::parse(target)?,
         };
-        Ok(Self { at: SimTime(0) + at, whom, fault })
+        Ok(Self { at: SimTime(0) + at, target, fault })
     }
 }
 
-impl Display for Strike {
+impl Display for ScheduledFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let at = self.at.since(SimTime(0));
         match self.fault.is_of_network() {
             true => write!(f, "{at:?} network {}", self.fault),
-            false => write!(f, "{at:?} {} {}", self.whom, self.fault),
+            false => write!(f, "{at:?} {} {}", self.target, self.fault),
         }
     }
 }
 
-impl Whom {
+impl Target {
     fn parse(word: &str) -> Result<Self, String> {
         let broker = |number: &str| number.parse().ok().filter(|number| (1..=BROKERS_MAX).contains(number));
         let leader = |place: &str| {
@@ -72,7 +72,7 @@ impl Whom {
             None if word == "everybody" => Some(Self::Everybody),
             Some(("broker", number)) => broker(number).map(|number| Self::Broker(number - 1)),
             Some(("next", what)) => {
-                Moment::ALL.into_iter().find(|moment| what == format!("that-{moment:?}")).map(Self::Next)
+                Trigger::ALL.into_iter().find(|trigger| what == format!("that-{trigger:?}")).map(Self::Next)
             }
             Some(("leader", place)) => place.strip_prefix("of-topic-").and_then(leader),
             _ => None,
@@ -83,12 +83,12 @@ impl Whom {
     }
 }
 
-impl Display for Whom {
+impl Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Broker(index) => write!(f, "broker-{}", index + 1),
             Self::LeaderOf(topic, partition) => write!(f, "leader-of-topic-{topic}/{partition}"),
-            Self::Next(moment) => write!(f, "next-that-{moment:?}"),
+            Self::Next(trigger) => write!(f, "next-that-{trigger:?}"),
             Self::Everybody => f.write_str("everybody"),
         }
     }
@@ -104,13 +104,13 @@ impl Fault {
             "Stall" => Self::Stall(fields.lasting()?),
             "Resets" => Self::Resets,
             "Apart" => Self::Apart(fields.lasting()?),
-            "Partition" => Self::Partition(fields.cut()?, fields.lasting()?),
-            "PartialPartition" => Self::PartialPartition(fields.cut()?, fields.lasting()?),
+            "Partition" => Self::Partition(fields.links()?, fields.lasting()?),
+            "PartialPartition" => Self::PartialPartition(fields.links()?, fields.lasting()?),
             "Isolation" => {
                 let (hears, is_heard) = (fields.mark("hears"), fields.mark("is-heard"));
                 Self::Isolation { hears, is_heard, lasting: fields.lasting()? }
             }
-            "SlowLinks" => Self::SlowLinks(fields.cut()?, fields.times()?, fields.lasting()?),
+            "SlowLinks" => Self::SlowLinks(fields.links()?, fields.times()?, fields.lasting()?),
             "ClockStep" => Self::ClockStep(fields.value("by", "a step such as -300ms, an hour at most", parse_step)?),
             "ClockLeap" => {
                 let late = fields.value("late", DURATION, parse_duration)?;
@@ -125,8 +125,8 @@ impl Fault {
                 Self::LostDirectory(fields.one_of("of", &all)?)
             }
             "OldCopy" => Self::OldCopy(fields.one_of("of", &[Copied::Disk, Copied::Partition])?, fields.lasting()?),
-            _ => match Worse::ALL.iter().find(|what| format!("{what:?}") == name) {
-                Some(what) => Self::Worse(*what, fields.much(what.row().measure)?, fields.lasting()?),
+            _ => match Degradation::ALL.iter().find(|what| format!("{what:?}") == name) {
+                Some(what) => Self::Degraded(*what, fields.amount(what.row().measure)?, fields.lasting()?),
                 None => return Err(format!("there is no fault `{name}`")),
             },
         })
@@ -144,18 +144,18 @@ impl Display for Fault {
                 f.write_str(if *is_silent { " silent" } else { "" })
             }
             Self::Stall(lasting) => write!(f, "Stall lasting={lasting:?}"),
-            Self::Worse(what, much, lasting) => {
-                write!(f, "{what:?} {}={much} lasting={lasting:?}", what.row().measure.key())
+            Self::Degraded(what, amount, lasting) => {
+                write!(f, "{what:?} {}={amount} lasting={lasting:?}", what.row().measure.key())
             }
             Self::Resets => f.write_str("Resets"),
             Self::Apart(lasting) => write!(f, "Apart lasting={lasting:?}"),
-            Self::Partition(cut, lasting) => write!(f, "Partition {cut} lasting={lasting:?}"),
-            Self::PartialPartition(cut, lasting) => write!(f, "PartialPartition {cut} lasting={lasting:?}"),
+            Self::Partition(links, lasting) => write!(f, "Partition {links} lasting={lasting:?}"),
+            Self::PartialPartition(links, lasting) => write!(f, "PartialPartition {links} lasting={lasting:?}"),
             Self::Isolation { hears, is_heard, lasting } => {
                 let (hears, is_heard) = (if *hears { "hears " } else { "" }, if *is_heard { "is-heard " } else { "" });
                 write!(f, "Isolation {hears}{is_heard}lasting={lasting:?}")
             }
-            Self::SlowLinks(cut, times, lasting) => write!(f, "SlowLinks {cut} times={times} lasting={lasting:?}"),
+            Self::SlowLinks(links, times, lasting) => write!(f, "SlowLinks {links} times={times} lasting={lasting:?}"),
             Self::ClockStep(by) => write!(f, "ClockStep by={by}ms"),
             Self::ClockLeap(by, lasting) => {
                 write!(f, "ClockLeap late={:?} lasting={lasting:?}", Duration::from_millis(by.unsigned_abs()))
@@ -168,7 +168,7 @@ impl Display for Fault {
     }
 }
 
-impl Display for Cut {
+impl Display for LinkSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "from={} to={}{}", self.from, self.to, if self.both_ways { " both-ways" } else { "" })
     }
@@ -225,7 +225,7 @@ impl Fields<'_> {
         self.value("lasting", DURATION, parse_duration)
     }
 
-    fn much(&mut self, measure: Measure) -> Result<u64, String> {
+    fn amount(&mut self, measure: Measure) -> Result<u64, String> {
         let key = measure.key();
         match measure {
             Measure::PerMille => self.value(key, PER_MILLE, |word| word.parse().ok().filter(|often| *often <= 1000)),
@@ -249,9 +249,9 @@ impl Fields<'_> {
         Ok(Fault::Death { death, down, again, is_silent: self.mark("silent") })
     }
 
-    fn cut(&mut self) -> Result<Cut, String> {
+    fn links(&mut self) -> Result<LinkSet, String> {
         let (from, to) = (self.value("from", NODES, parse_nodes)?, self.value("to", NODES, parse_nodes)?);
-        Ok(Cut { from, to, both_ways: self.mark("both-ways") })
+        Ok(LinkSet { from, to, both_ways: self.mark("both-ways") })
     }
 }
 
@@ -300,30 +300,30 @@ mod tests {
         let mut classes = std::collections::BTreeSet::new();
         for seed in 0..300 {
             let times = (SimTime(300_000_000), SimTime(14_000_000_000));
-            for strike in draw_schedule(seed, &FaultClass::ALL, (5, 12), times, Duration::from_secs(6)) {
-                let line = strike.to_string();
-                let read = Strike::parse(&line).unwrap_or_else(|error| panic!("{line}: {error}"));
-                let whom = if strike.fault.is_of_network() { Whom::Broker(0) } else { strike.whom };
-                assert_eq!(read, Strike { whom, ..strike }, "{line}");
-                classes.insert(strike.class());
+            for scheduled in draw_schedule(seed, &FaultClass::ALL, (5, 12), times, Duration::from_secs(6)) {
+                let line = scheduled.to_string();
+                let read = ScheduledFault::parse(&line).unwrap_or_else(|error| panic!("{line}: {error}"));
+                let target = if scheduled.fault.is_of_network() { Target::Broker(0) } else { scheduled.target };
+                assert_eq!(read, ScheduledFault { target, ..scheduled }, "{line}");
+                classes.insert(scheduled.class());
             }
         }
         assert_eq!(classes.len(), FaultClass::ALL.len(), "only {classes:?}");
     }
 
     #[test]
-    fn what_only_people_tell_reads_back_too() {
+    fn hand_written_faults_read_back_too() {
         for line in [
             "1.5s leader-of-topic-0/1 Isolation hears lasting=2.5s",
             "300ms everybody PowerLoss down=200ms again=2 silent",
             "12.000000001s network SlowLinks from=b1,c11 to=b2,b8 both-ways times=3 lasting=1µs",
         ] {
-            assert_eq!(Strike::parse(line).map(|strike| strike.to_string()), Ok(line.to_owned()));
+            assert_eq!(ScheduledFault::parse(line).map(|scheduled| scheduled.to_string()), Ok(line.to_owned()));
         }
     }
 
     #[test]
-    fn what_no_world_can_do_is_refused_with_the_reason() {
+    fn an_impossible_fault_is_rejected_with_the_reason() {
         for (line, reason) in [
             ("", "when is missing"),
             ("soon broker-1 Resets", "`soon` is not a duration such as 300ms or 1.5s"),
@@ -343,7 +343,11 @@ mod tests {
             ),
             ("1s broker-1 HungDisk calls=None lasting=1s", "`calls=None` is not one of [Syncs, Changes, All]"),
         ] {
-            assert_eq!(Strike::parse(line).map(|strike| strike.to_string()), Err(reason.to_owned()), "{line}");
+            assert_eq!(
+                ScheduledFault::parse(line).map(|scheduled| scheduled.to_string()),
+                Err(reason.to_owned()),
+                "{line}"
+            );
         }
     }
 }

@@ -6,7 +6,7 @@ use highwater_jepsen::history::{Action, Offsets, OperationId, Outcome, Ownership
 
 use super::{Noted, Notes, key};
 use crate::clock::SimTime;
-use crate::oracle::{CommitAnswer, Place, Told};
+use crate::oracle::{Assigned, CommitAnswer, Place};
 
 /// What has no answer yet, by the number of the group and that of the question in it.
 #[derive(Debug, Default)]
@@ -61,13 +61,13 @@ impl Notes {
     }
 
     /// A member says what it owns.
-    pub fn claims(&mut self, now: SimTime, who: &str, group: &str, told: Told<'_>) -> Noted {
-        self.asks(now, who, || ownership(group, told))
+    pub fn claims(&mut self, now: SimTime, who: &str, group: &str, assigned: Assigned<'_>) -> Noted {
+        self.asks(now, who, || ownership(group, assigned))
     }
 
     /// It is a member, and owns this from now on.
-    pub fn owns(&mut self, now: SimTime, noted: Noted, group: &str, told: Told<'_>) {
-        self.is_done(now, noted, || ownership(group, told));
+    pub fn owns(&mut self, now: SimTime, noted: Noted, group: &str, assigned: Assigned<'_>) {
+        self.is_done(now, noted, || ownership(group, assigned));
     }
 }
 
@@ -76,7 +76,12 @@ fn offsets<'a>(group: &'a str, offsets: impl IntoIterator<Item = (Place, i64)>) 
     Offsets { group: group.into(), offsets: offsets.into_iter().map(offset).collect() }
 }
 
-fn ownership<'a>(group: &'a str, told: Told<'a>) -> Action<'a> {
-    let keys = told.places.iter().map(|place| key(*place)).collect();
-    Action::Own(Ownership { group: group.into(), member: told.member_id.into(), epoch: told.epoch.into(), keys })
+fn ownership<'a>(group: &'a str, assigned: Assigned<'a>) -> Action<'a> {
+    let keys = assigned.places.iter().map(|place| key(*place)).collect();
+    Action::Own(Ownership {
+        group: group.into(),
+        member: assigned.member_id.into(),
+        epoch: assigned.epoch.into(),
+        keys,
+    })
 }

@@ -52,7 +52,7 @@ impl Options {
         let slowness = (lasts.as_nanos() / u128::from(self.heal_at.0)) as u32;
         (self.is_ageing, self.forgets, self.rests, self.runs_per_check) = (true, true, true, RUNS_PER_CHECK);
         self.heal_at = SimTime(0) + lasts;
-        self.faults.iter_mut().for_each(|strike| strike.at.0 *= u64::from(slowness));
+        self.faults.iter_mut().for_each(|scheduled| scheduled.at.0 *= u64::from(slowness));
         self.slow_clients_down(slowness);
         for (key, value) in self.topics.iter_mut().flat_map(|topic| &mut topic.configs) {
             if AGES.contains(key) {

@@ -2,7 +2,7 @@
 
 use super::{BrokerOptions, Options, TopicOptions};
 use crate::clock::SimTime;
-use crate::faults::{Death, Fault, Strike, Worse};
+use crate::faults::{Death, Degradation, Fault, ScheduledFault};
 use crate::rng::{Concern, Stream};
 
 /// Worlds of several brokers in a thousand.
@@ -65,9 +65,9 @@ impl Options {
     /// Allows somebody to lead who may lack something, where all replicas may have lost what counts: nobody would else.
     pub(super) fn with_unclean_elections(mut self) -> Self {
         let loses_page_cache = self.last_death == Death::PowerLoss
-            || self.faults.iter().any(|strike| match strike.fault {
+            || self.faults.iter().any(|scheduled| match scheduled.fault {
                 Fault::Death { death, .. } => matches!(death, Death::PowerLoss | Death::Wipe),
-                Fault::Worse(Worse::SyncErrors, ..) => true,
+                Fault::Degraded(Degradation::SyncErrors, ..) => true,
                 _ => false,
             });
         if self.brokers.len() > 1 && loses_page_cache {
@@ -81,7 +81,13 @@ impl Options {
 
     /// A world of so many brokers that is struck as somebody tells, and in which every record that counts is on the disks of
     /// two of them. The first topic has `partitions`, if that is told too.
-    pub fn told(seed: u64, brokers: usize, partitions: Option<i32>, strikes: &[Strike], heal_at: SimTime) -> Self {
+    pub fn scripted(
+        seed: u64,
+        brokers: usize,
+        partitions: Option<i32>,
+        schedule: &[ScheduledFault],
+        heal_at: SimTime,
+    ) -> Self {
         let rng = &mut Stream::new(seed, Concern::Cluster, 1);
         let mut options = Self::of_one_broker(seed);
         for topic in &mut options.topics {
@@ -92,7 +98,7 @@ impl Options {
         options = options.with_brokers(brokers, rng);
         let replicas = brokers.min(REPLICAS_MAX) as i16;
         options.topics.iter_mut().for_each(|topic| topic.replicate(replicas, replicas.min(2)));
-        Self { faults: strikes.to_vec(), heal_at, ..options }
+        Self { faults: schedule.to_vec(), heal_at, ..options }
     }
 }
 

@@ -1,9 +1,9 @@
 //! Worlds with damage that no call reports: bits flip on disks and wires, directories vanish, old copies come back.
 
 use super::{FAULTS_FROM, Options};
-use crate::cut::Nodes;
 use crate::faults::{FaultClass, draw_apart};
 use crate::rng::{Concern, Stream};
+use crate::topology::Nodes;
 
 /// Worlds in a thousand of those that may be damaged.
 const PER_MILLE: u32 = 120;
@@ -18,7 +18,7 @@ impl Options {
         }
         let nodes = Nodes::all(self.brokers.len(), self.clients());
         self.faults.extend(draw_apart((seed, 0), *rng.pick(&FaultClass::UNSEEN), nodes, (FAULTS_FROM, self.heal_at)));
-        self.faults.sort_by_key(|strike| strike.at);
+        self.faults.sort_by_key(|scheduled| scheduled.at);
         self
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::{Kind, Options, TopicOptions};
 use crate::clock::SimTime;
-use crate::faults::{Death, Directory, Fault, Strike, Whom};
+use crate::faults::{Death, Directory, Fault, ScheduledFault, Target};
 use crate::rng::{Concern, Stream};
 
 /// Worlds in a thousand.
@@ -80,7 +80,7 @@ impl Options {
             _ if are_replaced => self.faults = replacements(lasts, rng),
             brokers => self.faults.extend(absences(brokers, lasts, rng)),
         }
-        self.faults.sort_by_key(|strike| strike.at);
+        self.faults.sort_by_key(|scheduled| scheduled.at);
         self
     }
 }
@@ -100,14 +100,18 @@ impl TopicOptions {
 }
 
 /// Brokers go one after the other, leaders more often, and may be away together.
-fn absences(brokers: usize, until: SimTime, rng: &mut Stream) -> Vec<Strike> {
+fn absences(brokers: usize, until: SimTime, rng: &mut Stream) -> Vec<ScheduledFault> {
     let mut schedule = Vec::new();
     let mut at = SimTime(1_000_000_000);
     while at < until {
-        let whom = if rng.chance(600) { Whom::LeaderOf(0, 0) } else { Whom::Broker(rng.index(brokers)) };
+        let target = if rng.chance(600) { Target::LeaderOf(0, 0) } else { Target::Broker(rng.index(brokers)) };
         let death = *rng.pick(&[Death::Kill, Death::Kill, Death::PowerLoss, Death::Wipe]);
         let down = Duration::from_millis(rng.between(AWAY_MS.0, AWAY_MS.1));
-        schedule.push(Strike { at, whom, fault: Fault::Death { death, down, again: 0, is_silent: rng.chance(300) } });
+        schedule.push(ScheduledFault {
+            at,
+            target,
+            fault: Fault::Death { death, down, again: 0, is_silent: rng.chance(300) },
+        });
         at = at + Duration::from_millis(rng.between(GOES_AFTER_MS.0, GOES_AFTER_MS.1));
     }
     schedule
@@ -115,8 +119,8 @@ fn absences(brokers: usize, until: SimTime, rng: &mut Stream) -> Vec<Strike> {
 
 /// Whoever leads is cut off with what clients still send him, dies, and comes back when somebody leads who has copied everything from
 /// others.
-fn replacements(until: SimTime, rng: &mut Stream) -> Vec<Strike> {
-    let leader = |at: SimTime, fault: Fault| Strike { at, whom: Whom::LeaderOf(0, 0), fault };
+fn replacements(until: SimTime, rng: &mut Stream) -> Vec<ScheduledFault> {
+    let leader = |at: SimTime, fault: Fault| ScheduledFault { at, target: Target::LeaderOf(0, 0), fault };
     let death = |down: Duration| Fault::Death { death: Death::Kill, down, again: 0, is_silent: false };
     let first = SimTime(rng.between(1_000, 2_500) * 1_000_000);
     let dies = first + Duration::from_millis(rng.between(20, 300));
@@ -131,6 +135,6 @@ fn replacements(until: SimTime, rng: &mut Stream) -> Vec<Strike> {
     let back = at.min(until) + Duration::from_millis(rng.between(50, 1_000));
     let unheard = Fault::Isolation { hears: true, is_heard: false, lasting: dies.since(first) };
     schedule.extend([leader(first, unheard), leader(dies, death(back.since(dies)))]);
-    schedule.sort_by_key(|strike| strike.at);
+    schedule.sort_by_key(|scheduled| scheduled.at);
     schedule
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Kind, Options};
 use crate::clock::SimTime;
 use crate::disk::Hang;
-use crate::faults::{Death, Fault, Strike, Whom, Worse};
+use crate::faults::{Death, Degradation, Fault, ScheduledFault, Target};
 use crate::rng::{Concern, Stream};
 
 /// Worlds in a thousand of those that have enough brokers.
@@ -47,21 +47,21 @@ impl Options {
             ("replica.lag.time.max.ms", rng.between(300, LAG_MS_MAX)),
         ]);
         let first = rng.index(self.brokers.len());
-        let whom = if rng.chance(500) { Whom::LeaderOf(0, 0) } else { Whom::Broker(first) };
-        self.faults = vec![self.lasting(whom, rng)];
+        let target = if rng.chance(500) { Target::LeaderOf(0, 0) } else { Target::Broker(first) };
+        self.faults = vec![self.lasting(target, rng)];
         if self.brokers.len() >= TWO_OF && rng.chance(300) {
-            self.faults.push(self.lasting(Whom::Broker((first + 1) % self.brokers.len()), rng));
+            self.faults.push(self.lasting(Target::Broker((first + 1) % self.brokers.len()), rng));
         }
         if is_narrow {
             let at = self.faults[0].at;
-            let fault = Worse::NarrowLink.draw(self.heal_at.since(at), rng);
-            self.faults[0] = Strike { at, whom: Whom::Broker(first), fault };
+            let fault = Degradation::NarrowLink.draw(self.heal_at.since(at), rng);
+            self.faults[0] = ScheduledFault { at, target: Target::Broker(first), fault };
         }
-        self.faults.sort_by_key(|strike| strike.at);
+        self.faults.sort_by_key(|scheduled| scheduled.at);
         self
     }
 
-    fn lasting(&self, whom: Whom, rng: &mut Stream) -> Strike {
+    fn lasting(&self, target: Target, rng: &mut Stream) -> ScheduledFault {
         let at = SimTime(rng.between(BREAKS_FROM_MS, BREAKS_UNTIL_MS) * 1_000_000);
         let lasting = self.heal_at.since(at);
         let death = |death, is_silent| Fault::Death { death, down: lasting, again: 0, is_silent };
@@ -73,6 +73,6 @@ impl Options {
             4 => Fault::HungDisk(*rng.pick(&[Hang::Syncs, Hang::Changes, Hang::All]), lasting),
             _ => Fault::Isolation { hears: false, is_heard: false, lasting },
         };
-        Strike { at, whom, fault }
+        ScheduledFault { at, target, fault }
     }
 }

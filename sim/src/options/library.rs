@@ -26,8 +26,8 @@ impl Options {
     /// Adds such a group to some worlds. It knows topics by their names, so none may be made again; and it does not wait for hours.
     pub(super) fn with_library(mut self, seed: u64) -> Self {
         let rng = &mut Stream::new(seed, Concern::Groups, 3);
-        let is_apart = self.is_ageing || self.duties.contains(&Duty::Remakes);
-        let is_damaged = self.faults.iter().any(|strike| strike.class().is_unseen());
+        let is_apart = self.is_ageing || self.duties.contains(&Duty::Recreations);
+        let is_damaged = self.faults.iter().any(|scheduled| scheduled.class().is_unseen());
         if is_apart || is_damaged || !rng.chance(PER_MILLE) {
             return self;
         }

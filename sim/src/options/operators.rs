@@ -9,9 +9,9 @@ use crate::rng::{Concern, Stream};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Duty {
     /// Partitions move to other brokers, and back.
-    Moves,
+    Reassignments,
     /// Topics are deleted and made again under their names.
-    Remakes,
+    Recreations,
     /// Topics get other settings while they are in use.
     Settings,
     /// Votes are given and taken, and brokers that are down are forgotten.
@@ -28,7 +28,7 @@ const STREAMS_PER_DUTY: u64 = 2;
 
 impl Duty {
     /// All of them.
-    pub const ALL: [Self; 5] = [Self::Moves, Self::Remakes, Self::Settings, Self::Votes, Self::Throttles];
+    pub const ALL: [Self; 5] = [Self::Reassignments, Self::Recreations, Self::Settings, Self::Votes, Self::Throttles];
 
     /// Draws what the operators of this class do.
     pub fn stream(self, seed: u64) -> Stream {
@@ -42,8 +42,8 @@ impl Duty {
     /// The least brokers among which it means anything.
     fn brokers_min(self) -> usize {
         match self {
-            Self::Moves | Self::Votes | Self::Throttles => 2,
-            Self::Remakes | Self::Settings => 1,
+            Self::Reassignments | Self::Votes | Self::Throttles => 2,
+            Self::Recreations | Self::Settings => 1,
         }
     }
 }
@@ -52,12 +52,12 @@ impl Options {
     /// Lets operators do something in some worlds. Not where things are damaged behind their backs, or hours pass: there the checks
     /// of what they do would need other bounds.
     pub(super) fn with_operators(mut self, seed: u64) -> Self {
-        if self.is_ageing || self.faults.iter().any(|strike| strike.class().is_unseen()) {
+        if self.is_ageing || self.faults.iter().any(|scheduled| scheduled.class().is_unseen()) {
             return self;
         }
         let is_on = |duty: &Duty| self.brokers.len() >= duty.brokers_min() && duty.is_drawn(seed);
         self.duties = Duty::ALL.into_iter().filter(is_on).collect::<BTreeSet<_>>();
-        if self.duties.contains(&Duty::Remakes) {
+        if self.duties.contains(&Duty::Recreations) {
             self.know_topics_by_id();
         }
         self

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Kind, Options};
 use crate::clock::SimTime;
-use crate::faults::{Death, Fault, Strike, Whom, Worse};
+use crate::faults::{Death, Degradation, Fault, ScheduledFault, Target};
 use crate::rng::{Concern, Stream};
 
 /// Worlds in a thousand.
@@ -39,25 +39,25 @@ impl Options {
         for broker in &mut self.brokers {
             broker.configs.retain(|(key, _)| *key != "controller.quorum.voter.count");
         }
-        let whom = Whom::Broker(rng.index(self.brokers.len()));
+        let target = Target::Broker(rng.index(self.brokers.len()));
         let begin = SimTime(rng.between(BEGINS_MS.0, BEGINS_MS.1) * 1_000_000);
         let mut at = begin;
         let mut down = Duration::from_millis(rng.between(DOWN_MS.0, DOWN_MS.1));
         for _ in 0..rng.between(3, 8) {
             let fault = Fault::Death { death: Death::Wipe, down, again: 0, is_silent: true };
-            self.faults.push(Strike { at, whom, fault });
+            self.faults.push(ScheduledFault { at, target, fault });
             at = at + down + Duration::from_millis(rng.skewed(2, RUNS_MS_MAX));
             down = Duration::from_millis(rng.skewed(1, NEXT_MS_MAX));
         }
         let bad_network =
-            Fault::Worse(Worse::LostPackets, rng.between(50, 500), at.since(begin) + Duration::from_secs(1));
-        self.faults.push(Strike { at: begin, whom, fault: bad_network });
+            Fault::Degraded(Degradation::LostPackets, rng.between(50, 500), at.since(begin) + Duration::from_secs(1));
+        self.faults.push(ScheduledFault { at: begin, target, fault: bad_network });
         if rng.chance(500) {
             at = at + JOINS_WITHIN;
-            let fault = Worse::Echo.draw(at.since(begin), rng);
-            self.faults.push(Strike { at: begin, whom, fault });
+            let fault = Degradation::Echo.draw(at.since(begin), rng);
+            self.faults.push(ScheduledFault { at: begin, target, fault });
         }
-        self.faults.sort_by_key(|strike| strike.at);
+        self.faults.sort_by_key(|scheduled| scheduled.at);
         self.heal_at = self.heal_at.max(at + Duration::from_secs(1));
         self
     }

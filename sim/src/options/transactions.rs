@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{Options, Range, Variation};
 use crate::clock::SimTime;
-use crate::faults::{Strike, Whom, Worse};
+use crate::faults::{Degradation, ScheduledFault, Target};
 use crate::rng::{Concern, Stream};
 
 /// Worlds in a thousand.
@@ -54,7 +54,7 @@ impl Options {
     pub(super) fn with_transactions(mut self, seed: u64, variation: &Variation) -> Self {
         let rng = &mut Stream::new(seed, Concern::Transactions, 0);
         let is_drawn = rng.chance(PER_MILLE) && variation.kind.is_none();
-        let is_damaged = self.faults.iter().any(|strike| strike.class().is_unseen());
+        let is_damaged = self.faults.iter().any(|scheduled| scheduled.class().is_unseen());
         if self.is_ageing || is_damaged || !(is_drawn || variation.transactions) {
             return self;
         }
@@ -77,8 +77,8 @@ impl Options {
             ("transactional.id.expiration.ms", rng.skewed(7_000, 100_000)),
         ]);
         if self.brokers.len() > 1 && rng.chance(400) {
-            let fault = Worse::Repeat.draw(self.heal_at.since(SimTime(0)), rng);
-            self.faults.insert(0, Strike { at: SimTime(0), whom: Whom::Broker(0), fault });
+            let fault = Degradation::Repeat.draw(self.heal_at.since(SimTime(0)), rng);
+            self.faults.insert(0, ScheduledFault { at: SimTime(0), target: Target::Broker(0), fault });
         }
         self
     }

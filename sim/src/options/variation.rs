@@ -3,17 +3,17 @@
 use std::fmt;
 
 use super::{Judge, Kind};
-use crate::cut::BROKERS_MAX;
 use crate::faults::FaultClass;
 use crate::plant::Bug;
-use crate::scenario::Told;
+use crate::scenario::NamedScenario;
+use crate::topology::BROKERS_MAX;
 
 /// What is otherwise than the seed says: nothing, by default.
 #[derive(Clone, Debug, Default, PartialEq, clap::Args)]
 pub struct Variation {
     /// Every world is one of this story.
     #[arg(long, conflicts_with_all = ["brokers", "steady", "calm"])]
-    pub story: Option<Told>,
+    pub story: Option<NamedScenario>,
     /// Every world has so many brokers.
     #[arg(long, value_parser = parse_brokers)]
     pub brokers: Option<usize>,

@@ -8,21 +8,21 @@ use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, PartitionI
 use highwater_core::metadata::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use highwater_core::partition::Partitions;
 
-use super::namesakes::topic_of;
+use super::recreated_topics::topic_of;
 use super::{Oracle, Place};
 use crate::clock::SimTime;
-use crate::faults::Moment;
+use crate::faults::Trigger;
 
 impl Oracle {
     /// A broker shows an image in one of its lives.
-    pub fn image_shown(&mut self, broker: usize, life: u64, image: &Arc<Image>) {
+    pub fn image_shown(&mut self, broker: usize, incarnation: u64, image: &Arc<Image>) {
         let (offset, before) = match self.images.newest() {
             Some(newest) => (Some(newest.offset()), Some(coordinators(newest))),
             None => (None, None),
         };
         let result = self.images.newest().map_or(Ok(()), |newest| self.decisions.judge(newest, image));
         self.note(result);
-        let result = self.images.show(broker, life, image);
+        let result = self.images.show(broker, incarnation, image);
         self.note(result);
         self.images.take_turns().into_iter().for_each(|turn| self.count(turn));
         if let Some(newest) = self.images.newest().filter(|newest| Some(newest.offset()) != offset) {
@@ -63,8 +63,14 @@ impl Oracle {
     }
 
     /// A shard of a broker may have changed its copies of partitions in one of its lives.
-    pub fn copies_changed(&mut self, now: (SimTime, Now), (broker, life): (usize, u64), partitions: &Partitions) {
-        let result = self.replicas.look(now, (broker, life), partitions, self.images.newest(), &mut self.decisions);
+    pub fn replicas_changed(
+        &mut self,
+        now: (SimTime, Now),
+        (broker, incarnation): (usize, u64),
+        partitions: &Partitions,
+    ) {
+        let result =
+            self.replicas.look(now, (broker, incarnation), partitions, self.images.newest(), &mut self.decisions);
         self.note(result);
     }
 
@@ -74,14 +80,14 @@ impl Oracle {
     }
 
     /// A broker's member of the quorum may have changed in one of its lives.
-    pub fn quorum_moved(&mut self, broker: usize, life: u64, quorum: &Quorum) {
-        let result = self.quorum.look(broker, life, quorum);
+    pub fn quorum_moved(&mut self, broker: usize, incarnation: u64, quorum: &Quorum) {
+        let result = self.quorum.look(broker, incarnation, quorum);
         self.note(result);
     }
 
     /// The moments that only a look into brokers shows, with the broker that has come to each, since this was asked last.
-    pub fn take_moments(&mut self) -> Vec<(Moment, usize)> {
-        std::mem::take(&mut self.replicas.moments)
+    pub fn take_triggers(&mut self) -> Vec<(Trigger, usize)> {
+        std::mem::take(&mut self.replicas.triggers)
     }
 
     /// A broker has lost its disk.
@@ -105,8 +111,8 @@ impl Oracle {
     }
 
     /// Whether somebody else has everything that a broker has of a partition, which needs several replicas in sync and their disks.
-    pub fn can_spare_copy(&self, broker: usize, partition: PartitionId) -> bool {
-        self.images.can_spare_copy(broker, partition)
+    pub fn can_spare_replica(&self, broker: usize, partition: PartitionId) -> bool {
+        self.images.can_spare_replica(broker, partition)
     }
 
     /// Whether everything that a broker has counts on others too, or on it alone.
@@ -151,8 +157,8 @@ impl Oracle {
     }
 
     /// How far the metadata are that a broker shows in one of its lives.
-    pub fn shown_by(&self, broker: usize, life: u64) -> Option<Offset> {
-        self.images.shown_by(broker, life)
+    pub fn shown_by(&self, broker: usize, incarnation: u64) -> Option<Offset> {
+        self.images.shown_by(broker, incarnation)
     }
 
     /// The newest image that any broker has shown.
@@ -188,7 +194,7 @@ impl Oracle {
     }
 
     /// The copies that differ still, if any do.
-    pub fn differing_copies(&self) -> Option<String> {
+    pub fn differing_replicas(&self) -> Option<String> {
         self.replicas.differing(self.images.newest()?)
     }
 

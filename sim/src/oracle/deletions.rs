@@ -22,8 +22,8 @@ impl Oracle {
         partition.delete_asked = partition.delete_asked.max(offset);
         // The request has only the topic's name, and a broker that is cut off may still lead a deleted topic of that name.
         for topic in 0..=place.topic {
-            let is_namesake = self.topics[topic].name == self.topics[place.topic].name;
-            if let Some(id) = self.partition_id(Place { topic, ..place }).filter(|_| is_namesake) {
+            let has_same_name = self.topics[topic].name == self.topics[place.topic].name;
+            if let Some(id) = self.partition_id(Place { topic, ..place }).filter(|_| has_same_name) {
                 self.replicas.delete_asked(id, Offset(offset));
             }
         }

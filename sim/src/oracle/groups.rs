@@ -26,7 +26,7 @@ use std::time::Duration;
 pub use self::commits::CommitAnswer;
 use self::commits::{Commit, Commits};
 use self::owners::Owners;
-pub use self::owners::{Generation, Told};
+pub use self::owners::{Assigned, Generation};
 use super::{Place, Violation};
 use crate::clock::SimTime;
 use crate::options::{DRIFT_PPM_MAX, GroupOptions, GroupProtocol};
@@ -140,7 +140,7 @@ impl GroupHistory {
     /// # Errors
     /// The group's generations do not grow.
     pub fn joined(&mut self, client: usize, number: i32, known: Generation) -> Result<(), Violation> {
-        let is_certain = self.owners.let_in(client, known.life);
+        let is_certain = self.owners.let_in(client, known.incarnation);
         // Where both protocols meet, a member may be behind the others until it has given partitions up.
         if !is_certain || number >= known.number || self.protocol == GroupProtocol::Mixed {
             return Ok(());
@@ -155,12 +155,12 @@ impl GroupHistory {
     ///
     /// # Errors
     /// Somebody else owns some of it.
-    pub fn synced(&mut self, told: Told<'_>, owner: &str, asked: u64) -> Result<(), Violation> {
-        self.owners.is_known(told.member_id, asked);
-        let rival = self.owners.synced(told, owner);
+    pub fn synced(&mut self, assigned: Assigned<'_>, owner: &str, asked: u64) -> Result<(), Violation> {
+        self.owners.is_known(assigned.member_id, asked);
+        let rival = self.owners.synced(assigned, owner);
         // A group that changes its protocol without members begins to count anew, and says nothing of it.
         let rival = rival.filter(|_| self.protocol != GroupProtocol::Mixed);
-        self.require_alone(told, rival)
+        self.require_alone(assigned, rival)
     }
 
     /// A client of the consumer protocol was told what it owns, by the answer to what it asked at `asked` in a certain life
@@ -168,16 +168,16 @@ impl GroupHistory {
     ///
     /// # Errors
     /// Another current member owns some of it.
-    pub fn holds(&mut self, told: Told<'_>, asked: u64, life: u64) -> Result<(), Violation> {
-        self.owners.let_in(told.client, life);
-        self.owners.is_known(told.member_id, asked);
-        let rival = self.owners.holds(told);
-        self.require_alone(told, rival)
+    pub fn holds(&mut self, assigned: Assigned<'_>, asked: u64, incarnation: u64) -> Result<(), Violation> {
+        self.owners.let_in(assigned.client, incarnation);
+        self.owners.is_known(assigned.member_id, asked);
+        let rival = self.owners.holds(assigned);
+        self.require_alone(assigned, rival)
     }
 
-    fn require_alone(&self, told: Told<'_>, rival: Option<(String, Place)>) -> Result<(), Violation> {
+    fn require_alone(&self, assigned: Assigned<'_>, rival: Option<(String, Place)>) -> Result<(), Violation> {
         let Some((other, place)) = rival else { return Ok(()) };
-        let Told { member_id, epoch, .. } = told;
+        let Assigned { member_id, epoch, .. } = assigned;
         let witness = format!("{}, epoch {epoch}: both {member_id} and {other} own {place}", self.name);
         Err(Violation { property: "DoubleOwnership", witness })
     }
@@ -322,7 +322,7 @@ mod tests {
         places: &BTreeSet<Place>,
     ) -> Result<(), Violation> {
         let asked = group.tick();
-        group.synced(Told { client, member_id, epoch, places }, member_id, asked)
+        group.synced(Assigned { client, member_id, epoch, places }, member_id, asked)
     }
 
     fn hold(
@@ -333,7 +333,7 @@ mod tests {
         places: &BTreeSet<Place>,
     ) -> Result<(), Violation> {
         let asked = group.tick();
-        group.holds(Told { client, member_id, epoch, places }, asked, 0)
+        group.holds(Assigned { client, member_id, epoch, places }, asked, 0)
     }
 
     #[test]

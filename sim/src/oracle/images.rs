@@ -60,9 +60,10 @@ impl Images {
     ///
     /// # Errors
     /// The first property that does not hold.
-    pub fn show(&mut self, broker: usize, life: u64, image: &Arc<Image>) -> Result<(), Violation> {
+    pub fn show(&mut self, broker: usize, incarnation: u64, image: &Arc<Image>) -> Result<(), Violation> {
         let offset = image.offset();
-        if let Some((_, before)) = self.shown.insert(broker, (life, offset)).filter(|(known, _)| *known == life)
+        if let Some((_, before)) =
+            self.shown.insert(broker, (incarnation, offset)).filter(|(known, _)| *known == incarnation)
             && before > offset
         {
             let witness = format!("broker {} shows the image at {offset} after that at {before}", broker + 1);
@@ -93,8 +94,8 @@ impl Images {
     }
 
     /// How far the metadata are that a broker shows in one of its lives.
-    pub fn shown_by(&self, broker: usize, life: u64) -> Option<Offset> {
-        self.shown.get(&broker).filter(|(known, _)| *known == life).map(|(_, offset)| *offset)
+    pub fn shown_by(&self, broker: usize, incarnation: u64) -> Option<Offset> {
+        self.shown.get(&broker).filter(|(known, _)| *known == incarnation).map(|(_, offset)| *offset)
     }
 
     /// The directory that a broker has registered last.
@@ -108,7 +109,7 @@ impl Images {
     }
 
     /// Whether somebody else has everything that a broker has of a partition, which needs several replicas in sync and their disks.
-    pub fn can_spare_copy(&self, broker: usize, partition: PartitionId) -> bool {
+    pub fn can_spare_replica(&self, broker: usize, partition: PartitionId) -> bool {
         let id = id_of(broker);
         let is_spare = |image: &Image| {
             let (topic, row) = (image.topic_by_id(partition.topic)?, image.partition(partition)?);

@@ -41,7 +41,7 @@ pub struct QuorumHistory {
 /// A member, when it was looked at last.
 #[derive(Debug)]
 struct Member {
-    life: u64,
+    incarnation: u64,
     view: QuorumView,
     /// Term and vote that somebody may have heard of.
     promised: Ballot,
@@ -62,20 +62,22 @@ impl QuorumHistory {
     ///
     /// # Errors
     /// The first property that does not hold.
-    pub fn look(&mut self, broker: usize, life: u64, quorum: &Quorum) -> Result<(), Violation> {
+    pub fn look(&mut self, broker: usize, incarnation: u64, quorum: &Quorum) -> Result<(), Violation> {
         let Some(view) = quorum.look() else { return Ok(()) };
         let before = self.members.get(&view.id);
-        let lives_on = before.filter(|before| before.life == life);
-        if lives_on.is_some_and(|before| before.view == view) {
+        let same_process = before.filter(|before| before.incarnation == incarnation);
+        if same_process.is_some_and(|before| before.view == view) {
             return Ok(());
         }
         let kept = before.map_or(Ok(()), |before| keeps_promises(before.promised, &view));
-        let kept = kept.and_then(|()| lives_on.map_or(Ok(()), |before| goes_on(&before.view, &view)));
+        let kept = kept.and_then(|()| same_process.map_or(Ok(()), |before| goes_on(&before.view, &view)));
         // What is committed does not change: the logs are compared from there on.
-        let from = lives_on.map_or(0, |before| before.view.commit.min(view.commit));
-        let kept = kept.and_then(|()| lives_on.map_or(Ok(()), |before| commits_own_term(&before.view, &view, quorum)));
+        let from = same_process.map_or(0, |before| before.view.commit.min(view.commit));
+        let kept =
+            kept.and_then(|()| same_process.map_or(Ok(()), |before| commits_own_term(&before.view, &view, quorum)));
         let compared = kept.and_then(|()| self.take_leadership(broker, &view));
-        let compared = compared.and_then(|()| self.take_entries((life, &view), quorum.entries_after(from), from));
+        let compared =
+            compared.and_then(|()| self.take_entries((incarnation, &view), quorum.entries_after(from), from));
         let compared = compared.and_then(|()| self.take_commits(view.id, from, quorum.voter_ids()));
         compared.map_err(|(property, what)| Violation { property, witness: format!("broker {}: {what}", broker + 1) })
     }
@@ -110,14 +112,14 @@ impl QuorumHistory {
     /// Compares the entries behind `from` with those of the same term that others have.
     fn take_entries<'a>(
         &mut self,
-        (life, view): (u64, &QuorumView),
+        (incarnation, view): (u64, &QuorumView),
         entries: impl Iterator<Item = EntryView<'a>>,
         from: u64,
     ) -> Result<(), Failure> {
-        let member = self.members.entry(view.id).or_insert_with(|| Member::new(life, view.clone()));
+        let member = self.members.entry(view.id).or_insert_with(|| Member::new(incarnation, view.clone()));
         // A new process knows less to be durable than its predecessor had made so.
         member.durable = view.durable.max(member.durable.min(view.last.0));
-        (member.life, member.view) = (life, view.clone());
+        (member.incarnation, member.view) = (incarnation, view.clone());
         if view.is_term_durable {
             member.promised = (view.term, view.vote);
         }
@@ -227,8 +229,15 @@ fn commits_own_term(before: &QuorumView, now: &QuorumView, quorum: &Quorum) -> R
 }
 
 impl Member {
-    fn new(life: u64, view: QuorumView) -> Self {
-        Self { life, view, promised: (0, None), voters: [Vec::new(), Vec::new()], durable: 0, terms: BTreeMap::new() }
+    fn new(incarnation: u64, view: QuorumView) -> Self {
+        Self {
+            incarnation,
+            view,
+            promised: (0, None),
+            voters: [Vec::new(), Vec::new()],
+            durable: 0,
+            terms: BTreeMap::new(),
+        }
     }
 
     /// Whether an entry is in its log, or under its snapshot.

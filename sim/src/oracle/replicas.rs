@@ -43,7 +43,7 @@ use super::Violation;
 use super::decisions::Decisions;
 use crate::clock::SimTime;
 use crate::disk::SimDisk;
-use crate::faults::Moment;
+use crate::faults::Trigger;
 
 /// Everything that was ever below a high watermark, and what was seen of every copy.
 #[derive(Debug, Default)]
@@ -52,7 +52,7 @@ pub struct Replicas {
     seen: BTreeMap<(usize, PartitionId), Seen>,
     terms: Terms,
     /// The moments that brokers have come to and no event reports, until the world takes them.
-    pub moments: Vec<(Moment, usize)>,
+    pub triggers: Vec<(Trigger, usize)>,
     clocks: Clocks,
     codecs: Codecs,
 }
@@ -60,7 +60,7 @@ pub struct Replicas {
 /// One copy, when it was looked at last.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Seen {
-    life: u64,
+    incarnation: u64,
     leads: bool,
     /// Since when it leads, or does not.
     role_since: SimTime,
@@ -69,7 +69,7 @@ struct Seen {
     log_start: Offset,
     log_end: Offset,
     /// The leader epoch since which it waits for a cut.
-    cut_asked_in: Option<LeaderEpoch>,
+    truncation_asked_in: Option<LeaderEpoch>,
     /// Whom its high watermark waits for, if it leads.
     maximal_isr: Brokers,
     /// What may be taken off its front.
@@ -138,7 +138,7 @@ impl Replicas {
     pub fn look(
         &mut self,
         (at, now): (SimTime, Now),
-        (broker, life): (usize, u64),
+        (broker, incarnation): (usize, u64),
         partitions: &Partitions,
         newest: Option<&Arc<Image>>,
         decisions: &mut Decisions,
@@ -151,17 +151,17 @@ impl Replicas {
         let Some(adopted) = partitions.adopted() else { return Ok(()) };
         for view in partitions.copies() {
             for member in decisions.look(&view) {
-                self.moments.extend([(Moment::Proposes, broker), (Moment::IsProposed, member)]);
+                self.triggers.extend([(Trigger::Proposes, broker), (Trigger::IsProposed, member)]);
                 self.judge_joining((broker, member), &view, adopted)
                     .map_err(|failure| violation(member, view.partition, failure))?;
             }
             let seen = self.seen.entry((broker, view.partition)).or_default();
-            let before = seen.turn_to(&view, life, at);
+            let before = seen.turn_to(&view, incarnation, at);
             if *seen == before {
                 continue;
             }
-            if before.cut_asked_in.is_none() && view.awaits_cut {
-                self.moments.push((Moment::PreparesCut, broker));
+            if before.truncation_asked_in.is_none() && view.awaits_cut {
+                self.triggers.push((Trigger::PreparesCut, broker));
             }
             self.terms
                 .look(&view, adopted, &before, seen)
@@ -361,9 +361,9 @@ impl fmt::Debug for Brokers {
 
 impl Seen {
     /// Takes note of how the copy is now; returns how it was. In a new life nothing of it was compared.
-    fn turn_to(&mut self, view: &ReplicaView<'_>, life: u64, at: SimTime) -> Self {
+    fn turn_to(&mut self, view: &ReplicaView<'_>, incarnation: u64, at: SimTime) -> Self {
         let before = *self;
-        let is_same = before.life == life && before.leads == view.leads;
+        let is_same = before.incarnation == incarnation && before.leads == view.leads;
         let (compared, role_since) = if is_same { (before.compared, before.role_since) } else { (Offset(0), at) };
         let (epoch, high_watermark) = (view.state.leader_epoch, view.high_watermark);
         let (log_start, log_end) = (view.log.start_offset(), view.log.end_offset());
@@ -372,14 +372,16 @@ impl Seen {
             false => Brokers::default(),
         };
         *self = Self {
-            life,
+            incarnation,
             leads: view.leads,
             role_since,
             epoch,
             high_watermark,
             log_start,
             log_end,
-            cut_asked_in: view.awaits_cut.then(|| before.cut_asked_in.filter(|_| before.life == life).unwrap_or(epoch)),
+            truncation_asked_in: view
+                .awaits_cut
+                .then(|| before.truncation_asked_in.filter(|_| before.incarnation == incarnation).unwrap_or(epoch)),
             maximal_isr,
             retention: Retention::of(view.log.config()),
             compared,

@@ -10,10 +10,10 @@ use highwater_jepsen::timeline::Kind;
 use super::names::{Names, partition};
 
 /// A kind, a text, and the partition that it is about, if it is about one.
-type Told = (Kind, String, Option<String>);
+type Description = (Kind, String, Option<String>);
 
 /// What an event says on the page; nothing if it stands there already, or happens all the time.
-pub fn describe(event: &CoreEvent, names: &Names) -> Option<Told> {
+pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
     let of = |id| Some(names.partition(id));
     let note = |text: String, subject| Some((Kind::Note, text, subject));
     match event {
@@ -90,7 +90,7 @@ fn numbers(brokers: &[BrokerId]) -> String {
     brokers.iter().map(BrokerId::to_string).collect::<Vec<_>>().join(", ")
 }
 
-fn of_group(event: &GroupEvent) -> Option<Told> {
+fn of_group(event: &GroupEvent) -> Option<Description> {
     let text = match event {
         GroupEvent::Changed { group, standing } => {
             format!(

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::cut::{Cut, Node};
 use crate::disk::Hang;
 use crate::faults::{Death, Fault};
+use crate::topology::{LinkSet, Node};
 
 /// How a process has ended.
 pub fn of_death(death: Death, unsynced: u64) -> String {
@@ -24,18 +24,18 @@ pub fn describe(fault: Fault, broker: usize, everybody: &[Node]) -> Vec<(Option<
     match fault {
         Fault::Death { .. } | Fault::Rot(_) | Fault::LostDirectory(_) | Fault::OldCopy(..) => Vec::new(),
         Fault::Stall(_) => here("stands still".to_owned()),
-        Fault::Worse(what, much, _) if what.is_of_network() => vec![(None, what.tell(much))],
-        Fault::Worse(what, much, _) => here(what.tell(much)),
+        Fault::Degraded(what, amount, _) if what.is_of_network() => vec![(None, what.describe(amount))],
+        Fault::Degraded(what, amount, _) => here(what.describe(amount)),
         Fault::Apart(_) => here("cut off from the other brokers".to_owned()),
         Fault::Resets => here("all connections break".to_owned()),
         Fault::ClockStep(by_ms) => here(format!("wall clock is set {}", off(by_ms))),
         Fault::ClockLeap(by_ms, _) => here(format!("wall clock is {}", off(by_ms))),
         Fault::HungDisk(hang, _) => here(of_hang(hang).to_owned()),
-        Fault::Partition(cut, _) | Fault::PartialPartition(cut, _) => {
-            across(cut, everybody, ["cut off from", "does not reach", "does not hear"])
+        Fault::Partition(links, _) | Fault::PartialPartition(links, _) => {
+            across(links, everybody, ["cut off from", "does not reach", "does not hear"])
         }
-        Fault::SlowLinks(cut, times, _) => {
-            let slow = across(cut, everybody, ["slow to and from", "slow to", "slow from"]);
+        Fault::SlowLinks(links, times, _) => {
+            let slow = across(links, everybody, ["slow to and from", "slow to", "slow from"]);
             slow.into_iter().map(|(node, text)| (node, format!("{text}, {times} times"))).collect()
         }
         Fault::Isolation { hears, is_heard, .. } => here(match (hears, is_heard) {
@@ -62,16 +62,16 @@ fn off(by_ms: i64) -> String {
 
 /// Who is on one side of a cut, and what lies on the other: both ways, what it sends to, what it hears from. Clients do not talk to
 /// each other.
-fn across(cut: Cut, everybody: &[Node], [both, there, back]: [&str; 3]) -> Vec<(Option<Node>, String)> {
-    let mut struck = Vec::new();
+fn across(links: LinkSet, everybody: &[Node], [both, there, back]: [&str; 3]) -> Vec<(Option<Node>, String)> {
+    let mut targets = Vec::new();
     for node in everybody {
         let is_partner = |other: &&Node| matches!((node, other), (Node::Broker(_), _) | (_, Node::Broker(_)));
         let behind = |crosses: &dyn Fn(Node) -> bool| {
             let others = everybody.iter().filter(is_partner).filter(|other| *other != node && crosses(**other));
             list(others.copied())
         };
-        let sends = behind(&|other| cut.is_between(*node, other));
-        let hears = behind(&|other| cut.is_between(other, *node));
+        let sends = behind(&|other| links.is_between(*node, other));
+        let hears = behind(&|other| links.is_between(other, *node));
         let text = match (sends, hears) {
             (None, None) => continue,
             (Some(sends), Some(hears)) if sends == hears => format!("{both} {sends}"),
@@ -79,9 +79,9 @@ fn across(cut: Cut, everybody: &[Node], [both, there, back]: [&str; 3]) -> Vec<(
             (Some(sends), None) => format!("{there} {sends}"),
             (None, Some(hears)) => format!("{back} {hears}"),
         };
-        struck.push((Some(*node), text));
+        targets.push((Some(*node), text));
     }
-    struck
+    targets
 }
 
 /// Brokers by their numbers; of clients, how many.
@@ -102,14 +102,14 @@ fn list(nodes: impl Iterator<Item = Node>) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cut::Nodes;
+    use crate::topology::Nodes;
 
     #[test]
-    fn a_cut_is_told_on_both_of_its_sides() {
+    fn a_network_partition_is_shown_on_both_sides() {
         let [one, two, client] = [Node::Broker(0), Node::Broker(1), Node::Client(0)];
         let told = |both_ways| {
-            let cut = Cut { from: Nodes::of([one]), to: Nodes::of([two, client]), both_ways };
-            let fault = Fault::Partition(cut, Duration::ZERO);
+            let links = LinkSet { from: Nodes::of([one]), to: Nodes::of([two, client]), both_ways };
+            let fault = Fault::Partition(links, Duration::ZERO);
             describe(fault, 0, &[one, two, client]).into_iter().map(|(_, text)| text).collect::<Vec<_>>()
         };
         assert_eq!(

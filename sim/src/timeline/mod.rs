@@ -8,11 +8,11 @@
 //! * `copies` follows what each broker has of each partition: who leads, who follows, how far.
 //! * `faults` and `events` put into words what breaks and what brokers report; `verdict` explains what does not hold.
 
-mod conversations;
-mod copies;
 mod events;
 mod faults;
 mod names;
+mod replicas;
+mod requests;
 mod verdict;
 
 use std::collections::BTreeMap;
@@ -24,23 +24,23 @@ use highwater_core::ids::{ShardId, SyncToken};
 use highwater_jepsen::timeline::{Begun, Event, Kind, Lane, LaneId, Timeline, Who};
 
 use crate::clock::SimTime;
-use crate::cut::Node;
 use crate::faults::{Death, Fault};
 use crate::report::Outcome;
-use conversations::Conversations;
-use copies::Copies;
+use crate::topology::Node;
 use names::Names;
+use replicas::Replicas;
+use requests::Requests;
 
 /// See the [module](self).
 #[derive(Debug)]
 pub struct Recorder {
     timeline: Timeline,
-    world: LaneId,
+    simulation: LaneId,
     brokers: Vec<Broker>,
     clients: Vec<LaneId>,
     phase: Option<Begun>,
     names: Names,
-    conversations: Conversations,
+    requests: Requests,
 }
 
 /// What lasts on a broker's lane.
@@ -50,22 +50,22 @@ struct Broker {
     down: Option<Begun>,
     controls: Option<Begun>,
     syncs: BTreeMap<(ShardId, SyncToken), Begun>,
-    copies: Copies,
+    replicas: Replicas,
 }
 
 impl Recorder {
     /// A recorder of a world that has not begun.
     pub(crate) fn new() -> Self {
         let mut timeline = Timeline::new("A simulated run");
-        let world = timeline.add_lane(Lane { name: "the run".to_owned(), of: Who::World });
+        let simulation = timeline.add_lane(Lane { name: "the run".to_owned(), of: Who::World });
         Self {
             timeline,
-            world,
+            simulation,
             brokers: Vec::new(),
             clients: Vec::new(),
             phase: None,
             names: Names::default(),
-            conversations: Conversations::default(),
+            requests: Requests::default(),
         }
     }
 
@@ -73,8 +73,8 @@ impl Recorder {
     pub(crate) fn begin(&mut self, brokers: usize, clients: usize) {
         for number in 1..=brokers {
             let lane = self.timeline.add_lane(Lane { name: format!("broker {number}"), of: Who::Broker });
-            let (syncs, copies) = (BTreeMap::new(), Copies::default());
-            self.brokers.push(Broker { lane, down: None, controls: None, syncs, copies });
+            let (syncs, replicas) = (BTreeMap::new(), Replicas::default());
+            self.brokers.push(Broker { lane, down: None, controls: None, syncs, replicas });
         }
         for client in 0..clients {
             self.client(client);
@@ -84,7 +84,7 @@ impl Recorder {
 
     /// What the run does from now on.
     pub(crate) fn phase(&mut self, at: SimTime, what: &str) {
-        let begun = self.timeline.add(Event::lasting_from(at.0, self.world, Kind::Phase, what));
+        let begun = self.timeline.add(Event::lasting_from(at.0, self.simulation, Kind::Phase, what));
         end(&mut self.timeline, self.phase.replace(begun), at);
     }
 
@@ -102,7 +102,7 @@ impl Recorder {
                 "ends before what it has written is durable".clone_into(&mut event.text);
             }
         }
-        broker.copies.close(at, &mut self.timeline);
+        broker.replicas.close(at, &mut self.timeline);
         if broker.down.is_none() {
             let text = faults::of_death(death, unsynced);
             broker.down = Some(self.timeline.add(Event::lasting_from(at.0, broker.lane, Kind::Down, text)));
@@ -112,10 +112,10 @@ impl Recorder {
     /// Something of the schedule strikes a broker, and is over by `heal_at`.
     pub(crate) fn fault(&mut self, (at, heal_at): (SimTime, SimTime), broker: usize, fault: Fault) {
         let everybody = (0..self.brokers.len()).map(Node::Broker).chain((0..self.clients.len()).map(Node::Client));
-        let struck = faults::describe(fault, broker, &everybody.collect::<Vec<_>>());
+        let targets = faults::describe(fault, broker, &everybody.collect::<Vec<_>>());
         let until = fault.lasting().map_or(at, |lasting| (at + lasting).min(heal_at));
-        for (node, text) in struck {
-            let lane = node.map_or(self.world, |node| self.lane_of(node));
+        for (node, text) in targets {
+            let lane = node.map_or(self.simulation, |node| self.lane_of(node));
             let event = Event::lasting_from(at.0, lane, Kind::Fault, text);
             self.timeline.add(Event { until: Some(until.0), ..event });
         }
@@ -162,7 +162,7 @@ impl Recorder {
         let name = names::of_client(who);
         let is_client = |(_, lane): &(LaneId, &Lane)| lane.of == Who::Client && lane.name == name;
         let lane = match name {
-            "somebody" => Some(self.world),
+            "somebody" => Some(self.simulation),
             _ => self.timeline.lanes().find(is_client).map(|(id, _)| id),
         };
         if let Some(lane) = lane {

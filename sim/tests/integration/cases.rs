@@ -27,7 +27,7 @@ fn every_case_that_is_kept_does_what_it_says() {
 }
 
 #[test]
-fn a_seed_told_as_a_case_is_the_same_world() {
+fn a_seed_written_as_a_case_gives_the_same_run() {
     let calm = Variation { without: vec![FaultClass::PowerLoss], brokers: Some(3), ..Variation::default() };
     for (seed, variation) in [(1, Variation::default()), (6, Variation::default()), (2, calm)] {
         let case = Case::of_seed(seed, &variation);

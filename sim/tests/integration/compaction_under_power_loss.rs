@@ -21,7 +21,7 @@ const STEPS: usize = 300;
 const KEYS: u64 = 8;
 const DELETE_RETENTION_MS: i64 = 300;
 
-struct World {
+struct Harness {
     rng: Stream,
     disk: SimDisk,
     log: Log,
@@ -54,7 +54,7 @@ fn config() -> LogConfig {
     }
 }
 
-impl World {
+impl Harness {
     fn new(seed: u64) -> Self {
         let mut disk = SimDisk::new(Stream::new(seed, Concern::Disk, 0));
         let points = RecoveryPoints::open(&mut disk, SHARD).unwrap();
@@ -250,12 +250,12 @@ impl World {
 }
 
 fn run(seed: u64) -> u64 {
-    let mut world = World::new(seed);
+    let mut harness = Harness::new(seed);
     for _ in 0..STEPS {
-        world.step();
+        harness.step();
     }
-    world.crash(false);
-    world.compactions
+    harness.crash(false);
+    harness.compactions
 }
 
 #[test]

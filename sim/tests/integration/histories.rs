@@ -20,7 +20,7 @@ fn histories_hold() {
 }
 
 #[test]
-fn a_world_goes_on_in_the_same_way_if_its_clients_write_down_what_they_see() {
+fn recording_a_history_does_not_change_the_run() {
     for seed in 40..50 {
         let hash = |judge| run(seed, None, judge).trace_hash;
         assert_eq!(hash(Judge::Oracle), hash(Judge::Both), "seed {seed}");

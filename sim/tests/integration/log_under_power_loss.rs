@@ -44,7 +44,7 @@ struct Pending {
     start: i64,
 }
 
-struct World {
+struct Harness {
     rng: Stream,
     disk: SimDisk,
     log: Log,
@@ -71,7 +71,7 @@ fn now() -> Now {
     Now { wall: WallMs(1_000_000), ..Now::default() }
 }
 
-impl World {
+impl Harness {
     fn new(seed: u64) -> Self {
         let mut disk = SimDisk::new(Stream::new(seed, Concern::Disk, 0));
         let points = RecoveryPoints::open(&mut disk, SHARD).unwrap();
@@ -336,11 +336,11 @@ fn held(batches: &[(i64, Bytes)], start: i64, end: i64) -> Vec<u8> {
 }
 
 fn run(seed: u64) {
-    let mut world = World::new(seed);
+    let mut harness = Harness::new(seed);
     for _ in 0..STEPS {
-        world.step();
+        harness.step();
     }
-    world.crash(false);
+    harness.crash(false);
 }
 
 #[test]

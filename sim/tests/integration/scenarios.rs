@@ -1,58 +1,58 @@
 //! Stories that a cluster must survive, each under a few seeds; `sim run --story NAME` tells one under many.
 
-use highwater_sim::scenario::Told;
+use highwater_sim::scenario::NamedScenario;
 
 #[test]
 fn the_leader_is_killed_and_another_takes_over() {
-    Told::LeaderKilled.holds(0..8);
+    NamedScenario::LeaderKilled.holds(0..8);
 }
 
 #[test]
 fn a_leader_hears_the_others_but_is_not_heard() {
-    Told::LeaderUnheard.holds(0..8);
+    NamedScenario::LeaderUnheard.holds(0..8);
 }
 
 #[test]
 fn a_leader_is_heard_but_hears_nobody() {
-    Told::LeaderDeaf.holds(0..8);
+    NamedScenario::LeaderDeaf.holds(0..8);
 }
 
 #[test]
 fn clocks_jump_by_half_an_hour_in_both_directions() {
-    Told::ClocksJump.holds(0..8);
+    NamedScenario::ClocksJump.holds(0..8);
 }
 
 #[test]
 fn all_brokers_lose_power_at_once_and_nothing_is_lost() {
-    Told::PowerLostEverywhere.holds(0..16);
+    NamedScenario::PowerLostEverywhere.holds(0..16);
 }
 
 #[test]
 fn one_disk_is_full_for_a_while() {
-    Told::DiskFull.holds(0..8);
+    NamedScenario::DiskFull.holds(0..8);
 }
 
 #[test]
 fn one_disk_hangs_for_longer_than_a_session() {
-    Told::DiskHung.holds(0..8);
+    NamedScenario::DiskHung.holds(0..8);
 }
 
 #[test]
 fn every_broker_is_restarted_in_turn() {
-    Told::RestartedInTurn.holds(0..6);
+    NamedScenario::RestartedInTurn.holds(0..6);
 }
 
 #[test]
 fn the_last_replica_standing_leads_alone_until_the_others_are_back() {
-    Told::LastReplicaStanding.holds(0..6);
+    NamedScenario::LastReplicaStanding.holds(0..6);
 }
 
 #[test]
 fn a_broker_with_an_empty_disk_gets_everything_again() {
-    Told::DiskWiped.holds(0..8);
+    NamedScenario::DiskWiped.holds(0..8);
 }
 
 #[test]
 fn all_brokers_are_killed_and_the_last_leaders_disk_is_wiped() {
-    Told::LastLeaderWiped.holds(0..8);
+    NamedScenario::LastLeaderWiped.holds(0..8);
 }

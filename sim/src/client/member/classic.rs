@@ -16,7 +16,7 @@ use super::target::Surplus;
 use super::{Asked, Member, Phase};
 use crate::client::Context;
 use crate::options::GroupOptions;
-use crate::oracle::{Generation, Place, Told};
+use crate::oracle::{Assigned, Generation, Place};
 
 /// What a member remembers between two generations.
 #[derive(Debug, Default)]
@@ -134,10 +134,10 @@ impl Member {
         };
         context
             .trace
-            .tell(context.now, self.coordinator.name(), || format!("owns {places:?} in generation {}", self.epoch));
+            .log(context.now, self.coordinator.name(), || format!("owns {places:?} in generation {}", self.epoch));
         let owner = self.instance_id().unwrap_or_else(|| self.member_id.clone());
-        let told = Told { client: self.number, member_id: &self.member_id, epoch: self.epoch, places: &places };
-        let synced = context.oracle.group(self.group).synced(told, &owner, asked);
+        let assigned = Assigned { client: self.number, member_id: &self.member_id, epoch: self.epoch, places: &places };
+        let synced = context.oracle.group(self.group).synced(assigned, &owner, asked);
         context.oracle.note(synced);
         if self.group_options.is_cooperative {
             self.turn_to(places, context);

@@ -13,7 +13,7 @@ use super::target::Surplus;
 use super::{Asked, Member, Phase};
 use crate::client::Context;
 use crate::notes::Noted;
-use crate::oracle::{Place, Told};
+use crate::oracle::{Assigned, Place};
 
 /// What a member remembers between two heartbeats.
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ pub struct Beating {
 pub struct Beat {
     /// When it was sent, and in which life of the group.
     asked: u64,
-    life: u64,
+    incarnation: u64,
     /// What it says that the member owns.
     owned: Option<BTreeSet<Place>>,
     noted: Noted,
@@ -65,7 +65,7 @@ impl Member {
         if let Some(owned) = &owned {
             group.keeps(self.number, owned);
         }
-        let (asked, life) = (group.tick(), group.generation().life);
+        let (asked, incarnation) = (group.tick(), group.generation().incarnation);
         let mut request = ConsumerGroupHeartbeatRequest {
             topic_partitions: owned.as_ref().map(|owned| owned_topics(owned, context.oracle)),
             ..self.heartbeat_of(self.epoch)
@@ -82,9 +82,9 @@ impl Member {
                 request.subscribed_topic_names = Some(names.collect());
             }
         }
-        let told = self.told();
-        let noted = context.notes.claims(context.now, self.coordinator.name(), &self.group_options.name, told);
-        self.coordinator.ask(request, version, Asked::Beat(Beat { asked, life, owned, noted }), context);
+        let assigned = self.assigned();
+        let noted = context.notes.claims(context.now, self.coordinator.name(), &self.group_options.name, assigned);
+        self.coordinator.ask(request, version, Asked::Beat(Beat { asked, incarnation, owned, noted }), context);
     }
 
     fn heartbeat_of(&self, member_epoch: i32) -> ConsumerGroupHeartbeatRequest {
@@ -129,17 +129,17 @@ impl Member {
             self.turn_to(target, context);
         }
         if context.oracle.coordinates(self.coordinator.broker(), self.group) {
-            let told = self.told();
-            context.notes.owns(context.now, beat.noted, &self.group_options.name, told);
-            let holds = context.oracle.group(self.group).holds(told, beat.asked, beat.life);
+            let assigned = self.assigned();
+            context.notes.owns(context.now, beat.noted, &self.group_options.name, assigned);
+            let holds = context.oracle.group(self.group).holds(assigned, beat.asked, beat.incarnation);
             context.oracle.note(holds);
         }
         self.ask_coordinator(context);
     }
 
-    fn told(&self) -> Told<'_> {
+    fn assigned(&self) -> Assigned<'_> {
         let (client, member_id, epoch) = (self.number, self.member_id.as_str(), self.epoch);
-        Told { client, member_id, epoch, places: self.holding.owned() }
+        Assigned { client, member_id, epoch, places: self.holding.owned() }
     }
 
     /// What a member does while nothing changes, or until it has given up what it must.

@@ -198,9 +198,9 @@ impl Member {
         let a_while = Duration::from_millis(self.rng.skewed(10, 3 * session));
         if self.rng.chance(self.options.stall_per_mille) {
             (self.stalled_until, self.stood_still) = (context.now + a_while, true);
-            context.trace.tell(context.now, self.coordinator.name(), || format!("stands still for {a_while:?}"));
+            context.trace.log(context.now, self.coordinator.name(), || format!("stands still for {a_while:?}"));
         } else if self.rng.chance(self.options.crash_per_mille) {
-            context.trace.tell(context.now, self.coordinator.name(), || "vanishes".to_owned());
+            context.trace.log(context.now, self.coordinator.name(), || "vanishes".to_owned());
             self.hang_up(context);
             self.forget_group(context.now + a_while, context);
         } else if self.rng.chance(self.options.leave_per_mille) && matches!(self.phase, Phase::Owning) {
@@ -315,7 +315,7 @@ impl Member {
 
     /// The coordinator has refused something.
     fn failed(&mut self, what: &str, error: ErrorCode, context: &mut Context<'_>) {
-        context.trace.tell(context.now, self.coordinator.name(), || format!("fails to {what}: {error:?}"));
+        context.trace.log(context.now, self.coordinator.name(), || format!("fails to {what}: {error:?}"));
         match error {
             ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable => {
                 self.found = None;

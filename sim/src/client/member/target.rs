@@ -29,7 +29,7 @@ impl Member {
         if gained.is_empty() && !reads_too_much {
             return;
         }
-        context.trace.tell(context.now, self.coordinator.name(), || {
+        context.trace.log(context.now, self.coordinator.name(), || {
             format!("shall own {:?} at epoch {}, owns {:?}", self.target, self.epoch, self.holding.owned())
         });
         self.holding.process(&self.reader.positions, context.oracle.group(self.group));

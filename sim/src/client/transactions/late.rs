@@ -10,7 +10,7 @@ use highwater_wire::ApiKey;
 use crate::client::{Action, ClientEvent, Context};
 use crate::clock::SimTime;
 use crate::rng::Stream;
-use crate::world::api_of;
+use crate::simulation::api_of;
 
 /// The requests that can do harm when they are late.
 const DIVERTED: [ApiKey; 6] = [

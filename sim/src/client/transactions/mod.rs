@@ -30,7 +30,7 @@ use crate::options::{TransactionOptions, Transactor};
 use crate::oracle::Oracle;
 use crate::oracle::ledger::{BALANCES, Entry, Fate, TOPICS};
 use crate::rng::{Concern, Stream};
-use crate::world::api_of;
+use crate::simulation::api_of;
 
 /// The name of a call whose answer says nothing that the oracle's image does not.
 const UNHEEDED: CommandId = CommandId(0);
@@ -97,16 +97,19 @@ struct Runner<P> {
 /// The clients of a world.
 pub fn transactional(seed: u64, brokers: usize, options: &TransactionOptions) -> Vec<Box<dyn Client>> {
     let client = |(&number, kind): (&usize, &Transactor)| -> Box<dyn Client> {
-        let world = (Stream::new(seed, Concern::Transactions, 2 + number as u64), brokers, options);
+        let simulation = (Stream::new(seed, Concern::Transactions, 2 + number as u64), brokers, options);
         match *kind {
             Transactor::Writer { id } => {
-                Runner::new(format!("writer {number}"), world, writer::Writer::new(id), Stage::Healed)
+                Runner::new(format!("writer {number}"), simulation, writer::Writer::new(id), Stage::Healed)
             }
-            Transactor::Copier { is_classic } => {
-                Runner::new(format!("copier {number}"), world, copier::Copier::new(number, is_classic), Stage::Quiet)
-            }
+            Transactor::Copier { is_classic } => Runner::new(
+                format!("copier {number}"),
+                simulation,
+                copier::Copier::new(number, is_classic),
+                Stage::Quiet,
+            ),
             Transactor::Straggler => {
-                Runner::new("straggler".to_owned(), world, straggler::Straggler::Idle, Stage::Healed)
+                Runner::new("straggler".to_owned(), simulation, straggler::Straggler::Idle, Stage::Healed)
             }
         }
     };
@@ -115,8 +118,8 @@ pub fn transactional(seed: u64, brokers: usize, options: &TransactionOptions) ->
 
 /// The client that reads back what they have written.
 pub fn ledger_auditor(seed: u64, brokers: usize, options: &TransactionOptions) -> Box<dyn Client> {
-    let world = (Stream::new(seed, Concern::Transactions, 1), brokers, options);
-    let mut runner = Runner::new("ledger's auditor".to_owned(), world, auditor::Auditor::default(), Stage::Quiet);
+    let simulation = (Stream::new(seed, Concern::Transactions, 1), brokers, options);
+    let mut runner = Runner::new("ledger's auditor".to_owned(), simulation, auditor::Auditor::default(), Stage::Quiet);
     runner.stage = Stage::Quiet;
     runner
 }
@@ -167,7 +170,7 @@ impl<P: Program> Runner<P> {
             self.with_scene(context, P::step)
         };
         for command in commands {
-            context.trace.tell(context.now, &self.name, || format!("{command:?}"));
+            context.trace.log(context.now, &self.name, || format!("{command:?}"));
             self.steps_at.take_if(|_| matches!(command, Command::Call { .. } | Command::Transact(_)));
             self.give(Input::Command(command), context);
         }
@@ -198,7 +201,7 @@ impl<P: Program> Runner<P> {
     }
 
     fn end(&mut self, how: &str, context: &mut Context<'_>) {
-        context.trace.tell(context.now, &self.name, || how.to_owned());
+        context.trace.log(context.now, &self.name, || how.to_owned());
         if let Some(process) = self.process.take() {
             process.end(context);
         }
@@ -223,7 +226,7 @@ impl<P: Program> Runner<P> {
                 self.steps_at = Some(now + self.options.think.pick(&mut self.rng));
             }
             if let Completion::Transacted(outcome) = &completion {
-                context.trace.tell(now, &self.name, || format!("is told {outcome:?}"));
+                context.trace.log(now, &self.name, || format!("is told {outcome:?}"));
             }
             if !matches!(completion, Completion::Answered { id: UNHEEDED, .. })
                 && let Err(why) = self.with_scene(context, |program, scene| program.take(completion, scene))

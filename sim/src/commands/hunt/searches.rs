@@ -13,7 +13,7 @@ use highwater_sim::runner::run_seed;
 use super::table::{Row, Table};
 use super::{Hunt, SEEDS_MAX};
 use crate::commands::flaws::{Flaw, Search, search, worked};
-use crate::commands::planted::by_worlds;
+use crate::commands::planted::by_variation;
 
 /// Bugs that worlds show too seldom, if at all: they are searched for only by name.
 const TOO_RARE: &[Bug] = &[
@@ -50,7 +50,7 @@ pub fn run(hunt: &Hunt) -> io::Result<ExitCode> {
     let mut wanted: Vec<Bug> = Bug::ALL.iter().copied().filter(is_wanted).collect();
     wanted.sort_by_key(|plant| table.last_run(*plant));
     let mut is_green = true;
-    for (variation, plants) in by_worlds(wanted.into_iter()) {
+    for (variation, plants) in by_variation(wanted.into_iter()) {
         let Some(hunted) = hunt_together(hunt, &plants, &variation, until) else {
             println!("the time is up: the other rows stay as they are");
             return Ok(ExitCode::FAILURE);
@@ -173,7 +173,7 @@ impl Hunted {
             plant: self.plant,
             properties: properties.into_iter().collect::<Vec<_>>().join(", "),
             needs: self.needs.iter().map(FaultClass::to_string).collect::<Vec<_>>().join(", "),
-            world: self.finds().next().map(|seed| format!("`{seed}{variation}`")).unwrap_or_default(),
+            simulation: self.finds().next().map(|seed| format!("`{seed}{variation}`")).unwrap_or_default(),
             median: seeds(self.median()),
             worst: seeds(self.seeds().last().copied().flatten()),
             searches: self.searches.len() as u64,

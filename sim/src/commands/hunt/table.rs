@@ -35,7 +35,7 @@ pub struct Row {
     /// How many searches there were.
     pub searches: u64,
     /// A seed that finds it, and the options of all searches.
-    pub world: String,
+    pub simulation: String,
     /// The day of the last search.
     pub last_run: String,
     /// How long their worlds took one after another.
@@ -125,7 +125,7 @@ impl Row {
     /// Reads a row. Others than those of known bugs are none.
     fn parse(line: &str) -> Option<Self> {
         let cells: Vec<&str> = line.strip_prefix('|')?.strip_suffix('|')?.split('|').map(str::trim).collect();
-        let [bug, properties, needs, median, worst, searches, world, last_run, seconds] = cells[..] else {
+        let [bug, properties, needs, median, worst, searches, simulation, last_run, seconds] = cells[..] else {
             return None;
         };
         Some(Self {
@@ -135,7 +135,7 @@ impl Row {
             median: median.to_owned(),
             worst: worst.to_owned(),
             searches: searches.parse().ok()?,
-            world: world.to_owned(),
+            simulation: simulation.to_owned(),
             last_run: last_run.to_owned(),
             seconds: seconds.parse().ok()?,
         })
@@ -144,11 +144,11 @@ impl Row {
 
 impl Display for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { plant, properties, needs, median, worst, searches, world, last_run, seconds } = self;
+        let Self { plant, properties, needs, median, worst, searches, simulation, last_run, seconds } = self;
         let what = plant.description().trim_end_matches('.');
         write!(
             f,
-            "| {what} (`{plant}`) | {properties} | {needs} | {median} | {worst} | {searches} | {world} | {last_run} | {seconds} |"
+            "| {what} (`{plant}`) | {properties} | {needs} | {median} | {worst} | {searches} | {simulation} | {last_run} | {seconds} |"
         )
     }
 }
@@ -181,7 +181,7 @@ mod tests {
             plant: name.parse().unwrap(),
             properties: "StrongIsr".to_owned(),
             needs: String::new(),
-            world: "`7 --brokers 3`".to_owned(),
+            simulation: "`7 --brokers 3`".to_owned(),
             median: median.to_owned(),
             worst: "9".to_owned(),
             searches: 5,

@@ -10,7 +10,7 @@ pub struct Owners {
     /// How often the group has been removed.
     removals: u64,
     /// Which life of the group each client has joined, if that is certain.
-    lives: BTreeMap<usize, u64>,
+    incarnations: BTreeMap<usize, u64>,
     /// Who owns what in each generation, as members of the classic protocol have heard it.
     generations: BTreeMap<Generation, BTreeMap<String, BTreeSet<Place>>>,
     /// What each client owns.
@@ -26,7 +26,7 @@ pub struct Owners {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Generation {
     /// How often the group had been removed.
-    pub life: u64,
+    pub incarnation: u64,
     /// The number.
     pub number: i32,
 }
@@ -50,7 +50,7 @@ struct Fencing {
 
 /// What a client has heard of its place in the group.
 #[derive(Clone, Copy, Debug)]
-pub struct Told<'a> {
+pub struct Assigned<'a> {
     /// The client's number.
     pub client: usize,
     /// The member that it is.
@@ -65,59 +65,60 @@ impl Owners {
     /// The newest generation whose assignment somebody knows.
     pub fn generation(&self) -> Generation {
         let newest = self.generations.last_key_value().map(|(generation, _)| *generation);
-        let none = Generation { life: self.removals, number: -1 };
+        let none = Generation { incarnation: self.removals, number: -1 };
         newest.map_or(none, |newest| newest.max(none))
     }
 
     /// A client was let in by the answer to what it asked in a certain life of the group. Says whether that is still the
     /// same.
-    pub fn let_in(&mut self, client: usize, life: u64) -> bool {
-        let is_certain = life == self.removals;
+    pub fn let_in(&mut self, client: usize, incarnation: u64) -> bool {
+        let is_certain = incarnation == self.removals;
         match is_certain {
-            true => self.lives.insert(client, life),
-            false => self.lives.remove(&client),
+            true => self.incarnations.insert(client, incarnation),
+            false => self.incarnations.remove(&client),
         };
         is_certain
     }
 
     /// A client's generation, if it is certain in which life of the group it has joined.
     pub fn generation_of(&self, client: usize, number: i32) -> Option<Generation> {
-        self.lives.get(&client).map(|life| Generation { life: *life, number })
+        self.incarnations.get(&client).map(|incarnation| Generation { incarnation: *incarnation, number })
     }
 
     /// A member of the classic protocol knows its assignment. `owner` is its static name, or its id. Returns who else owns
     /// some of it in that generation.
-    pub fn synced(&mut self, told: Told<'_>, owner: &str) -> Option<(String, Place)> {
-        self.hold(told, true);
-        let generation = self.generation_of(told.client, told.epoch)?;
+    pub fn synced(&mut self, assigned: Assigned<'_>, owner: &str) -> Option<(String, Place)> {
+        self.hold(assigned, true);
+        let generation = self.generation_of(assigned.client, assigned.epoch)?;
         let owners = self.generations.entry(generation).or_default();
-        owners.insert(owner.to_owned(), told.places.clone());
+        owners.insert(owner.to_owned(), assigned.places.clone());
         let others = owners.iter().filter(|(other, _)| *other != owner);
-        others.filter_map(|(other, theirs)| Some((other.clone(), shared(theirs, told.places)?))).next()
+        others.filter_map(|(other, theirs)| Some((other.clone(), shared(theirs, assigned.places)?))).next()
     }
 
     /// A member of the consumer protocol knows what it owns, what it has still to give up included. Returns which other
     /// current member owns some of it, at whatever epoch.
-    pub fn holds(&mut self, told: Told<'_>) -> Option<(String, Place)> {
-        self.hold(told, false);
-        if self.fenced.contains_key(told.member_id) {
+    pub fn holds(&mut self, assigned: Assigned<'_>) -> Option<(String, Place)> {
+        self.hold(assigned, false);
+        if self.fenced.contains_key(assigned.member_id) {
             return None;
         }
         let rivals = self.holders.iter().filter(|(client, holder)| {
             let is_member = holder.is_confirmed && !self.fenced.contains_key(&holder.member_id);
-            **client != told.client && !holder.is_classic && is_member
+            **client != assigned.client && !holder.is_classic && is_member
         });
         let mut shares =
-            rivals.filter_map(|(_, rival)| Some((rival.member_id.clone(), shared(&rival.places, told.places)?)));
+            rivals.filter_map(|(_, rival)| Some((rival.member_id.clone(), shared(&rival.places, assigned.places)?)));
         shares.next()
     }
 
-    fn hold(&mut self, told: Told<'_>, is_classic: bool) {
-        let Told { client, member_id, epoch, places } = told;
+    fn hold(&mut self, assigned: Assigned<'_>, is_classic: bool) {
+        let Assigned { client, member_id, epoch, places } = assigned;
         let before = self.since.remove(member_id).unwrap_or_default();
         if let Some(now) = self.generation_of(client, epoch) {
-            let since =
-                |place: &Place| before.get(place).copied().filter(|since| since.life == now.life).unwrap_or(now);
+            let since = |place: &Place| {
+                before.get(place).copied().filter(|since| since.incarnation == now.incarnation).unwrap_or(now)
+            };
             let since = places.iter().map(|place| (*place, since(place))).collect();
             self.since.insert(member_id.to_owned(), since);
         }

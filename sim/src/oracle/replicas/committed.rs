@@ -97,10 +97,10 @@ impl Committed {
                 self.unseen.push(self.end..seen.log_start);
             }
         }
-        let same = (before.life, before.leads, before.epoch) == (seen.life, seen.leads, seen.epoch);
+        let same = (before.incarnation, before.leads, before.epoch) == (seen.incarnation, seen.leads, seen.epoch);
         // A follower that was away for longer than tombstones stay copies a compacted log from its beginning.
-        let copies_anew = self.compacted.is_some() && seen.log_end == seen.log_start;
-        let begins_anew = !view.leads && (before.high_watermark <= self.start || copies_anew);
+        let refetches = self.compacted.is_some() && seen.log_end == seen.log_start;
+        let begins_anew = !view.leads && (before.high_watermark <= self.start || refetches);
         if same && seen.high_watermark < before.high_watermark && !begins_anew {
             let witness = format!("the high watermark goes from {} to {}", before.high_watermark, seen.high_watermark);
             return Err(("WatermarkGrows", witness));
@@ -133,7 +133,7 @@ impl Committed {
         // What compaction has left of a segment may be older, and less, than what was committed there.
         // What somebody has asked to delete goes, however young it is, and what is old behind it goes too.
         let from = from.max(self.start).max(self.delete_asked);
-        if self.compacted.is_some() || before.life == 0 || to <= from {
+        if self.compacted.is_some() || before.incarnation == 0 || to <= from {
             return Ok(());
         }
         let mut kept = view.log.size_bytes();

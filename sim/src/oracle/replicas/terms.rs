@@ -22,7 +22,7 @@ pub struct Terms(BTreeMap<(PartitionId, LeaderEpoch), Term>);
 #[derive(Clone, Copy, Debug)]
 struct Term {
     /// The life of its leader.
-    life: u64,
+    incarnation: u64,
     /// No record of an earlier epoch lies beyond.
     start: Offset,
 }
@@ -34,9 +34,9 @@ impl Terms {
     /// The first property that does not hold.
     pub fn look(&mut self, view: &ReplicaView<'_>, adopted: &Image, before: &Seen, seen: &Seen) -> Result<(), Failure> {
         let (key, epoch, end) = ((view.partition, seen.epoch), seen.epoch, seen.log_end);
-        let goes_on = (before.life, before.epoch) == (seen.life, epoch);
+        let goes_on = (before.incarnation, before.epoch) == (seen.incarnation, epoch);
         if let Some(asked_in) =
-            before.cut_asked_in.filter(|asked_in| goes_on && *asked_in < epoch && end < before.log_end)
+            before.truncation_asked_in.filter(|asked_in| goes_on && *asked_in < epoch && end < before.log_end)
         {
             return Err((
                 "CutByItsLeader",
@@ -53,7 +53,9 @@ impl Terms {
                 false => Ok(()),
             };
         }
-        if self.0.entry(key).or_insert(Term { life: seen.life, start: end }).life != seen.life {
+        if self.0.entry(key).or_insert(Term { incarnation: seen.incarnation, start: end }).incarnation
+            != seen.incarnation
+        {
             return Err(("OneLifeLeads", format!("it leads in {epoch}, as it did before it started anew")));
         }
         if goes_on && end < before.log_end {

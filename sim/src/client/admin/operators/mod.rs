@@ -1,8 +1,8 @@
 //! What operators do by way of the admin, beside all clients and faults: one class after the other, as far as the world has
 //! drawn them.
 
-mod moves;
-mod remakes;
+mod reassignments;
+mod recreations;
 mod settings;
 mod throttles;
 mod votes;
@@ -10,8 +10,8 @@ mod votes;
 use highwater_core::ids::TopicId;
 use highwater_wire::AnyResponse;
 
-use self::moves::{Move, Moves};
-use self::remakes::Remakes;
+use self::reassignments::{Reassignment, Reassignments};
+use self::recreations::Recreations;
 use self::settings::{Setting, Settings};
 use self::throttles::{Pace, Throttles};
 use self::votes::{Vote, Votes};
@@ -24,8 +24,8 @@ use crate::options::{Duty, Options};
 /// See the [module](self).
 #[derive(Debug)]
 pub struct Operators {
-    moves: Option<Moves>,
-    remakes: Option<Remakes>,
+    reassignments: Option<Reassignments>,
+    recreations: Option<Recreations>,
     settings: Option<Settings>,
     votes: Option<Votes>,
     throttles: Option<Throttles>,
@@ -34,9 +34,9 @@ pub struct Operators {
 /// Something that an operator has asked for.
 #[derive(Debug)]
 pub enum Operation {
-    /// See [`Moves`].
-    Move(Move),
-    /// See [`Remakes`]; and when.
+    /// See [`Reassignments`].
+    Reassignment(Reassignment),
+    /// See [`Recreations`]; and when.
     Remake(TopicId, SimTime),
     /// See [`Settings`].
     Set(Setting),
@@ -51,8 +51,8 @@ impl Operators {
     pub fn new(seed: u64, options: &Options) -> Self {
         let stream = |duty: Duty| options.duties.contains(&duty).then(|| duty.stream(seed));
         Self {
-            moves: stream(Duty::Moves).map(|rng| Moves::new(rng, options.brokers.len())),
-            remakes: stream(Duty::Remakes).map(Remakes::new),
+            reassignments: stream(Duty::Reassignments).map(|rng| Reassignments::new(rng, options.brokers.len())),
+            recreations: stream(Duty::Recreations).map(Recreations::new),
             settings: stream(Duty::Settings).map(|rng| Settings::new(rng, options)),
             votes: stream(Duty::Votes).map(|rng| Votes::new(rng, options)),
             throttles: stream(Duty::Throttles).map(Throttles::new),
@@ -61,16 +61,16 @@ impl Operators {
 
     /// Asks for something, maybe; returns whether that was done.
     pub fn maybe_act(&mut self, link: &mut Link<About>, context: &mut Context<'_>) -> bool {
-        self.remakes.as_mut().is_some_and(|remakes| remakes.maybe_act(link, context))
+        self.recreations.as_mut().is_some_and(|recreations| recreations.maybe_act(link, context))
             || self.settings.as_mut().is_some_and(|settings| settings.maybe_act(link, context))
             || self.votes.as_mut().is_some_and(|votes| votes.maybe_act(link, context))
             || self.throttles.as_mut().is_some_and(|throttles| throttles.maybe_act(link, context))
-            || self.moves.as_mut().is_some_and(|moves| moves.maybe_act(link, context))
+            || self.reassignments.as_mut().is_some_and(|reassignments| reassignments.maybe_act(link, context))
     }
 
     /// Asks again for what must have an end before anything else; returns whether there was something.
     pub fn pursue(&self, link: &mut Link<About>, context: &mut Context<'_>) -> bool {
-        self.remakes.as_ref().is_some_and(|remakes| remakes.pursue(link, context))
+        self.recreations.as_ref().is_some_and(|recreations| recreations.pursue(link, context))
     }
 
     /// Nobody writes any more.
@@ -91,10 +91,10 @@ impl Operators {
     /// Something was answered.
     pub fn answered(&mut self, broker: usize, operation: Operation, response: &AnyResponse, context: &mut Context<'_>) {
         match operation {
-            Operation::Move(asked) => moves::answered(&asked, response, context),
+            Operation::Reassignment(asked) => reassignments::answered(&asked, response, context),
             Operation::Remake(id, asked_at) => {
-                let remakes = self.remakes.as_mut().expect("only who deletes topics is answered");
-                remakes.answered(broker, (id, asked_at), response, context);
+                let recreations = self.recreations.as_mut().expect("only who deletes topics is answered");
+                recreations.answered(broker, (id, asked_at), response, context);
             }
             Operation::Set(setting) => settings::answered(broker, &setting, response, context),
             Operation::Vote(vote) => votes::answered(vote, response, context),
@@ -108,7 +108,7 @@ impl Operators {
     /// Something was never answered.
     pub fn lost(&mut self, operation: &Operation, context: &mut Context<'_>) {
         match operation {
-            Operation::Move(asked) => moves::lost(asked, context),
+            Operation::Reassignment(asked) => reassignments::lost(asked, context),
             Operation::Set(setting) => self.settings.iter_mut().for_each(|settings| settings.lost(setting)),
             // What was changed is seen in the metadata.
             Operation::Remake(..) | Operation::Vote(_) | Operation::Throttle(_) => {}

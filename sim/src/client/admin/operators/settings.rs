@@ -51,7 +51,7 @@ const FLUSH: &str = "flush";
 impl Settings {
     /// Everything is as it was drawn.
     pub fn new(rng: Stream, options: &Options) -> Self {
-        let loses_disks = options.faults.iter().any(|strike| strike.class() == FaultClass::Wipe);
+        let loses_disks = options.faults.iter().any(|scheduled| scheduled.class() == FaultClass::Wipe);
         Self { rng, loses_disks, cached: BTreeSet::new(), maybe_strict: BTreeSet::new() }
     }
 
@@ -67,7 +67,7 @@ impl Settings {
         }
         let topic = *self.rng.pick(&there);
         let Some(setting) = self.draw(topic, context.now) else { return false };
-        context.trace.tell(context.now, link.name(), || format!("wants {setting:?}"));
+        context.trace.log(context.now, link.name(), || format!("wants {setting:?}"));
         ask(setting, &mut self.rng, link, context);
         true
     }

@@ -89,7 +89,7 @@ impl Throttles {
     }
 
     fn ask(&mut self, pace: Pace, link: &mut Link<About>, context: &mut Context<'_>) {
-        context.trace.tell(context.now, link.name(), || format!("wants replication {pace:?}"));
+        context.trace.log(context.now, link.name(), || format!("wants replication {pace:?}"));
         self.is_slow = true;
         let set = |name: &str, value: String| AlterableConfig {
             name: name.to_owned(),

@@ -39,7 +39,7 @@ const ACTS_PER_MILLE: u32 = 250;
 impl Votes {
     /// Nobody has asked for anything.
     pub fn new(rng: Stream, options: &Options) -> Self {
-        Self { rng, loses_disks: options.faults.iter().any(|strike| strike.class() == FaultClass::Wipe) }
+        Self { rng, loses_disks: options.faults.iter().any(|scheduled| scheduled.class() == FaultClass::Wipe) }
     }
 
     /// Changes who votes or belongs to the cluster, maybe; returns whether it has asked for that.
@@ -76,7 +76,7 @@ fn is_dispensable(image: &Image, broker: &Broker) -> bool {
 
 fn forget(broker: &Broker, link: &mut Link<About>, context: &mut Context<'_>) -> bool {
     let vote = Vote::Forget(broker.id.0);
-    context.trace.tell(context.now, link.name(), || format!("wants {vote:?}"));
+    context.trace.log(context.now, link.name(), || format!("wants {vote:?}"));
     context.oracle.forget_asked(broker.id);
     link.ask(UnregisterBrokerRequest { broker_id: broker.id.0 }, 0, About::Operation(Operation::Vote(vote)), context);
     true
@@ -84,7 +84,7 @@ fn forget(broker: &Broker, link: &mut Link<About>, context: &mut Context<'_>) ->
 
 fn give(broker: &Broker, link: &mut Link<About>, context: &mut Context<'_>) {
     let vote = Vote::Give(broker.id.0);
-    context.trace.tell(context.now, link.name(), || format!("wants {vote:?}"));
+    context.trace.log(context.now, link.name(), || format!("wants {vote:?}"));
     let listeners = broker.endpoints.iter().map(|endpoint| Listener {
         name: endpoint.listener.clone(),
         host: endpoint.host.clone(),
@@ -102,7 +102,7 @@ fn give(broker: &Broker, link: &mut Link<About>, context: &mut Context<'_>) {
 
 fn take(broker: &Broker, link: &mut Link<About>, context: &mut Context<'_>) {
     let vote = Vote::Take(broker.id.0);
-    context.trace.tell(context.now, link.name(), || format!("wants {vote:?}"));
+    context.trace.log(context.now, link.name(), || format!("wants {vote:?}"));
     let request = RemoveRaftVoterRequest {
         cluster_id: None,
         voter_id: broker.id.0,

@@ -1,0 +1,55 @@
+//! The moments that a fault can wait for. Each opens a window of a few milliseconds, which a fault at a drawn time hardly ever hits.
+
+use highwater_core::controller::quorum::{QuorumEvent, Role};
+use highwater_core::event::Event;
+
+/// What a broker has just done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Trigger {
+    /// It begins to lead a partition.
+    Leads,
+    /// It begins to follow a leader.
+    Follows,
+    /// It has cut a log.
+    Truncates,
+    /// It proposes a new member for an ISR.
+    Proposes,
+    /// It is that member.
+    IsProposed,
+    /// It has given up a log.
+    DropsLog,
+    /// It has opened a segment.
+    Rolls,
+    /// It is elected controller.
+    Controls,
+    /// It waits for the sync after which it cuts a log.
+    PreparesCut,
+}
+
+impl Trigger {
+    /// All of them.
+    pub const ALL: [Self; 9] = [
+        Self::Leads,
+        Self::Follows,
+        Self::Truncates,
+        Self::Proposes,
+        Self::IsProposed,
+        Self::DropsLog,
+        Self::Rolls,
+        Self::Controls,
+        Self::PreparesCut,
+    ];
+
+    /// The moment that an event of the core reports, if any.
+    pub fn of(event: &Event) -> Option<Self> {
+        match event {
+            Event::BecameLeader { .. } => Some(Self::Leads),
+            Event::BecameFollower { leader: Some(_), .. } => Some(Self::Follows),
+            Event::ReplicaTruncated { .. } => Some(Self::Truncates),
+            Event::ReplicaLeft { .. } | Event::ReplicaStartedOver { .. } => Some(Self::DropsLog),
+            Event::SegmentRolled { .. } => Some(Self::Rolls),
+            Event::Quorum(QuorumEvent::Standing(standing)) if standing.role == Role::Leader => Some(Self::Controls),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! Topics that are deleted and made again under their names. Each is another topic, with partitions and a history of its own: what
+//! clients knew of the one before means nothing for it.
+//!
+//! Properties:
+//! * **AnswersAreKnown**: all shards of a broker work by a change that it has told somebody of.
+//! * **FailureToldAgain**: in a fetch session, a broker that has refused a partition says so again while it has no replica of it.
+//!
+//! Some requests know topics by their names only. A broker that has not heard of the new one answers them with what it knows of the
+//! old one, which nobody can tell from the answer.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use highwater_core::ids::{BrokerId, Offset, ShardId, TopicId};
+use highwater_core::metadata::{self, Image};
+
+use super::{Oracle, Place, Topic};
+use crate::clock::SimTime;
+use crate::options::Options;
+
+/// Since when shards have worked with which topics.
+#[derive(Debug)]
+pub struct RecreatedTopics {
+    /// The shards of each broker that own partitions; empty where operators do nothing.
+    shards: Vec<u16>,
+    adopted: BTreeMap<(usize, ShardId), Adopted>,
+}
+
+/// What one shard has heard of in one of its broker's lives.
+#[derive(Debug, Default)]
+struct Adopted {
+    incarnation: u64,
+    /// Since when it has worked in that life.
+    born: SimTime,
+    newest: Option<Arc<Image>>,
+    /// Since when it has worked by that.
+    changed_at: SimTime,
+    since: BTreeMap<TopicId, SimTime>,
+}
+
+impl RecreatedTopics {
+    /// No shard has heard of anything.
+    pub fn new(options: &Options) -> Self {
+        let shards = options.brokers.iter().filter(|_| !options.duties.is_empty());
+        Self { shards: shards.map(|broker| broker.shards).collect(), adopted: BTreeMap::new() }
+    }
+
+    /// A shard of a broker works with this image in one of its lives.
+    pub fn adopt(&mut self, now: SimTime, (broker, incarnation, shard): (usize, u64, ShardId), image: &Arc<Image>) {
+        if self.shards.is_empty() {
+            return;
+        }
+        let adopted = self.adopted.entry((broker, shard)).or_default();
+        if adopted.incarnation != incarnation {
+            *adopted = Adopted { incarnation, born: now, ..Adopted::default() };
+        }
+        if adopted.newest.replace(Arc::clone(image)).is_none_or(|before| before.offset() != image.offset()) {
+            adopted.changed_at = now;
+            for topic in image.topics() {
+                adopted.since.entry(topic.id).or_insert(now);
+            }
+        }
+    }
+
+    /// Whether something holds of the images that all shards of a broker work by, unless it has started since a time.
+    fn all_have(&self, broker: usize, at: SimTime, holds: impl Fn(&Image) -> bool) -> bool {
+        self.of(broker).all(|adopted| adopted.born > at || adopted.newest.as_ref().is_none_or(|image| holds(image)))
+    }
+
+    fn of(&self, broker: usize) -> impl Iterator<Item = &Adopted> {
+        self.adopted.range((broker, ShardId(0))..=(broker, ShardId(u16::MAX))).map(|(_, adopted)| adopted)
+    }
+
+    /// Whether all shards of a broker have worked with a topic since a time, in one life.
+    fn have_known(&self, broker: usize, topic: TopicId, at: SimTime) -> bool {
+        let incarnation = self.of(broker).map(|adopted| adopted.incarnation).max();
+        let knows = |adopted: &&Adopted| adopted.since.get(&topic).is_some_and(|since| *since <= at);
+        let knowing = self.of(broker).filter(|adopted| Some(adopted.incarnation) == incarnation).filter(knows).count();
+        knowing == usize::from(self.shards[broker])
+    }
+}
+
+impl Oracle {
+    /// Somebody is about to ask for a topic to be deleted, and to be made again then. Nobody judges any more what it holds.
+    pub fn topic_given_up(&mut self, number: usize) {
+        let successor = self.topics.len();
+        self.topics[number].is_gone = true;
+        let remade = Topic { id: None, is_gone: false, is_remade: true, ..self.topics[number].clone() };
+        for partition in 0..remade.partitions {
+            self.inherit_deletion(Place { topic: number, partition }, Place { topic: successor, partition });
+        }
+        self.topics.push(remade);
+        self.groups.iter_mut().for_each(|group| group.follow(number, successor));
+    }
+
+    /// A request to delete records that was not answered knows the topic by its name, and may come late.
+    fn inherit_deletion(&mut self, from: Place, to: Place) {
+        let unanswered = self.partitions.get(&from).filter(|former| former.delete_asked > former.delete_acked);
+        if let Some(offset) = unanswered.map(|former| former.delete_asked) {
+            self.partitions.entry(to).or_default().delete_asked = offset;
+        }
+    }
+
+    /// What somebody has asked to delete of a topic may have been asked of another one of its name.
+    pub(super) fn deletions_may_come(&mut self, topic: usize) {
+        for partition in 0..self.topics[topic].partitions {
+            let place = Place { topic, partition };
+            let asked = self.partitions.get(&place).map_or(0, |partition| partition.delete_asked);
+            if let Some(id) = self.partition_id(place).filter(|_| asked > 0) {
+                self.replicas.delete_asked(id, Offset(asked));
+            }
+        }
+    }
+
+    /// A shard of a broker works with an image in one of its lives.
+    pub fn image_adopted(&mut self, now: SimTime, shard: (usize, u64, ShardId), image: &Arc<Image>) {
+        self.recreated_topics.adopt(now, shard, image);
+    }
+
+    /// Whether operators do anything in this world.
+    pub fn has_operators(&self) -> bool {
+        !self.recreated_topics.shards.is_empty()
+    }
+
+    /// The newest topic of a name.
+    pub fn topic_named(&self, name: &str) -> Option<usize> {
+        self.topics.iter().rposition(|known| known.name == name)
+    }
+
+    /// Whether a partition is there, as far as clients know.
+    pub fn exists(&self, place: Place) -> bool {
+        let topic = &self.topics[place.topic];
+        topic.id.is_some() && !topic.is_gone
+    }
+
+    /// Whether what a broker was asked at a time about a partition, by the topic's name, can have been about no other topic of that
+    /// name.
+    pub fn is_meant(&self, place: Place, broker: usize, asked_at: SimTime) -> bool {
+        let topic = &self.topics[place.topic];
+        let is_known = |id| self.recreated_topics.have_known(broker, TopicId(id), asked_at);
+        !topic.is_gone && (!topic.is_remade || topic.id.is_some_and(|id| is_known(id.0)))
+    }
+
+    /// A broker has told somebody, who had asked at a time, of a change after which something holds of the metadata.
+    pub fn require_known(
+        &mut self,
+        broker: usize,
+        asked_at: SimTime,
+        holds: impl Fn(&Image) -> bool,
+        change: impl FnOnce() -> String,
+    ) {
+        let is_known = self.recreated_topics.all_have(broker, asked_at, holds);
+        self.require(is_known, "AnswersAreKnown", || format!("broker {} does not work by {}", broker + 1, change()));
+    }
+
+    /// A broker that has refused a partition before says nothing of it any more to who asked at a time: it must have it by now.
+    pub fn served_again(&mut self, place: Place, broker: usize, asked_at: SimTime) {
+        let Some(id) = self.partition_id(place) else { return };
+        let own = BrokerId(broker as i32 + 1);
+        let lacks = |image: &Image| image.partition(id).is_none_or(|row| !row.replicas.contains(&own));
+        let lacks_still =
+            |shard: &Adopted| shard.changed_at <= asked_at && shard.newest.as_ref().is_some_and(|image| lacks(image));
+        let lacks_it =
+            self.recreated_topics.of(broker).all(lacks_still) && self.recreated_topics.of(broker).next().is_some();
+        self.require(!lacks_it, "FailureToldAgain", || {
+            format!("broker {own} has no replica of {place}, has refused it, and does so no more")
+        });
+    }
+
+    /// Takes note of how many partitions topics have.
+    pub(super) fn count_partitions(&mut self) {
+        let Some(newest) = self.images.newest() else { return };
+        for known in self.topics.iter_mut().filter(|known| known.id.is_some() && !known.is_gone) {
+            if let Some(topic) = topic_of(newest, known) {
+                known.partitions = topic.partition_count() as i32;
+            }
+        }
+    }
+
+    /// Whether this is the id of a topic that was given up.
+    pub fn is_of_former(&self, id: TopicId) -> bool {
+        self.topics.iter().any(|known| known.is_gone && known.id.is_some_and(|known| known.0 == id.0))
+    }
+}
+
+/// A topic as an image has it, not another one of its name.
+pub fn topic_of<'a>(image: &'a Image, known: &Topic) -> Option<&'a metadata::Topic> {
+    let is_it = |topic: &&metadata::Topic| known.id.map_or(!known.is_remade, |id| topic.id.0 == id.0);
+    image.topic(&known.name).filter(is_it)
+}

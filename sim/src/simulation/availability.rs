@@ -1,0 +1,70 @@
+//! Who is healthy while something is broken.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::{Event, Phase, Simulation};
+use crate::topology::Node;
+
+/// How often that is looked at.
+const LOOKED_AT_EVERY: Duration = Duration::from_millis(100);
+
+/// Elections that a quorum may need to agree on a controller, and sessions after which it has missed whoever is gone: it gives
+/// everybody a fresh one.
+pub(super) const ELECTIONS_MAX: u32 = 4;
+const SESSIONS_MAX: u32 = 2;
+
+/// Times that a follower may lag until its leader has noticed, who looks twice in each.
+const LAGS_MAX: u32 = 2;
+
+impl Simulation {
+    /// Takes note of who is healthy, and judges whether that is enough for clients.
+    pub(super) fn look_at_health(&mut self) {
+        let now = self.queue.now();
+        if self.phase != Phase::Chaos {
+            return;
+        }
+        self.queue.schedule(now + LOOKED_AT_EVERY, Event::Look);
+        let healthy = self.healthy_group();
+        self.judge_votes(&healthy);
+        self.oracle.health(now, healthy, self.patience());
+    }
+
+    /// How long the cluster may take to find out what is broken.
+    pub(super) fn patience(&self) -> Duration {
+        let config = &self.brokers[0].config;
+        config.controller_quorum_election_timeout * ELECTIONS_MAX
+            + config.broker_session_timeout * SESSIONS_MAX
+            + config.replica_lag_time_max * LAGS_MAX
+    }
+
+    /// The healthy brokers that are connected with each other, if most of the voters are among them. Nobody, if somebody else is
+    /// connected with only some of them: whom that one hears of, it may take for the only ones.
+    fn healthy_group(&self) -> BTreeSet<usize> {
+        let now = self.queue.now();
+        let all = 0..self.brokers.len();
+        let are_connected = |one: usize, other: usize| {
+            one == other || !self.network.is_disturbed(Node::Broker(one), Node::Broker(other), now)
+        };
+        let is_healthy = |index: &usize| {
+            let broker = &self.brokers[*index];
+            broker.is_ready() && broker.is_sound(now) && broker.is_there
+        };
+        let group_of = |index: usize| -> BTreeSet<usize> {
+            all.clone().filter(is_healthy).filter(|other| are_connected(index, *other)).collect()
+        };
+        let group = all.clone().filter(is_healthy).map(group_of).max_by_key(BTreeSet::len).unwrap_or_default();
+        let sees_all_or_none = |index: usize| {
+            let seen = group.iter().filter(|member| are_connected(index, **member)).count();
+            seen == group.len() || seen == 0 && !group.contains(&index)
+        };
+        // Somebody may have got a vote whose process is gone by now, and never knew.
+        let hears_most_voters = |index: &usize| {
+            let voters = &self.brokers[*index].voters;
+            voters.intersection(&group).count() * 2 > voters.len()
+        };
+        let is_enough =
+            group.iter().all(hears_most_voters) && all.clone().all(sees_all_or_none) && self.network.is_steady();
+        if is_enough { group } else { BTreeSet::new() }
+    }
+}

@@ -1,0 +1,537 @@
+//! The processes' half of the world: the loop of every driver, carried out event by event.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_core::Input;
+use highwater_core::controller::ControllerEvent;
+use highwater_core::controller::quorum::{QuorumEvent, Role};
+use highwater_core::event::Event as CoreEvent;
+use highwater_core::group::GroupEvent;
+use highwater_core::ids::{JobId, ShardId};
+use highwater_core::metadata::OFFSETS_TOPIC;
+use highwater_core::outbox::{Halt, Job, Outbox};
+
+use super::budget::Loss;
+use super::{Event, Inside, Phase, Simulation};
+use crate::boot::boot;
+use crate::broker::Process;
+use crate::clock::SimTime;
+use crate::disk::INJECTED;
+use crate::faults::{Death, FaultClass, Trigger};
+use crate::options::GroupProtocol;
+use crate::oracle::{GroupHistory, Violation};
+
+/// How long after its start a broker that must die again does so at most.
+const DIES_AGAIN_WITHIN: Duration = Duration::from_millis(20);
+
+/// The same for one that loses its next disk too: it has joined the others by then, or is about to.
+const LOSES_NEXT_DISK_WITHIN: Duration = Duration::from_secs(1);
+
+/// Within what time after its start others have called a founder that has lost its disk.
+const FOUNDER_CALLED_WITHIN: Duration = Duration::from_secs(3);
+
+/// How long a supervisor waits before it starts a broker again, unless a fault says otherwise.
+pub const RESTART_AFTER: Duration = Duration::from_millis(20);
+
+impl Simulation {
+    /// A process starts on a machine.
+    pub(super) fn start(&mut self, index: usize) {
+        let now = self.queue.now();
+        self.trace.event(now, "start", index as u64);
+        if self.brokers[index].process.is_some() || self.phase == Phase::Stopping {
+            return;
+        }
+        self.maybe_give_new_master_key(index);
+        let broker = &mut self.brokers[index];
+        if let Some(until) = broker.pace.hangs_until(now) {
+            return self.queue.schedule(until, Event::Start { broker: index });
+        }
+        if now >= self.quiet_until && Arc::ptr_eq(&broker.config, &broker.config_forgotten) {
+            broker.config = Arc::clone(&broker.config_after_loss);
+        }
+        broker.is_there = true;
+        broker.started_at = now;
+        broker.incarnation += 1;
+        let faults_at_start = broker.disk.faults_fired();
+        let booted = boot(broker, now);
+        let fired = broker.disk.faults_fired() != faults_at_start;
+        match booted {
+            Ok(machines) => {
+                let process = Process::new(machines, faults_at_start);
+                let shards = process.shard_ids();
+                self.brokers[index].process = Some(process);
+                self.trace.log(now, format_args!("broker {}", index + 1), || "starts".to_owned());
+                self.trace.record(|recorder| recorder.started(now, index));
+                shards.for_each(|shard| self.wake(index, shard));
+                self.maybe_die_again(index);
+            }
+            Err(error) => {
+                self.trace.log(now, format_args!("broker {}", index + 1), || format!("cannot start: {error}"));
+                self.trace.record(|recorder| recorder.note_of_broker(now, index, format!("cannot start: {error}")));
+                let excused = fired && is_of_the_disk(&error) || self.heed(index, &error.to_string());
+                self.oracle.require(excused, "Starts", || format!("a broker on a sound disk cannot start: {error}"));
+                self.end_process(index, Death::Kill);
+            }
+        }
+    }
+
+    fn maybe_die_again(&mut self, index: usize) {
+        let broker = &mut self.brokers[index];
+        let (times, Some(death)) = broker.dies_again else { return };
+        if times == 0 {
+            return;
+        }
+        broker.dies_again = (times - 1, Some(death));
+        let within = if death == Death::Wipe { LOSES_NEXT_DISK_WITHIN } else { DIES_AGAIN_WITHIN };
+        let within = self.fault_rng.skewed(1_000, within.as_nanos() as u64);
+        let at = self.queue.now() + Duration::from_nanos(within);
+        self.queue.schedule(at, Event::Die { broker: index, incarnation: self.brokers[index].incarnation, death });
+    }
+
+    pub(super) fn inside(&mut self, broker: usize, shard: ShardId, what: Inside) {
+        match what {
+            Inside::Run => self.run_shard(broker, shard),
+            Inside::Message { from, message } => self.push_input(broker, shard, Input::Shard(from, message)),
+            Inside::CallsReturn => self.calls_return(broker, shard),
+            Inside::SyncEnds => self.sync_ends(broker, shard),
+            Inside::WalWriteEnds => self.wal_write_ends(broker, shard),
+            Inside::JobEnds { job, work } => self.job_ends(broker, shard, (job, work)),
+        }
+    }
+
+    /// Puts something into a shard's inbox.
+    pub(super) fn push_input(&mut self, broker: usize, shard: ShardId, input: Input) {
+        let Some(process) = &mut self.brokers[broker].process else { return };
+        process.shard(shard).inbox.push_back(input);
+        self.wake(broker, shard);
+    }
+
+    /// Lets a shard run soon.
+    fn wake(&mut self, broker: usize, shard: ShardId) {
+        let delay = self.options.scheduling.pick(&mut self.process_rng);
+        self.wake_at(broker, shard, self.queue.now() + delay);
+    }
+
+    fn wake_at(&mut self, index: usize, shard: ShardId, at: SimTime) {
+        let broker = &mut self.brokers[index];
+        let at = at.max(broker.stalled_until);
+        let Some(process) = &mut broker.process else { return };
+        let hosted = process.shard(shard);
+        let at = at.max(hosted.held.as_ref().map_or(at, |(returns, _)| *returns));
+        if hosted.run_at(at) {
+            let incarnation = broker.incarnation;
+            self.queue.schedule(at, Event::Inside { broker: index, incarnation, shard, what: Inside::Run });
+        }
+    }
+
+    /// One turn of a shard's loop: a batch of inputs, everything that is due, then the outbox once.
+    fn run_shard(&mut self, index: usize, shard: ShardId) {
+        // It may be time for both.
+        self.calls_return(index, shard);
+        let at = self.queue.now();
+        let broker = &mut self.brokers[index];
+        let (now, calls_before) = (broker.now(at), broker.disk.calls());
+        let Some(process) = &mut broker.process else { return };
+        let hosted = process.shard(shard);
+        if !hosted.begins_run(at) {
+            return;
+        }
+        let inputs_max = if self.process_rng.chance(100) { 1 } else { usize::MAX };
+        let Some((calls, due)) = hosted.run(now, inputs_max) else {
+            let due = hosted.machine.poll_timeout();
+            let witness = format!("shard {shard} is due for {due:?} however often it is told");
+            return self.violate(Violation { property: "Progress", witness });
+        };
+        hosted.runs_unchecked += 1;
+        // What halts has stopped in the middle of something.
+        if hosted.outbox.halt.is_none() && hosted.runs_unchecked >= self.options.runs_per_check {
+            hosted.runs_unchecked = 0;
+            hosted.machine.check();
+        }
+        let image = hosted.new_image();
+        let has_replicas = hosted.machine.partitions().is_some();
+        if let Some(partitions) = hosted.machine.partitions() {
+            self.trace.record(|recorder| recorder.replicas(at, index, shard, partitions));
+            self.oracle.replicas_changed((at, now), (index, broker.incarnation), partitions);
+            if let Some(image) = partitions.adopted() {
+                self.oracle.image_adopted(at, (index, broker.incarnation, shard), image);
+            }
+        }
+        if let Some(quorum) = hosted.machine.quorum() {
+            let members = quorum.members();
+            broker.votes = members.is_voter(quorum.id()) && !members.is_joint();
+            let voters = members.voters().filter(|_| !members.is_joint());
+            broker.voters = voters.map(|voter| voter.node_id as usize - 1).collect();
+            self.oracle.quorum_moved(index, broker.incarnation, quorum);
+        }
+        let outbox = std::mem::take(&mut hosted.outbox);
+        let more = !hosted.inbox.is_empty();
+        let due = due.map(|due| broker.clock.reaches(due));
+        let made = broker.disk.calls().since(calls_before);
+        let outbox = match broker.pace.returns(made, at) {
+            None => Some(outbox),
+            Some(returns) => {
+                if self.oracle.violation().is_some() {
+                    // The world ends before the calls return, and these events tell what the shard has done wrong.
+                    outbox.events.iter().for_each(|event| self.trace.core_event(at, (index, shard), event));
+                }
+                hosted.held = Some((returns, outbox));
+                let event =
+                    Event::Inside { broker: index, incarnation: broker.incarnation, shard, what: Inside::CallsReturn };
+                self.queue.schedule(returns, event);
+                self.judge_turn(index, shard, returns);
+                None
+            }
+        };
+        self.trace.event(at, "run", u64::from(shard.0));
+        self.trace.number(calls as u64);
+        if more {
+            self.wake(index, shard);
+        }
+        if let Some(due) = due {
+            self.wake_at(index, shard, due);
+        }
+        for (trigger, broker) in self.oracle.take_triggers() {
+            self.maybe_trigger_fault(trigger, broker);
+        }
+        // Before the events: a broker may go by what this very step has committed.
+        if let Some(image) = &image {
+            self.oracle.image_shown(index, self.brokers[index].incarnation, image);
+        }
+        if let Some(outbox) = outbox {
+            self.deliver(index, shard, outbox);
+        }
+        if image.is_some() || has_replicas && self.phase == Phase::LastAudit {
+            self.maybe_advance();
+        }
+    }
+
+    /// A shard that has stood still in calls to its disk goes on, if they have returned and its machine does not stall.
+    fn calls_return(&mut self, index: usize, shard: ShardId) {
+        let (now, broker) = (self.queue.now(), &mut self.brokers[index]);
+        let stalled_until = broker.stalled_until;
+        let Some(process) = &mut broker.process else { return };
+        let held = &mut process.shard(shard).held;
+        if held.as_ref().is_some_and(|(returns, _)| *returns <= now) && stalled_until > now {
+            let event =
+                Event::Inside { broker: index, incarnation: broker.incarnation, shard, what: Inside::CallsReturn };
+            return self.queue.schedule(stalled_until, event);
+        }
+        if let Some((_, outbox)) = held.take_if(|(returns, _)| *returns <= now) {
+            self.deliver(index, shard, outbox);
+        }
+    }
+
+    /// Carries out what a shard wants, and gives the outbox back.
+    fn deliver(&mut self, index: usize, shard: ShardId, mut outbox: Outbox) {
+        for event in outbox.events.drain(..) {
+            self.core_event(index, shard, &event);
+        }
+        for (to, message) in outbox.shards.drain(..) {
+            let at = self.queue.now() + self.options.scheduling.pick(&mut self.process_rng);
+            let incarnation = self.brokers[index].incarnation;
+            let Some(process) = &mut self.brokers[index].process else { break };
+            let at = process.arrival(shard, to, at);
+            let what = Inside::Message { from: shard, message };
+            self.queue.schedule(at, Event::Inside { broker: index, incarnation, shard: to, what });
+        }
+        for (connection, reply) in outbox.replies.drain(..) {
+            self.reply(connection, reply);
+        }
+        for write in outbox.overwrites.drain(..) {
+            self.begin_wal_write(index, shard, &write);
+        }
+        for request in outbox.syncs.drain(..) {
+            self.submit_sync(index, shard, &request);
+        }
+        for (job, work) in outbox.jobs.drain(..) {
+            let at = self.queue.now() + self.options.job.pick(&mut self.process_rng);
+            let incarnation = self.brokers[index].incarnation;
+            self.queue.schedule(
+                at,
+                Event::Inside { broker: index, incarnation, shard, what: Inside::JobEnds { job, work: work.into() } },
+            );
+        }
+        for effect in outbox.peers.drain(..) {
+            self.peer_effect(index, shard, effect);
+        }
+        for (connection, flow) in outbox.flow.drain(..) {
+            self.flow(connection, &flow);
+        }
+        let halt = outbox.halt.take();
+        if let Some(process) = &mut self.brokers[index].process {
+            process.shard(shard).outbox = outbox;
+        }
+        if let Some(halt) = halt {
+            self.halted(index, shard, &halt);
+        }
+    }
+
+    fn job_ends(&mut self, index: usize, shard: ShardId, (job, work): (JobId, Box<Job>)) {
+        let broker = &self.brokers[index];
+        if let Some(until) = broker.pace.reads_hang_until(self.queue.now()) {
+            let what = Inside::JobEnds { job, work };
+            return self
+                .queue
+                .schedule(until, Event::Inside { broker: index, incarnation: broker.incarnation, shard, what });
+        }
+        self.push_input(index, shard, Input::JobDone { job, output: work.run().into() });
+    }
+
+    fn core_event(&mut self, index: usize, shard: ShardId, event: &CoreEvent) {
+        self.trace.core_event(self.queue.now(), (index, shard), event);
+        if let Some(trigger) = Trigger::of(event) {
+            self.maybe_trigger_fault(trigger, index);
+        }
+        let Some(process) = &mut self.brokers[index].process else { return };
+        match event {
+            CoreEvent::Ready => process.ready += 1,
+            CoreEvent::LogRecovered { bytes_truncated, .. } if *bytes_truncated > 0 => {
+                self.outcome.branch("torn tail cut off");
+            }
+            CoreEvent::SegmentRolled { .. } => self.outcome.branch("segment rolled"),
+            CoreEvent::SegmentDeleted { .. } => self.outcome.branch("segment deleted"),
+            CoreEvent::LogCompacted { topic, .. } if topic == OFFSETS_TOPIC => {
+                self.outcome.branch("log of groups compacted");
+            }
+            CoreEvent::LogCompacted { .. } => self.outcome.branch("log compacted"),
+            CoreEvent::CompactionFailed { .. } => {
+                self.outcome.branch("compaction met damage");
+                self.complain(index);
+            }
+            CoreEvent::DiskFull { .. } => self.outcome.branch("disk found full"),
+            CoreEvent::TransactionTimedOut { .. } => self.outcome.branch("transaction timed out"),
+            CoreEvent::DiskHasRoom => self.outcome.branch("disk has room again"),
+            CoreEvent::WritesAhead => self.outcome.branch("ring filled"),
+            CoreEvent::Restored { .. } => self.outcome.branch("records restored from a ring"),
+            CoreEvent::ConnectionClosed { .. } => self.outcome.branch("connection closed by the broker"),
+            CoreEvent::ReplicaLost { partition, .. } => self.judge_loss(index, *partition),
+            CoreEvent::DirectoryDoubted => self.outcome.branch("data directory doubted"),
+            CoreEvent::MembershipLost => self.outcome.branch("metadata log lost"),
+            CoreEvent::OldDirectoryRemoved { .. } => self.outcome.branch("old directory removed"),
+            CoreEvent::StrayDirectory { .. } => self.outcome.branch("stray directory"),
+            CoreEvent::CoordinatorLoaded { .. } => {
+                self.outcome.branch("group coordinator loaded");
+                // Its predecessor may have run on this very broker until now, in an epoch that was over.
+                self.oracle.coordinators_died();
+            }
+            CoreEvent::Group(event) => self.group_event(index, event),
+            CoreEvent::Quorum(event) => self.quorum_event(event),
+            CoreEvent::Controller(ControllerEvent::BrokerFenced { broker }) => {
+                self.brokers[broker.0 as usize - 1].fenced_at = self.queue.now();
+            }
+            CoreEvent::Controller(ControllerEvent::DataKeysRetired { topic_id, offset, .. }) => {
+                self.retired_keys.insert(*topic_id, *offset);
+            }
+            CoreEvent::Controller(ControllerEvent::DataKeyAdded { .. }) => self.outcome.branch("data key added"),
+            CoreEvent::Controller(ControllerEvent::MasterKeyChanged { .. }) => {
+                self.outcome.branch("master key changed")
+            }
+            CoreEvent::KeysErased { offset } => self.judge_erasure(index, *offset),
+            CoreEvent::Controller(_) | CoreEvent::Access(_) | CoreEvent::SlowRequest { .. } => {}
+            CoreEvent::DiskHangs { .. } => self.outcome.branch("disk found hanging"),
+            CoreEvent::DiskAnswers => self.outcome.branch("disk answers again"),
+            CoreEvent::PeerUnreachable { .. } => self.outcome.branch("peer unreachable"),
+            CoreEvent::ReplicaTruncated { .. } => self.outcome.branch("replica truncated"),
+            CoreEvent::ReplicaStartedOver { .. } => self.outcome.branch("replica started over"),
+            CoreEvent::ReplicationFailed { .. } => self.outcome.branch("replication failed"),
+            CoreEvent::IsrChanged { .. } => self.outcome.branch("ISR changed"),
+            CoreEvent::Roster(_) => self.outcome.branch("roster changed"),
+            CoreEvent::StrangerRefused { .. } => self.outcome.branch("stranger refused"),
+            CoreEvent::Left => {
+                self.judge_leaving(index);
+                self.stop_process(index);
+            }
+            CoreEvent::ReplicaLeft { partition, .. } => _ = process.left.insert(*partition),
+            CoreEvent::BecameFollower { partition, .. } | CoreEvent::BecameLeader { partition, .. } => {
+                if process.left.remove(partition) {
+                    self.judge_return(index, *partition);
+                }
+            }
+            CoreEvent::ClusterFounded { .. } | CoreEvent::TransactionHangs { .. } | CoreEvent::LogRecovered { .. } => {}
+        }
+    }
+
+    fn quorum_event(&mut self, event: &QuorumEvent) {
+        match event {
+            QuorumEvent::Standing(standing) if standing.role == Role::Leader => {
+                self.controller_since = self.queue.now();
+                self.outcome.branch("controller elected");
+            }
+            QuorumEvent::VoteChanged { is_voter: true, .. } => self.outcome.branch("vote given"),
+            QuorumEvent::SnapshotInstalled { .. } => self.outcome.branch("metadata snapshot installed"),
+            QuorumEvent::MessageRefused { .. } => self.outcome.branch("message of the quorum refused"),
+            QuorumEvent::MemberRemoved(member) => self.judge_removal(member),
+            QuorumEvent::Standing(_) | QuorumEvent::VoteChanged { .. } | QuorumEvent::MemberAdded(_) => {}
+        }
+    }
+
+    fn group_event(&mut self, index: usize, event: &GroupEvent) {
+        match event {
+            GroupEvent::Rebalancing { group, .. } => {
+                let protocol = self.oracle.group_named(group).map(|group| group.protocol);
+                self.outcome.branch(match protocol {
+                    Some(GroupProtocol::Consumer) => "consumer group rebalances",
+                    Some(GroupProtocol::Mixed) => "mixed group rebalances",
+                    Some(GroupProtocol::Classic) | None => "classic group rebalances",
+                });
+            }
+            GroupEvent::Changed { standing, .. } => match standing.state {
+                "Stable" => self.outcome.branch("group is stable"),
+                "Empty" => self.outcome.branch("group is empty"),
+                _ => {}
+            },
+            GroupEvent::Committed { .. } => {}
+            GroupEvent::MemberRemoved { group, member, reason } => {
+                self.outcome.branch("member is gone");
+                let is_silent = **reason == *"nothing was heard of it";
+                self.oracle.member_removed(self.queue.now(), index, group, member, is_silent);
+            }
+            GroupEvent::Removed { group } => {
+                self.outcome.branch("group removed");
+                self.oracle.group_named(group).into_iter().for_each(GroupHistory::removed);
+            }
+        }
+    }
+
+    /// A shard wants its broker to stop: a fault, the end of a stop, or a bug.
+    fn halted(&mut self, index: usize, shard: ShardId, halt: &Halt) {
+        let at = self.queue.now();
+        self.trace.event(at, "halt", index as u64);
+        self.trace.log(at, format_args!("broker {}/{shard}", index + 1), || format!("halts: {halt}"));
+        self.trace.record(|recorder| recorder.note_of_broker(at, index, format!("halts: {halt}")));
+        let broker = &mut self.brokers[index];
+        let Some(process) = &mut broker.process else { return };
+        if matches!(halt, Halt::Stopped) {
+            process.stopped += 1;
+            if process.stopped == process.shard_ids().count() {
+                self.end_process(index, Death::Stop);
+            }
+            return;
+        }
+        let excused = match halt {
+            Halt::Stopped => true,
+            Halt::Damaged(reason) => self.heed(index, reason),
+            Halt::Refused(reason) => reason.contains("master key") && self.may_lack_master_key(index),
+            Halt::Io { .. } => broker.disk.faults_fired() != process.faults_at_start && is_of_the_disk(halt),
+        };
+        self.oracle.require(excused, "NoHalt", || format!("shard {shard} of a broker on a sound disk halts: {halt}"));
+        self.outcome.branch("halted on a fault");
+        self.end_process(index, Death::Kill);
+    }
+
+    /// A process dies, or is asked to stop.
+    pub(super) fn die(&mut self, index: usize, death: Death) {
+        let now = self.queue.now();
+        self.trace.event(now, "die", death as u64);
+        if death == Death::Stop {
+            self.outcome.fault(FaultClass::Stop);
+            self.trace.log(now, format_args!("broker {}", index + 1), || "is asked to stop".to_owned());
+            self.brokers[index].leaves_since = now;
+            return self.push_input(index, ShardId::CONTROLLER, Input::Leave);
+        }
+        self.outcome.fault(match death {
+            Death::Kill | Death::Stop => FaultClass::Kill,
+            Death::PowerLoss => FaultClass::PowerLoss,
+            Death::Wipe => FaultClass::Wipe,
+        });
+        self.end_process(index, death);
+    }
+
+    /// Others have taken over what the broker led: its shards finish.
+    fn stop_process(&mut self, index: usize) {
+        let Some(process) = &self.brokers[index].process else { return };
+        process.shard_ids().for_each(|shard| self.push_input(index, shard, Input::Stop));
+    }
+
+    /// The process is gone, and with it its connections and what it had open. It comes back after a while.
+    pub(super) fn end_process(&mut self, index: usize, death: Death) {
+        let now = self.queue.now();
+        self.oracle.process_ended();
+        let is_quiet = death == Death::Wipe && self.keeps_quiet(index);
+        let broker = &mut self.brokers[index];
+        broker.process = None;
+        let unsynced = broker.disk.unsynced_bytes();
+        let lost = match death {
+            Death::PowerLoss => {
+                broker.disk.lose_power();
+                true
+            }
+            Death::Wipe => {
+                broker.disk.wipe();
+                let config = if is_quiet { &broker.config_forgotten } else { &broker.config_after_loss };
+                broker.config = Arc::clone(config);
+                broker.votes = false;
+                self.oracle.disk_lost();
+                self.recovering.insert(index, Loss::Disk(self.oracle.directory_of(index)));
+                true
+            }
+            Death::Kill | Death::Stop => broker.disk.kill(),
+        };
+        if lost {
+            // After a sync that failed, a kill loses the page cache too.
+            self.brokers[index].reboot();
+            self.oracle.power_lost(index);
+        }
+        self.trace.log(now, format_args!("broker {}", index + 1), || {
+            format!("is gone ({death:?}), {unsynced} bytes unsynced")
+        });
+        self.trace.record(|recorder| recorder.ended(now, index, death, unsynced));
+        let down = std::mem::replace(&mut self.brokers[index].down, RESTART_AFTER);
+        if self.phase != Phase::Stopping {
+            self.queue.schedule(now + down, Event::Start { broker: index });
+        }
+        if std::mem::take(&mut self.brokers[index].goes_silently) {
+            self.outcome.branch("machine gone without a word");
+            self.brokers[index].is_there = false;
+        }
+        if self.brokers[index].is_there {
+            self.hang_up(index);
+        }
+        self.maybe_over();
+    }
+
+    /// Whether somebody starts a broker that has lost its disk as it was, although it may be the founder: then the others must be
+    /// able to call it. Nothing else goes wrong before they have.
+    fn keeps_quiet(&mut self, index: usize) -> bool {
+        let now = self.queue.now();
+        let until = now + self.brokers[index].down + FOUNDER_CALLED_WITHIN;
+        let are_others_well = self
+            .brokers
+            .iter()
+            .enumerate()
+            .all(|(other, broker)| other == index || broker.is_ready() && broker.is_sound(now));
+        // Who is in no hurry calls a founder too late.
+        let are_in_time = !self.options.is_ageing;
+        let is_quiet = index == 0
+            && are_in_time
+            && are_others_well
+            && self.network.is_undisturbed(now)
+            && !self.brokers[index].goes_silently;
+        if is_quiet {
+            self.quiet_until = until;
+        }
+        is_quiet
+    }
+
+    /// A machine that stalls runs nothing: what was about to run runs later.
+    pub(super) fn put_off(&mut self, index: usize) {
+        let until = self.brokers[index].stalled_until;
+        let Some(process) = &mut self.brokers[index].process else { return };
+        for shard in process.shard_ids() {
+            let hosted = self.brokers[index].process.as_mut().expect("nothing ends here").shard(shard);
+            if hosted.next_run < until {
+                hosted.next_run = SimTime::NEVER;
+                self.wake_at(index, shard, until);
+            }
+        }
+    }
+}
+
+/// Whether a broker ends for what its disk has answered, and not for something else that went wrong since.
+fn is_of_the_disk(halt: &Halt) -> bool {
+    let (reason, full) = (halt.to_string(), io::Error::from(io::ErrorKind::StorageFull).to_string());
+    reason.contains(INJECTED) || reason.contains(&full)
+}

@@ -1,0 +1,278 @@
+//! The network's half of the world: bytes go from clients to shards, answers go back.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_core::Input;
+use highwater_core::ids::{ConnectionId, ShardId};
+use highwater_core::outbox::{ConnectionInput, Flow, Part, Reply};
+
+use super::{Event, OnConnection, Simulation};
+use crate::client::ClientEvent;
+use crate::disk::is_flipped;
+use crate::faults::Death;
+use crate::network::Dialler;
+use crate::noise::{damage_answer, damage_request};
+use crate::rng::Stream;
+
+impl Simulation {
+    pub(super) fn on_connection(&mut self, id: ConnectionId, what: OnConnection) {
+        match what {
+            OnConnection::Dialled => self.dialled(id),
+            OnConnection::Connected => self.notify_dialler(id, "connected", ClientEvent::Connected(id)),
+            OnConnection::Bytes(bytes) => self.bytes_arrive(id, bytes),
+            OnConnection::Progress => self.part_arrives(id),
+            OnConnection::Reply(reply) => self.reply_arrives(id, &reply),
+            OnConnection::ClosedByClient => self.closed_by_client(id),
+            OnConnection::ClosedByBroker => {
+                self.trace.record(|recorder| recorder.hangs_up(self.queue.now(), id));
+                self.notify_dialler(id, "closed", ClientEvent::Closed(id));
+                // One that was reset while it was being made may have been accepted since.
+                self.end_at_broker(id);
+                self.network.forget(id);
+            }
+        }
+    }
+
+    /// A broker that runs accepts, on a shard of the driver's choice; one that does not refuses. A machine that is gone does nothing.
+    fn dialled(&mut self, id: ConnectionId) {
+        let Some(connection) = self.network.find(id) else { return };
+        let (broker, listener) = (connection.broker, connection.listener);
+        match (&self.brokers[broker].process, self.brokers[broker].is_there) {
+            (Some(process), _) if process.is_deaf => return self.reset(id),
+            (Some(_), _) => {}
+            (None, true) => return self.reset(id),
+            (None, false) => return,
+        }
+        let shard = ShardId(self.process_rng.between(1, u64::from(self.brokers[broker].shards)) as u16);
+        connection.accepted = Some((self.brokers[broker].incarnation, shard));
+        let opened = ConnectionInput::Opened { listener, peer: IpAddr::V4(Ipv4Addr::LOCALHOST), certificate: None };
+        self.push_input(broker, shard, Input::Connection(id, opened));
+        self.say(id, OnConnection::Connected);
+    }
+
+    /// Lets the client know something, after all that it was told before.
+    pub(super) fn say(&mut self, id: ConnectionId, what: OnConnection) {
+        let at = self.network.arrival_at_client(id, self.queue.now());
+        self.queue.schedule(at, Event::Connection { id, what });
+    }
+
+    /// A client sends bytes.
+    pub(super) fn send(&mut self, id: ConnectionId, bytes: Bytes) {
+        let Some((dialler, broker)) = self.network.find(id).map(|known| (known.dialler, known.broker)) else { return };
+        self.trace.record(|recorder| recorder.request(self.queue.now(), id, (dialler.node(), broker), &bytes));
+        let bytes = self.with_noise(broker, bytes, damage_request);
+        for (at, piece) in self.network.towards_broker(id, bytes, self.queue.now()) {
+            self.trace.record(|recorder| recorder.request_arrives(at));
+            self.queue.schedule(at, Event::Connection { id, what: OnConnection::Bytes(piece) });
+        }
+    }
+
+    /// What arrives of a message to or from a broker.
+    fn with_noise(&mut self, broker: usize, frame: Bytes, damage: fn(&Bytes, &mut Stream) -> Option<Bytes>) -> Bytes {
+        let per_mille = self.brokers[broker].noise_per_mille;
+        if per_mille == 0 || !self.damage_rng.chance(per_mille) {
+            return frame;
+        }
+        let Some(damaged) = damage(&frame, &mut self.damage_rng) else { return frame };
+        self.outcome.branch("message damaged on its way");
+        self.oracle.note_noise(self.queue.now());
+        damaged
+    }
+
+    fn bytes_arrive(&mut self, id: ConnectionId, bytes: Bytes) {
+        self.trace.event(self.queue.now(), "bytes", id.0);
+        self.trace.bytes(&bytes);
+        let Some(connection) = self.network.find(id) else { return };
+        if connection.paused {
+            return connection.unread.push_back(bytes);
+        }
+        self.read(id, &bytes);
+    }
+
+    /// Cuts bytes into frames for the shard that owns the connection.
+    fn read(&mut self, id: ConnectionId, bytes: &Bytes) {
+        let Some(connection) = self.network.find(id) else { return };
+        let (Some((incarnation, shard)), broker) = (connection.accepted, connection.broker) else { return };
+        if !self.is_running(broker, incarnation) {
+            // A machine that has come back knows nothing of connections from before it was gone.
+            if self.brokers[broker].is_there {
+                self.reset(id);
+            }
+            return;
+        }
+        let Some(connection) = self.network.find(id) else { return };
+        let mut rest = &bytes[..];
+        let mut frames = Vec::new();
+        let broken = loop {
+            match connection.reader.next(&mut rest) {
+                Ok(Some(frame)) => frames.push(frame),
+                Ok(None) => break false,
+                Err(_) => break true,
+            }
+        };
+        for frame in frames {
+            self.push_input(broker, shard, Input::Connection(id, ConnectionInput::Frame(frame, None)));
+        }
+        if broken {
+            self.close_by_broker(id);
+        }
+    }
+
+    /// Carries an answer to the client. The bytes of its file slices are read when it arrives: by then the file may be
+    /// gone, and only the pins keep them.
+    pub(super) fn reply(&mut self, id: ConnectionId, reply: Reply) {
+        if self.network.find(id).is_some_and(|connection| connection.accepted.is_some()) {
+            self.trace.record(|recorder| recorder.answer(self.queue.now(), id, &reply));
+            self.maybe_trickle(id, &reply);
+            self.say(id, OnConnection::Reply(reply));
+        }
+    }
+
+    fn reply_arrives(&mut self, id: ConnectionId, reply: &Reply) {
+        let bytes = match resolve(reply) {
+            Ok(bytes) => bytes,
+            Err(_) if is_rotten(reply) => return self.meet_encrypted_damage(id),
+            Err(error) => {
+                return self.oracle.require(false, "PinnedBytes", || format!("an answer's bytes are gone: {error}"));
+            }
+        };
+        self.trace.event(self.queue.now(), "reply", id.0);
+        self.trace.bytes(&bytes);
+        self.trace.record(|recorder| recorder.answer_arrives(self.queue.now(), id, &bytes));
+        let Some(connection) = self.network.find(id) else { return };
+        if !connection.client_listens {
+            return;
+        }
+        let (dialler, broker) = (connection.dialler, connection.broker);
+        if self.is_forgotten(dialler) {
+            self.end_at_broker(id);
+            return self.network.forget(id);
+        }
+        let prefix = bytes.first_chunk().map_or(-1, |prefix| i32::from_be_bytes(*prefix));
+        let framed = usize::try_from(prefix).is_ok_and(|len| len + 4 == bytes.len());
+        self.oracle.require(framed, "Framing", || format!("a frame of {} bytes says {prefix}", bytes.len()));
+        if framed {
+            let is_rotten = is_rotten(reply);
+            if is_rotten {
+                self.complain(broker);
+            }
+            let heard = self.with_noise(broker, bytes.clone(), damage_answer);
+            self.oracle.set_answer_damaged(is_rotten || heard != bytes);
+            self.notify(dialler, ClientEvent::Frame(id, heard.slice(4..)));
+            self.oracle.set_answer_damaged(false);
+        }
+    }
+
+    /// Damaged batches of an encrypted topic do not leave: the driver fails to unseal them, which ends their connection and the process.
+    fn meet_encrypted_damage(&mut self, id: ConnectionId) {
+        let Some((broker, accepted)) = self.network.find(id).map(|found| (found.broker, found.accepted)) else {
+            return;
+        };
+        self.complain(broker);
+        self.reset(id);
+        if accepted.is_some_and(|(incarnation, _)| self.is_running(broker, incarnation)) {
+            self.end_process(broker, Death::Kill);
+        }
+    }
+
+    /// Whether a connection was made by a process that is gone without a word, on a machine that is there again.
+    fn is_forgotten(&self, dialler: Dialler) -> bool {
+        let Dialler::Shard { broker, incarnation, .. } = dialler else { return false };
+        !self.is_running(broker, incarnation) && self.brokers[broker].is_there
+    }
+
+    fn notify_dialler(&mut self, id: ConnectionId, what: &str, event: ClientEvent) {
+        self.trace.event(self.queue.now(), what, id.0);
+        let Some(connection) = self.network.find(id) else { return };
+        if connection.client_listens {
+            let dialler = connection.dialler;
+            self.notify(dialler, event);
+        }
+    }
+
+    fn notify(&mut self, dialler: Dialler, event: ClientEvent) {
+        match dialler {
+            Dialler::Client(client) => self.notify_client(client, event),
+            Dialler::Shard { broker, incarnation, shard, name } => {
+                self.notify_shard((broker, incarnation, shard), name, event)
+            }
+        }
+    }
+
+    /// The client stops listening now; the broker hears of it after what was sent before, and `after`.
+    pub(super) fn close_by_client(&mut self, id: ConnectionId, after: Duration) {
+        let Some(connection) = self.network.find(id) else { return };
+        connection.client_listens = false;
+        self.trace.record(|recorder| recorder.hangs_up(self.queue.now(), id));
+        let at = self.network.arrival_at_broker(id, self.queue.now() + after);
+        self.queue.schedule(at, Event::Connection { id, what: OnConnection::ClosedByClient });
+    }
+
+    fn closed_by_client(&mut self, id: ConnectionId) {
+        self.trace.event(self.queue.now(), "hangs up", id.0);
+        self.end_at_broker(id);
+        self.network.forget(id);
+    }
+
+    /// What the core wants with a connection.
+    pub(super) fn flow(&mut self, id: ConnectionId, flow: &Flow) {
+        let Some(connection) = self.network.find(id) else { return };
+        match flow {
+            Flow::Pause => connection.paused = true,
+            Flow::Resume => {
+                connection.paused = false;
+                for bytes in std::mem::take(&mut connection.unread) {
+                    self.read(id, &bytes);
+                }
+            }
+            Flow::LoggedIn => {}
+            Flow::Close(_) => self.close_by_broker(id),
+        }
+    }
+
+    /// The broker closes a connection: the core hears of it too, as of every end.
+    fn close_by_broker(&mut self, id: ConnectionId) {
+        self.end_at_broker(id);
+        self.say(id, OnConnection::ClosedByBroker);
+    }
+
+    /// Both ends lose the connection; what is under way to the client may still arrive.
+    pub(super) fn reset(&mut self, id: ConnectionId) {
+        self.end_at_broker(id);
+        self.say(id, OnConnection::ClosedByBroker);
+    }
+
+    /// The shard that owns a connection hears that it is gone.
+    fn end_at_broker(&mut self, id: ConnectionId) {
+        let Some(connection) = self.network.find(id) else { return };
+        let (broker, accepted) = (connection.broker, connection.accepted.take());
+        connection.unread.clear();
+        if let Some((incarnation, shard)) = accepted
+            && self.is_running(broker, incarnation)
+        {
+            self.push_input(broker, shard, Input::Connection(id, ConnectionInput::Closed));
+        }
+    }
+}
+
+/// Whether an answer has bytes of a file that are not what was written.
+fn is_rotten(reply: &Reply) -> bool {
+    reply.parts.iter().any(|part| matches!(part, Part::File(slice) if is_flipped(slice)))
+}
+
+/// The bytes of an answer, those that lie in files too.
+fn resolve(reply: &Reply) -> std::io::Result<Bytes> {
+    if let [Part::Bytes(bytes)] = &reply.parts[..] {
+        return Ok(bytes.clone());
+    }
+    let mut whole = Vec::with_capacity(reply.parts.iter().map(|part| part.len() as usize).sum());
+    for part in &reply.parts {
+        match part {
+            Part::Bytes(bytes) => whole.extend_from_slice(bytes),
+            Part::File(slice) => whole.extend_from_slice(&slice.read()?),
+        }
+    }
+    Ok(whole.into())
+}

@@ -1,0 +1,154 @@
+//! Damage that nobody is told of, and somebody who deals with it as `docs/recovery.md` says once it is found.
+//!
+//! Properties:
+//! * **DamageIsNamed**: a broker that stops over damage names the directory in which it is.
+//! * **DamageIsFound**: where a reader has got other bytes than were written, `highwater log verify` finds the log.
+
+use std::time::Duration;
+
+use highwater_core::Disk;
+use highwater_core::controller::METADATA_LOG;
+use highwater_core::disk::LogPath;
+use highwater_core::ids::{Offset, PartitionId};
+use highwater_core::log::inspect::{self, Found, SegmentReader};
+use highwater_core::log::{RecoveryPoints, RecoveryPointsError};
+use highwater_core::metadata::METADATA_PARTITION;
+use highwater_core::partition::directory;
+
+use super::budget::Loss;
+use super::{Event, Phase, Simulation};
+use crate::disk::SimDisk;
+use crate::faults::{Death, FaultClass, Rot};
+
+/// How long it takes until somebody has read a complaint, at most.
+const HEARD_WITHIN: Duration = Duration::from_secs(1);
+
+/// Where a batch's length begins, behind its offset, and where its leader epoch lies. No checksum covers those two.
+const LENGTH_AT: u64 = 8;
+const EPOCH: std::ops::Range<u64> = 12..16;
+
+impl Simulation {
+    /// Flips a bit on a broker's disk, if there is one that may be lost.
+    pub(super) fn rot(&mut self, index: usize, rot: Rot) {
+        let Some((path, at)) = self.draw_byte(index, rot) else { return };
+        let bit = self.damage_rng.below(8) as u8;
+        if !self.brokers[index].disk.flip(&path, at, bit) {
+            return;
+        }
+        let now = self.queue.now();
+        self.trace.log(now, "fault", || format!("bit {bit} of byte {at} of {path} flips on broker {}", index + 1));
+        self.outcome.fault(FaultClass::Rot);
+        if rot != Rot::Derived {
+            self.recovering.insert(index, Loss::Damage);
+        }
+    }
+
+    /// A byte that no loss of power takes, in a file that may be damaged.
+    fn draw_byte(&mut self, index: usize, rot: Rot) -> Option<(LogPath, u64)> {
+        let mut disk = self.brokers[index].disk.durable(self.damage_rng.clone());
+        let points = RecoveryPoints::read(&mut disk).ok()?;
+        let mut files = Vec::new();
+        for (partition, dir) in logs(&disk) {
+            let may_rot = match (rot, partition == METADATA_PARTITION) {
+                (Rot::Derived, _) => true,
+                (Rot::Metadata, true) => self.may_lose_metadata(),
+                (Rot::Batches | Rot::Marks, false) => self.may_lose_replica(index, partition),
+                (Rot::Metadata, false) | (Rot::Batches | Rot::Marks, true) => false,
+            };
+            let names = disk.list(&dir).ok().filter(|_| may_rot).into_iter().flatten().map(|entry| entry.name);
+            let point = points.get(&partition).copied().unwrap_or_default();
+            files.extend(names.filter(|name| rot.affects(name)).map(|name| (dir.join(&name), point)));
+        }
+        let (path, point) = files.get(self.damage_rng.index(files.len().max(1)))?.clone();
+        let bytes = durable_bytes(&mut disk, &path, point);
+        let at = *bytes.get(self.damage_rng.index(bytes.len().max(1)))?;
+        Some((path, at))
+    }
+
+    /// Somebody reads why a broker has stopped, and moves away what it calls damaged. False if nothing is.
+    pub(super) fn heed(&mut self, index: usize, reason: &str) -> bool {
+        let damaged = self.brokers[index].damaged_directories();
+        let named = damaged.iter().find(|dir| reason.contains(dir.as_str())).cloned();
+        self.oracle.require(named.is_some() || damaged.is_empty(), "DamageIsNamed", || {
+            format!("broker {} has damage in {damaged:?}, and says: {reason}", index + 1)
+        });
+        named.inspect(|dir| self.move_away(index, dir)).is_some()
+    }
+
+    /// A reader has got bytes from a broker whose checksum is wrong. Somebody will hear of it.
+    pub(super) fn complain(&mut self, index: usize) {
+        self.outcome.branch("damage met by a reader");
+        if !std::mem::replace(&mut self.brokers[index].is_complained_of, true) {
+            let heard = self.queue.now() + Duration::from_nanos(self.damage_rng.below(HEARD_WITHIN.as_nanos() as u64));
+            self.queue.schedule(heard, Event::Repair { broker: index });
+        }
+    }
+
+    /// Somebody stops a broker that readers complain of, looks for damage, and moves away what he finds.
+    pub(super) fn repair(&mut self, index: usize) {
+        self.brokers[index].is_complained_of = false;
+        let is_over = matches!(self.phase, Phase::Stopping | Phase::Over);
+        if is_over || self.brokers[index].damaged_directories().is_empty() {
+            return;
+        }
+        if self.brokers[index].process.is_some() {
+            self.end_process(index, Death::Kill);
+        }
+        let mut disk = self.brokers[index].disk.durable(self.damage_rng.clone());
+        let damaged: Vec<LogPath> = verify(&mut disk).unwrap_or_default();
+        self.oracle.require(!damaged.is_empty(), "DamageIsFound", || {
+            format!("readers complain of broker {}, and nothing is found in {:?}", index + 1, disk.rotten())
+        });
+        damaged.iter().for_each(|dir| self.move_away(index, dir));
+    }
+}
+
+impl Rot {
+    /// Whether it strikes files of this name.
+    fn affects(self, name: &str) -> bool {
+        let is_derived = name.ends_with(".index") || name.ends_with(".snapshot") || name == "leader-epoch-checkpoint";
+        match self {
+            Self::Batches => name.ends_with(".log"),
+            Self::Derived => is_derived,
+            Self::Marks => !is_derived && !name.ends_with(".log"),
+            Self::Metadata => !is_derived,
+        }
+    }
+}
+
+/// The logs on a disk, the metadata's among them.
+pub(super) fn logs(disk: &SimDisk) -> Vec<(PartitionId, LogPath)> {
+    let partitions = LogPath::root().join(directory::PARTITIONS);
+    let entries = disk.list(&partitions).unwrap_or_default().into_iter();
+    let entries = entries.filter(|entry| !directory::is_deleted(&entry.name));
+    let found = entries.filter_map(|entry| Some((directory::parse(&entry.name)?, partitions.join(&entry.name))));
+    [(METADATA_PARTITION, LogPath::root().join(METADATA_LOG))].into_iter().chain(found).collect()
+}
+
+/// The bytes of a file that somebody would miss: of a segment, those of batches below the recovery point.
+fn durable_bytes(disk: &mut SimDisk, path: &LogPath, point: Offset) -> Vec<u64> {
+    let Ok(mut segment) = SegmentReader::open(disk, path, None) else {
+        let file = highwater_core::disk::read_file(disk, path, u64::MAX).ok().flatten();
+        return (0..file.map_or(0, |bytes| bytes.len() as u64)).collect();
+    };
+    let mut bytes = Vec::new();
+    while let Ok(Found::Batch(batch)) = segment.next(disk)
+        && batch.header.next_offset() <= point.0
+    {
+        let inside = (LENGTH_AT..batch.bytes.len() as u64).filter(|at| !EPOCH.contains(at));
+        bytes.extend(inside.map(|at| batch.position + at));
+    }
+    bytes
+}
+
+/// The logs in which `highwater log verify` finds damage.
+fn verify(disk: &mut SimDisk) -> Result<Vec<LogPath>, RecoveryPointsError> {
+    let points = RecoveryPoints::read(disk)?;
+    let mut logs = logs(disk);
+    logs.retain(|(partition, dir)| {
+        let point = points.get(partition).copied().unwrap_or_default();
+        let is_damaged = |found: inspect::Verified| found.findings.iter().any(|finding| !finding.torn);
+        inspect::verify(disk, dir, point, None, |_| {}).map_or(true, is_damaged)
+    });
+    Ok(logs.into_iter().map(|(_, dir)| dir).collect())
+}

@@ -1,0 +1,53 @@
+//! The driver's watch over a disk that does not answer, as `node` keeps it.
+//!
+//! Property:
+//! * **KeepsServing**: however long syncs take, no shard stands still for them. Its reads, heartbeats and other partitions would wait too.
+
+use std::time::Duration;
+
+use highwater_core::Input;
+use highwater_core::ids::ShardId;
+
+use super::{Event, Simulation};
+use crate::clock::SimTime;
+
+/// How often it is looked while a disk hangs.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+/// How long one turn of a shard may take: two thousand calls to the slowest disk that is drawn.
+const TURN_MAX: Duration = Duration::from_secs(1);
+
+impl Simulation {
+    /// A shard stands still until its calls to the disk return.
+    pub(super) fn judge_turn(&mut self, index: usize, shard: ShardId, returns: SimTime) {
+        let now = self.queue.now();
+        let takes = returns.since(now);
+        self.oracle.require(takes <= TURN_MAX || self.brokers[index].pace.calls_hang(now), "KeepsServing", || {
+            format!("shard {shard} of broker {} waits {takes:?} for a disk that answers its calls", index + 1)
+        });
+    }
+
+    /// Looks after a broker's disk from now on, for as long as it hangs.
+    pub(super) fn begin_watch(&mut self, index: usize) {
+        let incarnation = self.brokers[index].incarnation;
+        self.queue.schedule(self.queue.now() + INTERVAL, Event::DiskWatch { broker: index, incarnation });
+    }
+
+    /// Tells the controller's shard how long somebody has waited, and sends clients away from shards that stand still.
+    pub(super) fn watch_disk(&mut self, index: usize) {
+        let now = self.queue.now();
+        let broker = &mut self.brokers[index];
+        let (hangs, patience) = (broker.pace.hangs_until(now).is_some(), broker.config.broker_session_timeout);
+        let Some(process) = &mut broker.process else { return };
+        let (wait, shards_wait) = process.disk_wait(now);
+        process.is_deaf = shards_wait >= patience;
+        let is_deaf = process.is_deaf;
+        self.push_input(index, ShardId::CONTROLLER, Input::DiskWait(wait));
+        if is_deaf {
+            self.network.of_broker(index).into_iter().for_each(|id| self.reset(id));
+        }
+        if hangs || wait > Duration::ZERO {
+            self.begin_watch(index);
+        }
+    }
+}

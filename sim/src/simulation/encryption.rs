@@ -1,0 +1,58 @@
+//! What somebody finds who takes the disks of an encrypted world.
+//!
+//! Properties:
+//! * **SealedAtRest**: in the end, every batch in every segment of a partition is encrypted, and its topic's keys vouch for it.
+//! * **KeysErased**: once a broker says that it has erased retired keys, no loss of power brings back one of a topic that was deleted by then.
+
+use highwater_core::controller::stored_data_keys;
+use highwater_core::ids::{Offset, TopicId};
+use highwater_core::log::inspect;
+
+use super::Simulation;
+use super::damage::logs;
+
+impl Simulation {
+    /// An operator changes the master key, broker by broker as they start. He begins when all have joined: the controller waits for no
+    /// broker that it has never heard of, and one that comes later with the old key alone is refused.
+    pub(super) fn maybe_give_new_master_key(&mut self, index: usize) {
+        let have_joined =
+            || self.oracle.newest_image().is_some_and(|image| image.brokers().count() == self.brokers.len());
+        if self.options.is_encrypted && have_joined() {
+            self.brokers[index].has_new_master_key = true;
+        }
+    }
+
+    /// Whether a broker has the old master key alone, and was forgotten while it ran: nobody has waited for it to get the new one.
+    pub(super) fn may_lack_master_key(&self, index: usize) -> bool {
+        !self.brokers[index].has_new_master_key && self.oracle.may_be_forgotten(index)
+    }
+
+    /// A broker says that it has erased the keys that were retired up to an offset.
+    pub(super) fn judge_erasure(&mut self, index: usize, offset: Offset) {
+        self.outcome.branch("retired keys erased");
+        let stored = stored_data_keys(&mut self.brokers[index].disk.durable(self.damage_rng.clone()));
+        let mut topics = stored.iter().flatten().map(|key| TopicId::from(key.topic_id));
+        let kept = topics.find(|topic| self.retired_keys.get(topic).is_some_and(|retired| *retired <= offset));
+        self.oracle.require(kept.is_none(), "KeysErased", || {
+            format!("broker {} has erased keys up to {offset}, and its disk has one of topic {kept:?}", index + 1)
+        });
+    }
+
+    /// All brokers have stopped.
+    pub(super) fn judge_encryption(&mut self) {
+        let Some(newest) = self.oracle.newest_image().filter(|_| self.options.is_encrypted) else { return };
+        for (index, broker) in self.brokers.iter().enumerate() {
+            let (mut disk, damaged) = (broker.disk.durable(self.damage_rng.clone()), broker.damaged_directories());
+            for (id, dir) in logs(&disk).into_iter().filter(|(_, dir)| !damaged.contains(dir)) {
+                let Some(topic) = newest.topic_by_id(id.topic) else { continue };
+                let keys = topic.keys.as_ref().map(|keys| keys.of_partition(id.index));
+                let found = inspect::verify(&mut disk, &dir, Offset(0), keys.as_ref(), |_| {});
+                let is_encrypted = found.as_ref().is_ok_and(|found| {
+                    found.encrypted == found.batches && found.findings.iter().all(|finding| finding.bytes == 0)
+                });
+                self.oracle
+                    .require(is_encrypted, "SealedAtRest", || format!("{dir} of broker {}: {found:?}", index + 1));
+            }
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! What is left on the disks when nobody has wanted anything for minutes.
+//!
+//! Properties:
+//! * **NothingLeftOver**: a log has no other segments on the disk than those that it consists of, no more indexes and states of
+//!   producers than segments, and no directory waits for its removal.
+
+use highwater_core::Disk;
+use highwater_core::disk::LogPath;
+use highwater_core::log::Log;
+use highwater_core::partition::directory;
+
+use super::Simulation;
+use crate::disk::SimDisk;
+
+impl Simulation {
+    /// Looks for files that nobody needs.
+    pub(super) fn judge_growth(&mut self) {
+        for index in 0..self.brokers.len() {
+            let broker = &self.brokers[index];
+            let logs = broker.process.iter().flat_map(|process| process.partitions());
+            let mut logs = logs.flat_map(|partitions| partitions.copies());
+            let found = broker.disk.undisturbed(|disk| {
+                let leftover = logs.find_map(|copy| left_over(disk, copy.log));
+                leftover.or_else(|| removed_directory(disk))
+            });
+            self.oracle.require(found.is_none(), "NothingLeftOver", || {
+                format!("broker {} still has {}", index + 1, found.unwrap_or_default())
+            });
+        }
+    }
+}
+
+/// What a log's directory has too much of.
+fn left_over(disk: &SimDisk, log: &Log) -> Option<String> {
+    let entries = disk.list(log.dir()).ok().filter(|_| !log.is_compacting())?;
+    let count = |ending: &str| entries.iter().filter(|entry| entry.name.ends_with(ending)).count();
+    let (segments, states) = (log.segment_count(), log.segment_count() + 1);
+    let is_tidy = count(".log") == segments && count(".index") <= segments && count(".snapshot") <= states;
+    let names = || entries.iter().map(|entry| entry.name.as_str()).collect::<Vec<_>>().join(", ");
+    (!is_tidy).then(|| format!("in {}, which has {segments} segments: {}", log.dir(), names()))
+}
+
+fn removed_directory(disk: &SimDisk) -> Option<String> {
+    let entries = disk.list(&LogPath::root().join(directory::PARTITIONS)).ok()?;
+    entries.into_iter().map(|entry| entry.name).find(|name| directory::is_deleted(name))
+}

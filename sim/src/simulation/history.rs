@@ -1,0 +1,26 @@
+//! What clients have seen is judged by checks that know nothing of the world.
+
+use highwater_jepsen::{Options, check};
+
+use super::Simulation;
+use crate::oracle::Violation;
+
+/// How many steps a search for an order may take: many more than histories of a world need.
+const STEPS_MAX: u64 = 1_000_000;
+
+impl Simulation {
+    /// Judges the history, if clients have written one. An anomaly is a violation of its name.
+    pub(super) fn judge_history(&mut self) {
+        self.notes.allow(&self.oracle);
+        let Some(history) = self.notes.take() else { return };
+        let report = check(&history, Options { steps_max: STEPS_MAX });
+        if !report.gave_up.is_empty() {
+            self.oracle.count("history left undecided");
+        }
+        if let Some(worst) = report.anomalies.first() {
+            let witness = worst.to_string().trim_end().to_owned();
+            self.oracle.hear(Violation { property: worst.anomaly.name(), witness });
+        }
+        self.outcome.history = Some(history);
+    }
+}

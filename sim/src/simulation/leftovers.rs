@@ -1,0 +1,43 @@
+//! What brokers leave on their disks.
+//!
+//! Properties:
+//! * **NothingLeftBehind**: in the end no disk has a partition that has left its broker, if the broker knows that it was there. Who was
+//!   forgotten is another member of the quorum when it comes back, and cannot know.
+
+use std::collections::BTreeSet;
+
+use highwater_core::Disk;
+use highwater_core::disk::LogPath;
+use highwater_core::ids::{BrokerId, PartitionId};
+use highwater_core::log::RecoveryPoints;
+use highwater_core::partition::directory;
+
+use super::Simulation;
+use crate::disk::SimDisk;
+use crate::oracle::Violation;
+
+impl Simulation {
+    /// Judges what is on the disks when all brokers have stopped.
+    pub(super) fn judge_remains(&mut self) {
+        let Some(newest) = self.oracle.newest_image() else { return };
+        let known = self.brokers.iter().enumerate().filter(|(index, _)| !self.oracle.may_be_forgotten(*index));
+        for (index, broker) in known {
+            let id = BrokerId(index as i32 + 1);
+            let has_left =
+                |partition: &PartitionId| newest.partition(*partition).is_none_or(|row| !row.replicas.contains(&id));
+            if let Some(partition) = known_partitions(&mut broker.disk.clone()).into_iter().find(has_left) {
+                let witness = format!("broker {id} keeps a directory of partition {partition}, which has left it");
+                return self.violate(Violation { property: "NothingLeftBehind", witness });
+            }
+        }
+    }
+}
+
+/// The partitions on a disk of which the broker has written down that something of them was durable.
+fn known_partitions(disk: &mut SimDisk) -> BTreeSet<PartitionId> {
+    let entries = disk.list(&LogPath::root().join(directory::PARTITIONS)).unwrap_or_default();
+    let kept = entries.iter().filter(|entry| !directory::is_deleted(&entry.name));
+    let kept: BTreeSet<PartitionId> = kept.filter_map(|entry| directory::parse(&entry.name)).collect();
+    let known = RecoveryPoints::read(disk).unwrap_or_default();
+    known.into_iter().filter(|(id, point)| point.0 > 0 && kept.contains(id)).map(|(id, _)| id).collect()
+}

@@ -1,0 +1,178 @@
+//! Directories that are lost, and copies that somebody puts back: what is done to data directories by people who mean well.
+//!
+//! A broker cannot tell a disk that is as it was some time ago from a sound one, not even by its votes. So somebody who puts an old
+//! one back does what `docs/recovery.md` says: he moves away what speaks for the rest.
+//!
+//! Properties:
+//! * **NoStaleClaim**: a partition that comes back to a broker gets its new log only when the disk claims nothing of the old one.
+//! * **NoFalseLoss**: a broker reports a lost log only if a directory was taken from it. A false report costs a whole replica its place
+//!   in ISR and ELR.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_core::controller::METADATA_LOG;
+use highwater_core::disk::LogPath;
+use highwater_core::ids::{Offset, PartitionId};
+use highwater_core::log::{RecoveryPoints, inspect};
+use highwater_core::metadata::METADATA_PARTITION;
+
+use super::budget::Loss;
+use super::damage::logs;
+use super::{Event, Phase, Simulation};
+use crate::disk::SimDisk;
+use crate::faults::{Copied, Death, Directory, FaultClass};
+
+/// The directory that says how far logs are durable.
+const RECOVERY_POINTS: &str = "recovery-points";
+
+/// A disk as it was, and what of it is put back: everything, if no directory is named.
+#[derive(Clone, Debug)]
+pub(super) struct SavedCopy {
+    disk: SimDisk,
+    directory: Option<LogPath>,
+}
+
+impl Simulation {
+    /// A broker says that its log of a partition is gone.
+    pub(super) fn judge_loss(&mut self, index: usize, partition: PartitionId) {
+        self.outcome.branch("replica lost");
+        self.oracle.require(self.brokers[index].has_lost_directory, "NoFalseLoss", || {
+            format!("broker {} misses its log of {partition}, and nothing was taken from its disk", index + 1)
+        });
+    }
+
+    /// A partition that had left a broker has a new log there.
+    pub(super) fn judge_return(&mut self, index: usize, partition: PartitionId) {
+        let point = self.durable_point(index, partition).unwrap_or_default();
+        self.oracle.require(point == Offset(0), "NoStaleClaim", || {
+            format!("broker {} begins {partition} anew, and would miss up to {point} after a crash", index + 1)
+        });
+    }
+
+    /// The recovery point of a partition that a broker would find after a loss of power.
+    fn durable_point(&self, index: usize, partition: PartitionId) -> Option<Offset> {
+        let mut disk = self.brokers[index].disk.durable(self.damage_rng.clone());
+        RecoveryPoints::read(&mut disk).ok()?.get(&partition).copied()
+    }
+
+    /// A broker stops, and one of its directories is gone, if one may be lost.
+    pub(super) fn lose_directory(&mut self, index: usize, directory: Directory) {
+        let lost = match directory {
+            Directory::Partition => self.draw_replica_to_lose(index),
+            Directory::Metadata => Some(METADATA_LOG).filter(|_| self.may_lose_metadata()).map(below_root),
+            Directory::RecoveryPoints => Some(RECOVERY_POINTS).filter(|_| self.may_doubt(index)).map(below_root),
+        };
+        let Some(dir) = lost.filter(|dir| self.brokers[index].disk.has(dir)) else { return };
+        self.outcome.fault(FaultClass::LostDirectory);
+        self.stop_for_maintenance(index);
+        self.move_away(index, &dir);
+    }
+
+    /// Somebody copies a broker's disk, to put it back later, or one directory of it.
+    pub(super) fn make_copy(&mut self, index: usize, copied: Copied, after: Duration) {
+        let disk = self.brokers[index].disk.durable(self.damage_rng.clone());
+        let directory = match copied {
+            Copied::Disk => None,
+            Copied::Partition => {
+                let mut logs = logs(&disk);
+                logs.retain(|(partition, dir)| *partition != METADATA_PARTITION && disk.has(dir));
+                let Some((_, dir)) = logs.get(self.damage_rng.index(logs.len().max(1))) else { return };
+                Some(dir.clone())
+            }
+        };
+        let copy = SavedCopy { disk, directory };
+        self.queue.schedule(self.before_heal(self.queue.now() + after), Event::PutBack { broker: index, copy });
+    }
+
+    /// Somebody puts a copy back, if what has come since may be lost.
+    pub(super) fn put_back(&mut self, index: usize, copy: &SavedCopy) {
+        if self.phase != Phase::Chaos {
+            return;
+        }
+        match &copy.directory {
+            None if self.may_wipe(&[index]) => self.put_disk_back(index, &copy.disk),
+            Some(dir) => self.put_directory_back(index, &copy.disk, dir),
+            None => {}
+        }
+    }
+
+    fn put_disk_back(&mut self, index: usize, copy: &SimDisk) {
+        self.outcome.fault(FaultClass::OldCopy);
+        self.stop_for_maintenance(index);
+        self.log_operator(index, || "puts an old disk back".to_owned());
+        self.oracle.disk_lost();
+        self.brokers[index].disk.put_back(copy, &LogPath::root());
+        for dir in [METADATA_LOG, RECOVERY_POINTS].map(below_root) {
+            if copy.has(&dir) {
+                self.move_away(index, &dir);
+            }
+        }
+    }
+
+    fn put_directory_back(&mut self, index: usize, copy: &SimDisk, dir: &LogPath) {
+        let known = self.brokers[index].disk.undisturbed(logs).into_iter().find(|(_, known)| known == dir);
+        let Some((partition, _)) = known.filter(|(partition, _)| self.may_lose_replica(index, *partition)) else {
+            return;
+        };
+        if !self.lacks_what_was_durable(index, partition, (copy, dir)) {
+            return;
+        }
+        self.outcome.fault(FaultClass::OldCopy);
+        self.stop_for_maintenance(index);
+        self.log_operator(index, || format!("puts an old copy of {dir} back"));
+        self.brokers[index].disk.put_back(copy, dir);
+        self.brokers[index].outdated = Some(dir.clone());
+        self.recovering.insert(index, Loss::Damage);
+    }
+
+    /// Whether a copy ends before the recovery point. One that only lacks what was synced last is like a torn one.
+    fn lacks_what_was_durable(&self, index: usize, partition: PartitionId, (copy, dir): (&SimDisk, &LogPath)) -> bool {
+        let point = self.durable_point(index, partition);
+        let copied = inspect::verify(&mut copy.clone(), dir, Offset(0), None, |_| {});
+        copied.is_ok_and(|copied| point.is_some_and(|point| copied.end_offset < point))
+    }
+
+    fn stop_for_maintenance(&mut self, index: usize) {
+        if self.brokers[index].process.is_some() {
+            self.end_process(index, Death::Kill);
+        }
+    }
+
+    fn draw_replica_to_lose(&mut self, index: usize) -> Option<LogPath> {
+        let mut logs = self.brokers[index].disk.undisturbed(logs);
+        logs.retain(|(partition, _)| *partition != METADATA_PARTITION && self.may_lose_replica(index, *partition));
+        Some(logs.get(self.damage_rng.index(logs.len().max(1)))?.1.clone())
+    }
+
+    /// Moves a directory away. Who has moved that of the metadata has the broker join the others anew.
+    pub(super) fn move_away(&mut self, index: usize, dir: &LogPath) {
+        self.log_operator(index, || format!("moves {dir} away"));
+        self.outcome.branch("directory moved away");
+        let is_metadata = dir.as_str() == METADATA_LOG;
+        if dir.as_str() == RECOVERY_POINTS {
+            // Of a log that is not there, nobody can tell whether it ever held anything.
+            self.oracle.disk_lost();
+        }
+        let (epoch, broker) = (self.oracle.epoch_of(index), &mut self.brokers[index]);
+        broker.disk.take_away(dir);
+        broker.has_lost_directory = true;
+        broker.outdated.take_if(|outdated| outdated == dir);
+        let had_voted = matches!(self.recovering.get(&index), Some(Loss::Directory { was_voter: true, .. }));
+        let was_voter = had_voted || is_metadata && broker.votes;
+        self.recovering.insert(index, Loss::Directory { epoch, was_voter });
+        if is_metadata {
+            broker.config = Arc::clone(&broker.config_after_loss);
+            broker.votes = false;
+        }
+    }
+
+    fn log_operator(&mut self, index: usize, what: impl FnOnce() -> String) {
+        let now = self.queue.now();
+        self.trace.log(now, "somebody", || format!("at broker {}: {}", index + 1, what()));
+    }
+}
+
+fn below_root(name: &str) -> LogPath {
+    LogPath::root().join(name)
+}

@@ -1,0 +1,43 @@
+//! Members of the metadata's quorum that it sends away, or should.
+//!
+//! Properties:
+//! * **StaysMember**: a member whose process runs stays one, unless somebody asks to forget its broker.
+//! * **VotesGoOn**: a voter that is gone loses its vote in time to a healthy broker without one. Else the next loss stops the metadata,
+//!   however many brokers live.
+
+use std::collections::BTreeSet;
+
+use highwater_core::controller::quorum::{Member, Quorum};
+
+use super::Simulation;
+use crate::options::Duty;
+
+impl Simulation {
+    /// These brokers are healthy together, most voters among them.
+    pub(super) fn judge_votes(&mut self, healthy: &BTreeSet<usize>) {
+        // A broker whose vote an operator has taken gets none by itself.
+        if self.options.duties.contains(&Duty::Votes) {
+            return;
+        }
+        let now = self.queue.now();
+        let voters = healthy.first().map(|index| self.brokers[*index].voters.clone()).unwrap_or_default();
+        let idle_max = self.brokers[0].config.controller_quorum_voter_silence_max + self.patience();
+        for (index, broker) in self.brokers.iter_mut().enumerate() {
+            let is_idle = broker.process.is_none() && voters.contains(&index) && !healthy.is_subset(&voters);
+            broker.vote_idle_since = is_idle.then(|| broker.vote_idle_since.unwrap_or(now));
+            let idle = now.since(broker.vote_idle_since.unwrap_or(now));
+            self.oracle.require(idle <= idle_max, "VotesGoOn", || {
+                format!("broker {} is gone for {idle:?} and votes still, though another one could", index + 1)
+            });
+        }
+    }
+
+    /// A broker has learned that this member is one no more, in this life or when it read its log.
+    pub(super) fn judge_removal(&mut self, removed: &Member) {
+        let index = removed.node_id as usize - 1;
+        let process = self.brokers[index].process.as_ref();
+        let own = process.and_then(|process| process.quorum().map(Quorum::id));
+        let stays = own != Some(removed.id()) || self.oracle.may_be_forgotten(index);
+        self.oracle.require(stays, "StaysMember", || format!("broker {} runs, and is sent away", removed.node_id));
+    }
+}

@@ -1,0 +1,407 @@
+//! The world of one seed: machines, a network, clients, and the order in which things happen to them.
+//!
+//! A run has a safety phase, in which everything that can break does; then everything is healed, and within a bound
+//! every client must get what it asked for; then every group must get to the end; then every acknowledged record is read
+//! back, all brokers end once more, and every record is read back again.
+
+mod availability;
+mod brokers;
+mod budget;
+mod connections;
+mod damage;
+mod disk_watch;
+mod duplicates;
+mod encryption;
+mod faults;
+mod growth;
+mod history;
+mod leaks;
+mod leftovers;
+mod losses;
+mod membership;
+mod narrow_links;
+mod peers;
+mod phases;
+mod shutdown;
+mod syncs;
+mod triggered_faults;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_core::ids::{ConnectionId, JobId, Offset, ShardId, TopicId};
+use highwater_core::message::ShardMessage;
+use highwater_core::outbox::{Job, Reply};
+use highwater_core::planted::{self, Bug};
+use highwater_wire::ApiKey;
+
+use crate::broker::Broker;
+use crate::client::{
+    Absent, Action, Admin, Client, ClientEvent, Consumer, Context, Garbage, LibraryMember, Member, Producer, Witness,
+    Zombie, transactional,
+};
+use crate::clock::SimTime;
+use crate::faults::Death;
+use crate::network::{Dialler, Network};
+use crate::notes::Notes;
+use crate::options::Options;
+use crate::oracle::{Oracle, Violation};
+use crate::queue::EventQueue;
+use crate::report::Outcome;
+use crate::rng::{Concern, Stream};
+use crate::trace::{EventLog, Trace};
+use budget::Loss;
+use duplicates::Echo;
+use losses::SavedCopy;
+pub(crate) use peers::api_of;
+pub use phases::Phase;
+
+/// Everything that exists in one run.
+pub struct Simulation {
+    seed: u64,
+    options: Options,
+    queue: EventQueue<Event>,
+    brokers: Vec<Broker>,
+    network: Network,
+    clients: Vec<Box<dyn Client>>,
+    /// When each client wakes next.
+    alarms: Vec<SimTime>,
+    connections_made: u64,
+    oracle: Oracle,
+    notes: Notes,
+    trace: Trace,
+    process_rng: Stream,
+    fault_rng: Stream,
+    damage_rng: Stream,
+    /// Brokers that have lost something, and have not everything again.
+    recovering: BTreeMap<usize, Loss>,
+    /// Where in the metadata log encrypted topics were deleted.
+    retired_keys: BTreeMap<TopicId, Offset>,
+    /// What each broker has asked a controller last, by API and life.
+    last_requests: BTreeMap<(usize, ApiKey, u64), Bytes>,
+    /// How many of a thousand requests among brokers arrive once more.
+    repeats_per_mille: u32,
+    triggered_faults: triggered_faults::TriggeredFaults,
+    /// Nothing new goes wrong before.
+    quiet_until: SimTime,
+    /// When the newest controller was elected.
+    controller_since: SimTime,
+    phase: Phase,
+    /// How often all copies were compared again.
+    compared_times: u64,
+    outcome: Outcome,
+}
+
+/// Events after which everything that was compared is compared again.
+const COMPARED_EVERY: u64 = 50_000;
+
+/// The world's own stream of damage, behind those of the schedule.
+const DAMAGE_STREAM: u64 = u16::MAX as u64;
+
+/// What can happen.
+#[derive(Debug)]
+enum Event {
+    /// A process starts, if none runs.
+    Start { broker: usize },
+    /// A process dies, if it is still the same.
+    Die { broker: usize, incarnation: u64, death: Death },
+    /// Something happens inside a process, if it is still the same.
+    Inside { broker: usize, incarnation: u64, shard: ShardId, what: Inside },
+    /// Something happens on a connection.
+    Connection { id: ConnectionId, what: OnConnection },
+    /// A client wakes.
+    Wake { client: usize },
+    /// A fault of the schedule begins.
+    Fault { index: usize },
+    /// One that has waited strikes.
+    TriggeredFault { index: usize, broker: usize },
+    /// A fault ends.
+    FaultEnds { index: usize, broker: usize },
+    /// The driver of a process looks whether its disk answers, if it is still the same.
+    DiskWatch { broker: usize, incarnation: u64 },
+    /// Somebody puts a copy back that he has made.
+    PutBack { broker: usize, copy: SavedCopy },
+    /// Somebody looks into a broker of which readers complain.
+    Repair { broker: usize },
+    /// A request of an earlier life of a broker is on its way once more.
+    Echo(Echo),
+    /// So is one of a process, if it still runs: it is a sign of life.
+    Repeat { broker: usize, incarnation: u64, echo: Echo },
+    /// Somebody looks at who is healthy.
+    Look,
+    /// Everything is healed.
+    Heal,
+    /// The phase must be over by now.
+    Deadline { phase: Phase },
+}
+
+/// What can happen inside a process.
+#[derive(Debug)]
+enum Inside {
+    /// The shard runs.
+    Run,
+    /// A message of another shard arrives.
+    Message { from: ShardId, message: ShardMessage },
+    /// The calls to the disk return in which the shard stands still.
+    CallsReturn,
+    /// The first sync of the lane ends.
+    SyncEnds,
+    /// What is written ahead is durable.
+    WalWriteEnds,
+    /// A job ends.
+    JobEnds { job: JobId, work: Box<Job> },
+}
+
+/// What can happen on a connection.
+#[derive(Debug)]
+enum OnConnection {
+    /// The broker hears of it.
+    Dialled,
+    /// The client hears that it is open.
+    Connected,
+    /// Bytes arrive at the broker.
+    Bytes(Bytes),
+    /// A part of an answer arrives at the client.
+    Progress,
+    /// An answer arrives at the client.
+    Reply(Reply),
+    /// The broker hears that the client has closed it.
+    ClosedByClient,
+    /// The client hears that it is closed.
+    ClosedByBroker,
+}
+
+impl Simulation {
+    /// The world of a seed, before its first event.
+    pub fn new(seed: u64, options: Options, event_log: Option<EventLog>) -> Self {
+        let brokers: Vec<Broker> =
+            options.brokers.iter().enumerate().map(|(index, drawn)| Broker::new(seed, index, drawn)).collect();
+        let frame_bytes_max = brokers[0].config.socket_request_max_bytes;
+        let mut simulation = Self {
+            seed,
+            queue: EventQueue::new(),
+            network: Network::new(&options, frame_bytes_max, Stream::new(seed, Concern::Network, 0)),
+            clients: clients(seed, &options),
+            alarms: Vec::new(),
+            connections_made: 0,
+            oracle: Oracle::new(seed, &options),
+            notes: Notes::new(options.judge.reads_history()),
+            trace: Trace::new(event_log),
+            process_rng: Stream::new(seed, Concern::Process, 0),
+            fault_rng: Stream::new(seed, Concern::Faults, 1),
+            // The first streams are those of the schedule.
+            damage_rng: Stream::new(seed, Concern::Damage, DAMAGE_STREAM),
+            recovering: BTreeMap::new(),
+            retired_keys: BTreeMap::new(),
+            last_requests: BTreeMap::new(),
+            repeats_per_mille: 0,
+            triggered_faults: triggered_faults::TriggeredFaults::default(),
+            quiet_until: SimTime::default(),
+            controller_since: SimTime::default(),
+            phase: Phase::Chaos,
+            compared_times: 0,
+            outcome: Outcome::new(seed),
+            brokers,
+            options,
+        };
+        simulation.schedule_beginning();
+        simulation.trace.record(|recorder| recorder.begin(simulation.brokers.len(), simulation.clients.len()));
+        simulation
+    }
+
+    /// Runs to the end, to the first violation, or until there were so many events.
+    pub fn run(&mut self, events_max: u64) -> Outcome {
+        while self.phase != Phase::Over && self.oracle.violation().is_none() {
+            if self.trace.events() >= events_max {
+                return self.finish();
+            }
+            let Some(event) = self.queue.pop() else { break };
+            self.dispatch(event);
+            if self.trace.events() / COMPARED_EVERY > self.compared_times {
+                self.compared_times += 1;
+                self.oracle.compare_again();
+            }
+        }
+        if self.phase != Phase::Over {
+            let phase = self.phase;
+            self.oracle.require(false, "Liveness", || format!("nothing will ever happen again in {phase:?}"));
+        }
+        let is_canary = self.trace.hash().is_multiple_of(100) && planted::is(Bug::Canary);
+        self.oracle.require(!is_canary, "Canary", || "one world in a hundred fails".to_owned());
+        self.judge_history();
+        self.finish()
+    }
+
+    fn schedule_beginning(&mut self) {
+        for broker in 0..self.brokers.len() {
+            self.queue.schedule(SimTime(0), Event::Start { broker });
+        }
+        for client in 0..self.clients.len() {
+            self.set_alarm(client, SimTime(client as u64));
+        }
+        for (index, scheduled) in self.options.faults.iter().enumerate() {
+            self.queue.schedule(scheduled.at, Event::Fault { index });
+        }
+        self.queue.schedule(self.options.heal_at, Event::Heal);
+        if self.options.has_witness {
+            self.queue.schedule(SimTime(0), Event::Look);
+        }
+    }
+
+    fn dispatch(&mut self, event: Event) {
+        let now = self.queue.now();
+        match event {
+            Event::Start { broker } => self.start(broker),
+            Event::Die { broker, incarnation, death } => {
+                if self.is_running(broker, incarnation) {
+                    let is_allowed = death != Death::Wipe || self.may_wipe(&[broker]);
+                    self.die(broker, if is_allowed { death } else { Death::Kill });
+                }
+            }
+            Event::Inside { broker, incarnation, shard, what } => {
+                if self.is_running(broker, incarnation) {
+                    self.inside(broker, shard, what);
+                }
+            }
+            Event::Connection { id, what } => self.on_connection(id, what),
+            Event::Wake { client } => {
+                // A client has one alarm: an earlier one has replaced it if it is set to another time.
+                if self.alarms[client] == now {
+                    self.alarms[client] = SimTime::NEVER;
+                    self.trace.event(now, "wake", client as u64);
+                    self.notify_client(client, ClientEvent::Woken);
+                }
+            }
+            Event::Fault { index } => self.begin_fault(index),
+            Event::TriggeredFault { index, broker } => self.inject_all(index, &[broker]),
+            Event::FaultEnds { index, broker } => self.end_fault(index, broker),
+            Event::DiskWatch { broker, incarnation } => {
+                if self.is_running(broker, incarnation) {
+                    self.watch_disk(broker);
+                }
+            }
+            Event::PutBack { broker, copy } => self.put_back(broker, &copy),
+            Event::Repair { broker } => self.repair(broker),
+            Event::Echo(echo) => self.echo(echo),
+            Event::Repeat { broker, incarnation, echo } => {
+                if self.is_running(broker, incarnation) && !self.is_open_proposal(&echo) {
+                    self.echo(echo);
+                }
+            }
+            Event::Look => self.look_at_health(),
+            Event::Heal => self.heal(),
+            Event::Deadline { phase } => self.deadline(phase),
+        }
+    }
+
+    /// Whether the process that an event is about still runs.
+    fn is_running(&self, broker: usize, incarnation: u64) -> bool {
+        self.brokers[broker].process.is_some() && self.brokers[broker].incarnation == incarnation
+    }
+
+    /// Lets a client take note of something, then does what it wants; the world goes on if nobody waits for more.
+    fn notify_client(&mut self, client: usize, event: ClientEvent) {
+        self.pass_on(client, event);
+        self.maybe_advance();
+    }
+
+    fn pass_on(&mut self, client: usize, event: ClientEvent) {
+        let mut actions = Vec::new();
+        let context = &mut Context {
+            now: self.queue.now(),
+            oracle: &mut self.oracle,
+            notes: &mut self.notes,
+            trace: &mut self.trace,
+            connections_made: &mut self.connections_made,
+            actions: &mut actions,
+        };
+        self.clients[client].handle(event, context);
+        for action in actions {
+            self.act(client, action);
+        }
+    }
+
+    fn act(&mut self, client: usize, action: Action) {
+        let now = self.queue.now();
+        match action {
+            Action::Dial(id, broker) => {
+                let at = self.network.dial(id, Dialler::Client(client), (broker, 0), now);
+                self.queue.schedule(at, Event::Connection { id, what: OnConnection::Dialled });
+            }
+            Action::Send(id, bytes) => self.send(id, bytes),
+            Action::Close(id) => self.close_by_client(id, Duration::ZERO),
+            Action::Abandon(id, after) => self.close_by_client(id, after),
+            Action::Wake(at) => self.set_alarm(client, at),
+        }
+    }
+
+    /// Lets a client wake at a time, or earlier if it was to wake earlier.
+    fn set_alarm(&mut self, client: usize, at: SimTime) {
+        if self.alarms.len() <= client {
+            self.alarms.resize(client + 1, SimTime::NEVER);
+        }
+        if at < self.alarms[client] {
+            self.alarms[client] = at;
+            self.queue.schedule(at, Event::Wake { client });
+        }
+    }
+
+    fn finish(&mut self) -> Outcome {
+        for broker in &self.brokers {
+            let (errors, refusals) = broker.disk.faults_fired();
+            self.outcome.disk_errors += errors;
+            self.outcome.disk_refusals += refusals;
+            self.trace.number(broker.disk.digest());
+        }
+        self.outcome.branches.append(&mut self.oracle.take_counts());
+        self.outcome.violation = self.oracle.take_violation();
+        self.take_outcome()
+    }
+
+    /// What has come of it so far: all that there is if it ends with a panic.
+    pub fn take_outcome(&mut self) -> Outcome {
+        self.outcome.acked_records = self.oracle.acked_records();
+        self.outcome.events = self.trace.events();
+        self.outcome.simulated = self.queue.now().since(SimTime(0));
+        self.outcome.trace_hash = self.trace.hash();
+        std::mem::replace(&mut self.outcome, Outcome::new(self.seed))
+    }
+
+    fn violate(&mut self, violation: Violation) {
+        self.oracle.violate(violation);
+    }
+}
+
+/// Everybody who talks to the brokers, by number.
+fn clients(seed: u64, options: &Options) -> Vec<Box<dyn Client>> {
+    let brokers = options.brokers.len();
+    let mut clients: Vec<Box<dyn Client>> = vec![Box::new(Admin::new(0, seed, options))];
+    for drawn in &options.producers {
+        clients.push(Box::new(Producer::new(clients.len(), seed, brokers, drawn.clone())));
+    }
+    for drawn in &options.consumers {
+        clients.push(Box::new(Consumer::new(clients.len(), seed, brokers, drawn.clone())));
+    }
+    if let Some(think) = options.garbage_think {
+        clients.push(Box::new(Garbage::new(clients.len(), seed, brokers, think)));
+    }
+    for (group, drawn) in options.groups.iter().enumerate() {
+        for member in 0..drawn.members.len() {
+            clients.push(Box::new(Member::new(clients.len(), seed, brokers, (group, member), drawn)));
+        }
+    }
+    if options.has_witness {
+        clients.push(Box::new(Witness::new(options.producers.len())));
+    }
+    if let Some(library) = &options.library {
+        let members = library.members.iter().map(|number| LibraryMember::new(*number, seed, brokers, library));
+        clients.extend(members.map(|member| Box::new(member) as Box<dyn Client>));
+    }
+    if options.has_zombie {
+        clients.push(Box::new(Zombie::new(clients.len(), seed, options.producers.len())));
+    }
+    clients.extend(options.transactions.iter().flat_map(|options| transactional(seed, brokers, options)));
+    options.left_out.iter().for_each(|number| clients[*number] = Box::new(Absent));
+    clients
+}

@@ -1,0 +1,51 @@
+//! Links so narrow that one answer takes longer than any time-out.
+//!
+//! Property:
+//! * **WaitsWhileBytesArrive**: a broker does not hang up on an answer that is arriving. It would ask for the same records again, and
+//!   never get them.
+
+use std::time::Duration;
+
+use highwater_core::ids::ConnectionId;
+use highwater_core::outbox::{Input, Part, PeerInput, Reply};
+
+use super::{Event, OnConnection, Simulation};
+use crate::network::Dialler;
+
+/// How often a driver tells that a part of an answer has arrived, as `client` does.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+
+impl Simulation {
+    /// Lets an answer take the time that its records need, if it goes to a broker behind a narrow link.
+    pub(super) fn maybe_trickle(&mut self, id: ConnectionId, reply: &Reply) {
+        let Some(connection) = self.network.find(id) else { return };
+        let Dialler::Shard { broker, .. } = connection.dialler else { return };
+        let Some(rate) = self.brokers[broker].record_bytes_per_s else { return };
+        let records: u64 = reply.parts.iter().filter(|part| matches!(part, Part::File(_))).map(Part::len).sum();
+        let now = self.queue.now();
+        connection.trickles_until = self.options.heal_at.min(now + Duration::from_millis(records * 1000 / rate));
+        let mut at = now + PROGRESS_INTERVAL;
+        while at < connection.trickles_until {
+            self.queue.schedule(at, Event::Connection { id, what: OnConnection::Progress });
+            at = at + PROGRESS_INTERVAL;
+        }
+    }
+
+    pub(super) fn part_arrives(&mut self, id: ConnectionId) {
+        let Some(connection) = self.network.find(id).filter(|connection| connection.client_listens) else { return };
+        if let Dialler::Shard { broker, incarnation, shard, name } = connection.dialler
+            && self.is_running(broker, incarnation)
+        {
+            self.push_input(broker, shard, Input::Peer(name, PeerInput::Progress));
+        }
+    }
+
+    /// A broker closes a connection that it has made. It may if the other broker is no member of the cluster any more.
+    pub(super) fn judge_patience(&mut self, index: usize, id: ConnectionId) {
+        let Some(connection) = self.network.find(id) else { return };
+        let (other, is_arriving) = (connection.broker, connection.trickles_until > self.queue.now());
+        self.oracle.require(!is_arriving || self.oracle.may_be_forgotten(other), "WaitsWhileBytesArrive", || {
+            format!("broker {} hangs up on broker {}, whose answer is arriving", index + 1, other + 1)
+        });
+    }
+}

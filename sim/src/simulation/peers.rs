@@ -1,0 +1,108 @@
+//! The connections that brokers make to each other: a shard is then what a client is otherwise.
+
+use std::time::Duration;
+
+use highwater_core::Input;
+use highwater_core::client::{Address, Effect};
+use highwater_core::ids::{ConnectionId, ShardId};
+use highwater_core::outbox::PeerInput;
+use highwater_wire::ApiKey;
+
+use super::{Event, OnConnection, Simulation};
+use crate::client::ClientEvent;
+use crate::network::Dialler;
+
+impl Simulation {
+    /// What a shard wants with its connections to other brokers.
+    pub(super) fn peer_effect(&mut self, index: usize, shard: ShardId, effect: Effect) {
+        let incarnation = self.brokers[index].incarnation;
+        let named = |name| Dialler::Shard { broker: index, incarnation, shard, name };
+        match effect {
+            Effect::Connect { connection, address } => {
+                let at = self.queue.now();
+                let name = format_args!("broker {}/{shard}", index + 1);
+                self.trace.log(at, name, || format!("connects to {address}"));
+                self.dial_peer(named(connection), &address);
+            }
+            Effect::Send { connection, frame } => {
+                if let Some(id) = self.network.made_by(named(connection)) {
+                    self.log_request(index, shard, id, &frame);
+                    self.maybe_echo(index, id, &frame);
+                    self.maybe_repeat(index, id, &frame);
+                    self.send(id, frame);
+                }
+            }
+            Effect::Close { connection } => {
+                if let Some(id) = self.network.made_by(named(connection)) {
+                    self.judge_patience(index, id);
+                    self.close_by_client(id, Duration::ZERO);
+                }
+            }
+        }
+    }
+
+    fn log_request(&mut self, index: usize, shard: ShardId, id: ConnectionId, frame: &[u8]) {
+        let Some(to) = self.network.find(id).map(|connection| connection.broker + 1) else { return };
+        let at = self.queue.now();
+        self.trace.log(at, format_args!("broker {}/{shard}", index + 1), || {
+            format!("asks broker {to} {}", api_of(frame).map_or_else(|| "something".to_owned(), |api| api.to_string()))
+        });
+    }
+
+    fn dial_peer(&mut self, dialler: Dialler, address: &Address) {
+        let now = self.queue.now();
+        self.connections_made += 1;
+        let id = ConnectionId(self.connections_made);
+        let target = self.brokers.iter().enumerate().find_map(|(index, broker)| {
+            let at = |listener: &highwater_core::config::Listener| {
+                (&listener.advertised_host, listener.advertised_port) == (&address.host, address.port)
+            };
+            Some((index, broker.config.listeners.iter().position(at)?))
+        });
+        let Some(target) = target else {
+            let Dialler::Shard { broker, incarnation, shard, name } = dialler else { return };
+            return self.notify_shard((broker, incarnation, shard), name, ClientEvent::Closed(id));
+        };
+        let at = self.network.dial(id, dialler, target, now);
+        self.queue.schedule(at, Event::Connection { id, what: OnConnection::Dialled });
+    }
+
+    /// A shard hears of a connection that it has made, if its process is still the same.
+    pub(super) fn notify_shard(
+        &mut self,
+        (broker, incarnation, shard): (usize, u64, ShardId),
+        name: ConnectionId,
+        event: ClientEvent,
+    ) {
+        if !self.is_running(broker, incarnation) {
+            return;
+        }
+        let input = match event {
+            ClientEvent::Connected(_) => PeerInput::Connected,
+            ClientEvent::Frame(_, frame) => PeerInput::Frame(frame),
+            ClientEvent::Closed(_) => PeerInput::Disconnected("closed by the other end".to_owned()),
+            ClientEvent::Woken | ClientEvent::Healed | ClientEvent::Quiet => {
+                unreachable!("a shard is told of connections only")
+            }
+        };
+        self.push_input(broker, shard, Input::Peer(name, input));
+    }
+
+    /// The connections of a broker end with its process, whoever has made them.
+    pub(super) fn hang_up(&mut self, index: usize) {
+        for id in self.network.of_broker(index) {
+            if self.network.find(id).is_some_and(|connection| connection.accepted.take().is_some()) {
+                self.say(id, OnConnection::ClosedByBroker);
+            }
+        }
+        for id in self.network.made_by_broker(index) {
+            self.close_by_client(id, Duration::ZERO);
+        }
+    }
+}
+
+/// The API of a request's frame, which begins with its length.
+pub(crate) fn api_of(frame: &[u8]) -> Option<ApiKey> {
+    const API_KEY_AT: usize = 4;
+    ApiKey::try_from(i16::from_be_bytes(*frame[API_KEY_AT..].first_chunk()?)).ok()
+}

@@ -1,0 +1,184 @@
+//! From chaos to judgement.
+
+use std::time::Duration;
+
+use super::brokers::RESTART_AFTER;
+use super::{Event, Simulation};
+use crate::client::{Auditor, ClientEvent, ledger_auditor};
+use crate::faults::Death;
+
+/// What a run is doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// Everything may break.
+    Chaos,
+    /// Nothing breaks any more: every client must get what it still waits for.
+    Settle,
+    /// Nobody writes any more: every group must get to the end.
+    CatchUp,
+    /// Everything is read back.
+    Audit,
+    /// All brokers have ended once more, and everything is read back again.
+    LastAudit,
+    /// Nobody wants anything.
+    Rest,
+    /// All brokers are asked to stop, and must.
+    Stopping,
+    /// The run is over.
+    Over,
+}
+
+impl Phase {
+    fn describe(self) -> &'static str {
+        match self {
+            Self::Chaos => "faults may strike",
+            Self::Settle => "everything is healed: every client gets what it waits for",
+            Self::CatchUp => "nobody writes any more: groups read to the end",
+            Self::Audit => "everything is read back",
+            Self::LastAudit => "all brokers have ended once more: everything is read back again",
+            Self::Rest => "nobody wants anything",
+            Self::Stopping => "all brokers stop",
+            Self::Over => "it is over",
+        }
+    }
+}
+
+/// How long a phase after the heal may take, besides what its groups have to wait for.
+const PHASE_MAX: Duration = Duration::from_secs(60);
+
+/// After how long without work nothing is on a disk that nobody needs: several checkpoints, each of which lets more go.
+const REST_LASTS: Duration = Duration::from_secs(5 * 60);
+
+/// How many times longer it may take where nobody is in a hurry.
+const AGEING_TIMES: u32 = 60;
+
+/// Heartbeats after which every member has given up what it must, and got what others have given up.
+const HEARTBEATS_TO_RECONCILE: u32 = 3;
+
+impl Simulation {
+    pub(super) fn heal(&mut self) {
+        let now = self.queue.now();
+        self.trace.event(now, "heal", 0);
+        self.trace.log(now, "world", || "everything is healed".to_owned());
+        self.heal_everything();
+        self.enter(Phase::Settle);
+        for client in 0..self.clients.len() {
+            self.notify_client(client, ClientEvent::Healed);
+        }
+    }
+
+    fn catch_up(&mut self) {
+        self.enter(Phase::CatchUp);
+        for client in 0..self.clients.len() {
+            self.pass_on(client, ClientEvent::Quiet);
+        }
+        self.maybe_advance();
+    }
+
+    /// Goes on to the next phase once this one has what it waits for.
+    pub(super) fn maybe_advance(&mut self) {
+        let waits_for_clients = matches!(self.phase, Phase::Settle | Phase::CatchUp | Phase::Audit | Phase::LastAudit);
+        if !waits_for_clients || !self.clients.iter().all(|client| client.is_done()) {
+            return;
+        }
+        let lacks = match self.phase {
+            Phase::Settle => self.oracle.is_lacking(self.brokers.len()),
+            Phase::LastAudit => self.oracle.differing_replicas().or_else(|| self.is_starting()),
+            Phase::Chaos | Phase::CatchUp | Phase::Audit | Phase::Rest | Phase::Stopping | Phase::Over => None,
+        };
+        if lacks.is_some() {
+            return;
+        }
+        match self.phase {
+            Phase::Settle => self.catch_up(),
+            Phase::CatchUp => self.audit(Phase::Audit),
+            Phase::Audit => {
+                self.judge_leaks();
+                let death = self.options.last_death;
+                (0..self.brokers.len()).for_each(|broker| self.last_death(broker, death));
+                self.audit(Phase::LastAudit);
+            }
+            Phase::LastAudit if self.options.rests => self.enter(Phase::Rest),
+            Phase::LastAudit => self.stop_everybody(),
+            Phase::Chaos | Phase::Rest | Phase::Stopping | Phase::Over => {}
+        }
+    }
+
+    fn stop_everybody(&mut self) {
+        self.enter(Phase::Stopping);
+        (0..self.brokers.len()).for_each(|broker| self.last_death(broker, Death::Stop));
+    }
+
+    /// A broker that does not serve yet.
+    fn is_starting(&self) -> Option<String> {
+        let starting = self.brokers.iter().position(|broker| !broker.is_ready())?;
+        Some(format!("broker {} starts", starting + 1))
+    }
+
+    fn last_death(&mut self, broker: usize, death: Death) {
+        self.brokers[broker].down = RESTART_AFTER;
+        self.die(broker, death);
+    }
+
+    fn audit(&mut self, phase: Phase) {
+        self.enter(phase);
+        let client = self.clients.len();
+        self.clients.push(Box::new(Auditor::new(client, self.seed, self.brokers.len())));
+        self.clients.extend(
+            self.options.transactions.as_ref().map(|options| ledger_auditor(self.seed, self.brokers.len(), options)),
+        );
+        (client..self.clients.len()).for_each(|client| self.set_alarm(client, self.queue.now()));
+    }
+
+    /// How long a phase may take. Who vanished just before the heal belongs to its group until its session is over, which a
+    /// coordinator that takes over later counts anew.
+    fn at_most(&self, phase: Phase) -> Duration {
+        let times = &self.brokers[0].config.groups.consumer.times;
+        let phase_max = if self.options.is_ageing { PHASE_MAX * AGEING_TIMES } else { PHASE_MAX };
+        match phase {
+            Phase::CatchUp => phase_max + times.session_timeout + times.heartbeat_interval * HEARTBEATS_TO_RECONCILE,
+            Phase::Rest => REST_LASTS,
+            _ => phase_max,
+        }
+    }
+
+    fn enter(&mut self, phase: Phase) {
+        let now = self.queue.now();
+        self.trace.log(now, "world", || format!("enters {phase:?}"));
+        self.trace.record(|recorder| recorder.phase(now, phase.describe()));
+        self.phase = phase;
+        self.queue.schedule(now + self.at_most(phase), Event::Deadline { phase });
+    }
+
+    /// A broker's process has ended by request: at the very end, that is the end.
+    pub(super) fn maybe_over(&mut self) {
+        if self.phase == Phase::Stopping && self.brokers.iter().all(|broker| broker.process.is_none()) {
+            self.phase = Phase::Over;
+            self.judge_remains();
+            self.judge_encryption();
+        }
+    }
+
+    pub(super) fn deadline(&mut self, phase: Phase) {
+        if self.phase != phase {
+            return;
+        }
+        if phase == Phase::Rest {
+            self.judge_growth();
+            return self.stop_everybody();
+        }
+        let mut waiting: Vec<String> =
+            self.clients.iter().filter(|client| !client.is_done()).map(|client| client.describe()).collect();
+        if phase == Phase::CatchUp {
+            waiting.extend((0..self.options.groups.len()).map(|group| self.oracle.describe_group(group)));
+            waiting.extend(self.oracle.unread_by_library().map(|place| format!("{place} is not read by the library")));
+        }
+        waiting.extend(self.oracle.is_lacking(self.brokers.len()));
+        waiting.extend(self.oracle.differing_replicas());
+        waiting.extend(self.is_starting());
+        let at_most = self.at_most(phase);
+        self.oracle.require(false, "Liveness", || {
+            format!("{phase:?} has taken {at_most:?}, and these wait: {}", waiting.join("; "))
+        });
+    }
+}

@@ -1,0 +1,65 @@
+//! Brokers that are asked to stop.
+//!
+//! Properties:
+//! * **GoesWhenKnown**: a broker goes only when everybody who serves has heard that others lead instead, unless that takes too long.
+//! * **GoesInTime**: that does not take long where nothing is broken and somebody is the controller.
+
+use std::time::Duration;
+
+use highwater_core::ids::BrokerId;
+
+use super::availability::ELECTIONS_MAX;
+use super::{Phase, Simulation};
+use crate::oracle::Violation;
+
+/// For less than this a broker always waits for the others.
+const WAITS_AT_LEAST: Duration = Duration::from_secs(9);
+
+/// After this it has gone, if nothing is broken any more. The time counts anew when a controller is elected, which gives every broker a
+/// fresh session, even one that is dead; but elections may not go on for ever.
+const GOES_WITHIN: Duration = Duration::from_secs(5);
+
+impl Simulation {
+    /// A broker goes now.
+    pub(super) fn judge_leaving(&mut self, index: usize) {
+        let Some(newest) = self.oracle.newest_image() else { return };
+        let (now, leaves_since) = (self.queue.now(), self.brokers[index].leaves_since);
+        let own = newest.broker(id_of(index)).filter(|broker| !broker.is_fenced);
+        let Some(since) = own.and_then(|broker| broker.stopping_since) else { return };
+        // In the end all go at once. Where hours pass, brokers hear of each other too seldom to be waited for.
+        if self.phase == Phase::Stopping || self.options.is_ageing {
+            return;
+        }
+        let could_go_since = leaves_since.max(self.options.heal_at);
+        let took = now.since(could_go_since);
+        let elections = self.brokers[index].config.controller_quorum_election_timeout * ELECTIONS_MAX;
+        if took > GOES_WITHIN + elections || now.since(could_go_since.max(self.controller_since)) > GOES_WITHIN {
+            let witness = format!("broker {} goes after {took:?} in which nothing was broken", id_of(index));
+            return self.violate(Violation { property: "GoesInTime", witness });
+        }
+        if now.since(leaves_since) > WAITS_AT_LEAST {
+            return;
+        }
+        let ignorant = (0..self.brokers.len()).filter(|other| *other != index).find(|other| {
+            let broker = &self.brokers[*other];
+            // Who wants to go itself is not waited for, though the others may not have heard of that yet.
+            let stays = broker.leaves_since <= broker.started_at;
+            let serves = broker.process.is_some() && broker.started_at < leaves_since;
+            // Who was fenced when the others could lead instead may be let in by the very decision that lets this one go.
+            let serves = serves && stays && self.oracle.was_active_since(*other, since);
+            // No image shows a fence that was committed together with its end.
+            let serves = serves && broker.fenced_at < leaves_since;
+            let shown = self.oracle.shown_by(*other, broker.incarnation);
+            serves && shown.is_some_and(|offset| offset < since)
+        });
+        if let Some(other) = ignorant {
+            let (gone, other) = (id_of(index), id_of(other));
+            let witness = format!("broker {gone} goes, and broker {other} has not heard of {since} yet");
+            self.violate(Violation { property: "GoesWhenKnown", witness });
+        }
+    }
+}
+
+fn id_of(broker: usize) -> BrokerId {
+    BrokerId(broker as i32 + 1)
+}

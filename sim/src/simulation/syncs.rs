@@ -1,0 +1,82 @@
+//! The threads that wait for the medium: each shard has one for its syncs, and one for the rounds that it writes ahead.
+
+use highwater_core::Input;
+use highwater_core::ids::{ShardId, SyncToken};
+use highwater_core::outbox::{Overwrite, SyncRequest};
+
+use super::{Event, Inside, Simulation};
+
+/// What the timeline knows a round by: no sync has this token.
+const WAL_WRITE: SyncToken = SyncToken(u64::MAX);
+
+impl Simulation {
+    /// Puts a sync at the end of its shard's lane.
+    pub(super) fn submit_sync(&mut self, index: usize, shard: ShardId, request: &SyncRequest) {
+        let broker = &mut self.brokers[index];
+        self.trace.event(self.queue.now(), "sync", request.token.0);
+        let Some(process) = &mut broker.process else { return };
+        self.trace.record(|recorder| recorder.sync_begins(self.queue.now(), index, (shard, request.token)));
+        if process.shard(shard).submit(&broker.disk, request) {
+            self.wait_for_medium(index, shard, Inside::SyncEnds);
+        }
+    }
+
+    /// The first sync of a lane ends, unless the disk hangs.
+    pub(super) fn sync_ends(&mut self, index: usize, shard: ShardId) {
+        if self.maybe_hang(index, shard, Inside::SyncEnds) {
+            return;
+        }
+        let broker = &mut self.brokers[index];
+        let Some(process) = &mut broker.process else { return };
+        let lane = &mut process.shard(shard).lane;
+        let (token, scope) = lane.pop_front().expect("a sync that ends has begun");
+        let next = !lane.is_empty();
+        let result = broker.disk.complete(&scope);
+        let is_ok = result.is_ok();
+        self.trace.event(self.queue.now(), if is_ok { "synced" } else { "sync failed" }, token.0);
+        self.trace.record(|recorder| recorder.sync_ends(self.queue.now(), index, (shard, token), is_ok));
+        self.push_input(index, shard, Input::Synced { token, result });
+        if next {
+            self.wait_for_medium(index, shard, Inside::SyncEnds);
+        }
+    }
+
+    /// A shard writes ahead.
+    pub(super) fn begin_wal_write(&mut self, index: usize, shard: ShardId, write: &Overwrite) {
+        let broker = &mut self.brokers[index];
+        self.trace.event(self.queue.now(), "round", write.position);
+        let Some(process) = &mut broker.process else { return };
+        self.trace.record(|recorder| recorder.sync_begins(self.queue.now(), index, (shard, WAL_WRITE)));
+        let before = process.shard(shard).wal_write.replace(broker.disk.begin_overwrite(write));
+        assert!(before.is_none(), "a shard writes one round at a time");
+        self.wait_for_medium(index, shard, Inside::WalWriteEnds);
+    }
+
+    /// That ends, unless the disk hangs.
+    pub(super) fn wal_write_ends(&mut self, index: usize, shard: ShardId) {
+        if self.maybe_hang(index, shard, Inside::WalWriteEnds) {
+            return;
+        }
+        let broker = &mut self.brokers[index];
+        let Some(process) = &mut broker.process else { return };
+        let result = broker.disk.complete(&process.shard(shard).wal_write.take().expect("a round that ends has begun"));
+        let is_ok = result.is_ok();
+        self.trace.event(self.queue.now(), if is_ok { "written ahead" } else { "round failed" }, shard.0.into());
+        self.trace.record(|recorder| recorder.sync_ends(self.queue.now(), index, (shard, WAL_WRITE), is_ok));
+        self.push_input(index, shard, Input::Overwritten(result));
+    }
+
+    /// Puts `what` off for as long as the disk hangs; false if it does not.
+    fn maybe_hang(&mut self, index: usize, shard: ShardId, what: Inside) -> bool {
+        let broker = &self.brokers[index];
+        let Some(until) = broker.pace.hangs_until(self.queue.now()) else { return false };
+        self.queue.schedule(until, Event::Inside { broker: index, incarnation: broker.incarnation, shard, what });
+        true
+    }
+
+    fn wait_for_medium(&mut self, index: usize, shard: ShardId, what: Inside) {
+        let broker = &self.brokers[index];
+        let at = self.queue.now() + self.options.sync.pick(&mut self.process_rng) * broker.sync_slowness;
+        self.queue.schedule(at, Event::Inside { broker: index, incarnation: broker.incarnation, shard, what });
+    }
+}

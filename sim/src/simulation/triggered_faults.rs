@@ -1,0 +1,51 @@
+//! Faults that wait for a [`Trigger`], and strike the broker that comes to it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use super::{Event, Simulation};
+use crate::clock::SimTime;
+use crate::faults::Trigger;
+
+/// A broker comes to one moment for many partitions at once: within so long, that springs one ambush.
+const SAME_WITHIN: Duration = Duration::from_millis(50);
+
+/// How long after the moment a fault strikes that does not strike at once.
+const AFTER_US: (u64, u64) = (100, 50_000);
+
+/// The faults that wait, by their places in the schedule.
+#[derive(Debug, Default)]
+pub(super) struct TriggeredFaults {
+    waiting: BTreeMap<Trigger, VecDeque<usize>>,
+    sprung_at: BTreeMap<(Trigger, usize), SimTime>,
+}
+
+impl TriggeredFaults {
+    /// A fault waits from now on, behind those that wait for the same moment already.
+    pub(super) fn lay(&mut self, trigger: Trigger, index: usize) {
+        self.waiting.entry(trigger).or_default().push_back(index);
+    }
+
+    fn spring(&mut self, now: SimTime, trigger: Trigger, broker: usize) -> Option<usize> {
+        if self.sprung_at.get(&(trigger, broker)).is_some_and(|at| now.since(*at) < SAME_WITHIN) {
+            return None;
+        }
+        let index = self.waiting.get_mut(&trigger)?.pop_front()?;
+        self.sprung_at.insert((trigger, broker), now);
+        Some(index)
+    }
+}
+
+impl Simulation {
+    /// A broker has come to a moment.
+    pub(super) fn maybe_trigger_fault(&mut self, trigger: Trigger, broker: usize) {
+        let now = self.queue.now();
+        let Some(index) = self.triggered_faults.spring(now, trigger, broker) else { return };
+        let after = if self.fault_rng.chance(600) { 0 } else { self.fault_rng.skewed(AFTER_US.0, AFTER_US.1) };
+        let at = now + Duration::from_micros(after);
+        if at < self.options.heal_at {
+            self.outcome.branch("ambush sprung");
+            self.queue.schedule(at, Event::TriggeredFault { index, broker });
+        }
+    }
+}
