@@ -75,7 +75,7 @@ fn config_of_incarnation(broker: &Broker) -> Arc<BrokerConfig> {
     let mut config = Arc::clone(&broker.config);
     if broker.has_new_master_key {
         Arc::make_mut(&mut config).encryption.master_keys =
-            MasterKeys::parse(MASTER_KEYS_LATER).expect("they are keys");
+            MasterKeys::parse(MASTER_KEYS_LATER).expect("the master keys are valid");
     }
     config
 }

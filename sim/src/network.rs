@@ -131,7 +131,7 @@ impl Network {
         if matches!(dialler, Dialler::Shard { .. }) {
             self.made.insert(dialler, id);
         }
-        assert!(self.connections.insert(id, connection).is_none(), "connections are never numbered alike");
+        assert!(self.connections.insert(id, connection).is_none(), "connection ids are unique");
         to_broker
     }
 
@@ -179,7 +179,7 @@ impl Network {
 
     /// When what a client says now arrives at the broker.
     pub fn arrival_at_broker(&mut self, id: ConnectionId, now: SimTime) -> SimTime {
-        let connection = self.connections.get(&id).expect("only a connection that is open carries bytes");
+        let connection = self.connections.get(&id).expect("only an open connection carries bytes");
         let at = self.arrival(connection.dialler.node(), Node::Broker(connection.broker), now);
         let connection = self.connections.get_mut(&id).expect("it was there");
         connection.to_broker = connection.to_broker.max(at);
@@ -188,7 +188,7 @@ impl Network {
 
     /// When what the broker says now arrives at the client.
     pub fn arrival_at_client(&mut self, id: ConnectionId, now: SimTime) -> SimTime {
-        let connection = self.connections.get(&id).expect("only a connection that is open carries bytes");
+        let connection = self.connections.get(&id).expect("only an open connection carries bytes");
         let at = self.arrival(Node::Broker(connection.broker), connection.dialler.node(), now);
         let connection = self.connections.get_mut(&id).expect("it was there");
         connection.to_client = connection.to_client.max(at).max(connection.trickles_until);

@@ -95,7 +95,7 @@ impl Book {
 
     fn hears(&mut self, now: SimTime, id: OperationId, outcome: Outcome, answer: Option<&Action<'_>>) {
         let completed = self.history.complete(id, Some(now.0 as i64), outcome, answer);
-        completed.expect("an answer is to what was asked, and is heard once");
+        completed.expect("every request gets at most one response");
     }
 }
 

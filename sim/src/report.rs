@@ -30,7 +30,7 @@ pub fn how_to_replay(subject: impl Display) -> String {
 
 /// How somebody makes a failure smaller.
 pub fn how_to_shrink(subject: impl Display) -> String {
-    format!("make it smaller with: {}", command("shrink", subject))
+    format!("shrink it with: {}", command("shrink", subject))
 }
 
 /// What came of one run.
@@ -94,8 +94,7 @@ impl Outcome {
     /// # Errors
     /// The file cannot be written, or nobody knows what they have seen.
     pub fn write_history(&self, file: &Path) -> io::Result<()> {
-        let history =
-            self.history.as_ref().ok_or_else(|| io::Error::other("it has ended with the world, in a panic"))?;
+        let history = self.history.as_ref().ok_or_else(|| io::Error::other("it was lost when the run panicked"))?;
         highwater_jepsen::format::write(history, BufWriter::new(File::create(file)?))
     }
 
@@ -144,53 +143,53 @@ const SEEDS_FOR_BRANCHES: u64 = 1000;
 const EXPECTED: &[&str] = &[
     "ISR below its minimum",
     "ISR changed",
-    "ambush sprung",
-    "another broker leads",
-    "broker forgotten",
+    "triggered fault injected",
+    "leader changed",
+    "broker unregistered",
     "classic group rebalances",
     "commit acknowledged",
-    "commit left unclear",
-    "commit refused",
+    "commit outcome unknown",
+    "commit rejected",
     "connection closed by the broker",
     "consumer group rebalances",
     "controller elected",
     "data key added",
-    "disk found full",
-    "disk has room again",
+    "disk full detected",
+    "disk space available again",
     "eligible leader elected",
     "group coordinator loaded",
     "group is empty",
     "group is stable",
     "halted on a fault",
     "log compacted",
-    "log of groups compacted",
-    "machine gone without a word",
+    "offsets topic compacted",
+    "machine lost silently",
     "master key changed",
-    "member gave some of its own up",
-    "member heard that it is fenced",
-    "member is gone",
-    "member waits for its static name",
+    "member revoked partitions",
+    "member fenced",
+    "member removed",
+    "member waits for its instance id",
     "metadata snapshot installed",
     "mixed group rebalances",
-    "move called off",
-    "partition moved",
+    "reassignment cancelled",
+    "partition reassigned",
     "partition without a leader",
     "partitions added to a topic in use",
-    "records restored from a ring",
+    "records restored from the WAL",
     "regular expression subscribed",
     "replica started over",
     "replica truncated",
-    "replication slowed down",
+    "replication throttled",
     "retired keys erased",
     "segment deleted",
     "segment rolled",
-    "zombie refused",
-    "topic deleted to be made again",
+    "zombie rejected",
+    "topic deleted for recreation",
     "topic in use configured",
-    "torn tail cut off",
+    "torn tail truncated",
     "unclean leader elected",
-    "vote given by hand",
-    "vote taken by hand",
+    "voter added by an operator",
+    "voter removed by an operator",
 ];
 
 impl Summary {
@@ -243,8 +242,8 @@ impl Summary {
         let operations = (count(PRODUCED) + count(FETCHED)) as f64;
         let (seeds, faults, failed) = (self.seeds, self.faults_injected.iter().sum::<u64>(), self.failed.len());
         format!(
-            "{seeds} worlds, {faults} faults, {failed} failed: {simulated:.0} simulated seconds in {wall:.0} s, {:.0} times real \
-             time\n{:.1} operations of clients and {:.2} faults in a simulated second; {:.0} events/s, {:.1} seeds/s\n",
+            "{seeds} runs, {faults} faults, {failed} failed: {simulated:.0} simulated seconds in {wall:.0} s, {:.0} times real \
+             time\n{:.1} client operations and {:.2} faults per simulated second; {:.0} events/s, {:.1} seeds/s\n",
             simulated / wall,
             operations / simulated,
             faults as f64 / simulated,
@@ -261,13 +260,13 @@ impl Summary {
             let [min, median, p90, max] = quantiles(values);
             let _ = writeln!(text, "{name:<22} {min:>8} {median:>8} {p90:>8} {max:>8}");
         }
-        let _ = writeln!(text, "faults that struck:");
+        let _ = writeln!(text, "faults injected:");
         for class in FaultClass::ALL {
             let _ = writeln!(text, "  {:<28} {:>8}", class.to_string(), self.faults.get(&class).unwrap_or(&0));
         }
-        let _ = writeln!(text, "  {:<28} {:>8}", "I/O errors answered", self.disk_errors);
-        let _ = writeln!(text, "  {:<28} {:>8}", "refusals for want of space", self.disk_refusals);
-        let _ = writeln!(text, "what brokers and groups did:");
+        let _ = writeln!(text, "  {:<28} {:>8}", "I/O errors returned", self.disk_errors);
+        let _ = writeln!(text, "  {:<28} {:>8}", "ENOSPC errors returned", self.disk_refusals);
+        let _ = writeln!(text, "events in brokers and groups:");
         for (branch, count) in &self.branches {
             let _ = writeln!(text, "  {branch:<28} {count:>8}");
         }
@@ -316,7 +315,7 @@ mod tests {
         assert_eq!(unreached.len(), classes + EXPECTED.len() - 2);
         assert!(unreached.contains(&"PowerLoss".to_owned()) && !unreached.contains(&"log compacted".to_owned()));
         let alone = Variation { brokers: Some(1), without: vec![FaultClass::PowerLoss], ..drawn };
-        assert_eq!(summary.unreached(&alone).len(), classes - 4, "what cannot strike is not missed");
+        assert_eq!(summary.unreached(&alone).len(), classes - 4, "faults that cannot be injected are not reported");
     }
 
     #[test]

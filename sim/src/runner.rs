@@ -26,7 +26,7 @@ pub fn run_simulation(seed: u64, options: Options, events_max: u64, event_log: O
     let other = options.runs_twice.then(|| run_once(seed, options.clone(), events_max, None).trace_hash);
     let mut outcome = run_once(seed, options, events_max, event_log);
     if let Some(other) = other.filter(|other| *other != outcome.trace_hash) {
-        let witness = format!("one run leaves the trace {other:016x}, the next {:016x}", outcome.trace_hash);
+        let witness = format!("the first run has the trace hash {other:016x}, the second {:016x}", outcome.trace_hash);
         outcome.violation.get_or_insert(Violation { property: "Deterministic", witness });
     }
     outcome

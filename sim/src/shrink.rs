@@ -66,7 +66,7 @@ struct Shrinker<F, P> {
 
 impl<F: Fn(&Case, u64) -> Option<u64> + Sync, P: FnMut(&Progress<'_>)> Shrinker<F, P> {
     fn run(mut self) -> Case {
-        self.report("as it is");
+        self.report("original case");
         loop {
             let before = self.smallest.clone();
             self.run_pass();
@@ -82,17 +82,17 @@ impl<F: Fn(&Case, u64) -> Option<u64> + Sync, P: FnMut(&Progress<'_>)> Shrinker<
             let schedule = case.schedule.iter().filter(|scheduled| left.contains(&scheduled.class()));
             Case { schedule: schedule.copied().collect(), ..case.clone() }
         });
-        self.report("without classes of faults");
+        self.report("removed fault classes");
         let clients = self.smallest.clients();
         self.take_out(clients.clone(), |case, left| case.with_clients(&clients, left));
-        self.report("without clients");
+        self.report("removed clients");
         self.take_out_brokers();
-        self.report("without brokers");
+        self.report("removed brokers");
         let schedule = self.smallest.schedule.clone();
         self.take_out(schedule, |case, left| Case { schedule: left.to_vec(), ..case.clone() });
-        self.report("without single faults");
+        self.report("removed single faults");
         while self.try_all(&self.smallest.simpler(), ATTEMPTS_SIMPLER).is_some() {}
-        self.report("shorter and simpler");
+        self.report("simplified faults");
     }
 
     /// Takes things out for as long as the case fails without them: all at once, half of them, ever fewer, then each alone.
@@ -143,12 +143,12 @@ impl<F: Fn(&Case, u64) -> Option<u64> + Sync, P: FnMut(&Progress<'_>)> Shrinker<
         let run = || {
             loop {
                 let at = next.fetch_add(1, Ordering::Relaxed);
-                let found: Option<(usize, u64)> = *first.lock().expect("nobody panics with it");
+                let found: Option<(usize, u64)> = *first.lock().expect("no thread panics while it holds the lock");
                 let Some((_, case)) = tries.get(at).filter(|_| found.is_none_or(|(found, _)| at < found)) else {
                     return;
                 };
                 if let Some(events) = fails(case, events_max) {
-                    let mut first = first.lock().expect("nobody panics with it");
+                    let mut first = first.lock().expect("no thread panics while it holds the lock");
                     *first = first.filter(|(found, _)| *found < at).or(Some((at, events)));
                 }
             }
@@ -158,7 +158,7 @@ impl<F: Fn(&Case, u64) -> Option<u64> + Sync, P: FnMut(&Progress<'_>)> Shrinker<
                 scope.spawn(run);
             }
         });
-        let first = first.into_inner().expect("nobody panics with it");
+        let first = first.into_inner().expect("no thread panics while it holds the lock");
         self.runs += first.map_or(tries.len(), |(at, _)| at + 1);
         let (at, events) = first?;
         self.events = events;

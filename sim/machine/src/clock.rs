@@ -79,7 +79,7 @@ impl BrokerClock {
 
     fn elapsed(&self, at: SimTime) -> u64 {
         let elapsed = i128::from(at.0) * (MILLION + i128::from(self.drift_ppm)) / MILLION;
-        u64::try_from(elapsed).expect("drift is far below the whole speed")
+        u64::try_from(elapsed).expect("clock drift is far below the clock's rate")
     }
 }
 

@@ -52,7 +52,7 @@ pub struct Stream(ChaCha8Rng);
 impl Stream {
     /// The stream of a concern under a seed. `index` tells apart the streams of numbered owners.
     pub fn new(seed: u64, concern: Concern, index: u64) -> Self {
-        assert!(index < STREAMS_PER_CONCERN, "streams of two concerns must not meet");
+        assert!(index < STREAMS_PER_CONCERN, "the streams of two concerns must not overlap");
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(concern as u64 * STREAMS_PER_CONCERN + index);
         Self(rng)

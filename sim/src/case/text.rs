@@ -63,7 +63,10 @@ impl Case {
         if let Some((line, numbers)) = lines.take("without-clients", parse_numbers)? {
             let there = case.clients();
             if let Some(nobody) = numbers.iter().find(|number| !there.contains(number)) {
-                return Err(ParseError::at(line, format!("there is no client {nobody}, but 0 to {}", there.len() - 1)));
+                return Err(ParseError::at(
+                    line,
+                    format!("there is no client {nobody}: the clients are 0 to {}", there.len() - 1),
+                ));
             }
             case.left_out = numbers.into_iter().collect();
         }
@@ -141,7 +144,7 @@ impl<'a> Lines<'a> {
         };
         let found: Vec<_> = self.0.iter().filter_map(|(line, said)| Some((*line, rest_of(said)?))).collect();
         if let Some((line, _)) = found.get(1) {
-            return Err(ParseError::at(*line, format!("`{key}` is said twice")));
+            return Err(ParseError::at(*line, format!("`{key}` is given twice")));
         }
         let Some((line, rest)) = found.first().copied() else { return Ok(None) };
         self.0.retain(|(number, _)| *number != line);
@@ -150,7 +153,7 @@ impl<'a> Lines<'a> {
 }
 
 fn parse_number<T: FromStr>(word: &str) -> Result<T, String> {
-    word.parse().map_err(|_| format!("`{word}` is no number that fits"))
+    word.parse().map_err(|_| format!("`{word}` is not a valid number"))
 }
 
 fn parse_numbers(words: &str) -> Result<Vec<usize>, String> {
@@ -159,7 +162,7 @@ fn parse_numbers(words: &str) -> Result<Vec<usize>, String> {
 
 fn parse_name(word: &str) -> Result<String, String> {
     let is_name = !word.is_empty() && word.chars().all(char::is_alphanumeric);
-    if is_name { Ok(word.to_owned()) } else { Err(format!("`{word}` is no name of a property")) }
+    if is_name { Ok(word.to_owned()) } else { Err(format!("`{word}` is not a property name")) }
 }
 
 fn parse_time(word: &str) -> Result<SimTime, String> {
@@ -197,18 +200,18 @@ mod tests {
     fn what_is_broken_is_refused_with_its_line_and_the_cause() {
         for (text, expected) in [
             ("", "line 1: a line `seed NUMBER` is missing"),
-            ("\n\nseed -1", "line 3: `-1` is no number that fits"),
-            ("seed 1\nseed 2", "line 2: `seed` is said twice"),
+            ("\n\nseed -1", "line 3: `-1` is not a valid number"),
+            ("seed 1\nseed 2", "line 2: `seed` is given twice"),
             ("seed 1\noptions --brokrs 3", "line 2: unexpected argument '--brokrs' found"),
-            ("seed 1\noptions --brokers 3\nwithout-clients 99", "line 3: there is no client 99, but 0 to "),
+            ("seed 1\noptions --brokers 3\nwithout-clients 99", "line 3: there is no client 99: the clients are 0 to "),
             ("seed 1\nheals never", "line 2: `never` is not a duration such as 2.5s"),
             ("seed 1\ncolour green", "line 2: `colour green` begins with none of these: a time, seed, "),
-            ("seed 1\noptions --brokers 3\n\n1s broker-4 Resets", "line 4: the brokers of this world are 1 to 3"),
+            ("seed 1\noptions --brokers 3\n\n1s broker-4 Resets", "line 4: this run has brokers 1 to 3"),
             (
                 "seed 1\nheals 2s\n2s broker-1 Resets",
-                "line 3: everything is healed after 2s, and nothing strikes later",
+                "line 3: all faults are healed at 2s, and none can be injected later",
             ),
-            ("seed 1\n1s leader-of-topic-9/0 Resets", "line 2: the topics of this world are 0 to "),
+            ("seed 1\n1s leader-of-topic-9/0 Resets", "line 2: this run has topics 0 to "),
         ] {
             let error = Case::parse(text).unwrap_err().to_string();
             assert!(error.starts_with(expected), "{text:?}: {error}");

@@ -148,7 +148,7 @@ impl Auditor {
                 true
             }
             Err(error) => {
-                context.oracle.require(error.retriable(), "Answers", || format!("OffsetFetch fails with {error:?}"));
+                context.oracle.require(error.retriable(), "Answers", || format!("OffsetFetch failed with {error:?}"));
                 false
             }
         }
@@ -161,7 +161,7 @@ impl Auditor {
         }
         context.oracle.judge_reassignments();
         context.notes.has_read_everything(context.now, self.links.name(), self.bounds.keys());
-        context.trace.log(context.now, self.links.name(), || format!("has judged {:?}", self.bounds));
+        context.trace.log(context.now, self.links.name(), || format!("has audited {:?}", self.bounds));
         self.judged = true;
         self.links.hang_up(context);
     }
@@ -185,7 +185,7 @@ impl Auditor {
             Ok(Some((_, offset))) => bounds.1 = Some(offset),
             Ok(None) | Err(_) => {
                 let may_be = matches!(found, Err(error) if error.retriable());
-                let witness = || format!("{place} has no bound {timestamp}: {found:?}");
+                let witness = || format!("{place}: ListOffsets for {timestamp} returned {found:?}");
                 context.oracle.require(may_be, "Answers", witness);
                 return false;
             }

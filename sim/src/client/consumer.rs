@@ -195,7 +195,9 @@ impl Consumer {
             Err(error) if error.retriable() => self.leaders.doubt(context),
             other => {
                 let name = self.links.name();
-                context.oracle.require(false, "Answers", || format!("{name}: {lookup:?} is answered {other:?}"));
+                context
+                    .oracle
+                    .require(false, "Answers", || format!("{name}: unexpected response to {lookup:?}: {other:?}"));
             }
         }
     }

@@ -211,7 +211,7 @@ impl Reader {
                 let name = &self.name;
                 context
                     .oracle
-                    .require(false, "Answers", || format!("{name}: Fetch fails with {}", response.error_code));
+                    .require(false, "Answers", || format!("{name}: Fetch failed with {}", response.error_code));
             }
         }
         let mut refused = BTreeSet::new();
@@ -232,7 +232,7 @@ impl Reader {
                 let place = known.map(|topic| Place { topic, partition: row.partition_index });
                 let asked = place.and_then(|place| Some((place, *question.get(&place)?)));
                 let name = &self.name;
-                context.oracle.require(asked.is_some(), "Answers", || format!("{name} never asked for {row:?}"));
+                context.oracle.require(asked.is_some(), "Answers", || format!("{name} did not request {row:?}"));
                 if let Some((place, asked)) = asked {
                     refused.remove(&place);
                     self.partition((place, broker), asked, row, &mut learnt, context);
@@ -257,7 +257,7 @@ impl Reader {
     ) {
         match ErrorCode::try_from(row.error_code) {
             Ok(ErrorCode::None) if asked.is_fenced => context.oracle.require(false, "FetchFenced", || {
-                format!("broker {} serves {place} in epoch {}, which is over", broker + 1, asked.epoch)
+                format!("broker {} serves {place} in the stale leader epoch {}", broker + 1, asked.epoch)
             }),
             Ok(ErrorCode::None) if context.oracle.may_be_believed(place, broker) => {
                 self.records(place, asked, row, context);
@@ -269,7 +269,7 @@ impl Reader {
                     || context.oracle.is_over(place, asked.epoch)
                     || context.oracle.may_be_out_of_range(place, asked.era, asked.offset, asked.end);
                 context.oracle.require(excused, "NoAckedRecordLost", || {
-                    format!("{}: {place} has no offset {} any more: {row:?}", self.name, asked.offset)
+                    format!("{}: {place}: offset {} is out of range: {row:?}", self.name, asked.offset)
                 });
                 learnt.out_of_range.push(place);
             }
@@ -295,7 +295,7 @@ impl Reader {
         let after_start = self.version < 5 || row.log_start_offset >= asked.log_start;
         context.oracle.require(after_start, "LogStart", || {
             format!(
-                "{place} starts at {}, after deleting before {} was acknowledged",
+                "{place} starts at {}, although the deletion of records before {} was acknowledged",
                 row.log_start_offset, asked.log_start
             )
         });
@@ -304,7 +304,10 @@ impl Reader {
         };
         let before_start = asked.offset < asked.log_start && !bytes.is_empty();
         context.oracle.require(!before_start, "LogStart", || {
-            format!("{place} gives records at {}, after deleting before {}", asked.offset, asked.log_start)
+            format!(
+                "{place} returns records at {}, although those before {} were deleted",
+                asked.offset, asked.log_start
+            )
         });
         if !bytes.is_empty() {
             context.oracle.count(FETCHED);
@@ -316,7 +319,7 @@ impl Reader {
             }
             Err(_) if context.oracle.is_answer_damaged() => {
                 context.notes.doubts(place);
-                context.oracle.count("damaged batch refused by its reader");
+                context.oracle.count("corrupt batch rejected by a consumer");
             }
             Err(problem) => {
                 let witness = || format!("{}: {place} from {}: {problem}", self.name, asked.offset);
@@ -362,7 +365,7 @@ impl Reader {
             next = next.max(header.next_offset());
         }
         if !bytes.is_empty() && next == asked.offset {
-            return Err(format!("{} bytes bring nothing new", bytes.len()));
+            return Err(format!("{} bytes contain no new record", bytes.len()));
         }
         Ok(next)
     }

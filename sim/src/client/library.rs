@@ -122,7 +122,7 @@ impl LibraryMember {
         let Some(process) = &mut self.process else { return };
         for (partition, offsets) in std::mem::take(&mut process.in_hand) {
             let place = place_of(&partition, context);
-            let next = offsets.last().expect("only partitions with records are in hand").advanced(1);
+            let next = offsets.last().expect("only partitions with records are being processed").advanced(1);
             offsets.iter().for_each(|offset| context.oracle.library().processes(place, offset.0));
             self.give(Input::Command(Command::Advance { partition, next }), context);
         }
@@ -155,7 +155,7 @@ impl LibraryMember {
         match completion {
             Completion::Fetched { partition, records, .. } => {
                 context.trace.log(context.now, &self.name, || {
-                    format!("is given {} records of {partition} from {} on", records.len(), records[0].offset)
+                    format!("gets {} records of {partition} from offset {}", records.len(), records[0].offset)
                 });
                 let offsets = records.iter().map(|record| Offset(record.offset));
                 process.in_hand.entry(partition).or_default().extend(offsets);
@@ -165,7 +165,7 @@ impl LibraryMember {
                 process.ends.insert(partition, offset);
                 context.wake_after(self.think.pick(&mut self.rng));
             }
-            Completion::Assigned { .. } => context.oracle.count("library member owns something"),
+            Completion::Assigned { .. } => context.oracle.count("library member owns partitions"),
             Completion::Revoked => {
                 // It may finish what it has begun, or drop it: whoever gets the partition reads that again.
                 if self.rng.chance(500) {
@@ -180,8 +180,8 @@ impl LibraryMember {
                 self.is_over = true;
             }
             Completion::Left { outcome } => {
-                context.oracle.count("library member has left against its will");
-                self.end(&format!("is out: {outcome:?}"), context);
+                context.oracle.count("library member removed from its group");
+                self.end(&format!("is out of the group: {outcome:?}"), context);
             }
             Completion::ConsumeFailed { partition, error } => {
                 self.end(&format!("stops at {partition}: {error}"), context)
@@ -220,11 +220,11 @@ impl Client for LibraryMember {
 
     fn describe(&self) -> String {
         let process = self.process.as_ref().map(|process| (&process.in_hand, process.is_leaving));
-        format!("{} has in hand, and leaves: {process:?}", self.name)
+        format!("{} is processing or leaving: {process:?}", self.name)
     }
 }
 
 fn place_of(partition: &TopicPartition, context: &Context<'_>) -> Place {
-    let topic = context.oracle.topic_named(&partition.topic).expect("it reads topics of the world");
+    let topic = context.oracle.topic_named(&partition.topic).expect("it subscribes to simulated topics only");
     Place { topic, partition: partition.index.0 }
 }

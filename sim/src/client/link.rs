@@ -144,15 +144,15 @@ impl<T> Link<T> {
     /// Sends bytes as they are.
     pub fn send(&mut self, bytes: Bytes, context: &mut Context<'_>) {
         assert!(self.connected, "{} sends before it is connected", self.name);
-        let id = self.connection.expect("what is connected has a connection");
+        let id = self.connection.expect("a connected link has a connection");
         context.actions.push(Action::Send(id, bytes));
     }
 
     fn encode(&mut self, request: AnyRequest, version: i16, context: &mut Context<'_>) -> Bytes {
         self.correlation_id += 1;
-        context.trace.log(context.now, &self.name, || format!("asks {} v{version}", request.key()));
+        context.trace.log(context.now, &self.name, || format!("sends {} v{version}", request.key()));
         let frame = request.encode_frame(version, self.correlation_id, Some(&self.name));
-        frame.expect("a client sends what its version can say").bytes
+        frame.expect("a client sends only what its version can encode").bytes
     }
 
     /// Takes the answer out of a frame and says what it is about. An answer that breaks the protocol is a violation.
@@ -161,18 +161,20 @@ impl<T> Link<T> {
             return None;
         }
         let Some(pending) = self.pending.pop_front() else {
-            context.oracle.require(false, "Answers", || format!("{} is answered what it never asked", self.name));
+            context.oracle.require(false, "Answers", || format!("{} received a response without a request", self.name));
             return None;
         };
         let Pending { correlation_id, api, version, about, .. } = pending;
         self.failures = 0;
         match AnyResponse::decode_frame(frame, api, version) {
             Ok((answered, response)) if answered == correlation_id => {
-                context.trace.log(context.now, &self.name, || format!("is answered {api} v{version}"));
+                context.trace.log(context.now, &self.name, || format!("receives {api} v{version}"));
                 Some((about, response))
             }
             Ok((answered, _)) => {
-                let witness = || format!("{} {api} v{version}: asked {correlation_id}, answered {answered}", self.name);
+                let witness = || {
+                    format!("{} {api} v{version}: sent correlation id {correlation_id}, received {answered}", self.name)
+                };
                 context.oracle.require(false, "Answers", witness);
                 None
             }

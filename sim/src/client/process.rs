@@ -89,7 +89,7 @@ impl Process {
             Effect::Connect { connection, address } => {
                 // Where there is only one broker, it has no number.
                 let number = address.host.strip_prefix("broker-").map_or(Ok(1), str::parse::<usize>);
-                let broker = number.expect("brokers are called by their numbers") - 1;
+                let broker = number.expect("brokers are addressed by their numbers") - 1;
                 self.connections.insert(connection, (context.dial(broker), broker));
             }
             Effect::Send { connection, frame } => {

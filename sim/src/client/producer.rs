@@ -207,7 +207,7 @@ impl Producer {
         }
         let noted = context.notes.sends(context.now, (self.links.name(), self.identity), place, &ids);
         let batch = Batch { number, bytes, ids, era, sent: false, sent_at: context.now, leader: None, bad, noted };
-        self.queues.get_mut(&place).expect("it was made above").batches.push_back(batch);
+        self.queues.get_mut(&place).expect("it was created above").batches.push_back(batch);
     }
 
     /// Sends a broker the next batch of each partition that it leads and that has one to send.
@@ -288,7 +288,9 @@ impl Producer {
             let answer = answers.flat_map(|topic| &topic.partition_responses).find(|row| row.index == place.partition);
             let Some(answer) = answer else {
                 let name = self.links.name();
-                context.oracle.require(false, "Answers", || format!("{name}: no answer for {place}: {response:?}"));
+                context
+                    .oracle
+                    .require(false, "Answers", || format!("{name}: the response lacks {place}: {response:?}"));
                 continue;
             };
             self.batch_answered((place, broker), number, answer, context);
@@ -311,7 +313,7 @@ impl Producer {
         let unexpected = |what: &str| format!("{name}: {place} batch {number}: {what}: {answer:?}");
         match error {
             Ok(ErrorCode::None) => {
-                context.oracle.require(!batch.bad, "Refuses", || unexpected("a bad batch is accepted"));
+                context.oracle.require(!batch.bad, "Refuses", || unexpected("an invalid batch was accepted"));
                 context.oracle.count(PRODUCED);
                 let (ids, at) = (batch.ids.clone(), answer.base_offset);
                 if self.options.acks == -1 || context.oracle.is_sole(place) {
@@ -351,12 +353,12 @@ impl Producer {
                 let may_be_deleted = context.oracle.loses_records(place) && is_behind;
                 let excused = !oldest || was_too_late || may_be_deleted || context.oracle.era(place) != queue.era;
                 context.oracle.require(excused, "Idempotence", || {
-                    unexpected("the first batch that waits for an answer is refused as out of order")
+                    unexpected("the oldest batch in flight was rejected as out of order")
                 });
                 if oldest { self.begin_again() } else { self.retry(place, number) }
             }
             Ok(ErrorCode::RequestTimedOut) if self.options.acks != -1 => {
-                context.oracle.require(false, "Answers", || unexpected("the leader's copy has no time limit"));
+                context.oracle.require(false, "Answers", || unexpected("the leader's own append cannot time out"));
             }
             Ok(error)
                 if error.retriable()
@@ -367,7 +369,7 @@ impl Producer {
                 self.leaders.doubt(context);
                 if self.options.idempotent { self.retry(place, number) } else { self.settle(place, number) }
             }
-            Ok(_) | Err(_) => context.oracle.require(false, "Answers", || unexpected("such an error is not expected")),
+            Ok(_) | Err(_) => context.oracle.require(false, "Answers", || unexpected("unexpected error")),
         }
     }
 
@@ -420,7 +422,7 @@ impl Client for Producer {
     fn describe(&self) -> String {
         let unsettled: usize = self.queues.values().map(|queue| queue.batches.len()).sum();
         format!(
-            "{} has {unsettled} unsettled batches, {} requests in flight",
+            "{} has {unsettled} unacknowledged batches, {} requests in flight",
             self.links.name(),
             self.links.in_flight()
         )

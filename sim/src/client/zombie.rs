@@ -154,9 +154,9 @@ impl Zombie {
             _ => error_of(response) == Some(0),
         };
         if play.is_undead() {
-            context.oracle.count("zombie refused");
+            context.oracle.count("zombie rejected");
             context.oracle.require(!is_taken, "StaysFenced", || {
-                format!("broker {} takes the {:?} of a client that was replaced: {play:?}", broker + 1, play.step())
+                format!("broker {} accepted the {:?} of a client that was replaced: {play:?}", broker + 1, play.step())
             });
         } else if !is_taken || !play.goes_on(broker, response) {
             return;
@@ -173,7 +173,7 @@ impl Play {
 
     fn step(&self) -> Step {
         let Script { alive, undead } = self.script;
-        *alive.iter().chain(undead.iter().cycle()).nth(self.done).expect("the earlier self tries for ever")
+        *alive.iter().chain(undead.iter().cycle()).nth(self.done).expect("the replaced client retries for ever")
     }
 
     fn group(&self) -> String {

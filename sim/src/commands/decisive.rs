@@ -26,7 +26,7 @@ impl Decisive {
         let known: Vec<&str> = BLIND_SPOTS.lines().filter_map(|line| Some(line.split_once(": ")?.0)).collect();
         let begun = refusals().into_iter().map(|name| Search::new(Flaw::SwitchedOff(name), self.seeds)).collect();
         let searches = search(begun, self.from, &of_three(), None);
-        println!("{:<48} {:>8} {:>8}  what notices that it is off", "refusal", "decides", "noticed");
+        println!("{:<48} {:>8} {:>8}  violated property", "rejection", "differs", "fails");
         let after = |seed: Option<u64>| seed.map_or("never".to_owned(), |seed| (seed - self.from + 1).to_string());
         for Search { flaw, differs, found, .. } in &searches {
             let (noticed, by) = found.map_or((None, ""), |(seed, property)| (Some(seed), property));
@@ -37,7 +37,7 @@ impl Decisive {
         if unknown.is_empty() {
             return ExitCode::SUCCESS;
         }
-        println!("these matter in none of {} worlds, and sim/blind-spots.txt does not say why:", self.seeds);
+        println!("these change none of {} runs, and sim/blind-spots.txt does not say why:", self.seeds);
         unknown.iter().for_each(|name| println!("  {name}"));
         ExitCode::FAILURE
     }

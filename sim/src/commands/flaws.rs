@@ -120,12 +120,12 @@ pub fn search(searches: Vec<Search>, from: u64, variation: &Variation, until: Op
             });
         }
     });
-    searches.into_inner().expect("nobody panics with it")
+    searches.into_inner().expect("no thread panics while it holds the lock")
 }
 
 /// Runs a world as it is, then with each flaw that it has come by. False if there is nothing to be found any more.
 fn run_flawed(seed: u64, from: u64, variation: &Variation, searches: &Mutex<Vec<Search>>) -> bool {
-    let lock = || searches.lock().expect("nobody panics with it");
+    let lock = || searches.lock().expect("no thread panics while it holds the lock");
     let wanted: Vec<(usize, Flaw)> = {
         let searches = lock();
         let wanted = searches.iter().enumerate().filter(|(_, search)| search.wants(seed, from));
@@ -150,7 +150,7 @@ fn run_flawed(seed: u64, from: u64, variation: &Variation, searches: &Mutex<Vec<
     let sound = run_seed(seed, variation, None);
     let part = (worked() - began) / wanted.len() as u32;
     if let Some(violation) = &sound.violation {
-        eprintln!("seed {seed} fails without any flaw: {}: {}", violation.property, violation.witness);
+        eprintln!("seed {seed} fails without a planted bug: {}: {}", violation.property, violation.witness);
         eprintln!("{}", how_to_replay(format_args!("{seed}{variation}")));
         wanted.iter().for_each(|(at, _)| lock()[*at].has_red_seed = true);
         return true;

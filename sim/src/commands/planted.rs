@@ -38,7 +38,7 @@ impl Planted {
         if self.only.is_empty() {
             let tripped: BTreeSet<&str> = searches.iter().filter_map(|search| Some(search.found?.1)).collect();
             let idle: Vec<String> = properties().into_iter().filter(|name| !tripped.contains(name.as_str())).collect();
-            println!("properties that no planted bug breaks first: {}", idle.join(", "));
+            println!("properties that no planted bug violates first: {}", idle.join(", "));
         }
         if searches.iter().all(|search| search.found.is_some()) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
     }
@@ -47,11 +47,11 @@ impl Planted {
         let name = flaw.name();
         match found {
             Some((seed, property)) => {
-                println!("{name:<36} {:>8}  {property}, met in {met} worlds", seed - self.from + 1)
+                println!("{name:<36} {:>8}  {property}, reached in {met} runs", seed - self.from + 1)
             }
             None => {
                 let sought = format!("> {}", self.seeds);
-                println!("{name:<36} {sought:>8}  not found: met in {met} worlds");
+                println!("{name:<36} {sought:>8}  not found: reached in {met} runs");
             }
         }
     }

@@ -61,7 +61,7 @@ impl Run {
         print!("{}", summary.describe());
         let unreached = summary.unreached(&plan.variation);
         if !unreached.is_empty() {
-            println!("never met, though {} seeds should have: {}", summary.seeds, unreached.join(", "));
+            println!("never reached in {} seeds: {}", summary.seeds, unreached.join(", "));
         }
         println!("{}", summary.json(began.elapsed()));
         if summary.failed.is_empty() && unreached.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -73,7 +73,7 @@ fn explain(seed: u64, variation: &Variation) {
     let event_log = EventLog::ending(LOG_LINES);
     let outcome = run_seed(seed, variation, Some(&event_log));
     let Some(violation) = &outcome.violation else {
-        return println!("seed {seed} failed, but not again: something draws from outside of its seed");
+        return println!("seed {seed} failed but passes when rerun: the run is not deterministic");
     };
     println!("seed {seed} violates {}: {}", violation.property, violation.witness);
     println!("{:#?}", Options::draw(seed, variation));

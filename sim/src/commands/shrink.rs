@@ -46,10 +46,10 @@ impl Shrink {
             }
         });
         let Some(smallest) = smallest else {
-            println!("{} holds: there is nothing to make smaller", self.subject);
+            println!("{} holds: there is nothing to shrink", self.subject);
             return ExitCode::FAILURE;
         };
-        println!("nothing more can go, after {:.0} s:\n\n{smallest}", began.elapsed().as_secs_f64());
+        println!("minimal case, after {:.0} s:\n\n{smallest}", began.elapsed().as_secs_f64());
         match written {
             Ok(()) => {
                 println!("replay it with: {}", command("replay", out.display()));
@@ -67,9 +67,7 @@ fn describe(progress: &Progress<'_>) -> String {
     let (clients, brokers) = (smallest.clients().len(), smallest.options().brokers.len());
     let (clients, brokers) = (count(clients, "client"), count(brokers, "broker"));
     let property = smallest.shows.as_deref().unwrap_or_default();
-    format!(
-        "{step:<26} {faults} of {classes}, {clients}, {brokers}: {property} after {events} events ({runs} worlds tried)"
-    )
+    format!("{step:<22} {faults} of {classes}, {clients}, {brokers}: {property} after {events} events ({runs} runs)")
 }
 
 fn count(number: usize, what: &str) -> String {

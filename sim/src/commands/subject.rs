@@ -33,7 +33,7 @@ impl Subject {
                 Ok(Case::of_seed(*seed, variation))
             }
             Self::File(_) if *variation != Variation::default() => {
-                Err("a file says for itself how its world is: change its line `options` instead".to_owned())
+                Err("flags cannot be combined with a case file: edit its `options` line instead".to_owned())
             }
             Self::File(path) => {
                 let text = read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
@@ -78,7 +78,7 @@ fn read(path: &Path) -> std::io::Result<String> {
     let mut text = String::new();
     let read = File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_string(&mut text)?;
     if read as u64 > FILE_BYTES_MAX {
-        return Err(std::io::Error::other("it is too long for a case"));
+        return Err(std::io::Error::other("the file is too large for a case"));
     }
     Ok(text)
 }

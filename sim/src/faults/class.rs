@@ -85,7 +85,7 @@ classes! {
 
 impl FaultClass {
     /// Those that strike one broker, or everybody alike.
-    pub(super) const OF_BROKERS: [Self; 12] = *Self::ALL.first_chunk().expect("they are more");
+    pub(super) const OF_BROKERS: [Self; 12] = *Self::ALL.first_chunk().expect("there are more classes than that");
 
     /// Those that strike the network between some nodes.
     pub(super) const OF_LINKS: [Self; 4] =

@@ -59,13 +59,13 @@ rows! {
     /// Verbs of the file system fail with I/O errors.
     DiskErrors: PerMille 1 to 300, is_of_network: false, "disk fails {} of 1,000 calls";
     /// Syncs fail.
-    SyncErrors: PerMille 10 to 500, is_of_network: false, "{} of 1,000 syncs fail";
+    SyncErrors: PerMille 10 to 500, is_of_network: false, "{} of 1,000 fsyncs fail";
     /// The file system has only so much room.
-    DiskFull: Room 1 to 50_000, is_of_network: false, "disk is full but for {} bytes";
+    DiskFull: Room 1 to 50_000, is_of_network: false, "disk has only {} bytes free";
     /// Verbs that need room are told at random that there is none.
-    DiskRefusals: PerMille 10 to 500, is_of_network: false, "disk says {} of 1,000 times that it is full";
+    DiskRefusals: PerMille 10 to 500, is_of_network: false, "{} of 1,000 disk calls fail with ENOSPC";
     /// Syncs take longer.
-    SlowSync: Times 2 to 100, is_of_network: false, "syncs take {} times longer";
+    SlowSync: Times 2 to 100, is_of_network: false, "fsyncs take {} times longer";
     /// Messages take longer.
     SlowNetwork: Times 2 to 50, is_of_network: true, "all messages take {} times longer";
     /// Messages lose a packet. Each is sent again after a while, and all that was said behind it on its connection waits; what is said
@@ -74,11 +74,11 @@ rows! {
     /// Bits flip in what the broker sends and receives, and TCP does not notice.
     Noise: PerMille 1 to 300, is_of_network: false, "bits flip in {} of 1,000 messages";
     /// The records that a broker fetches arrive slowly, but without a pause.
-    NarrowLink: Rate 5 to 50, is_of_network: false, "records arrive at {} bytes a second";
+    NarrowLink: Rate 5 to 50, is_of_network: false, "records arrive at {} bytes per second";
     /// Requests of a broker's earlier life arrive while the next one runs.
-    Echo: PerMille 100 to 700, is_of_network: false, "{} of 1,000 requests are followed by one of an earlier life";
+    Echo: PerMille 100 to 700, is_of_network: false, "{} of 1,000 requests are followed by one from an earlier incarnation";
     /// Raft's messages and proposals of ISRs arrive a second time, up to seconds later.
-    Repeat: PerMille 100 to 700, is_of_network: true, "{} of 1,000 requests among brokers arrive once more";
+    Repeat: PerMille 100 to 700, is_of_network: true, "{} of 1,000 inter-broker requests are duplicated";
 }
 
 impl Degradation {

@@ -51,15 +51,15 @@ fn draw_round(
     let (rng, targets) = (&mut stream(0), &mut stream(2));
     let classes = draw_classes(&FaultClass::OF_BROKERS, rng);
     let count = rng.between(2, 9);
-    let mut scheduled = |rng: &mut Stream, classes: &[FaultClass]| {
+    let mut draw = |rng: &mut Stream, classes: &[FaultClass]| {
         let at = SimTime(rng.between(from.0, to.0 - 1));
         ScheduledFault { at, target: Target::Broker(targets.index(brokers)), fault: rng.pick(classes).draw(nodes, rng) }
     };
-    let mut schedule: Vec<ScheduledFault> = (0..count).map(|_| scheduled(rng, &classes)).collect();
+    let mut schedule: Vec<ScheduledFault> = (0..count).map(|_| draw(rng, &classes)).collect();
     let rng = &mut stream(4);
     if brokers > 1 && rng.chance(500) {
         let class = *rng.pick(&FaultClass::OF_CLUSTERS);
-        let drawn = scheduled(rng, &[class]);
+        let drawn = draw(rng, &[class]);
         schedule.push(if class == FaultClass::Blackout {
             ScheduledFault { target: Target::Everybody, ..drawn }
         } else {
@@ -70,14 +70,14 @@ fn draw_round(
     if rng.chance(400) {
         let classes = draw_classes(&FaultClass::OF_LINKS, rng);
         let count = rng.between(1, 4);
-        schedule.extend((0..count).map(|_| scheduled(rng, &classes)));
+        schedule.extend((0..count).map(|_| draw(rng, &classes)));
     }
     let rng = &mut stream(5);
     schedule.iter_mut().for_each(|scheduled| scheduled.fault.maybe_silence(rng));
     schedule.extend(draw_lasting(seed, round, nodes, (from, to)));
     let rng = &mut stream(6);
     if rng.chance(LOSSY_PER_MILLE) {
-        schedule.push(scheduled(rng, &[FaultClass::LostPackets]));
+        schedule.push(draw(rng, &[FaultClass::LostPackets]));
     }
     schedule
 }
@@ -91,13 +91,13 @@ pub fn draw_apart(
 ) -> Vec<ScheduledFault> {
     let rng = &mut Stream::new(seed, Concern::Damage, round * FaultClass::ALL.len() as u64 + class as u64);
     let count = rng.between(1, 4);
-    let scheduled = |_| {
+    let draw = |_| {
         let at = SimTime(rng.between(from.0, to.0 - 1));
         let broker = Target::Broker(rng.index(nodes.brokers()));
         let target = if class == FaultClass::Blackout { Target::Everybody } else { broker };
         ScheduledFault { at, target, fault: class.draw(nodes, rng) }
     };
-    (0..count).map(scheduled).collect()
+    (0..count).map(draw).collect()
 }
 
 /// What strikes machines for longer, or for good, in some rounds.
@@ -108,11 +108,11 @@ fn draw_lasting(seed: u64, round: u64, nodes: Nodes, (from, to): (SimTime, SimTi
     }
     let classes = draw_classes(&FaultClass::OF_MACHINES, rng);
     let brokers = nodes.brokers();
-    let scheduled = |rng: &mut Stream| {
+    let draw = |rng: &mut Stream| {
         let at = SimTime(rng.between(from.0, to.0 - 1));
         ScheduledFault { at, target: Target::Broker(rng.index(brokers)), fault: rng.pick(&classes).draw(nodes, rng) }
     };
-    (0..rng.between(1, 2)).map(|_| scheduled(rng)).collect()
+    (0..rng.between(1, 2)).map(|_| draw(rng)).collect()
 }
 
 /// Draws which classes are on: one at least.

@@ -35,16 +35,16 @@ impl ScheduledFault {
     pub fn parse(line: &str) -> Result<Self, String> {
         let mut words = line.split_whitespace();
         let mut next = |what: &str| words.next().ok_or_else(|| format!("{what} is missing"));
-        let at = next("when")?;
+        let at = next("the time")?;
         let at = parse_duration(at).ok_or_else(|| format!("`{at}` is not {DURATION}"))?;
-        let target = next("whom it strikes")?;
-        let name = next("what strikes")?;
+        let target = next("the target")?;
+        let name = next("the fault")?;
         let mut fields = Fields(words.collect());
         let fault = Fault::parse(name, &mut fields)?;
         fields.end()?;
         let target = match (fault.is_of_network(), target) {
             (true, "network") => Target::Broker(0),
-            (true, _) => return Err(format!("{name} strikes the `network`, not `{target}`")),
+            (true, _) => return Err(format!("{name} applies to the `network`, not to `{target}`")),
             (false, _) => Target::parse(target)?,
         };
         Ok(Self { at: SimTime(0) + at, target, fault })
@@ -213,7 +213,7 @@ impl Fields<'_> {
     }
 
     fn end(&self) -> Result<(), String> {
-        self.0.first().map_or(Ok(()), |word| Err(format!("`{word}` says nothing here")))
+        self.0.first().map_or(Ok(()), |word| Err(format!("unexpected `{word}`")))
     }
 
     fn one_of<T: Copy + Debug>(&mut self, key: &str, all: &[T]) -> Result<T, String> {
@@ -230,9 +230,8 @@ impl Fields<'_> {
         match measure {
             Measure::PerMille => self.value(key, PER_MILLE, |word| word.parse().ok().filter(|often| *often <= 1000)),
             Measure::Times => self.times().map(u64::from),
-            Measure::Rate => {
-                self.value(key, "bytes a second, above 0", |word| word.parse().ok().filter(|rate| *rate > 0))
-            }
+            Measure::Rate => self
+                .value(key, "a rate in bytes per second, above 0", |word| word.parse().ok().filter(|rate| *rate > 0)),
             Measure::Room => self.value(key, "a number of bytes", |word| word.parse().ok()),
         }
     }
@@ -325,7 +324,7 @@ mod tests {
     #[test]
     fn an_impossible_fault_is_rejected_with_the_reason() {
         for (line, reason) in [
-            ("", "when is missing"),
+            ("", "the time is missing"),
             ("soon broker-1 Resets", "`soon` is not a duration such as 300ms or 1.5s"),
             (
                 "1s broker-0 Resets",
@@ -333,10 +332,10 @@ mod tests {
             ),
             ("1s broker-1 Fire", "there is no fault `Fire`"),
             ("1s broker-1 Kill", "`down=` is missing, a duration such as 300ms or 1.5s"),
-            ("1s broker-1 Kill down=1s loud", "`loud` says nothing here"),
+            ("1s broker-1 Kill down=1s loud", "unexpected `loud`"),
             ("1s broker-1 Kill down=1.0000000001s", "`down=1.0000000001s` is not a duration such as 300ms or 1.5s"),
             ("1s broker-1 SlowSync times=0 lasting=1s", "`times=0` is not a number from 1 to 1000"),
-            ("1s broker-1 SlowNetwork times=2 lasting=1s", "SlowNetwork strikes the `network`, not `broker-1`"),
+            ("1s broker-1 SlowNetwork times=2 lasting=1s", "SlowNetwork applies to the `network`, not to `broker-1`"),
             (
                 "1s network Partition from=b9 to=b1 lasting=1s",
                 "`from=b9` is not a list of nodes such as b1,c3: broker 1 and client 3",

@@ -48,7 +48,7 @@ impl Notes {
         reader.positions.extend(from.iter().map(|(place, _)| (*place, None)));
         let process = if reader.turns == 0 { who.to_owned() } else { format!("{who}, turn {}", reader.turns) };
         let poll = book.asks(now, &process, &Action::poll(Vec::new()));
-        let reader = book.readers.by_name.get_mut(who).expect("it was made above");
+        let reader = book.readers.by_name.get_mut(who).expect("it was created above");
         reader.first_poll.get_or_insert(poll);
         Some(poll)
     }

@@ -69,16 +69,16 @@ impl Options {
     pub(crate) fn require_possible(&self, scheduled: &ScheduledFault) -> Result<(), String> {
         let (brokers, topics) = (self.brokers.len(), self.topics.len());
         if scheduled.broker_last().is_some_and(|last| last >= brokers) {
-            return Err(format!("the brokers of this world are 1 to {brokers}"));
+            return Err(format!("this run has brokers 1 to {brokers}"));
         }
         if let Target::LeaderOf(topic, _) = scheduled.target
             && topic >= topics
         {
-            return Err(format!("the topics of this world are 0 to {}", topics - 1));
+            return Err(format!("this run has topics 0 to {}", topics - 1));
         }
         if scheduled.at >= self.heal_at {
             let healed = self.heal_at.since(SimTime(0));
-            return Err(format!("everything is healed after {healed:?}, and nothing strikes later"));
+            return Err(format!("all faults are healed at {healed:?}, and none can be injected later"));
         }
         Ok(())
     }

@@ -59,9 +59,9 @@ impl Variation {
     /// It cannot, and which one can.
     pub fn require_possible(&self) -> Result<(), String> {
         match self.plant {
-            Some(plant) if !cfg!(planted) => Err(format!(
-                "this build cannot plant {plant}: RUSTFLAGS=\"--cfg planted\" and --target-dir target/planted make one that can"
-            )),
+            Some(plant) if !cfg!(planted) => {
+                Err(format!("this build cannot plant {plant}: use sim/planted/cargo instead of cargo"))
+            }
             _ => Ok(()),
         }
     }
@@ -130,5 +130,5 @@ impl fmt::Display for Variation {
 /// There is no such world.
 pub fn parse_brokers(word: &str) -> Result<usize, String> {
     let brokers = word.parse().ok().filter(|brokers| (1..=BROKERS_MAX).contains(brokers));
-    brokers.ok_or_else(|| format!("a world has 1 to {BROKERS_MAX} brokers"))
+    brokers.ok_or_else(|| format!("a run has 1 to {BROKERS_MAX} brokers"))
 }

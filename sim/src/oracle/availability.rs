@@ -90,8 +90,9 @@ impl Oracle {
         if let Some((place, since)) = self.availability.overdue(now, patience) {
             let healthy: Vec<usize> = self.availability.healthy().iter().map(|index| index + 1).collect();
             let row = self.partition_id(place).and_then(|id| self.images.newest()?.partition(id).cloned());
-            let witness =
-                format!("{place} takes nothing, though brokers {healthy:?} are healthy since {since}: {row:?}");
+            let witness = format!(
+                "{place} accepts no writes, although brokers {healthy:?} have been healthy since {since}: {row:?}"
+            );
             self.violate(Violation { property: "Available", witness });
         }
     }

@@ -28,7 +28,7 @@ impl Oracle {
 
     /// The group whose members use the core's own client.
     pub fn library(&mut self) -> &mut LibraryGroup {
-        self.library.as_mut().expect("only its members ask for it")
+        self.library.as_mut().expect("only the library group's members call this")
     }
 
     /// The broker that coordinates the group of a name, by the newest image.
@@ -78,7 +78,7 @@ impl Oracle {
             .and_then(|image| coordinator_partition(image, OFFSETS_TOPIC, &self.groups[group].name));
         let is_deposed = log.is_some_and(|log| self.replicas.has_followed_since(broker, log, at));
         self.require(!is_deposed, "CoordinatorLeads", || {
-            format!("broker {} keeps {member} in a group that it does not coordinate", broker + 1)
+            format!("broker {} accepted a heartbeat of {member} for a group that it does not coordinate", broker + 1)
         });
     }
 

@@ -44,11 +44,13 @@ impl Decisions {
         for (topic, index, row) in after.partitions() {
             let id = PartitionId { topic: topic.id, index };
             let Some(was) = before.partition(id) else { continue };
-            let unproposed =
-                self.unproposed(after, id, was, row).map(|broker| ("IsrAsProposed", broker, "in sync unproposed"));
-            let early = moved_to_early(was, row).map(|broker| ("MovedWhenInSync", broker, "moved to, and not in sync"));
+            let unproposed = self
+                .unproposed(after, id, was, row)
+                .map(|broker| ("IsrAsProposed", broker, "joined the ISR without a proposal"));
+            let early = moved_to_early(was, row)
+                .map(|broker| ("MovedWhenInSync", broker, "is out of sync at the end of its reassignment"));
             if let Some((property, broker, what)) = unproposed.or(early) {
-                let witness = format!("broker {broker}, partition {id}: it is {what}: {was:?} becomes {row:?}");
+                let witness = format!("broker {broker}, partition {id}: the replica {what}: {was:?} becomes {row:?}");
                 return Err(Violation { property, witness });
             }
         }
@@ -78,7 +80,7 @@ fn has_no_rival(before: &Image, after: &Image) -> Result<(), Violation> {
     // The controller's own broker is never fenced, and knows that it has no rival.
     for broker in after.brokers().filter(|broker| broker.is_fenced) {
         if before.broker(broker.id).is_some_and(|was| !was.is_fenced && was.directory_id != broker.directory_id) {
-            let witness = format!("broker {} is not fenced, and its id goes to another directory", broker.id);
+            let witness = format!("broker {} is not fenced, but its id was given to another data directory", broker.id);
             return Err(Violation { property: "RivalRefused", witness });
         }
     }

@@ -113,7 +113,10 @@ impl GroupHistory {
             None => Ok(()),
             Some(at) => Err(Violation {
                 property: "MemberKept",
-                witness: format!("{}: {member_id} is put out for its silence, and was heard of at {at}", self.name),
+                witness: format!(
+                    "{}: the session of {member_id} expired, although it sent a heartbeat at {at}",
+                    self.name
+                ),
             }),
         }
     }
@@ -146,7 +149,7 @@ impl GroupHistory {
             return Ok(());
         }
         let known = known.number;
-        let witness = format!("{} is in generation {number}, but was in {known} before somebody joined", self.name);
+        let witness = format!("{} is in generation {number}, but was in {known} before the member joined", self.name);
         Err(Violation { property: "GenerationsGrow", witness })
     }
 
@@ -215,7 +218,7 @@ impl GroupHistory {
         if answer != CommitAnswer::Acknowledged || !self.owners.is_fenced(&commit.member_id, commit.asked) {
             return Ok(());
         }
-        let witness = format!("{}: the member had been put out before {commit:?}", self.name);
+        let witness = format!("{}: the member had been removed before {commit:?}", self.name);
         Err(Violation { property: "FencedCommit", witness })
     }
 
@@ -261,14 +264,14 @@ impl GroupHistory {
         if !due || delivered == Some(&true) {
             return Ok(());
         }
-        let witness = format!("{} has never processed {place} offset {offset}", self.name);
+        let witness = format!("{} never processed {place} offset {offset}", self.name);
         Err(Violation { property: "AtLeastOnce", witness })
     }
 
     /// What the group still lacks, in a few words.
     pub fn describe(&self, ends: &BTreeMap<Place, i64>) -> String {
         let lag: BTreeMap<_, _> = ends.iter().map(|(place, end)| (place, (self.committed(*place), end))).collect();
-        format!("{:?}, committed of end {lag:?}", self.owners)
+        format!("{:?}, committed and end offsets {lag:?}", self.owners)
     }
 
     fn committed(&self, place: Place) -> i64 {

@@ -61,7 +61,7 @@ impl Partition {
         let index = usize::try_from(offset).ok().filter(|index| *index < OFFSETS_MAX);
         let index = index.ok_or_else(|| Violation {
             property: "Contiguous",
-            witness: format!("{place}: offset {offset} is not one that could have been reached"),
+            witness: format!("{place}: offset {offset} is beyond what a run can reach"),
         })?;
         if index >= self.slots.len() {
             self.slots.resize(index + 1, Slot::default());
@@ -81,7 +81,8 @@ impl Partition {
         let others = [slot.acked, slot.read].into_iter().flatten().find(|other| *other != id);
         slot.acked = Some(id);
         if let Some(other) = others {
-            let witness = format!("{place} offset {offset}: {id} is acknowledged there, but {other} was already");
+            let witness =
+                format!("{place} offset {offset}: {id} was acknowledged, but the offset already held {other}");
             return Err(Violation { property: "ConsistentRead", witness });
         }
         if idempotent { self.note_place(place, id, offset, start) } else { Ok(()) }
@@ -104,13 +105,13 @@ impl Partition {
         if let (Some(acked), _) = before
             && acked != id
         {
-            let witness = format!("{place} offset {at}: {acked} was acknowledged there, {id} is read");
+            let witness = format!("{place} offset {at}: {acked} was acknowledged, but a consumer reads {id}");
             return Err(Violation { property: "NoAckedRecordLost", witness });
         }
         if let (_, Some(read)) = before
             && read != id
         {
-            let witness = format!("{place} offset {at}: {read} was read there before, {id} is read now");
+            let witness = format!("{place} offset {at}: {read} was read earlier, {id} is read now");
             return Err(Violation { property: "ConsistentRead", witness });
         }
         if idempotent { self.note_place(place, id, at, start) } else { Ok(()) }
@@ -132,7 +133,7 @@ impl Partition {
             self.places.insert(id, first.max(offset));
             return Ok(());
         }
-        let witness = format!("{place}: {id} of an idempotent producer stands at offset {first} and at {offset}");
+        let witness = format!("{place}: {id} of an idempotent producer is at both offset {first} and {offset}");
         Err(Violation { property: "NoDuplicate", witness })
     }
 
@@ -141,13 +142,13 @@ impl Partition {
         let violation = |witness| Err(Violation { property: "LogStart", witness });
         if log_start < self.delete_acked {
             return violation(format!(
-                "{place} starts at {log_start}, but deleting before {} was acknowledged",
+                "{place} starts at {log_start}, but the deletion of records before {} was acknowledged",
                 self.delete_acked
             ));
         }
         if log_start > self.delete_asked.max(start) {
             return violation(format!(
-                "{place} starts at {log_start}, but nobody asked to delete further than {}, and its leaders began at {start}",
+                "{place} starts at {log_start}, but deletion was requested only up to {}, and its leaders started at {start}",
                 self.delete_asked
             ));
         }
@@ -170,7 +171,7 @@ impl Partition {
             let is_newest = newer.insert(key);
             let is_certain = slot.acked.is_some() || self.unclean_epoch.is_none();
             if is_newest && is_certain && !may_go && !slot.audited {
-                let witness = format!("{place} offset {offset}: {id} is gone, and no newer record has its key");
+                let witness = format!("{place} offset {offset}: {id} is missing, and no newer record has its key");
                 return Err(Violation { property: "NewestOfKeyKept", witness });
             }
         }
@@ -185,12 +186,13 @@ impl Partition {
             if let Some(acked) = slot.acked
                 && slot.read.is_none()
             {
-                let witness =
-                    format!("{place} offset {offset}: {acked} was acknowledged; the log is {log_start}..{end}");
+                let witness = format!(
+                    "{place} offset {offset}: {acked} was acknowledged, but is missing from the log {log_start}..{end}"
+                );
                 return Err(Violation { property: "NoAckedRecordLost", witness });
             }
             if offset >= end && slot.read.is_some() {
-                let witness = format!("{place} offset {offset} was read before; the log now ends at {end}");
+                let witness = format!("{place} offset {offset} was read earlier, but the log now ends at {end}");
                 return Err(Violation { property: "ConsistentRead", witness });
             }
         }

@@ -66,7 +66,8 @@ impl Images {
             self.shown.insert(broker, (incarnation, offset)).filter(|(known, _)| *known == incarnation)
             && before > offset
         {
-            let witness = format!("broker {} shows the image at {offset} after that at {before}", broker + 1);
+            let witness =
+                format!("broker {} published the metadata image at {offset} after the one at {before}", broker + 1);
             return Err(Violation { property: "ImagesGrow", witness });
         }
         if let Some(known) = self.by_offset.get(&offset) {
@@ -165,10 +166,10 @@ impl Images {
     /// What keeps the cluster from being whole: a broker of `brokers` that does not show the newest image, or a partition
     /// without a leader or with a replica that is not in sync. `None` if nothing does.
     pub fn is_lacking(&self, brokers: usize) -> Option<String> {
-        let Some(newest) = self.newest() else { return Some("nobody shows an image".to_owned()) };
+        let Some(newest) = self.newest() else { return Some("no broker has published a metadata image".to_owned()) };
         let behind = |broker: &usize| self.shown.get(broker).is_none_or(|(_, offset)| *offset != newest.offset());
         if let Some(broker) = (0..brokers).find(behind) {
-            return Some(format!("broker {} does not show the image at {}", broker + 1, newest.offset()));
+            return Some(format!("broker {} has not published the metadata image at {}", broker + 1, newest.offset()));
         }
         let is_whole = |row: &Partition| {
             row.leader.is_some()
@@ -241,7 +242,10 @@ fn agree(known: &Shown, image: &Image, broker: usize) -> Result<(), Violation> {
     }
     let differs = known.records.iter().zip(&ours).find(|(theirs, ours)| theirs != ours);
     let offset = image.offset();
-    let witness = format!("broker {} shows another image at {offset} than was shown before: {differs:?}", broker + 1);
+    let witness = format!(
+        "broker {} published a different metadata image at {offset} than was published before: {differs:?}",
+        broker + 1
+    );
     Err(Violation { property: "ImagesAgree", witness })
 }
 
@@ -259,7 +263,7 @@ fn is_unfenced_in_sync(image: &Image, id: PartitionId, partition: &Partition) ->
         None => Ok(()),
         Some(member) => Err(Violation {
             property: "FencedInNoIsr",
-            witness: format!("broker {member} is fenced, and partition {id} is {partition:?}"),
+            witness: format!("broker {member} is fenced, but is in the ISR of partition {id}: {partition:?}"),
         }),
     }
 }
@@ -272,7 +276,9 @@ fn has_minimum(topic: &Topic, id: PartitionId, partition: &Partition) -> Result<
         true => Ok(()),
         false => Err(Violation {
             property: "MinimumAsSet",
-            witness: format!("{wanted:?} replicas of partition {id} are to be in sync, {most} at most: {partition:?}"),
+            witness: format!(
+                "partition {id} has the wrong minimum ISR size for {wanted:?} configured and {most} replicas: {partition:?}"
+            ),
         }),
     }
 }
@@ -282,7 +288,7 @@ fn is_eligible_known(image: &Image, id: PartitionId, partition: &Partition) -> R
         None => Ok(()),
         Some(member) => Err(Violation {
             property: "ForgottenInNoElr",
-            witness: format!("nobody knows broker {member}, and partition {id} is {partition:?}"),
+            witness: format!("broker {member} is not registered, but is in the ELR of partition {id}: {partition:?}"),
         }),
     }
 }
@@ -302,9 +308,9 @@ impl Epochs {
         let turns = [
             (!is_below(before) && is_below(now), "ISR below its minimum"),
             (before.leader.is_some() && now.leader.is_none(), "partition without a leader"),
-            (ended && !is_where_it_was, "partition moved"),
-            (ended && is_where_it_was, "move called off"),
-            (before.leader.is_some() && takes_over.is_some(), "another broker leads"),
+            (ended && !is_where_it_was, "partition reassigned"),
+            (ended && is_where_it_was, "reassignment cancelled"),
+            (before.leader.is_some() && takes_over.is_some(), "leader changed"),
             (takes_over.is_some_and(|leader| before.elr.contains(&leader)), "eligible leader elected"),
         ];
         turns.into_iter().filter(|(happens, _)| *happens).map(|(_, name)| name)

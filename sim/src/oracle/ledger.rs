@@ -96,7 +96,7 @@ impl Ledger {
             (before @ (Fate::Open | Fate::Aborted), Fate::Committed) | (before @ Fate::Committed, Fate::Aborted) => {
                 Err(Violation {
                     property: "NoDirtyRead",
-                    witness: format!("transaction {transaction} was {before:?}, and now shows as {fate:?}"),
+                    witness: format!("transaction {transaction} was {before:?}, but now appears as {fate:?}"),
                 })
             }
             _ => Ok(()),
@@ -154,7 +154,7 @@ fn same<K: Ord + std::fmt::Debug>(
     match due.keys().chain(found.keys()).find(|key| due.get(key) != found.get(key)) {
         Some(key) => Err(Violation {
             property,
-            witness: format!("for {key:?}, {:?} is due and {:?} is found", due.get(key), found.get(key)),
+            witness: format!("for {key:?}, expected {:?} and found {:?}", due.get(key), found.get(key)),
         }),
         None => Ok(()),
     }

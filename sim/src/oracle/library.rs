@@ -43,7 +43,7 @@ impl LibraryGroup {
         if self.processed.get(&place).is_some_and(|processed| processed.contains(&offset)) {
             return Ok(());
         }
-        let witness = format!("no member of the group that uses the library has processed {place} offset {offset}");
+        let witness = format!("no member of the library's group processed {place} offset {offset}");
         Err(Violation { property: "AtLeastOnce", witness })
     }
 }

@@ -96,7 +96,7 @@ impl QuorumHistory {
         if !self.leaders.contains_key(&term) && self.members.values().any(may_forget) {
             return Err((
                 "LeadsDurably",
-                format!("it has an entry of term {term}, which its leader has not written down"),
+                format!("it has an entry of term {term}, which the leader has not persisted"),
             ));
         }
         if view.role != Role::Leader || !view.is_term_durable {
@@ -105,7 +105,7 @@ impl QuorumHistory {
         let first = *self.leaders.entry(view.term).or_insert(broker);
         match first == broker {
             true => Ok(()),
-            false => Err(("ElectionSafety", format!("broker {} has led in term {} too", first + 1, view.term))),
+            false => Err(("ElectionSafety", format!("broker {} was also leader in term {}", first + 1, view.term))),
         }
     }
 
@@ -140,7 +140,7 @@ impl QuorumHistory {
             if known != entry {
                 return Err((
                     "RaftLogMatching",
-                    format!("the entry at {index} of term {term} is not the one that others have"),
+                    format!("its entry at index {index} of term {term} differs from that of other members"),
                 ));
             }
         }
@@ -149,7 +149,7 @@ impl QuorumHistory {
 
     /// Compares what has become known as committed behind `from` with what others know; and who leads, with all of it.
     fn take_commits(&mut self, id: RaftId, from: u64, voters: [Vec<RaftId>; 2]) -> Result<(), Failure> {
-        let member = self.members.get_mut(&id).expect("it was looked at");
+        let member = self.members.get_mut(&id).expect("the member was recorded before");
         let voters_before = std::mem::replace(&mut member.voters, voters);
         let member = &self.members[&id];
         let newest = self.committed.last_key_value().map(|(index, term)| (*index, *term));
@@ -158,7 +158,7 @@ impl QuorumHistory {
         if member.view.role == Role::Leader && lacking.is_some() {
             return Err((
                 "RaftLeaderCompleteness",
-                format!("it leads in term {} without {newest:?}", member.view.term),
+                format!("it is leader in term {} without the committed entry {newest:?}", member.view.term),
             ));
         }
         for (index, term) in member.terms.range((Bound::Excluded(from), Bound::Included(member.view.commit.max(from))))
@@ -167,7 +167,9 @@ impl QuorumHistory {
             if known != *term {
                 return Err((
                     "StateMachineSafety",
-                    format!("at {index} it takes term {term} for committed, others term {known}"),
+                    format!(
+                        "the committed entry at index {index} has term {term} here and term {known} on other members"
+                    ),
                 ));
             }
         }
@@ -176,7 +178,7 @@ impl QuorumHistory {
         let Some(commit) = commit.filter(|_| member.view.role == Role::Leader) else { return Ok(()) };
         let is_news = newest.is_none_or(|newest| newest.0 < commit.0);
         if is_news && ![&voters_before, &member.voters].into_iter().any(|voters| self.is_on_quorum(voters, commit)) {
-            return Err(("CommittedOnQuorum", format!("{commit:?} is committed, and a majority may forget it")));
+            return Err(("CommittedOnQuorum", format!("{commit:?} is committed, but is not durable on a majority")));
         }
         Ok(())
     }
@@ -205,13 +207,13 @@ fn goes_on(before: &QuorumView, now: &QuorumView) -> Result<(), Failure> {
     let failure = |property, what: &str| Err((property, format!("its {what}: {before:?} becomes {now:?}")));
     keeps_promises((before.term, before.vote), now)?;
     if before.last.1 == now.term && now.last.0 < before.last.0 {
-        return failure("RaftAppendOnly", "log gets shorter");
+        return failure("RaftAppendOnly", "log was truncated");
     }
     if now.commit < before.commit {
-        return failure("MonotonicCommit", "commit index goes back");
+        return failure("MonotonicCommit", "commit index decreased");
     }
     if now.applied < before.applied {
-        return failure("MonotonicApplied", "applied index goes back");
+        return failure("MonotonicApplied", "applied index decreased");
     }
     Ok(())
 }
@@ -221,9 +223,10 @@ fn commits_own_term(before: &QuorumView, now: &QuorumView, quorum: &Quorum) -> R
         return Ok(());
     }
     match quorum.entries_after(now.commit - 1).next().filter(|entry| entry.term < now.term) {
-        Some(EntryView { index, term, .. }) => {
-            Err(("CommitsOwnTerm", format!("it leads in term {}, and commits up to {index}, of term {term}", now.term)))
-        }
+        Some(EntryView { index, term, .. }) => Err((
+            "CommitsOwnTerm",
+            format!("it is leader in term {} and commits up to index {index}, which is of term {term}", now.term),
+        )),
         None => Ok(()),
     }
 }

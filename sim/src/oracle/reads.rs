@@ -41,8 +41,8 @@ impl Oracle {
             property: "NoPhantom",
             witness: format!("{place} offset {}: {why}: {}", record.offset, brief(record)),
         };
-        let id = RecordId::of(record).ok_or_else(|| phantom("a record that nobody makes".to_owned()))?;
-        let writer = self.writers.get(id.writer).ok_or_else(|| phantom("nobody has this number".to_owned()))?;
+        let id = RecordId::of(record).ok_or_else(|| phantom("no producer writes such a record".to_owned()))?;
+        let writer = self.writers.get(id.writer).ok_or_else(|| phantom("no producer has this number".to_owned()))?;
         let sent = writer.sent(id).ok_or_else(|| phantom("it was not sent yet".to_owned()))?;
         if sent.place != place {
             return Err(phantom(format!("it was sent to {}", sent.place)));
@@ -67,7 +67,7 @@ impl Oracle {
     fn try_read(&mut self, place: Place, era: u32, found: &Found) -> Result<(), Violation> {
         let writer = &self.writers[found.id.writer];
         if writer.sent(found.id).is_some_and(|sent| sent.refused) {
-            let witness = format!("{place} offset {}: {} was refused", found.offset, found.id);
+            let witness = format!("{place} offset {}: {} was rejected, but is in the log", found.offset, found.id);
             return Err(Violation { property: "NoPhantom", witness });
         }
         let known = self.partition_id(place);

@@ -93,7 +93,7 @@ impl Reassignments {
             let Some(row) = newest.partition(*id).filter(|_| !is_drained && !grows) else { continue };
             let is_lost = row.isr.is_empty() && row.elr.is_empty();
             if !is_lost && !wish.after.contains(&sorted(row.replicas.iter().copied())) {
-                let witness = format!("partition {id} is to live on one of {:?}: {row:?}", wish.after);
+                let witness = format!("partition {id} should be assigned to one of {:?}: {row:?}", wish.after);
                 return Err(Violation { property: "MovedAsAsked", witness });
             }
         }

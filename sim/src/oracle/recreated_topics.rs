@@ -150,7 +150,9 @@ impl Oracle {
         change: impl FnOnce() -> String,
     ) {
         let is_known = self.recreated_topics.all_have(broker, asked_at, holds);
-        self.require(is_known, "AnswersAreKnown", || format!("broker {} does not work by {}", broker + 1, change()));
+        self.require(is_known, "AnswersAreKnown", || {
+            format!("broker {} has not applied {} on all shards", broker + 1, change())
+        });
     }
 
     /// A broker that has refused a partition before says nothing of it any more to who asked at a time: it must have it by now.
@@ -163,7 +165,7 @@ impl Oracle {
         let lacks_it =
             self.recreated_topics.of(broker).all(lacks_still) && self.recreated_topics.of(broker).next().is_some();
         self.require(!lacks_it, "FailureToldAgain", || {
-            format!("broker {own} has no replica of {place}, has refused it, and does so no more")
+            format!("broker {own} has no replica of {place}, but its fetch session stopped reporting the error")
         });
     }
 

@@ -193,14 +193,18 @@ impl Replicas {
     ) -> Result<(), Failure> {
         let id = BrokerId(member as i32 + 1);
         if view.proposed.map(|isr| isr[&id]) < adopted.broker(id).map(|broker| broker.epoch) {
-            return Err(("JoinsAsItIs", "it is proposed for what it had before it started anew".to_owned()));
+            return Err((
+                "JoinsAsItIs",
+                "it is proposed for the ISR with the broker epoch of an earlier incarnation".to_owned(),
+            ));
         }
         let seen = |broker| self.seen.get(&(broker, view.partition));
         let start = seen(leader).map_or(Offset(0), |seen| seen.log_start);
         match seen(member).filter(|seen| seen.log_start < start && start <= seen.log_end) {
-            Some(seen) => {
-                Err(("DeletedEverywhere", format!("it is proposed with what was deleted before {start}: {seen:?}")))
-            }
+            Some(seen) => Err((
+                "DeletedEverywhere",
+                format!("it is proposed for the ISR, but still has the deleted records before {start}: {seen:?}"),
+            )),
             None => Ok(()),
         }
     }
@@ -283,7 +287,7 @@ impl Replicas {
         let Some(row) = newest.partition(id) else { return Ok(()) };
         for broker in Brokers::of(&row.isr).iter() {
             let Some(seen) = self.seen.get(&(broker, id)).filter(|seen| seen.log_start < offset) else { continue };
-            let what = format!("what lies before {offset} was deleted, and is there: {seen:?}");
+            let what = format!("the records before {offset} were deleted, but the replica still has them: {seen:?}");
             return Err(violation(broker, id, ("DeletedEverywhere", what)));
         }
         Ok(())
@@ -322,7 +326,7 @@ impl Replicas {
             let known: Vec<&Seen> = row.replicas.iter().filter_map(seen).collect();
             let end = known.iter().map(|copy| copy.log_end).max()?;
             let is_equal = |copy: &&Seen| copy.log_end == end && copy.high_watermark == end;
-            (!known.iter().all(is_equal)).then(|| format!("the copies of {}/{index} are {known:?}", topic.name))
+            (!known.iter().all(is_equal)).then(|| format!("the replicas of {}/{index} are {known:?}", topic.name))
         })
     }
 }

@@ -53,7 +53,11 @@ impl NamedScenario {
         outcomes.iter().for_each(|outcome| outcome.assert_holds(&variation));
         for class in self.scenario().classes() {
             let injected = outcomes.iter().filter(|outcome| outcome.faults.contains_key(&class)).count();
-            assert!(injected * 2 > outcomes.len(), "{class} strikes under {injected} of {} seeds", outcomes.len());
+            assert!(
+                injected * 2 > outcomes.len(),
+                "{class} is injected in only {injected} of {} seeds",
+                outcomes.len()
+            );
         }
     }
 
@@ -103,6 +107,6 @@ fn clocks_jump(three: Scenario) -> Scenario {
 /// As on the command line.
 impl fmt::Display for NamedScenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.to_possible_value().expect("every story has a name").get_name())
+        f.write_str(self.to_possible_value().expect("every scenario has a name").get_name())
     }
 }

@@ -71,7 +71,8 @@ impl Simulation {
                 self.trace.log(now, format_args!("broker {}", index + 1), || format!("cannot start: {error}"));
                 self.trace.record(|recorder| recorder.note_of_broker(now, index, format!("cannot start: {error}")));
                 let excused = fired && is_of_the_disk(&error) || self.heed(index, &error.to_string());
-                self.oracle.require(excused, "Starts", || format!("a broker on a sound disk cannot start: {error}"));
+                self.oracle
+                    .require(excused, "Starts", || format!("a broker with a healthy disk cannot start: {error}"));
                 self.end_process(index, Death::Kill);
             }
         }
@@ -141,7 +142,7 @@ impl Simulation {
         let inputs_max = if self.process_rng.chance(100) { 1 } else { usize::MAX };
         let Some((calls, due)) = hosted.run(now, inputs_max) else {
             let due = hosted.machine.poll_timeout();
-            let witness = format!("shard {shard} is due for {due:?} however often it is told");
+            let witness = format!("the timeout {due:?} of shard {shard} stays due however often it is handled");
             return self.violate(Violation { property: "Progress", witness });
         };
         hosted.runs_unchecked += 1;
@@ -289,26 +290,26 @@ impl Simulation {
         match event {
             CoreEvent::Ready => process.ready += 1,
             CoreEvent::LogRecovered { bytes_truncated, .. } if *bytes_truncated > 0 => {
-                self.outcome.branch("torn tail cut off");
+                self.outcome.branch("torn tail truncated");
             }
             CoreEvent::SegmentRolled { .. } => self.outcome.branch("segment rolled"),
             CoreEvent::SegmentDeleted { .. } => self.outcome.branch("segment deleted"),
             CoreEvent::LogCompacted { topic, .. } if topic == OFFSETS_TOPIC => {
-                self.outcome.branch("log of groups compacted");
+                self.outcome.branch("offsets topic compacted");
             }
             CoreEvent::LogCompacted { .. } => self.outcome.branch("log compacted"),
             CoreEvent::CompactionFailed { .. } => {
-                self.outcome.branch("compaction met damage");
+                self.outcome.branch("compaction found corruption");
                 self.complain(index);
             }
-            CoreEvent::DiskFull { .. } => self.outcome.branch("disk found full"),
+            CoreEvent::DiskFull { .. } => self.outcome.branch("disk full detected"),
             CoreEvent::TransactionTimedOut { .. } => self.outcome.branch("transaction timed out"),
-            CoreEvent::DiskHasRoom => self.outcome.branch("disk has room again"),
-            CoreEvent::WritesAhead => self.outcome.branch("ring filled"),
-            CoreEvent::Restored { .. } => self.outcome.branch("records restored from a ring"),
+            CoreEvent::DiskHasRoom => self.outcome.branch("disk space available again"),
+            CoreEvent::WritesAhead => self.outcome.branch("WAL filled"),
+            CoreEvent::Restored { .. } => self.outcome.branch("records restored from the WAL"),
             CoreEvent::ConnectionClosed { .. } => self.outcome.branch("connection closed by the broker"),
             CoreEvent::ReplicaLost { partition, .. } => self.judge_loss(index, *partition),
-            CoreEvent::DirectoryDoubted => self.outcome.branch("data directory doubted"),
+            CoreEvent::DirectoryDoubted => self.outcome.branch("data directory untrusted"),
             CoreEvent::MembershipLost => self.outcome.branch("metadata log lost"),
             CoreEvent::OldDirectoryRemoved { .. } => self.outcome.branch("old directory removed"),
             CoreEvent::StrayDirectory { .. } => self.outcome.branch("stray directory"),
@@ -331,15 +332,15 @@ impl Simulation {
             }
             CoreEvent::KeysErased { offset } => self.judge_erasure(index, *offset),
             CoreEvent::Controller(_) | CoreEvent::Access(_) | CoreEvent::SlowRequest { .. } => {}
-            CoreEvent::DiskHangs { .. } => self.outcome.branch("disk found hanging"),
-            CoreEvent::DiskAnswers => self.outcome.branch("disk answers again"),
+            CoreEvent::DiskHangs { .. } => self.outcome.branch("hung disk detected"),
+            CoreEvent::DiskAnswers => self.outcome.branch("disk responsive again"),
             CoreEvent::PeerUnreachable { .. } => self.outcome.branch("peer unreachable"),
             CoreEvent::ReplicaTruncated { .. } => self.outcome.branch("replica truncated"),
             CoreEvent::ReplicaStartedOver { .. } => self.outcome.branch("replica started over"),
             CoreEvent::ReplicationFailed { .. } => self.outcome.branch("replication failed"),
             CoreEvent::IsrChanged { .. } => self.outcome.branch("ISR changed"),
             CoreEvent::Roster(_) => self.outcome.branch("roster changed"),
-            CoreEvent::StrangerRefused { .. } => self.outcome.branch("stranger refused"),
+            CoreEvent::StrangerRefused { .. } => self.outcome.branch("unknown node rejected"),
             CoreEvent::Left => {
                 self.judge_leaving(index);
                 self.stop_process(index);
@@ -360,9 +361,9 @@ impl Simulation {
                 self.controller_since = self.queue.now();
                 self.outcome.branch("controller elected");
             }
-            QuorumEvent::VoteChanged { is_voter: true, .. } => self.outcome.branch("vote given"),
+            QuorumEvent::VoteChanged { is_voter: true, .. } => self.outcome.branch("voter added"),
             QuorumEvent::SnapshotInstalled { .. } => self.outcome.branch("metadata snapshot installed"),
-            QuorumEvent::MessageRefused { .. } => self.outcome.branch("message of the quorum refused"),
+            QuorumEvent::MessageRefused { .. } => self.outcome.branch("Raft message rejected"),
             QuorumEvent::MemberRemoved(member) => self.judge_removal(member),
             QuorumEvent::Standing(_) | QuorumEvent::VoteChanged { .. } | QuorumEvent::MemberAdded(_) => {}
         }
@@ -385,7 +386,7 @@ impl Simulation {
             },
             GroupEvent::Committed { .. } => {}
             GroupEvent::MemberRemoved { group, member, reason } => {
-                self.outcome.branch("member is gone");
+                self.outcome.branch("member removed");
                 let is_silent = **reason == *"nothing was heard of it";
                 self.oracle.member_removed(self.queue.now(), index, group, member, is_silent);
             }
@@ -417,7 +418,8 @@ impl Simulation {
             Halt::Refused(reason) => reason.contains("master key") && self.may_lack_master_key(index),
             Halt::Io { .. } => broker.disk.faults_fired() != process.faults_at_start && is_of_the_disk(halt),
         };
-        self.oracle.require(excused, "NoHalt", || format!("shard {shard} of a broker on a sound disk halts: {halt}"));
+        self.oracle
+            .require(excused, "NoHalt", || format!("shard {shard} of a broker with a healthy disk halts: {halt}"));
         self.outcome.branch("halted on a fault");
         self.end_process(index, Death::Kill);
     }
@@ -476,7 +478,7 @@ impl Simulation {
             self.oracle.power_lost(index);
         }
         self.trace.log(now, format_args!("broker {}", index + 1), || {
-            format!("is gone ({death:?}), {unsynced} bytes unsynced")
+            format!("is down ({death:?}), {unsynced} bytes unsynced")
         });
         self.trace.record(|recorder| recorder.ended(now, index, death, unsynced));
         let down = std::mem::replace(&mut self.brokers[index].down, RESTART_AFTER);
@@ -484,7 +486,7 @@ impl Simulation {
             self.queue.schedule(now + down, Event::Start { broker: index });
         }
         if std::mem::take(&mut self.brokers[index].goes_silently) {
-            self.outcome.branch("machine gone without a word");
+            self.outcome.branch("machine lost silently");
             self.brokers[index].is_there = false;
         }
         if self.brokers[index].is_there {
@@ -521,7 +523,7 @@ impl Simulation {
         let until = self.brokers[index].stalled_until;
         let Some(process) = &mut self.brokers[index].process else { return };
         for shard in process.shard_ids() {
-            let hosted = self.brokers[index].process.as_mut().expect("nothing ends here").shard(shard);
+            let hosted = self.brokers[index].process.as_mut().expect("the process still runs").shard(shard);
             if hosted.next_run < until {
                 hosted.next_run = SimTime::NEVER;
                 self.wake_at(index, shard, until);

@@ -76,7 +76,7 @@ impl Simulation {
             return frame;
         }
         let Some(damaged) = damage(&frame, &mut self.damage_rng) else { return frame };
-        self.outcome.branch("message damaged on its way");
+        self.outcome.branch("message corrupted in transit");
         self.oracle.note_noise(self.queue.now());
         damaged
     }
@@ -135,7 +135,9 @@ impl Simulation {
             Ok(bytes) => bytes,
             Err(_) if is_rotten(reply) => return self.meet_encrypted_damage(id),
             Err(error) => {
-                return self.oracle.require(false, "PinnedBytes", || format!("an answer's bytes are gone: {error}"));
+                return self
+                    .oracle
+                    .require(false, "PinnedBytes", || format!("the file bytes of a response are gone: {error}"));
             }
         };
         self.trace.event(self.queue.now(), "reply", id.0);
@@ -152,7 +154,8 @@ impl Simulation {
         }
         let prefix = bytes.first_chunk().map_or(-1, |prefix| i32::from_be_bytes(*prefix));
         let framed = usize::try_from(prefix).is_ok_and(|len| len + 4 == bytes.len());
-        self.oracle.require(framed, "Framing", || format!("a frame of {} bytes says {prefix}", bytes.len()));
+        self.oracle
+            .require(framed, "Framing", || format!("a frame of {} bytes has the length prefix {prefix}", bytes.len()));
         if framed {
             let is_rotten = is_rotten(reply);
             if is_rotten {

@@ -70,14 +70,14 @@ impl Simulation {
         let damaged = self.brokers[index].damaged_directories();
         let named = damaged.iter().find(|dir| reason.contains(dir.as_str())).cloned();
         self.oracle.require(named.is_some() || damaged.is_empty(), "DamageIsNamed", || {
-            format!("broker {} has damage in {damaged:?}, and says: {reason}", index + 1)
+            format!("broker {} has corruption in {damaged:?}, but reports: {reason}", index + 1)
         });
         named.inspect(|dir| self.move_away(index, dir)).is_some()
     }
 
     /// A reader has got bytes from a broker whose checksum is wrong. Somebody will hear of it.
     pub(super) fn complain(&mut self, index: usize) {
-        self.outcome.branch("damage met by a reader");
+        self.outcome.branch("corruption found by a reader");
         if !std::mem::replace(&mut self.brokers[index].is_complained_of, true) {
             let heard = self.queue.now() + Duration::from_nanos(self.damage_rng.below(HEARD_WITHIN.as_nanos() as u64));
             self.queue.schedule(heard, Event::Repair { broker: index });
@@ -97,7 +97,11 @@ impl Simulation {
         let mut disk = self.brokers[index].disk.durable(self.damage_rng.clone());
         let damaged: Vec<LogPath> = verify(&mut disk).unwrap_or_default();
         self.oracle.require(!damaged.is_empty(), "DamageIsFound", || {
-            format!("readers complain of broker {}, and nothing is found in {:?}", index + 1, disk.rotten())
+            format!(
+                "consumers got corrupt batches from broker {}, but verification finds nothing in {:?}",
+                index + 1,
+                disk.rotten()
+            )
         });
         damaged.iter().for_each(|dir| self.move_away(index, dir));
     }

@@ -23,7 +23,7 @@ impl Simulation {
         let now = self.queue.now();
         let takes = returns.since(now);
         self.oracle.require(takes <= TURN_MAX || self.brokers[index].pace.calls_hang(now), "KeepsServing", || {
-            format!("shard {shard} of broker {} waits {takes:?} for a disk that answers its calls", index + 1)
+            format!("shard {shard} of broker {} blocks for {takes:?} on a disk whose calls return", index + 1)
         });
     }
 

@@ -34,7 +34,10 @@ impl Simulation {
         let mut topics = stored.iter().flatten().map(|key| TopicId::from(key.topic_id));
         let kept = topics.find(|topic| self.retired_keys.get(topic).is_some_and(|retired| *retired <= offset));
         self.oracle.require(kept.is_none(), "KeysErased", || {
-            format!("broker {} has erased keys up to {offset}, and its disk has one of topic {kept:?}", index + 1)
+            format!(
+                "broker {} reports keys up to {offset} as erased, but its disk has one of topic {kept:?}",
+                index + 1
+            )
         });
     }
 

@@ -31,7 +31,7 @@ impl Simulation {
         let scheduled = self.options.faults[index];
         let ScheduledFault { fault, .. } = scheduled;
         self.trace.event(now, "fault", index as u64);
-        self.trace.log(now, "fault", || format!("strikes: {scheduled}"));
+        self.trace.log(now, "fault", || format!("injected: {scheduled}"));
         match fault {
             Fault::Death { death: Death::Wipe, .. } if !self.may_wipe(targets) => return,
             // Deaths are counted when they happen, which one death in a row may do several times.
@@ -123,7 +123,7 @@ impl Simulation {
     pub(super) fn end_fault(&mut self, index: usize, broker: usize) {
         let scheduled = self.options.faults[index];
         self.trace.event(self.queue.now(), "mended", index as u64);
-        self.trace.log(self.queue.now(), "fault", || format!("ends: {}", scheduled.class()));
+        self.trace.log(self.queue.now(), "fault", || format!("ended: {}", scheduled.class()));
         match scheduled.fault {
             Fault::Degraded(what, ..) => self.restore(broker, what),
             Fault::ClockLeap(..) => self.set_clock_off(broker, 0),

@@ -15,7 +15,7 @@ impl Simulation {
         let Some(history) = self.notes.take() else { return };
         let report = check(&history, Options { steps_max: STEPS_MAX });
         if !report.gave_up.is_empty() {
-            self.oracle.count("history left undecided");
+            self.oracle.count("history check undecided");
         }
         if let Some(worst) = report.anomalies.first() {
             let witness = worst.to_string().trim_end().to_owned();

@@ -21,7 +21,7 @@ impl Simulation {
                 let open = accepted.iter().filter(|by| **by == (broker.incarnation, shard)).count();
                 let kept = out.measures[0].gauges.get(&Gauge::Connections).copied().unwrap_or(0);
                 self.oracle.require(kept <= open || !hosted.inbox.is_empty(), "NoConnectionLeaks", || {
-                    format!("shard {shard} of broker {} has {open} connections, and keeps {kept}", index + 1)
+                    format!("shard {shard} of broker {} has {open} connections, but keeps state for {kept}", index + 1)
                 });
             }
         }

@@ -26,7 +26,9 @@ impl Simulation {
             let has_left =
                 |partition: &PartitionId| newest.partition(*partition).is_none_or(|row| !row.replicas.contains(&id));
             if let Some(partition) = known_partitions(&mut broker.disk.clone()).into_iter().find(has_left) {
-                let witness = format!("broker {id} keeps a directory of partition {partition}, which has left it");
+                let witness = format!(
+                    "broker {id} keeps a directory of partition {partition}, which is no longer assigned to it"
+                );
                 return self.violate(Violation { property: "NothingLeftBehind", witness });
             }
         }

@@ -38,7 +38,7 @@ impl Simulation {
     pub(super) fn judge_loss(&mut self, index: usize, partition: PartitionId) {
         self.outcome.branch("replica lost");
         self.oracle.require(self.brokers[index].has_lost_directory, "NoFalseLoss", || {
-            format!("broker {} misses its log of {partition}, and nothing was taken from its disk", index + 1)
+            format!("broker {} reports its log of {partition} as lost, but no directory was removed", index + 1)
         });
     }
 
@@ -46,7 +46,10 @@ impl Simulation {
     pub(super) fn judge_return(&mut self, index: usize, partition: PartitionId) {
         let point = self.durable_point(index, partition).unwrap_or_default();
         self.oracle.require(point == Offset(0), "NoStaleClaim", || {
-            format!("broker {} begins {partition} anew, and would miss up to {point} after a crash", index + 1)
+            format!(
+                "broker {} creates a new log for {partition}, but the old recovery point {point} is still durable",
+                index + 1
+            )
         });
     }
 
@@ -100,7 +103,7 @@ impl Simulation {
     fn put_disk_back(&mut self, index: usize, copy: &SimDisk) {
         self.outcome.fault(FaultClass::OldCopy);
         self.stop_for_maintenance(index);
-        self.log_operator(index, || "puts an old disk back".to_owned());
+        self.log_operator(index, || "restores an old disk image".to_owned());
         self.oracle.disk_lost();
         self.brokers[index].disk.put_back(copy, &LogPath::root());
         for dir in [METADATA_LOG, RECOVERY_POINTS].map(below_root) {
@@ -120,7 +123,7 @@ impl Simulation {
         }
         self.outcome.fault(FaultClass::OldCopy);
         self.stop_for_maintenance(index);
-        self.log_operator(index, || format!("puts an old copy of {dir} back"));
+        self.log_operator(index, || format!("restores an old copy of {dir}"));
         self.brokers[index].disk.put_back(copy, dir);
         self.brokers[index].outdated = Some(dir.clone());
         self.recovering.insert(index, Loss::Damage);
@@ -169,7 +172,7 @@ impl Simulation {
 
     fn log_operator(&mut self, index: usize, what: impl FnOnce() -> String) {
         let now = self.queue.now();
-        self.trace.log(now, "somebody", || format!("at broker {}: {}", index + 1, what()));
+        self.trace.log(now, "operator", || format!("at broker {}: {}", index + 1, what()));
     }
 }
 

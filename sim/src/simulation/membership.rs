@@ -27,7 +27,10 @@ impl Simulation {
             broker.vote_idle_since = is_idle.then(|| broker.vote_idle_since.unwrap_or(now));
             let idle = now.since(broker.vote_idle_since.unwrap_or(now));
             self.oracle.require(idle <= idle_max, "VotesGoOn", || {
-                format!("broker {} is gone for {idle:?} and votes still, though another one could", index + 1)
+                format!(
+                    "broker {} has been down for {idle:?} and is still a voter, although another could replace it",
+                    index + 1
+                )
             });
         }
     }
@@ -38,6 +41,8 @@ impl Simulation {
         let process = self.brokers[index].process.as_ref();
         let own = process.and_then(|process| process.quorum().map(Quorum::id));
         let stays = own != Some(removed.id()) || self.oracle.may_be_forgotten(index);
-        self.oracle.require(stays, "StaysMember", || format!("broker {} runs, and is sent away", removed.node_id));
+        self.oracle.require(stays, "StaysMember", || {
+            format!("broker {} is running, but was removed from the quorum", removed.node_id)
+        });
     }
 }

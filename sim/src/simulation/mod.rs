@@ -225,10 +225,10 @@ impl Simulation {
         }
         if self.phase != Phase::Over {
             let phase = self.phase;
-            self.oracle.require(false, "Liveness", || format!("nothing will ever happen again in {phase:?}"));
+            self.oracle.require(false, "Liveness", || format!("no event is pending in phase {phase:?}"));
         }
         let is_canary = self.trace.hash().is_multiple_of(100) && planted::is(Bug::Canary);
-        self.oracle.require(!is_canary, "Canary", || "one world in a hundred fails".to_owned());
+        self.oracle.require(!is_canary, "Canary", || "one run in a hundred fails".to_owned());
         self.judge_history();
         self.finish()
     }

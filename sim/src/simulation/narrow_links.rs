@@ -45,7 +45,7 @@ impl Simulation {
         let Some(connection) = self.network.find(id) else { return };
         let (other, is_arriving) = (connection.broker, connection.trickles_until > self.queue.now());
         self.oracle.require(!is_arriving || self.oracle.may_be_forgotten(other), "WaitsWhileBytesArrive", || {
-            format!("broker {} hangs up on broker {}, whose answer is arriving", index + 1, other + 1)
+            format!("broker {} closes its connection to broker {} while a response is arriving", index + 1, other + 1)
         });
     }
 }

@@ -45,7 +45,10 @@ impl Simulation {
         let Some(to) = self.network.find(id).map(|connection| connection.broker + 1) else { return };
         let at = self.queue.now();
         self.trace.log(at, format_args!("broker {}/{shard}", index + 1), || {
-            format!("asks broker {to} {}", api_of(frame).map_or_else(|| "something".to_owned(), |api| api.to_string()))
+            format!(
+                "sends broker {to} {}",
+                api_of(frame).map_or_else(|| "an unknown request".to_owned(), |api| api.to_string())
+            )
         });
     }
 
@@ -82,7 +85,7 @@ impl Simulation {
             ClientEvent::Frame(_, frame) => PeerInput::Frame(frame),
             ClientEvent::Closed(_) => PeerInput::Disconnected("closed by the other end".to_owned()),
             ClientEvent::Woken | ClientEvent::Healed | ClientEvent::Quiet => {
-                unreachable!("a shard is told of connections only")
+                unreachable!("a shard gets only connection events")
             }
         };
         self.push_input(broker, shard, Input::Peer(name, input));

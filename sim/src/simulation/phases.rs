@@ -31,14 +31,14 @@ pub enum Phase {
 impl Phase {
     fn describe(self) -> &'static str {
         match self {
-            Self::Chaos => "faults may strike",
-            Self::Settle => "everything is healed: every client gets what it waits for",
-            Self::CatchUp => "nobody writes any more: groups read to the end",
-            Self::Audit => "everything is read back",
-            Self::LastAudit => "all brokers have ended once more: everything is read back again",
-            Self::Rest => "nobody wants anything",
+            Self::Chaos => "faults are injected",
+            Self::Settle => "all faults are healed: pending requests must complete",
+            Self::CatchUp => "producers have stopped: groups read to the end",
+            Self::Audit => "audit: every record is read back",
+            Self::LastAudit => "second audit, after a restart of all brokers",
+            Self::Rest => "idle",
             Self::Stopping => "all brokers stop",
-            Self::Over => "it is over",
+            Self::Over => "finished",
         }
     }
 }
@@ -59,7 +59,7 @@ impl Simulation {
     pub(super) fn heal(&mut self) {
         let now = self.queue.now();
         self.trace.event(now, "heal", 0);
-        self.trace.log(now, "world", || "everything is healed".to_owned());
+        self.trace.log(now, "simulation", || "all faults are healed".to_owned());
         self.heal_everything();
         self.enter(Phase::Settle);
         for client in 0..self.clients.len() {
@@ -112,7 +112,7 @@ impl Simulation {
     /// A broker that does not serve yet.
     fn is_starting(&self) -> Option<String> {
         let starting = self.brokers.iter().position(|broker| !broker.is_ready())?;
-        Some(format!("broker {} starts", starting + 1))
+        Some(format!("broker {} is starting", starting + 1))
     }
 
     fn last_death(&mut self, broker: usize, death: Death) {
@@ -144,7 +144,7 @@ impl Simulation {
 
     fn enter(&mut self, phase: Phase) {
         let now = self.queue.now();
-        self.trace.log(now, "world", || format!("enters {phase:?}"));
+        self.trace.log(now, "simulation", || format!("enters phase {phase:?}"));
         self.trace.record(|recorder| recorder.phase(now, phase.describe()));
         self.phase = phase;
         self.queue.schedule(now + self.at_most(phase), Event::Deadline { phase });
@@ -171,14 +171,16 @@ impl Simulation {
             self.clients.iter().filter(|client| !client.is_done()).map(|client| client.describe()).collect();
         if phase == Phase::CatchUp {
             waiting.extend((0..self.options.groups.len()).map(|group| self.oracle.describe_group(group)));
-            waiting.extend(self.oracle.unread_by_library().map(|place| format!("{place} is not read by the library")));
+            waiting.extend(
+                self.oracle.unread_by_library().map(|place| format!("the library's group has not read {place}")),
+            );
         }
         waiting.extend(self.oracle.is_lacking(self.brokers.len()));
         waiting.extend(self.oracle.differing_replicas());
         waiting.extend(self.is_starting());
         let at_most = self.at_most(phase);
         self.oracle.require(false, "Liveness", || {
-            format!("{phase:?} has taken {at_most:?}, and these wait: {}", waiting.join("; "))
+            format!("phase {phase:?} timed out after {at_most:?}, waiting for: {}", waiting.join("; "))
         });
     }
 }

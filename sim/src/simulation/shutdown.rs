@@ -34,7 +34,7 @@ impl Simulation {
         let took = now.since(could_go_since);
         let elections = self.brokers[index].config.controller_quorum_election_timeout * ELECTIONS_MAX;
         if took > GOES_WITHIN + elections || now.since(could_go_since.max(self.controller_since)) > GOES_WITHIN {
-            let witness = format!("broker {} goes after {took:?} in which nothing was broken", id_of(index));
+            let witness = format!("the controlled shutdown of broker {} took {took:?} without any fault", id_of(index));
             return self.violate(Violation { property: "GoesInTime", witness });
         }
         if now.since(leaves_since) > WAITS_AT_LEAST {
@@ -54,7 +54,7 @@ impl Simulation {
         });
         if let Some(other) = ignorant {
             let (gone, other) = (id_of(index), id_of(other));
-            let witness = format!("broker {gone} goes, and broker {other} has not heard of {since} yet");
+            let witness = format!("broker {gone} stops before broker {other} has applied the metadata up to {since}");
             self.violate(Violation { property: "GoesWhenKnown", witness });
         }
     }

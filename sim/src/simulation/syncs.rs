@@ -48,7 +48,7 @@ impl Simulation {
         let Some(process) = &mut broker.process else { return };
         self.trace.record(|recorder| recorder.sync_begins(self.queue.now(), index, (shard, WAL_WRITE)));
         let before = process.shard(shard).wal_write.replace(broker.disk.begin_overwrite(write));
-        assert!(before.is_none(), "a shard writes one round at a time");
+        assert!(before.is_none(), "a shard has one WAL write in flight at most");
         self.wait_for_medium(index, shard, Inside::WalWriteEnds);
     }
 
@@ -59,7 +59,8 @@ impl Simulation {
         }
         let broker = &mut self.brokers[index];
         let Some(process) = &mut broker.process else { return };
-        let result = broker.disk.complete(&process.shard(shard).wal_write.take().expect("a round that ends has begun"));
+        let result =
+            broker.disk.complete(&process.shard(shard).wal_write.take().expect("a WAL write that ends has begun"));
         let is_ok = result.is_ok();
         self.trace.event(self.queue.now(), if is_ok { "written ahead" } else { "round failed" }, shard.0.into());
         self.trace.record(|recorder| recorder.sync_ends(self.queue.now(), index, (shard, WAL_WRITE), is_ok));

@@ -44,7 +44,7 @@ impl Simulation {
         let after = if self.fault_rng.chance(600) { 0 } else { self.fault_rng.skewed(AFTER_US.0, AFTER_US.1) };
         let at = now + Duration::from_micros(after);
         if at < self.options.heal_at {
-            self.outcome.branch("ambush sprung");
+            self.outcome.branch("triggered fault injected");
             self.queue.schedule(at, Event::TriggeredFault { index, broker });
         }
     }

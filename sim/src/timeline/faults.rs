@@ -23,33 +23,33 @@ pub fn describe(fault: Fault, broker: usize, everybody: &[Node]) -> Vec<(Option<
     let here = |text: String| vec![(Some(Node::Broker(broker)), text)];
     match fault {
         Fault::Death { .. } | Fault::Rot(_) | Fault::LostDirectory(_) | Fault::OldCopy(..) => Vec::new(),
-        Fault::Stall(_) => here("stands still".to_owned()),
+        Fault::Stall(_) => here("process is paused".to_owned()),
         Fault::Degraded(what, amount, _) if what.is_of_network() => vec![(None, what.describe(amount))],
         Fault::Degraded(what, amount, _) => here(what.describe(amount)),
-        Fault::Apart(_) => here("cut off from the other brokers".to_owned()),
-        Fault::Resets => here("all connections break".to_owned()),
+        Fault::Apart(_) => here("partitioned from the other brokers".to_owned()),
+        Fault::Resets => here("all connections are reset".to_owned()),
         Fault::ClockStep(by_ms) => here(format!("wall clock is set {}", off(by_ms))),
         Fault::ClockLeap(by_ms, _) => here(format!("wall clock is {}", off(by_ms))),
         Fault::HungDisk(hang, _) => here(of_hang(hang).to_owned()),
         Fault::Partition(links, _) | Fault::PartialPartition(links, _) => {
-            across(links, everybody, ["cut off from", "does not reach", "does not hear"])
+            across(links, everybody, ["partitioned from", "cannot send to", "cannot receive from"])
         }
         Fault::SlowLinks(links, times, _) => {
             let slow = across(links, everybody, ["slow to and from", "slow to", "slow from"]);
             slow.into_iter().map(|(node, text)| (node, format!("{text}, {times} times"))).collect()
         }
         Fault::Isolation { hears, is_heard, .. } => here(match (hears, is_heard) {
-            (false, false) => "cut off from everybody".to_owned(),
-            (false, true) => "hears nobody".to_owned(),
-            (true, _) => "nobody hears it".to_owned(),
+            (false, false) => "partitioned from all nodes".to_owned(),
+            (false, true) => "receives nothing".to_owned(),
+            (true, _) => "its messages do not arrive".to_owned(),
         }),
     }
 }
 
 fn of_hang(hang: Hang) -> &'static str {
     match hang {
-        Hang::Syncs => "disk hangs: syncs do not return",
-        Hang::Changes => "disk hangs: nothing is written",
+        Hang::Syncs => "disk hangs: fsyncs do not return",
+        Hang::Changes => "disk hangs: writes do not return",
         Hang::All => "disk hangs",
     }
 }
@@ -114,11 +114,11 @@ mod tests {
         };
         assert_eq!(
             told(true),
-            ["cut off from broker 2 and 1 client", "cut off from broker 1", "cut off from broker 1"]
+            ["partitioned from broker 2 and 1 client", "partitioned from broker 1", "partitioned from broker 1"]
         );
         assert_eq!(
             told(false),
-            ["does not reach broker 2 and 1 client", "does not hear broker 1", "does not hear broker 1"]
+            ["cannot send to broker 2 and 1 client", "cannot receive from broker 1", "cannot receive from broker 1"]
         );
     }
 }

@@ -79,7 +79,7 @@ impl Recorder {
         for client in 0..clients {
             self.client(client);
         }
-        self.phase(SimTime(0), "faults may strike");
+        self.phase(SimTime(0), "faults are injected");
     }
 
     /// What the run does from now on.
@@ -99,7 +99,7 @@ impl Recorder {
         end(&mut self.timeline, broker.controls.take(), at);
         for sync in std::mem::take(&mut broker.syncs).into_values() {
             if let Some(event) = self.timeline.end(sync, at.0) {
-                "ends before what it has written is durable".clone_into(&mut event.text);
+                "fsync interrupted by the end of the process".clone_into(&mut event.text);
             }
         }
         broker.replicas.close(at, &mut self.timeline);
@@ -124,8 +124,7 @@ impl Recorder {
     /// A shard wants something synced.
     pub(crate) fn sync_begins(&mut self, at: SimTime, broker: usize, sync: (ShardId, SyncToken)) {
         let broker = &mut self.brokers[broker];
-        let begun =
-            self.timeline.add(Event::lasting_from(at.0, broker.lane, Kind::Sync, "makes what it has written durable"));
+        let begun = self.timeline.add(Event::lasting_from(at.0, broker.lane, Kind::Sync, "fsync"));
         broker.syncs.insert(sync, begun);
     }
 
@@ -133,7 +132,7 @@ impl Recorder {
     pub(crate) fn sync_ends(&mut self, at: SimTime, broker: usize, sync: (ShardId, SyncToken), is_ok: bool) {
         let Some(begun) = self.brokers[broker].syncs.remove(&sync) else { return };
         if let Some(event) = self.timeline.end(begun, at.0).filter(|_| !is_ok) {
-            "fails to make durable what it has written".clone_into(&mut event.text);
+            "fsync fails".clone_into(&mut event.text);
         }
     }
 
@@ -156,13 +155,13 @@ impl Recorder {
     /// Something is worth knowing of somebody: a client by its name, or whoever tends the brokers. What clients ask, and what they
     /// are answered, stands there already.
     pub(crate) fn note(&mut self, at: SimTime, who: &str, what: &str) {
-        if ["asks ", "is answered ", "topic-"].iter().any(|begin| what.starts_with(begin)) {
+        if ["sends ", "receives ", "topic-"].iter().any(|begin| what.starts_with(begin)) {
             return;
         }
         let name = names::of_client(who);
         let is_client = |(_, lane): &(LaneId, &Lane)| lane.of == Who::Client && lane.name == name;
         let lane = match name {
-            "somebody" => Some(self.simulation),
+            "operator" => Some(self.simulation),
             _ => self.timeline.lanes().find(is_client).map(|(id, _)| id),
         };
         if let Some(lane) = lane {

@@ -51,7 +51,7 @@ impl Recorder {
         let message = |text| Event { other: Some(to), ..Event::lasting_from(at.0, from, Kind::Message, text) };
         let Some((header, request)) = bytes.get(PREFIX..).and_then(|_| decode_request(&bytes.slice(PREFIX..)).ok())
         else {
-            self.requests.sent = Some(self.timeline.add(message("sends bytes that are no request".to_owned())));
+            self.requests.sent = Some(self.timeline.add(message("sends a malformed request".to_owned())));
             return;
         };
         if let (Node::Client(_), Some(name)) = (asker, &header.client_id) {
@@ -81,7 +81,7 @@ impl Recorder {
         let Some(Part::Bytes(begin)) = reply.parts.first().filter(|part| part.len() > PREFIX as u64) else { return };
         let Ok(correlation_id) = correlation_id(&begin.slice(PREFIX..)) else { return };
         let Some(asked) = self.requests.asked.get(&(id, correlation_id)) else { return };
-        let (asker, broker, text) = (asked.asker, asked.broker, format!("answers {}", asked.api));
+        let (asker, broker, text) = (asked.asker, asked.broker, format!("{} response", asked.api));
         let message = Event::lasting_from(at.0, self.brokers[broker].lane, Kind::Message, text);
         let message = Event { other: Some(self.lane_of(asker)), ..message };
         if let Some(asked) = self.requests.asked.get_mut(&(id, correlation_id)) {
@@ -98,7 +98,7 @@ impl Recorder {
         let Some(operation) = asked.operation.and_then(|begun| self.timeline.end(begun, at.0)) else { return };
         let response = AnyResponse::decode_frame(&frame, asked.api, asked.version);
         let (result, answer) =
-            response.map_or((Outcome::Unclear, "damaged answer".to_owned()), |(_, response)| judge(&response));
+            response.map_or((Outcome::Unclear, "corrupt response".to_owned()), |(_, response)| judge(&response));
         operation.result = Some(result);
         if !answer.is_empty() {
             operation.text = format!("{}: {answer}", operation.text);
@@ -116,7 +116,7 @@ fn never_answered(timeline: &mut Timeline, at: SimTime, asked: &Asked) {
     end(timeline, asked.answer, at);
     if let Some(operation) = asked.operation.and_then(|begun| timeline.end(begun, at.0)) {
         operation.result = Some(Outcome::Unclear);
-        operation.text.push_str(": never answered");
+        operation.text.push_str(": no response");
     }
 }
 
@@ -162,7 +162,7 @@ fn describe(request: &AnyRequest, names: &Names) -> (String, Vec<String>) {
             });
             list("commits", parts)
         }
-        other => (format!("asks for {}", other.key()), Vec::new()),
+        other => (format!("sends {}", other.key()), Vec::new()),
     }
 }
 

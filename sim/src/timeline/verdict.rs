@@ -15,8 +15,8 @@ pub fn explain(violation: &Violation, timeline: &Timeline, names: &Names) -> Ver
     let is_named = |lane: &Lane| lane.of != Who::World && names_it(witness, &lane.name);
     Verdict {
         at: timeline.ends_at(),
-        property: format!("{} does not hold", violation.property),
-        meaning: meaning_of(violation.property).unwrap_or("A promise of the broker does not hold.").to_owned(),
+        property: format!("{} is violated", violation.property),
+        meaning: meaning_of(violation.property).unwrap_or("A guarantee of the broker is violated.").to_owned(),
         lanes: timeline.lanes().filter(|(_, lane)| is_named(lane)).map(|(id, _)| id).collect::<Vec<LaneId>>(),
         subjects: names.all_partitions_in(&told),
         details: if witness == told { String::new() } else { told.clone() },

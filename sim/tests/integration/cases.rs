@@ -44,12 +44,12 @@ fn who_is_left_out_is_not_missed() {
         case.left_out = case.clients().into_iter().collect();
         let outcome = case.run(None);
         assert!(outcome.violation.is_none(), "seed {seed}: {:?}", outcome.violation);
-        assert_eq!(outcome.acked_records, 0, "nobody writes");
+        assert_eq!(outcome.acked_records, 0, "no client writes");
     }
 }
 
 #[test]
 fn a_case_that_holds_is_not_made_smaller() {
     let calm = Variation { calm: true, ..Variation::default() };
-    assert_eq!(shrink(&Case::of_seed(1, &calm), |_| panic!("there is nothing to tell")), None);
+    assert_eq!(shrink(&Case::of_seed(1, &calm), |_| panic!("there is no progress to report")), None);
 }

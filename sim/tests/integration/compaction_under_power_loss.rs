@@ -270,7 +270,7 @@ fn the_newest_record_of_every_key_survives_every_crash() {
     for seed in 0..seeds {
         compactions += std::panic::catch_unwind(|| run(seed)).unwrap_or_else(|panic| {
             eprintln!(
-                "replay with HIGHWATER_SEED={seed} cargo test -p highwater-sim --test compaction_under_power_loss"
+                "replay with HIGHWATER_SEED={seed} cargo test -p highwater-sim --test integration compaction_under_power_loss"
             );
             std::panic::resume_unwind(panic);
         });

@@ -14,7 +14,7 @@ fn histories_hold() {
         let outcome = run(seed, brokers, Judge::Both);
         let violation = outcome.violation.map(|violation| format!("{}: {}", violation.property, violation.witness));
         assert_eq!(violation, None, "seed {seed}, brokers {brokers:?}");
-        let history = outcome.history.expect("clients write down what they see");
+        let history = outcome.history.expect("clients record a history");
         assert!(history.len() > 100, "seed {seed} has a history of {} operations", history.len());
     }
 }

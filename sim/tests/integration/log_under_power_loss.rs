@@ -351,7 +351,9 @@ fn a_log_keeps_what_was_synced_through_every_crash() {
     }
     for seed in 0..number("HIGHWATER_SEEDS").unwrap_or(300) {
         if let Err(panic) = std::panic::catch_unwind(|| run(seed)) {
-            eprintln!("replay with HIGHWATER_SEED={seed} cargo test -p highwater-sim --test log_under_power_loss");
+            eprintln!(
+                "replay with HIGHWATER_SEED={seed} cargo test -p highwater-sim --test integration log_under_power_loss"
+            );
             std::panic::resume_unwind(panic);
         }
     }

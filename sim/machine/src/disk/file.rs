@@ -59,7 +59,7 @@ impl Content {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("nothing panics while it holds a file's bytes")
+        self.state.lock().expect("no thread panics while it holds a file's bytes")
     }
 
     /// The last operation that a sync through this pin can cover, if the file went on without it.
@@ -134,7 +134,7 @@ impl FileImage {
     /// A bit is another one from now on.
     pub(super) fn flip(&mut self, at: u64, bit: u8) {
         let mut state = self.content.lock();
-        assert!((at as usize) < state.bytes.len(), "only what is there can rot");
+        assert!((at as usize) < state.bytes.len(), "only existing bytes can be corrupted");
         *state.flipped.entry(at as usize).or_default() ^= 1 << bit;
     }
 

@@ -216,7 +216,7 @@ impl FileSystem {
 
     /// Writes over bytes of a file that need not be open. Returns what makes that durable.
     pub(super) fn begin_overwrite(&mut self, path: &LogPath, pos: u64, bytes: &[u8]) -> SyncScope {
-        let inode = self.find(path).expect("a file that is written over is there");
+        let inode = self.find(path).expect("an overwritten file exists");
         self.write_over(inode, pos, bytes);
         SyncScope { inodes: vec![(inode, self.seq)] }
     }
@@ -224,7 +224,7 @@ impl FileSystem {
     fn write_over(&mut self, inode: InodeId, pos: u64, bytes: &[u8]) {
         self.note(b"overwrite", bytes);
         self.seq += 1;
-        let Some(Inode::File(image)) = self.inodes.get_mut(&inode) else { panic!("only a file is written over") };
+        let Some(Inode::File(image)) = self.inodes.get_mut(&inode) else { panic!("only files are overwritten") };
         image.overwrite(self.seq, pos, bytes);
     }
 

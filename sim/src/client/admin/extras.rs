@@ -101,7 +101,7 @@ impl Extras {
             let expected = &self.present[name].max_message_bytes;
             return match value == Some(expected) {
                 true => Ok(()),
-                false => Err(format!("{KEY} of {name} was set to {expected}, and is {value:?}: {response:?}")),
+                false => Err(format!("{KEY} of {name} was set to {expected}, but is {value:?}: {response:?}")),
             };
         }
         match error_code(response) {
@@ -110,7 +110,7 @@ impl Extras {
                 self.done(operation);
             }
             Some(code) if may_come_right(code) => self.lost(&operation),
-            code => context.oracle.require(false, "Answers", || format!("{operation:?} is answered {code:?}")),
+            code => context.oracle.require(false, "Answers", || format!("{operation:?} failed with {code:?}")),
         }
         Ok(())
     }
@@ -162,7 +162,7 @@ impl Extras {
         }
         match self.deleted.iter().find(|name| partitions.contains_key(name.as_str())) {
             None => Ok(()),
-            Some(risen) => Err(format!("{risen:?} was deleted, and is back")),
+            Some(risen) => Err(format!("{risen:?} was deleted, but has reappeared")),
         }
     }
 }

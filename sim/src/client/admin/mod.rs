@@ -247,7 +247,7 @@ impl Admin {
                         ErrorCode::try_from(row.error_code),
                         Ok(ErrorCode::None | ErrorCode::TopicAlreadyExists)
                     ) || may_come_right(row.error_code);
-                    context.oracle.require(expected, "Answers", || format!("a topic is not created: {row:?}"));
+                    context.oracle.require(expected, "Answers", || format!("creating a topic failed: {row:?}"));
                 }
                 // Its home may be another one by now.
                 if self.links.to(self.home).is_connected() {
@@ -271,7 +271,9 @@ impl Admin {
                 }
                 for row in rows.filter(|row| row.error_code == 0) {
                     let enough = row.low_watermark >= offset;
-                    context.oracle.require(enough, "LogStart", || format!("{place}: asked for {offset}: {row:?}"));
+                    context.oracle.require(enough, "LogStart", || {
+                        format!("{place}: deleting records before {offset} returned {row:?}")
+                    });
                     context.oracle.delete_acked(place, offset);
                 }
             }
@@ -282,7 +284,7 @@ impl Admin {
             (About::Operation(operation), response) => self.operators.answered(broker, operation, &response, context),
             (About::Anything, _) => {}
             (about, response) => {
-                context.oracle.require(false, "Answers", || format!("{about:?} is answered with {response:?}"));
+                context.oracle.require(false, "Answers", || format!("unexpected response to {about:?}: {response:?}"));
             }
         }
     }
@@ -299,7 +301,7 @@ impl Admin {
             match (ids.get(known.name.as_str()), known.id) {
                 (Some(id), _) => context.oracle.topic_created(topic, *id),
                 (None, None) => {}
-                (None, Some(id)) => return Err(format!("topic {topic} with id {id} is not in the metadata any more")),
+                (None, Some(id)) => return Err(format!("topic {topic} with id {id} is missing from the metadata")),
             }
         }
         Ok(())

@@ -91,7 +91,9 @@ impl Member {
     fn assign(&mut self, response: &JoinGroupResponse, context: &mut Context<'_>) -> Vec<SyncGroupRequestAssignment> {
         let members = &response.members;
         let has_members = !members.is_empty();
-        context.oracle.require(has_members, "Answers", || format!("a leader is not told whom it leads: {response:?}"));
+        context
+            .oracle
+            .require(has_members, "Answers", || format!("the group leader received no member list: {response:?}"));
         if !has_members {
             return Vec::new();
         }
@@ -130,7 +132,9 @@ impl Member {
             error => return self.failed("SyncGroup", error, context),
         }
         let Some(places) = assigned(&response.assignment, context.oracle) else {
-            return context.oracle.require(false, "Answers", || format!("nobody assigns {:?}", response.assignment));
+            return context
+                .oracle
+                .require(false, "Answers", || format!("invalid assignment {:?}", response.assignment));
         };
         context
             .trace

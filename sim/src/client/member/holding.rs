@@ -47,7 +47,7 @@ impl Holding {
     /// Everything up to these positions is processed now.
     pub fn process(&mut self, positions: &BTreeMap<Place, i64>, group: &mut GroupHistory) {
         for (place, position) in positions {
-            let processed = self.processed.get_mut(place).expect("what is read was begun");
+            let processed = self.processed.get_mut(place).expect("a partition is initialised before it is read");
             group.delivered(*place, *processed, *position);
             *processed = *position;
         }

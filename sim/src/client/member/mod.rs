@@ -198,7 +198,7 @@ impl Member {
         let a_while = Duration::from_millis(self.rng.skewed(10, 3 * session));
         if self.rng.chance(self.options.stall_per_mille) {
             (self.stalled_until, self.stood_still) = (context.now + a_while, true);
-            context.trace.log(context.now, self.coordinator.name(), || format!("stands still for {a_while:?}"));
+            context.trace.log(context.now, self.coordinator.name(), || format!("pauses for {a_while:?}"));
         } else if self.rng.chance(self.options.crash_per_mille) {
             context.trace.log(context.now, self.coordinator.name(), || "vanishes".to_owned());
             self.hang_up(context);
@@ -323,16 +323,16 @@ impl Member {
             }
             // A member of the consumer protocol comes back under the id that it had.
             ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch if self.speaks_consumer => {
-                context.oracle.count("member heard that it is fenced");
+                context.oracle.count("member fenced");
                 self.give_up(Phase::Joining, context);
             }
             ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId => {
-                context.oracle.count("member heard that it is fenced");
+                context.oracle.count("member fenced");
                 self.forget_group(context.now, context);
             }
             ErrorCode::StaleMemberEpoch => self.say_all_again(),
             // Its former self has not left: the name is free when that one's session has ended.
-            ErrorCode::UnreleasedInstanceId => context.oracle.count("member waits for its static name"),
+            ErrorCode::UnreleasedInstanceId => context.oracle.count("member waits for its instance id"),
             ErrorCode::IllegalGeneration | ErrorCode::GroupIdNotFound => self.give_up(Phase::Joining, context),
             ErrorCode::RebalanceInProgress => match &mut self.phase {
                 Phase::Owning => self.classic.must_rejoin = true,
@@ -342,7 +342,7 @@ impl Member {
             error if error.retriable() => {}
             error => {
                 let name = self.coordinator.name();
-                context.oracle.require(false, "Answers", || format!("{name}: {what} fails with {error:?}"));
+                context.oracle.require(false, "Answers", || format!("{name}: {what} failed with {error:?}"));
             }
         }
     }
@@ -381,7 +381,7 @@ impl Member {
                 self.has_left(context);
             }
             (asked, response) => {
-                context.oracle.require(false, "Answers", || format!("{asked:?} is answered with {response:?}"));
+                context.oracle.require(false, "Answers", || format!("unexpected response to {asked:?}: {response:?}"));
             }
         }
     }

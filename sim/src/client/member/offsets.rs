@@ -88,7 +88,7 @@ impl Member {
         let is_deposed =
             successor.is_some() && successor == context.oracle.successor(self.coordinator.broker(), self.group);
         context.oracle.require(!is_deposed, "CoordinatorLeads", || {
-            format!("{} is told stable offsets by a former coordinator", self.coordinator.name())
+            format!("{} received stable offsets from a former coordinator", self.coordinator.name())
         });
         if is_stable || context.oracle.coordinates(self.coordinator.broker(), self.group) {
             tell_offsets(self.group, asked, &found, context);
@@ -140,7 +140,7 @@ impl Member {
     ) {
         let errors = commit_errors(response, context.oracle);
         let is_complete = commits.iter().all(|(place, ..)| errors.contains_key(place));
-        context.oracle.require(is_complete, "Answers", || format!("{commits:?} are answered {response:?}"));
+        context.oracle.require(is_complete, "Answers", || format!("unexpected response to {commits:?}: {response:?}"));
         let mut failure = None;
         for (place, offset, number) in commits {
             let Some(&error) = errors.get(&place) else { continue };
@@ -150,8 +150,8 @@ impl Member {
             context.oracle.note(answered);
             context.oracle.count(match answer {
                 CommitAnswer::Acknowledged => "commit acknowledged",
-                CommitAnswer::Refused => "commit refused",
-                CommitAnswer::Unclear => "commit left unclear",
+                CommitAnswer::Refused => "commit rejected",
+                CommitAnswer::Unclear => "commit outcome unknown",
             });
             match error {
                 ErrorCode::None => drop(self.holding.committed.insert(place, offset)),

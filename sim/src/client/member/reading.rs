@@ -101,7 +101,7 @@ impl Member {
             }
             (What::Start(place, _), AnyResponse::ListOffsets(response)) => self.found_start(place, &response, context),
             (what, response) => {
-                context.oracle.require(false, "Answers", || format!("{what:?} is answered with {response:?}"));
+                context.oracle.require(false, "Answers", || format!("unexpected response to {what:?}: {response:?}"));
             }
         }
     }
@@ -118,7 +118,7 @@ impl Member {
             }
             Err(error) if error.retriable() => self.leaders.doubt(context),
             other => {
-                context.oracle.require(false, "Answers", || format!("{place} has no beginning: {other:?}"));
+                context.oracle.require(false, "Answers", || format!("{place} has no log start offset: {other:?}"));
             }
         }
     }

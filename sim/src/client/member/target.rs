@@ -22,7 +22,7 @@ impl Member {
     /// Stops reading what it shall not own, takes over what it shall.
     pub(super) fn turn_to(&mut self, target: BTreeSet<Place>, context: &mut Context<'_>) {
         let has_no_surplus = self.holding.owned().is_subset(&self.target);
-        assert!(has_no_surplus, "a member asks for nothing more before it has given up what it must");
+        assert!(has_no_surplus, "a member gets no new partition before it has revoked the old ones");
         let gained: BTreeSet<Place> = target.difference(self.holding.owned()).copied().collect();
         let reads_too_much = self.reader.positions.keys().any(|place| !target.contains(place));
         self.target = target;
@@ -30,7 +30,12 @@ impl Member {
             return;
         }
         context.trace.log(context.now, self.coordinator.name(), || {
-            format!("shall own {:?} at epoch {}, owns {:?}", self.target, self.epoch, self.holding.owned())
+            format!(
+                "has the target assignment {:?} at epoch {}, owns {:?}",
+                self.target,
+                self.epoch,
+                self.holding.owned()
+            )
         });
         self.holding.process(&self.reader.positions, context.oracle.group(self.group));
         self.reader.positions.retain(|place, _| self.target.contains(place));
@@ -50,7 +55,7 @@ impl Member {
             self.commit(uncommitted, context);
             return Surplus::Committing;
         }
-        context.oracle.count("member gave some of its own up");
+        context.oracle.count("member revoked partitions");
         self.lose_surplus();
         Surplus::GivenUp
     }

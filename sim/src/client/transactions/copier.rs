@@ -131,7 +131,7 @@ impl Program for Copier {
                 offsets.into_iter().map(assign).chain(self.step(scene)).collect()
             }
             Next::Copy => self.copy(scene),
-            Next::Ended { .. } => unreachable!("the answer comes first"),
+            Next::Ended { .. } => unreachable!("the response comes first"),
         }
     }
 

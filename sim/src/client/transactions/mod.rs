@@ -226,7 +226,7 @@ impl<P: Program> Runner<P> {
                 self.steps_at = Some(now + self.options.think.pick(&mut self.rng));
             }
             if let Completion::Transacted(outcome) = &completion {
-                context.trace.log(now, &self.name, || format!("is told {outcome:?}"));
+                context.trace.log(now, &self.name, || format!("gets the result {outcome:?}"));
             }
             if !matches!(completion, Completion::Answered { id: UNHEEDED, .. })
                 && let Err(why) = self.with_scene(context, |program, scene| program.take(completion, scene))

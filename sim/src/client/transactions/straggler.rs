@@ -62,7 +62,7 @@ impl Program for Straggler {
                 (*coordinator, aborts_us),
             ];
             for (request, (broker, after_us)) in requests.into_iter().zip(plan) {
-                let frame = request.encode_frame(VERSION, 0, None).expect("the version can say it").bytes;
+                let frame = request.encode_frame(VERSION, 0, None).expect("the version can encode it").bytes;
                 scene.late.hold(scene.now + Duration::from_micros(after_us), broker.0 as usize - 1, frame);
             }
         }

@@ -52,7 +52,7 @@ pub fn run(hunt: &Hunt) -> io::Result<ExitCode> {
     let mut is_green = true;
     for (variation, plants) in by_variation(wanted.into_iter()) {
         let Some(hunted) = hunt_together(hunt, &plants, &variation, until) else {
-            println!("the time is up: the other rows stay as they are");
+            println!("time limit reached: the remaining rows are unchanged");
             return Ok(ExitCode::FAILURE);
         };
         // Another hunt may have written rows meanwhile.

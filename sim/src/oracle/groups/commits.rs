@@ -100,12 +100,12 @@ impl Commits {
             return forgotten.map_or(Ok(()), |commit| Err(format!("after {commit:?}")));
         }
         let number = note.parse().unwrap_or(usize::MAX);
-        let found = self.all.get(number).ok_or("which nobody has committed")?;
+        let found = self.all.get(number).ok_or("which no member committed")?;
         if found.place != place || found.offset != offset {
             return Err(format!("which belongs to {found:?}"));
         }
         if found.refused {
-            return Err(format!("although this was refused: {found:?}"));
+            return Err(format!("although this commit was rejected: {found:?}"));
         }
         if let Some(newer) = self.all.iter().filter(known).find(|commit| commit.follows(found)) {
             return Err(format!("after {newer:?}"));

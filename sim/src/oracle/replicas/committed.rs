@@ -102,11 +102,14 @@ impl Committed {
         let refetches = self.compacted.is_some() && seen.log_end == seen.log_start;
         let begins_anew = !view.leads && (before.high_watermark <= self.start || refetches);
         if same && seen.high_watermark < before.high_watermark && !begins_anew {
-            let witness = format!("the high watermark goes from {} to {}", before.high_watermark, seen.high_watermark);
+            let witness = format!("the high watermark fell from {} to {}", before.high_watermark, seen.high_watermark);
             return Err(("WatermarkGrows", witness));
         }
         if view.leads && seen.epoch > self.epoch && seen.log_end < self.end {
-            let witness = format!("it leads in {}, ends at {}, and lacks up to {}", seen.epoch, seen.log_end, self.end);
+            let witness = format!(
+                "it leads in epoch {} with log end offset {}, but records are committed up to {}",
+                seen.epoch, seen.log_end, self.end
+            );
             return Err(("LeaderCompleteness", witness));
         }
         let from = seen.compared.max(seen.log_start);
@@ -140,7 +143,7 @@ impl Committed {
         for (base, batch) in self.batches.range(from.0..to.0).rev() {
             let may_go = |rule: &Retention| rule.takes(latest_ms, batch.max_timestamp, kept);
             if ![before.retention, seen.retention].iter().any(may_go) {
-                let what = format!("the batch at {base} is gone from {from}..{to}, with {kept} bytes behind it");
+                let what = format!("the batch at {base} was deleted with {from}..{to}, leaving {kept} bytes");
                 return Err(("RetentionAsSet", format!("{what}, at {latest_ms}: {batch:?}, {:?}", seen.retention)));
             }
             kept += batch.bytes + view.log.overhead();
@@ -161,7 +164,7 @@ impl Committed {
         }
         match reached.is_none_or(|reached| reached < upto) {
             false => Ok(()),
-            true => Err(("LogMatching", format!("{from}..{upto} is committed, and its batches end at {reached:?}"))),
+            true => Err(("LogMatching", format!("{from}..{upto} is committed, but its batches end at {reached:?}"))),
         }
     }
 
@@ -176,7 +179,7 @@ impl Committed {
         // Whose history the others have now may have compacted away what they still have.
         let may_lack = self.era > 0;
         let is_news = |offset| may_lack || offset >= end || unseen.iter().any(|range| range.contains(&offset));
-        let compacted = self.compacted.as_mut().expect("the caller looked");
+        let compacted = self.compacted.as_mut().expect("the caller has checked it");
         let mut present = Vec::new();
         for batch in Batches(bytes) {
             let (header, bytes) = batch.map_err(|error| ("LogMatching", error.to_string()))?;
@@ -204,12 +207,21 @@ impl Committed {
         let is_known_to_lack = Brokers::of(self.lossy.keys()).contains(broker);
         if isr.and(elr).contains(broker) && seen.log_end < self.end && !is_known_to_lack {
             let property = if isr.contains(broker) { "StrongIsr" } else { "LeaderCandidateCompleteness" };
-            return Err((property, format!("it ends at {}, and lacks up to {}: {row:?}", seen.log_end, self.end)));
+            return Err((
+                property,
+                format!(
+                    "its log ends at offset {}, but records are committed up to {}: {row:?}",
+                    seen.log_end, self.end
+                ),
+            ));
         }
         let leads = seen.leads && seen.epoch == row.leader_epoch && row.isr.len() >= row.isr_min;
         match leads && !seen.maximal_isr.has_all_of(isr.and(elr)) {
             false => Ok(()),
-            true => Err(("ReplicationQuorumSuperset", format!("it waits for {:?} only: {row:?}", seen.maximal_isr))),
+            true => Err((
+                "ReplicationQuorumSuperset",
+                format!("its high watermark waits only for {:?}: {row:?}", seen.maximal_isr),
+            )),
         }
     }
 
@@ -222,15 +234,13 @@ impl Committed {
         if is_inside && was_seen && !self.batches.contains_key(&base.0) {
             return Err((
                 "LogMatching",
-                format!("no batch that was committed begins at {base}, as {base}..{next} does"),
+                format!("the batch {base}..{next} is misaligned: no committed batch starts at {base}"),
             ));
         }
         let known = *self.batches.entry(base.0).or_insert(batch);
         match known.hash == batch.hash {
             true => Ok(()),
-            false => {
-                Err(("LogMatching", format!("the batch of {base}..{next} is not the one that was committed there")))
-            }
+            false => Err(("LogMatching", format!("the batch {base}..{next} differs from the committed one"))),
         }
     }
 }

@@ -57,7 +57,7 @@ impl Compacted {
                 false => self.records.get(&offset).copied(),
             };
             if known != Some(entry) {
-                return Err(failure(format!("the record at {offset} is {entry:?}, and {known:?} was committed there")));
+                return Err(failure(format!("the record at {offset} is {entry:?}, but {known:?} was committed")));
             }
             found.push(offset);
         }
@@ -83,11 +83,14 @@ impl Compacted {
             if is_latest && !is_there && entry.is_tombstone {
                 deleted.insert(entry.key);
             } else if is_latest && !is_there {
-                return Err(("LatestValues", format!("the record at {offset} is gone, and no newer one has its key")));
+                return Err((
+                    "LatestValues",
+                    format!("the record at {offset} is missing, and no newer one has its key"),
+                ));
             } else if is_there && deleted.contains(&entry.key) {
                 return Err((
                     "LatestValues",
-                    format!("the record at {offset} is there, and the tombstone that has deleted it is not"),
+                    format!("the record at {offset} is present, but the tombstone that deleted it is gone"),
                 ));
             }
         }

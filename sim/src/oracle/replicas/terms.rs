@@ -40,26 +40,27 @@ impl Terms {
         {
             return Err((
                 "CutByItsLeader",
-                format!("in {epoch} it cuts its log to {end}, as it was told in {asked_in}"),
+                format!("in epoch {epoch} it truncates its log to {end}, as the leader of epoch {asked_in} requested"),
             ));
         }
         if !view.leads {
             let has_taken = goes_on && end > before.log_end.max(seen.log_start);
             let is_earlier = view.log.latest_epoch().is_some_and(|latest| latest < epoch);
             return match has_taken && is_earlier && self.0.get(&key).is_some_and(|term| end > term.start) {
-                true => {
-                    Err(("CopiesItsLeader", format!("it takes records up to {end}, which the leader of {epoch} lacks")))
-                }
+                true => Err((
+                    "CopiesItsLeader",
+                    format!("it appends records up to {end}, which the leader of epoch {epoch} lacks"),
+                )),
                 false => Ok(()),
             };
         }
         if self.0.entry(key).or_insert(Term { incarnation: seen.incarnation, start: end }).incarnation
             != seen.incarnation
         {
-            return Err(("OneLifeLeads", format!("it leads in {epoch}, as it did before it started anew")));
+            return Err(("OneLifeLeads", format!("it leads in epoch {epoch}, as it did before it restarted")));
         }
         if goes_on && end < before.log_end {
-            return Err(("LeaderAppendOnly", format!("it leads, and cuts its log from {} to {end}", before.log_end)));
+            return Err(("LeaderAppendOnly", format!("the leader truncates its log from {} to {end}", before.log_end)));
         }
         keeps_up(view, adopted)
     }
@@ -70,7 +71,10 @@ fn keeps_up(view: &ReplicaView<'_>, adopted: &Image) -> Result<(), Failure> {
     let is_alone =
         || state.replicas.iter().all(|&replica| state.leader == Some(replica) || !adopted.is_unfenced(replica));
     match shown < synced && state.isr_min == 1 && view.proposed.is_none() && is_alone() {
-        true => Err(("WatermarkKeepsUp", format!("it is alone, has synced up to {synced}, and shows up to {shown}"))),
+        true => Err((
+            "WatermarkKeepsUp",
+            format!("it has no live follower and has synced up to {synced}, but its high watermark is {shown}"),
+        )),
         false => Ok(()),
     }
 }

@@ -42,7 +42,7 @@ impl FileSystem {
         let found = self.walk().into_iter().filter(|(path, _)| path == directory || is_inside(path, directory));
         found.collect::<Vec<_>>().iter().for_each(|(_, inode)| self.unlink(*inode));
         self.note(b"take away", directory.as_str().as_bytes());
-        let parent = self.parent(directory).expect("a directory that is taken away is there");
+        let parent = self.parent(directory).expect("a removed directory exists");
         self.link(parent, directory, None);
         self.make_durable(parent, self.seq);
     }

@@ -93,13 +93,15 @@ impl Operators {
         match operation {
             Operation::Reassignment(asked) => reassignments::answered(&asked, response, context),
             Operation::Remake(id, asked_at) => {
-                let recreations = self.recreations.as_mut().expect("only who deletes topics is answered");
+                let recreations =
+                    self.recreations.as_mut().expect("only the operator that deletes topics gets this response");
                 recreations.answered(broker, (id, asked_at), response, context);
             }
             Operation::Set(setting) => settings::answered(broker, &setting, response, context),
             Operation::Vote(vote) => votes::answered(vote, response, context),
             Operation::Throttle(pace) => {
-                let throttles = self.throttles.as_mut().expect("only who slows replication down is answered");
+                let throttles =
+                    self.throttles.as_mut().expect("only the operator that throttles replication gets this response");
                 throttles.answered(pace, response, context);
             }
         }

@@ -108,7 +108,7 @@ fn ask(
     let request = AlterPartitionReassignmentsRequest { topics, ..AlterPartitionReassignmentsRequest::default() };
     context.oracle.reassignment_asked(id);
     let asked = target.map_or(Reassignment::CallOff(id), |target| Reassignment::To(id, target));
-    context.trace.log(context.now, link.name(), || format!("wants {asked:?}"));
+    context.trace.log(context.now, link.name(), || format!("requests {asked:?}"));
     link.ask(request, 1, About::Operation(Operation::Reassignment(asked)), context);
 }
 
@@ -133,7 +133,7 @@ pub fn answered(asked: &Reassignment, response: &AnyResponse, context: &mut Cont
         }
         (Reassignment::To(..), Some(ErrorCode::InvalidReplicaAssignment)) => {}
         (_, Some(error)) if error.retriable() => lost(asked, context),
-        (_, error) => context.oracle.require(false, "Answers", || format!("{asked:?} is answered {error:?}")),
+        (_, error) => context.oracle.require(false, "Answers", || format!("{asked:?} failed with {error:?}")),
     }
 }
 

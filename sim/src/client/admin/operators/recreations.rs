@@ -49,8 +49,10 @@ impl Recreations {
     pub fn pursue(&self, link: &mut Link<About>, context: &mut Context<'_>) -> bool {
         let Some(topic) = self.doomed else { return false };
         let topic = &context.oracle.topics()[topic];
-        let state = DeleteTopicState { name: None, topic_id: topic.id.expect("only what was there is deleted") };
-        context.trace.log(context.now, link.name(), || format!("wants {} {} gone", topic.name, state.topic_id));
+        let state = DeleteTopicState { name: None, topic_id: topic.id.expect("only an existing topic is deleted") };
+        context
+            .trace
+            .log(context.now, link.name(), || format!("requests the deletion of {} {}", topic.name, state.topic_id));
         let operation = Operation::Remake(TopicId(state.topic_id.0), context.now);
         let request = DeleteTopicsRequest { topics: vec![state], timeout_ms: 1000, ..DeleteTopicsRequest::default() };
         link.ask(request, VERSION, About::Operation(operation), context);
@@ -66,19 +68,21 @@ impl Recreations {
         context: &mut Context<'_>,
     ) {
         let AnyResponse::DeleteTopics(response) = response else {
-            return context.oracle.require(false, "Answers", || format!("a deletion is answered {response:?}"));
+            return context
+                .oracle
+                .require(false, "Answers", || format!("unexpected response to DeleteTopics: {response:?}"));
         };
         let code = response.responses.first().map(|row| row.error_code);
         match code.and_then(|code| ErrorCode::try_from(code).ok()) {
             // The second is the answer to who asks again.
             Some(ErrorCode::None | ErrorCode::UnknownTopicId) => {
                 self.doomed = None;
-                context.oracle.count("topic deleted to be made again");
+                context.oracle.count("topic deleted for recreation");
                 let is_gone = |image: &Image| image.topic_by_id(id).is_none();
-                context.oracle.require_known(broker, asked_at, is_gone, || format!("the end of topic {id}"));
+                context.oracle.require_known(broker, asked_at, is_gone, || format!("the deletion of topic {id}"));
             }
             Some(error) if error.retriable() => {}
-            error => context.oracle.require(false, "Answers", || format!("a deletion is answered {error:?}")),
+            error => context.oracle.require(false, "Answers", || format!("DeleteTopics failed with {error:?}")),
         }
     }
 }

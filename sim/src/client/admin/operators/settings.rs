@@ -67,7 +67,7 @@ impl Settings {
         }
         let topic = *self.rng.pick(&there);
         let Some(setting) = self.draw(topic, context.now) else { return false };
-        context.trace.log(context.now, link.name(), || format!("wants {setting:?}"));
+        context.trace.log(context.now, link.name(), || format!("requests {setting:?}"));
         ask(setting, &mut self.rng, link, context);
         true
     }
@@ -168,6 +168,6 @@ pub fn answered(broker: usize, setting: &Setting, response: &AnyResponse, contex
         // An earlier request that was not answered has come before.
         (Setting::Partitions(..), Some(ErrorCode::InvalidPartitions)) => {}
         (_, Some(error)) if may_come_right(error.code()) => {}
-        (_, error) => context.oracle.require(false, "Answers", || format!("{setting:?} is answered {error:?}")),
+        (_, error) => context.oracle.require(false, "Answers", || format!("{setting:?} failed with {error:?}")),
     }
 }

@@ -89,7 +89,7 @@ impl Throttles {
     }
 
     fn ask(&mut self, pace: Pace, link: &mut Link<About>, context: &mut Context<'_>) {
-        context.trace.log(context.now, link.name(), || format!("wants replication {pace:?}"));
+        context.trace.log(context.now, link.name(), || format!("sets the replication throttle: {pace:?}"));
         self.is_slow = true;
         let set = |name: &str, value: String| AlterableConfig {
             name: name.to_owned(),
@@ -121,7 +121,9 @@ impl Throttles {
     /// Another pace was answered.
     pub fn answered(&mut self, pace: Pace, response: &AnyResponse, context: &mut Context<'_>) {
         let AnyResponse::IncrementalAlterConfigs(response) = response else {
-            return context.oracle.require(false, "Answers", || format!("{pace:?} is answered {response:?}"));
+            return context
+                .oracle
+                .require(false, "Answers", || format!("unexpected response to {pace:?}: {response:?}"));
         };
         let mut errors = response.responses.iter().map(|row| row.error_code).filter(|code| *code != 0);
         match errors.next() {
@@ -130,13 +132,13 @@ impl Throttles {
                 self.last = if self.last == Last::Now { Last::Over } else { self.last };
             }
             None => {
-                context.oracle.count("replication slowed down");
+                context.oracle.count("replication throttled");
                 self.last = if self.last == Last::Due { Last::Now } else { self.last };
             }
             Some(code) if may_come_right(code) => {}
             Some(code) => {
                 let error = ErrorCode::try_from(code);
-                context.oracle.require(false, "Answers", || format!("{pace:?} is answered {error:?}"));
+                context.oracle.require(false, "Answers", || format!("{pace:?} failed with {error:?}"));
             }
         }
     }

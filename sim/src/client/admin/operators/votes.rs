@@ -76,7 +76,7 @@ fn is_dispensable(image: &Image, broker: &Broker) -> bool {
 
 fn forget(broker: &Broker, link: &mut Link<About>, context: &mut Context<'_>) -> bool {
     let vote = Vote::Forget(broker.id.0);
-    context.trace.log(context.now, link.name(), || format!("wants {vote:?}"));
+    context.trace.log(context.now, link.name(), || format!("requests {vote:?}"));
     context.oracle.forget_asked(broker.id);
     link.ask(UnregisterBrokerRequest { broker_id: broker.id.0 }, 0, About::Operation(Operation::Vote(vote)), context);
     true
@@ -84,7 +84,7 @@ fn forget(broker: &Broker, link: &mut Link<About>, context: &mut Context<'_>) ->
 
 fn give(broker: &Broker, link: &mut Link<About>, context: &mut Context<'_>) {
     let vote = Vote::Give(broker.id.0);
-    context.trace.log(context.now, link.name(), || format!("wants {vote:?}"));
+    context.trace.log(context.now, link.name(), || format!("requests {vote:?}"));
     let listeners = broker.endpoints.iter().map(|endpoint| Listener {
         name: endpoint.listener.clone(),
         host: endpoint.host.clone(),
@@ -102,7 +102,7 @@ fn give(broker: &Broker, link: &mut Link<About>, context: &mut Context<'_>) {
 
 fn take(broker: &Broker, link: &mut Link<About>, context: &mut Context<'_>) {
     let vote = Vote::Take(broker.id.0);
-    context.trace.log(context.now, link.name(), || format!("wants {vote:?}"));
+    context.trace.log(context.now, link.name(), || format!("requests {vote:?}"));
     let request = RemoveRaftVoterRequest {
         cluster_id: None,
         voter_id: broker.id.0,
@@ -121,14 +121,14 @@ pub fn answered(vote: Vote, response: &AnyResponse, context: &mut Context<'_>) {
     };
     match (vote, code.and_then(|code| ErrorCode::try_from(code).ok())) {
         (vote, Some(ErrorCode::None)) => context.oracle.count(match vote {
-            Vote::Give(_) => "vote given by hand",
-            Vote::Take(_) => "vote taken by hand",
-            Vote::Forget(_) => "broker forgotten",
+            Vote::Give(_) => "voter added by an operator",
+            Vote::Take(_) => "voter removed by an operator",
+            Vote::Forget(_) => "broker unregistered",
         }),
         (Vote::Give(_), Some(ErrorCode::DuplicateVoter | ErrorCode::InvalidRequest)) => {}
         (Vote::Take(_), Some(ErrorCode::VoterNotFound | ErrorCode::InvalidRequest)) => {}
         (Vote::Forget(_), Some(ErrorCode::BrokerIdNotRegistered | ErrorCode::InvalidRequest)) => {}
         (_, Some(error)) if error.retriable() => {}
-        (_, error) => context.oracle.require(false, "Answers", || format!("{vote:?} is answered {error:?}")),
+        (_, error) => context.oracle.require(false, "Answers", || format!("{vote:?} failed with {error:?}")),
     }
 }
