@@ -2,12 +2,16 @@
 
 #[cfg(planted)]
 mod decisive;
+mod demo;
+mod excerpt;
 #[cfg(planted)]
 mod flaws;
 mod hunt;
 mod measure;
 #[cfg(planted)]
 mod planted;
+#[cfg(not(planted))]
+mod planted_build;
 mod progress;
 mod replay;
 mod run;
@@ -22,6 +26,7 @@ use clap::Subcommand;
 /// See the [module](self).
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    Demo(demo::Demo),
     Run(run::Run),
     Replay(replay::Replay),
     Shrink(shrink::Shrink),
@@ -37,6 +42,7 @@ impl Command {
     /// Does it.
     pub fn run(&self) -> ExitCode {
         match self {
+            Self::Demo(demo) => demo.run(),
             Self::Run(run) => run.run(),
             Self::Replay(replay) => replay.run(),
             Self::Shrink(shrink) => shrink.run(),
@@ -55,8 +61,18 @@ fn silence_panics() {
     std::panic::set_hook(Box::new(|_| {}));
 }
 
+/// A number with its noun: `1 fault`, `2 classes`.
+fn count(number: usize, what: &str) -> String {
+    let ending = match number {
+        1 => "",
+        _ if what.ends_with('s') => "es",
+        _ => "s",
+    };
+    format!("{number} {what}{ending}")
+}
+
 /// Says why nothing was done.
-fn refuse(reason: &str) -> ExitCode {
+fn usage_error(reason: &str) -> ExitCode {
     const USAGE: u8 = 2;
     eprintln!("error: {reason}");
     ExitCode::from(USAGE)

@@ -14,13 +14,17 @@ use crate::faults::FaultClass;
 use crate::options::Variation;
 use crate::oracle::Violation;
 
-/// How somebody asks a build like this one to do something with a seed and its options, or with the file of a case.
+/// The command that runs a subcommand on a seed with its flags, or on a case file, in a build like this one.
 pub fn command(verb: &str, subject: impl Display) -> String {
-    let (flags, folder) = match cfg!(planted) {
-        true => ("RUSTFLAGS=\"--cfg planted\" ", " --target-dir target/planted"),
-        false => ("", ""),
-    };
-    format!("{flags}cargo run --release --bin sim{folder} -- {verb} {subject}")
+    let folder = if cfg!(planted) { "sim/planted/" } else { "" };
+    format!("{folder}{}", ordinary_command(verb, subject))
+}
+
+/// The same for a build without planted bugs. It keeps the profile of this program, so that nothing is rebuilt.
+pub fn ordinary_command(verb: &str, subject: impl Display) -> String {
+    let is_dev = std::env::current_exe().is_ok_and(|program| program.iter().any(|part| part == "debug"));
+    let profile = if is_dev { "" } else { " --release" };
+    format!("cargo run{profile} --bin sim -- {verb} {subject}")
 }
 
 /// How somebody sees a failure again, and how he gets to the bottom of it.

@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use highwater_core::event::Event;
 use highwater_core::ids::ShardId;
+use highwater_jepsen::timeline::Violation as Verdict;
 
 use crate::clock::SimTime;
 use crate::digest::Digest;
@@ -29,18 +30,25 @@ pub struct EventLog(Sink);
 
 #[derive(Clone, Debug)]
 enum Sink {
-    /// Keeps so many lines.
-    Ending(Rc<RefCell<VecDeque<String>>>, usize),
+    /// Keeps the last lines.
+    Tail(Rc<RefCell<Tail>>),
     /// Prints them.
     Printed,
     /// Takes down more than lines.
     Recorder(Rc<RefCell<Recorder>>),
 }
 
+#[derive(Debug)]
+struct Tail {
+    lines: VecDeque<String>,
+    lines_max: usize,
+    total: u64,
+}
+
 impl EventLog {
     /// Keeps the last lines.
-    pub fn ending(lines_max: usize) -> Self {
-        Self(Sink::Ending(Rc::default(), lines_max))
+    pub fn tail(lines_max: usize) -> Self {
+        Self(Sink::Tail(Rc::new(RefCell::new(Tail { lines: VecDeque::new(), lines_max, total: 0 }))))
     }
 
     /// Prints every line to stdout.
@@ -53,11 +61,19 @@ impl EventLog {
         Self(Sink::Recorder(Rc::new(RefCell::new(Recorder::new()))))
     }
 
-    /// The lines that were kept.
-    pub fn lines(&self) -> Vec<String> {
+    /// The lines that a [tail](Self::tail) has kept, and how many were logged in all.
+    pub fn lines(&self) -> (Vec<String>, u64) {
         match &self.0 {
-            Sink::Ending(lines, _) => lines.borrow().iter().cloned().collect(),
-            Sink::Printed | Sink::Recorder(_) => Vec::new(),
+            Sink::Tail(tail) => (tail.borrow().lines.iter().cloned().collect(), tail.borrow().total),
+            Sink::Printed | Sink::Recorder(_) => (Vec::new(), 0),
+        }
+    }
+
+    /// The violation of a [recorded](Self::recorded) run, as its timeline explains it.
+    pub fn verdict(&self, outcome: &Outcome) -> Option<Verdict> {
+        match &self.0 {
+            Sink::Recorder(recorder) => recorder.borrow().verdict(outcome),
+            Sink::Tail(_) | Sink::Printed => None,
         }
     }
 
@@ -68,18 +84,19 @@ impl EventLog {
     pub fn write_html(&self, out: impl Write, outcome: &Outcome, command: String) -> io::Result<()> {
         match &self.0 {
             Sink::Recorder(recorder) => recorder.borrow_mut().write(out, outcome, command),
-            Sink::Ending(..) | Sink::Printed => Ok(()),
+            Sink::Tail(_) | Sink::Printed => Ok(()),
         }
     }
 
     fn log(&self, at: SimTime, who: &str, what: String) {
         match &self.0 {
-            Sink::Ending(lines, lines_max) => {
-                let mut lines = lines.borrow_mut();
-                if lines.len() == *lines_max {
-                    lines.pop_front();
+            Sink::Tail(tail) => {
+                let mut tail = tail.borrow_mut();
+                if tail.lines.len() == tail.lines_max {
+                    tail.lines.pop_front();
                 }
-                lines.push_back(line(at, who, &what));
+                tail.lines.push_back(line(at, who, &what));
+                tail.total += 1;
             }
             Sink::Printed => print_line(line(at, who, &what)),
             Sink::Recorder(recorder) => recorder.borrow_mut().note(at, who, &what),

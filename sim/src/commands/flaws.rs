@@ -4,14 +4,13 @@
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use highwater_core::planted::{forget_met, has_met, refusals_met, switch_off};
 use highwater_sim::options::Variation;
 use highwater_sim::plant::Bug;
 use highwater_sim::report::{Outcome, how_to_replay};
 use highwater_sim::runner::run_seed;
-use rustix::time::{ClockId, clock_gettime};
 
 use super::silence_panics;
 
@@ -39,8 +38,6 @@ pub struct Search {
     pub found: Option<(u64, &'static str)>,
     /// Whether one of its worlds has failed without any flaw.
     pub has_red_seed: bool,
-    /// How long a core has worked on its worlds, and on its part of those without any flaw.
-    pub took: Duration,
 }
 
 /// Seeds in which a refusal that matters is switched off at most, to see whether anybody notices.
@@ -49,7 +46,7 @@ const NOTICED_WITHIN: u64 = 12;
 impl Search {
     /// A search in so many seeds that has not begun.
     pub fn new(flaw: Flaw, seeds: u64) -> Self {
-        Self { flaw, seeds, met: 0, differs: None, found: None, has_red_seed: false, took: Duration::ZERO }
+        Self { flaw, seeds, met: 0, differs: None, found: None, has_red_seed: false }
     }
 
     /// Whether a seed could say more than is known.
@@ -137,18 +134,14 @@ fn run_flawed(seed: u64, from: u64, variation: &Variation, searches: &Mutex<Vec<
     // The last bug shares the sound world with no other: that is needed only to see that a failure is the bug's.
     if let [(at, flaw @ Flaw::Planted(_))] = wanted[..] {
         forget_met();
-        let began = worked();
         let holds = flaw.run(seed, variation).violation.is_none();
-        lock()[at].took += worked() - began;
         if holds {
             lock()[at].met += u64::from(flaw.is_met());
             return true;
         }
     }
     forget_met();
-    let began = worked();
     let sound = run_seed(seed, variation, None);
-    let part = (worked() - began) / wanted.len() as u32;
     if let Some(violation) = &sound.violation {
         eprintln!("seed {seed} fails without a planted bug: {}: {}", violation.property, violation.witness);
         eprintln!("{}", how_to_replay(format_args!("{seed}{variation}")));
@@ -157,24 +150,15 @@ fn run_flawed(seed: u64, from: u64, variation: &Variation, searches: &Mutex<Vec<
     }
     let met: Vec<bool> = wanted.iter().map(|(_, flaw)| flaw.is_met()).collect();
     for ((at, flaw), is_met) in wanted.into_iter().zip(met) {
-        lock()[at].took += part;
         if !is_met || !lock()[at].wants(seed, from) {
             continue;
         }
-        let began = worked();
         let flawed = flaw.run(seed, variation);
         let mut searches = lock();
-        searches[at].took += worked() - began;
         searches[at].note(&sound, &flawed);
         if let Some((found, property)) = searches[at].found.filter(|(found, _)| *found == seed) {
             eprintln!("{}: seed {found}, {property}", flaw.name());
         }
     }
     true
-}
-
-/// For how long this thread has had a core: others may want it too.
-pub fn worked() -> Duration {
-    let time = clock_gettime(ClockId::ThreadCPUTime);
-    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }

@@ -36,41 +36,17 @@ const SEEDS_MAX: u64 = 1_000_000;
 
 #[cfg(not(planted))]
 impl Hunt {
-    /// Builds the simulator that can do it, and becomes that.
     pub fn run(&self) -> ExitCode {
-        use std::os::unix::process::CommandExt;
-        use std::path::PathBuf;
-        use std::process::Command;
-
-        use super::refuse;
-        use super::sources::in_project;
-
-        let root = in_project("..");
-        let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
-        let target = target.join("planted");
-        let flags = std::env::var("RUSTFLAGS").unwrap_or_default() + " --cfg planted";
-        eprintln!("builds a simulator with planted bugs in {}", target.display());
-        let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-        let mut build = Command::new(cargo);
-        build.args(["build", "--release", "--bin", "sim", "--target-dir"]).arg(&target);
-        match build.env("RUSTFLAGS", flags.trim_start()).current_dir(root).status() {
-            Ok(status) if status.success() => {}
-            Ok(status) => return refuse(&format!("cargo has not built it: {status}")),
-            Err(error) => return refuse(&format!("cannot run cargo: {error}")),
-        }
-        let program = target.join("release/sim");
-        let error = Command::new(&program).args(std::env::args_os().skip(1)).exec();
-        refuse(&format!("cannot run {}: {error}", program.display()))
+        super::planted_build::exec("release")
     }
 }
 
 #[cfg(planted)]
 impl Hunt {
-    /// Does it.
     pub fn run(&self) -> ExitCode {
         match searches::run(self) {
             Ok(code) => code,
-            Err(error) => super::refuse(&format!("{}: {error}", table::path().display())),
+            Err(error) => super::usage_error(&format!("{}: {error}", table::path().display())),
         }
     }
 }

@@ -3,13 +3,13 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use highwater_sim::options::{Options, Variation};
+use highwater_sim::case::Case;
+use highwater_sim::options::Variation;
 use highwater_sim::report::how_to_replay;
-use highwater_sim::runner::{Plan, run_many, run_seed};
-use highwater_sim::trace::EventLog;
+use highwater_sim::runner::{Plan, run_many};
 
 use super::progress::Progress;
-use super::{refuse, silence_panics};
+use super::{excerpt, silence_panics, usage_error};
 
 /// Runs a range of seeds on all cores.
 ///
@@ -30,8 +30,6 @@ pub struct Run {
     variation: Variation,
 }
 
-/// Lines of a failed seed's story that are printed.
-const LOG_LINES: usize = 60;
 /// Failed seeds that are explained; more are only listed.
 const EXPLAINED_MAX: usize = 3;
 /// Seeds that are run unless somebody wants another number.
@@ -40,7 +38,7 @@ const SEEDS: u64 = 1000;
 impl Run {
     pub fn run(&self) -> ExitCode {
         if let Err(reason) = self.variation.require_possible() {
-            return refuse(&reason);
+            return usage_error(&reason);
         }
         silence_panics();
         let began = Instant::now();
@@ -70,14 +68,11 @@ impl Run {
 
 /// Runs a failed seed again, to tell how it ends.
 fn explain(seed: u64, variation: &Variation) {
-    let event_log = EventLog::ending(LOG_LINES);
-    let outcome = run_seed(seed, variation, Some(&event_log));
+    let outcome = excerpt::run_and_print(&Case::of_seed(seed, variation));
     let Some(violation) = &outcome.violation else {
         return println!("seed {seed} failed but passes when rerun: the run is not deterministic");
     };
     println!("seed {seed} violates {}: {}", violation.property, violation.witness);
-    println!("{:#?}", Options::draw(seed, variation));
-    println!("the end of its story:");
-    event_log.lines().iter().for_each(|line| println!("{line}"));
     println!("{}", how_to_replay(format_args!("{seed}{variation}")));
+    println!();
 }

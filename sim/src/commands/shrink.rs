@@ -11,7 +11,7 @@ use highwater_sim::report::command;
 use highwater_sim::shrink::{Progress, shrink};
 
 use super::subject::Subject;
-use super::{refuse, silence_panics};
+use super::{count, silence_panics, usage_error};
 
 /// Makes a failing seed, or the failing case of a file, as small as it gets.
 ///
@@ -33,7 +33,7 @@ impl Shrink {
     pub fn run(&self) -> ExitCode {
         let case = match self.subject.case(&self.variation) {
             Ok(case) => case,
-            Err(reason) => return refuse(&reason),
+            Err(reason) => return usage_error(&reason),
         };
         silence_panics();
         let out = self.out.clone().unwrap_or_else(|| format!("seed-{}.case", case.seed).into());
@@ -55,12 +55,13 @@ impl Shrink {
                 println!("replay it with: {}", command("replay", out.display()));
                 ExitCode::SUCCESS
             }
-            Err(error) => refuse(&format!("cannot write {}: {error}", out.display())),
+            Err(error) => usage_error(&format!("cannot write {}: {error}", out.display())),
         }
     }
 }
 
-fn describe(progress: &Progress<'_>) -> String {
+/// One line about the smallest case so far.
+pub fn describe(progress: &Progress<'_>) -> String {
     let Progress { step, smallest, events, runs } = progress;
     let faults = count(smallest.schedule.len(), "fault");
     let classes = count(smallest.classes().len(), "class");
@@ -68,15 +69,6 @@ fn describe(progress: &Progress<'_>) -> String {
     let (clients, brokers) = (count(clients, "client"), count(brokers, "broker"));
     let property = smallest.shows.as_deref().unwrap_or_default();
     format!("{step:<22} {faults} of {classes}, {clients}, {brokers}: {property} after {events} events ({runs} runs)")
-}
-
-fn count(number: usize, what: &str) -> String {
-    let ending = match number {
-        1 => "",
-        _ if what.ends_with('s') => "es",
-        _ => "s",
-    };
-    format!("{number} {what}{ending}")
 }
 
 fn write(path: &Path, case: &Case) -> io::Result<()> {

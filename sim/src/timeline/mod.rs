@@ -21,7 +21,7 @@ use std::io::{self, Write};
 use highwater_core::controller::quorum::{QuorumEvent, Role};
 use highwater_core::event::Event as CoreEvent;
 use highwater_core::ids::{ShardId, SyncToken};
-use highwater_jepsen::timeline::{Begun, Event, Kind, Lane, LaneId, Timeline, Who};
+use highwater_jepsen::timeline::{Begun, Event, Kind, Lane, LaneId, Timeline, Violation as Verdict, Who};
 
 use crate::clock::SimTime;
 use crate::faults::{Death, Fault};
@@ -190,6 +190,11 @@ impl Recorder {
         self.clients[number]
     }
 
+    /// Explains the violation of a finished run, if it has one.
+    pub(crate) fn verdict(&self, outcome: &Outcome) -> Option<Verdict> {
+        Some(verdict::explain(outcome.violation.as_ref()?, &self.timeline, &self.names))
+    }
+
     /// Writes the page of a run that is over. `command` replays it.
     ///
     /// # Errors
@@ -205,9 +210,8 @@ impl Recorder {
         let seconds = self.timeline.ends_at() as f64 / 1e9;
         self.timeline.about = format!("{brokers} and {clients} clients for {seconds:.1} simulated seconds");
         self.timeline.command = command;
-        if let Some(violation) = &outcome.violation {
-            let violation = verdict::explain(violation, &self.timeline, &self.names);
-            self.timeline.violated(violation);
+        if let Some(verdict) = self.verdict(outcome) {
+            self.timeline.violated(verdict);
         }
         self.timeline.write_html(&mut out)?;
         out.flush()

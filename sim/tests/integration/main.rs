@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod cases;
+mod commands;
 mod compaction_under_power_loss;
 mod histories;
 mod log_under_power_loss;

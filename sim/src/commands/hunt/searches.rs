@@ -12,7 +12,7 @@ use highwater_sim::runner::run_seed;
 
 use super::table::{Row, Table};
 use super::{Hunt, SEEDS_MAX};
-use crate::commands::flaws::{Flaw, Search, search, worked};
+use crate::commands::flaws::{Flaw, Search, search};
 use crate::commands::planted::by_variation;
 
 /// Bugs that worlds show too seldom, if at all: they are searched for only by name.
@@ -48,7 +48,7 @@ pub fn run(hunt: &Hunt) -> io::Result<ExitCode> {
         false => hunt.only.contains(plant),
     };
     let mut wanted: Vec<Bug> = Bug::ALL.iter().copied().filter(is_wanted).collect();
-    wanted.sort_by_key(|plant| table.last_run(*plant));
+    wanted.sort_by_key(|plant| table.has_row(*plant));
     let mut is_green = true;
     for (variation, plants) in by_variation(wanted.into_iter()) {
         let Some(hunted) = hunt_together(hunt, &plants, &variation, until) else {
@@ -75,7 +75,6 @@ struct Hunted {
     /// The classes of faults without which it was not found.
     needs: BTreeSet<FaultClass>,
     has_red_seed: bool,
-    took: Duration,
 }
 
 /// Searches for some bugs as often as somebody wants. None if the time is up before.
@@ -83,13 +82,7 @@ fn hunt_together(hunt: &Hunt, plants: &[Bug], variation: &Variation, until: Opti
     let is_late = || until.is_some_and(|until| Instant::now() >= until);
     let mut hunted: Vec<Hunted> = plants
         .iter()
-        .map(|plant| Hunted {
-            plant: *plant,
-            searches: Vec::new(),
-            needs: BTreeSet::new(),
-            has_red_seed: false,
-            took: Duration::ZERO,
-        })
+        .map(|plant| Hunted { plant: *plant, searches: Vec::new(), needs: BTreeSet::new(), has_red_seed: false })
         .collect();
     for number in 0..hunt.searches {
         let begun = plants.iter().map(|plant| Search::new(Flaw::Planted(*plant), hunt.seeds)).collect();
@@ -107,10 +100,8 @@ fn hunt_together(hunt: &Hunt, plants: &[Bug], variation: &Variation, until: Opti
 fn learn_classes(hunted: &mut [Hunted], variation: &Variation, until: Option<Instant>) {
     for class in FaultClass::ALL {
         let without = Variation { without: vec![class], ..variation.clone() };
-        let asked: Vec<&mut Hunted> = hunted
-            .iter_mut()
-            .filter_map(|hunted| hunted.may_need(class, variation, &without).then_some(hunted))
-            .collect();
+        let asked: Vec<&mut Hunted> =
+            hunted.iter_mut().filter(|hunted| hunted.may_need(class, variation, &without)).collect();
         let begun = asked.iter().map(|hunted| {
             Search::new(Flaw::Planted(hunted.plant), hunted.median().unwrap_or_default() * WITHOUT_CLASS_TIMES)
         });
@@ -131,7 +122,6 @@ impl Hunted {
     }
 
     fn account(&mut self, search: &Search) {
-        self.took += search.took;
         self.has_red_seed |= search.has_red_seed;
     }
 
@@ -155,14 +145,11 @@ impl Hunted {
     }
 
     /// Whether every world that has found the bug has faults of a class, and holds without them.
-    fn may_need(&mut self, class: FaultClass, variation: &Variation, without: &Variation) -> bool {
+    fn may_need(&self, class: FaultClass, variation: &Variation, without: &Variation) -> bool {
         let flawed = Variation { plant: Some(self.plant), ..without.clone() };
-        let began = worked();
-        let may_need = self.median().is_some()
+        self.median().is_some()
             && self.finds().all(|seed| Case::of_seed(seed, variation).classes().contains(&class))
-            && self.finds().all(|seed| run_seed(seed, &flawed, None).violation.is_none());
-        self.took += worked() - began;
-        may_need
+            && self.finds().all(|seed| run_seed(seed, &flawed, None).violation.is_none())
     }
 
     fn row(&self, variation: &Variation) -> Row {
@@ -173,12 +160,10 @@ impl Hunted {
             plant: self.plant,
             properties: properties.into_iter().collect::<Vec<_>>().join(", "),
             needs: self.needs.iter().map(FaultClass::to_string).collect::<Vec<_>>().join(", "),
-            simulation: self.finds().next().map(|seed| format!("`{seed}{variation}`")).unwrap_or_default(),
+            example: self.finds().next().map(|seed| format!("`{seed}{variation}`")).unwrap_or_default(),
             median: seeds(self.median()),
             worst: seeds(self.seeds().last().copied().flatten()),
             searches: self.searches.len() as u64,
-            last_run: super::table::today(),
-            seconds: self.took.as_secs().max(1),
         }
     }
 }

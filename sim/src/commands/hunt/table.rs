@@ -3,7 +3,6 @@
 use std::fmt::{self, Display, Write};
 use std::io;
 use std::path::PathBuf;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use highwater_sim::case::FaultClass;
 use highwater_sim::plant::Bug;
@@ -15,8 +14,8 @@ const BEGIN: &str = "<!-- written by `sim hunt` from here -->\n";
 const END: &str = "<!-- to here -->\n";
 
 const HEAD: &str = "\
-| planted bug | what notices | faults that it needs | seeds: median | worst | searches | a world that finds it | last run | seconds |
-|---|---|---|---|---|---|---|---|---|
+| planted bug | violated properties | required faults | median seeds | worst | searches | a run that finds it |
+|---|---|---|---|---|---|---|
 ";
 
 /// One bug, and what came of the searches for it.
@@ -35,11 +34,7 @@ pub struct Row {
     /// How many searches there were.
     pub searches: u64,
     /// A seed that finds it, and the options of all searches.
-    pub simulation: String,
-    /// The day of the last search.
-    pub last_run: String,
-    /// How long their worlds took one after another.
-    pub seconds: u64,
+    pub example: String,
 }
 
 /// The page, and the table in it.
@@ -90,9 +85,9 @@ impl Table {
         self.rows.sort_by_key(place);
     }
 
-    /// The day on which a bug was searched for last.
-    pub fn last_run(&self, plant: Bug) -> Option<String> {
-        self.rows.iter().find(|row| row.plant == plant).map(|row| row.last_run.clone())
+    /// Whether a bug has a row.
+    pub fn has_row(&self, plant: Bug) -> bool {
+        self.rows.iter().any(|row| row.plant == plant)
     }
 
     /// The names that no row has in a column.
@@ -106,14 +101,11 @@ impl Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rows = String::new();
         self.rows.iter().try_for_each(|row| writeln!(rows, "{row}"))?;
-        let (bugs, seconds) = (self.rows.len(), self.rows.iter().map(|row| row.seconds).sum::<u64>());
+        let bugs = self.rows.len();
         let missed = self.rows.iter().filter(|row| row.median.starts_with('>')).count();
-        let sum = format!(
-            "\n{bugs} bugs, {missed} of them not found by most searches; all searches together took {} minutes on one core.\n",
-            seconds.div_ceil(60)
-        );
+        let sum = format!("\n{bugs} bugs, of which {missed} are missed by most searches.\n");
         let idle = format!(
-            "\nClasses of faults that none of these bugs needs: {}.\n\nProperties that none trips first: {}.\n",
+            "\nFault classes that none of these bugs requires: {}.\n\nProperties that none of them violates first: {}.\n",
             self.unnamed(FaultClass::ALL.map(|class| class.to_string()).into(), |row| &row.needs),
             self.unnamed(properties(), |row| &row.properties)
         );
@@ -125,7 +117,7 @@ impl Row {
     /// Reads a row. Others than those of known bugs are none.
     fn parse(line: &str) -> Option<Self> {
         let cells: Vec<&str> = line.strip_prefix('|')?.strip_suffix('|')?.split('|').map(str::trim).collect();
-        let [bug, properties, needs, median, worst, searches, simulation, last_run, seconds] = cells[..] else {
+        let [bug, properties, needs, median, worst, searches, example] = cells[..] else {
             return None;
         };
         Some(Self {
@@ -135,41 +127,17 @@ impl Row {
             median: median.to_owned(),
             worst: worst.to_owned(),
             searches: searches.parse().ok()?,
-            simulation: simulation.to_owned(),
-            last_run: last_run.to_owned(),
-            seconds: seconds.parse().ok()?,
+            example: example.to_owned(),
         })
     }
 }
 
 impl Display for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { plant, properties, needs, median, worst, searches, simulation, last_run, seconds } = self;
+        let Self { plant, properties, needs, median, worst, searches, example } = self;
         let what = plant.description().trim_end_matches('.');
-        write!(
-            f,
-            "| {what} (`{plant}`) | {properties} | {needs} | {median} | {worst} | {searches} | {simulation} | {last_run} | {seconds} |"
-        )
+        write!(f, "| {what} (`{plant}`) | {properties} | {needs} | {median} | {worst} | {searches} | {example} |")
     }
-}
-
-/// The day, as in 2026-12-21.
-pub fn today() -> String {
-    let days = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs() / 86_400);
-    date(days)
-}
-
-/// The date of a day since 1970, after Howard Hinnant's `civil_from_days`: years begin in March, so that a leap day is the last.
-fn date(days: u64) -> String {
-    const DAYS_OF_ERA: u64 = 146_097;
-    let days = days + 719_468;
-    let (era, day_of_era) = (days / DAYS_OF_ERA, days % DAYS_OF_ERA);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let (month, years) = if month_from_march < 10 { (month_from_march + 3, 0) } else { (month_from_march - 9, 1) };
-    format!("{}-{month:02}-{day:02}", era * 400 + year_of_era + years)
 }
 
 #[cfg(test)]
@@ -181,12 +149,10 @@ mod tests {
             plant: name.parse().unwrap(),
             properties: "StrongIsr".to_owned(),
             needs: String::new(),
-            simulation: "`7 --brokers 3`".to_owned(),
+            example: "`7 --brokers 3`".to_owned(),
             median: median.to_owned(),
             worst: "9".to_owned(),
             searches: 5,
-            last_run: date(0),
-            seconds: 61,
         }
     }
 
@@ -201,10 +167,5 @@ mod tests {
         read.set(row("two-owners", "> 20"));
         assert_eq!(read.rows, [row("ack-before-sync", "3"), row("two-owners", "> 20")]);
         assert!(read.to_string().starts_with("before\n") && read.to_string().ends_with("after\n"));
-    }
-
-    #[test]
-    fn days_have_their_dates() {
-        assert_eq!([0, 19_782, 19_783, 20_808].map(date), ["1970-01-01", "2024-02-29", "2024-03-01", "2026-12-21"]);
     }
 }
