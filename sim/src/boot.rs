@@ -1,4 +1,4 @@
-//! What a driver does when a broker's process starts.
+//! The driver's work at the start of a broker process.
 
 use std::sync::Arc;
 
@@ -52,10 +52,10 @@ impl BrokerMachine for Shard {
     }
 }
 
-/// Makes the machines of one life of a broker, the controller's first.
+/// Creates the state machines of one incarnation of a broker, the controller's first.
 ///
 /// # Errors
-/// Why a shard does not start.
+/// A shard cannot start.
 pub fn boot(broker: &mut Broker, at: SimTime) -> Result<Vec<Box<dyn BrokerMachine>>, Halt> {
     let now = broker.now(at);
     let (config, disk, shards) = (&config_of_incarnation(broker), &broker.disk, broker.shards);

@@ -20,7 +20,7 @@ use crate::faults::Death;
 use crate::options::BrokerOptions;
 use crate::rng::{Concern, Stream};
 
-/// A machine of the core that can say whether its invariants hold.
+/// A state machine of the core that can check its invariants.
 pub trait BrokerMachine: Machine {
     /// Asserts every invariant.
     fn check(&self);
@@ -40,9 +40,9 @@ pub trait BrokerMachine: Machine {
 pub struct Broker {
     /// Its configuration.
     pub config: Arc<BrokerConfig>,
-    /// What it is given once it has lost its disk: whoever founded the cluster must join it then.
+    /// The configuration after a lost disk: the node that bootstrapped the cluster must join it instead.
     pub config_after_loss: Arc<BrokerConfig>,
-    /// The same, where nobody has thought of that.
+    /// The configuration after a lost disk if the operator has not changed it.
     pub config_forgotten: Arc<BrokerConfig>,
     /// Whether an operator has put a new master key in front of its first one.
     pub has_new_master_key: bool,
@@ -58,43 +58,43 @@ pub struct Broker {
     pub process: Option<Process>,
     /// The time since when the machine has not lost power.
     pub boot: BootId,
-    /// How often a process was started: events of an earlier life concern nobody.
+    /// The number of process starts. Events of an earlier incarnation are dropped.
     pub incarnation: u64,
     /// When the last of them was.
     pub started_at: SimTime,
-    /// When it was asked to stop last.
+    /// When its last controlled shutdown began.
     pub leaves_since: SimTime,
     /// When a controller fenced it last.
     pub fenced_at: SimTime,
     /// How many times longer syncs take now.
     pub sync_slowness: u32,
-    /// How long other calls take, and whether the disk answers at all.
+    /// The latency of other calls, and whether the disk hangs.
     pub pace: Pace,
-    /// Whether it has a vote in the quorum, as far as its process knew last, and one configuration is in force.
+    /// Whether it is a voter outside a joint configuration, as last known to its process.
     pub votes: bool,
-    /// Who votes, by index, as far as its process knew last; nobody while the voters change.
+    /// The voters by index, as last known to its process; empty during a joint configuration.
     pub voters: BTreeSet<usize>,
     /// Nothing runs before this.
     pub stalled_until: SimTime,
     /// How long the machine stays down when its process ends.
     pub down: Duration,
-    /// Whether nobody hears of it when its process ends: it is the machine that is gone.
+    /// Whether the whole machine goes down with the process, so that no connection is reset.
     pub goes_silently: bool,
     /// Whether the machine is there: if not, what is sent to it is lost.
     pub is_there: bool,
     /// A directory that is older than what is known of it.
     pub outdated: Option<LogPath>,
-    /// How often a request of an earlier life follows one that it sends to the controller.
+    /// How often a request to the controller is followed by one from an earlier incarnation.
     pub echo_per_mille: u32,
     /// Whether a directory was ever taken from its disk.
     pub has_lost_directory: bool,
     /// How many bytes of records reach it in a second, if its link is narrow.
     pub record_bytes_per_s: Option<u64>,
-    /// Since when it is gone with a vote that another broker could have.
+    /// Since when it has been a dead voter that another broker could replace.
     pub vote_idle_since: Option<SimTime>,
     /// How many of a thousand messages to and from it are damaged on their way.
     pub noise_per_mille: u32,
-    /// Whether readers complain of it, and somebody is about to hear of that.
+    /// Whether consumers have reported corruption, and a repair is scheduled.
     pub is_complained_of: bool,
     /// Deaths that follow soon after the next starts.
     pub dies_again: (u8, Option<Death>),
@@ -102,23 +102,23 @@ pub struct Broker {
     pub seeds: Stream,
 }
 
-/// One life of a broker.
+/// One incarnation of a broker.
 pub struct Process {
     /// The controller's shard, then those that own partitions.
     hosted: Vec<Hosted>,
     /// When the last message from one shard reaches another: nothing overtakes it.
     arrivals: BTreeMap<(ShardId, ShardId), SimTime>,
-    /// How many shards have said that they are ready.
+    /// The number of shards that have reported ready.
     pub ready: usize,
     /// How many shards have stopped on request.
     pub stopped: usize,
-    /// I/O errors and refusals that the disk had answered with when the process began.
+    /// The disk's counts of I/O errors and `ENOSPC` at the start of the process.
     pub faults_at_start: (u64, u64),
-    /// Whether whoever connects is sent away.
+    /// Whether new connections are reset.
     pub is_deaf: bool,
     /// The partitions that have left it, and not come back.
     pub left: BTreeSet<PartitionId>,
-    /// Since when somebody has waited for the disk, and since when a shard has.
+    /// Since when any thread has waited for the disk, and since when a shard has.
     disk_waits: (Option<SimTime>, Option<SimTime>),
 }
 
@@ -231,7 +231,7 @@ impl Broker {
     }
 }
 
-/// The configuration of a broker that finds the others as `joins` says.
+/// The configuration of a broker that finds the cluster according to `joins`.
 fn config(index: usize, options: &BrokerOptions, joins: &[(&'static str, &str)]) -> Arc<BrokerConfig> {
     let node_id = (index + 1).to_string();
     let base = [("node.id", node_id.as_str()), ("auto.create.topics.enable", "false")];
@@ -255,7 +255,7 @@ impl Process {
         }
     }
 
-    /// For how long somebody has waited for the disk, and for how long a shard has, as far as was looked.
+    /// How long any thread has waited for the disk, and how long a shard has, as sampled.
     pub fn disk_wait(&mut self, now: SimTime) -> (Duration, Duration) {
         let is_held = self.hosted.iter().any(|shard| shard.held.is_some());
         let is_syncing = self.hosted.iter().any(|shard| !shard.lane.is_empty() || shard.wal_write.is_some());
@@ -374,5 +374,5 @@ impl Hosted {
     }
 }
 
-/// Time-outs that may be due at one time: more means that handling them does not make them go away.
+/// Timeouts that may be due at one instant. More than that means that handling them does not clear them.
 const TIMEOUTS_MAX: usize = 1000;

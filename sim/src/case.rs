@@ -1,7 +1,7 @@
-//! One world as data: a seed, what is otherwise than it says, and what strikes when.
+//! One run as data: a seed, overrides, and a fault schedule.
 //!
-//! A seed that fails is one case. What is left of it once everything is gone that the failure does not need is another, which people
-//! can read, change, replay and keep: see [`Case::parse`].
+//! A failing seed is a case. So is the result of shrinking it, which people can read, edit, replay and keep: see
+//! [`Case::parse`].
 
 mod text;
 
@@ -19,24 +19,24 @@ pub use text::ParseError;
 /// See the [module](self).
 #[derive(Clone, Debug, PartialEq)]
 pub struct Case {
-    /// Draws machines, topics, clients and their habits.
+    /// Determines machines, topics, clients and their behaviour.
     pub seed: u64,
-    /// What is otherwise than the seed says.
+    /// Overrides of what the seed draws.
     pub variation: Variation,
-    /// What is thrown for everything that happens by chance once the world goes on: the seed, unless this is.
+    /// The seed for random choices during the run (`dice` in a case file); `seed` if absent.
     pub rng_seed: Option<u64>,
-    /// The clients that are not there, by number.
+    /// The clients that are left out, by number.
     pub left_out: BTreeSet<usize>,
-    /// When everything is healed.
+    /// When all faults are healed.
     pub heal_at: SimTime,
-    /// What strikes, and when.
+    /// The fault schedule.
     pub schedule: Vec<ScheduledFault>,
-    /// The property that it violates; none if it holds.
+    /// The property that it violates; `None` if it passes.
     pub shows: Option<String>,
 }
 
 impl Case {
-    /// What a seed means.
+    /// The case that a seed stands for.
     pub fn of_seed(seed: u64, variation: &Variation) -> Self {
         let drawn = Options::draw(seed, variation);
         Self {
@@ -50,36 +50,36 @@ impl Case {
         }
     }
 
-    /// The options of its world.
+    /// The options of its run.
     pub fn options(&self) -> Options {
         let drawn = Options::draw(self.seed, &self.variation);
         let healed = Options { heal_at: self.heal_at, ..drawn };
         healed.without_clients(&self.left_out).with_schedule(self.schedule.clone())
     }
 
-    /// Runs it.
+    /// Runs it to the end or to the first violation.
     pub fn run(&self, event_log: Option<&EventLog>) -> Outcome {
         self.run_within(u64::MAX, event_log)
     }
 
-    /// Runs it, and gives up after so many events.
+    /// Runs it for at most `events_max` events.
     pub fn run_within(&self, events_max: u64, event_log: Option<&EventLog>) -> Outcome {
         let rng_seed = self.rng_seed.unwrap_or(self.seed);
         let run = || run_simulation(rng_seed, self.options(), events_max, event_log);
         Outcome { seed: self.seed, ..while_planted(self.variation.plant, run) }
     }
 
-    /// The property that it must violate in a build like this one: none where the bug is not planted that it shows.
+    /// The property that it must violate in this build; `None` if it needs a planted bug that this build lacks.
     pub fn expected(&self) -> Option<&str> {
         self.shows.as_deref().filter(|_| cfg!(planted) || self.variation.plant.is_none())
     }
 
-    /// The classes of what strikes.
+    /// The classes of its faults.
     pub fn classes(&self) -> BTreeSet<FaultClass> {
         self.schedule.iter().map(ScheduledFault::class).collect()
     }
 
-    /// The clients that are there, by number.
+    /// The clients that take part, by number.
     pub fn clients(&self) -> Vec<usize> {
         let all = Options::draw(self.seed, &self.variation).all_clients();
         (0..all).filter(|number| !self.left_out.contains(number)).collect()

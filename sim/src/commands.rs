@@ -1,4 +1,4 @@
-//! What the simulator can be asked to do, each with a file of its own.
+//! The subcommands, one per file.
 
 #[cfg(planted)]
 mod decisive;
@@ -39,7 +39,7 @@ pub enum Command {
 }
 
 impl Command {
-    /// Does it.
+    /// Runs the subcommand.
     pub fn run(&self) -> ExitCode {
         match self {
             Self::Demo(demo) => demo.run(),
@@ -56,7 +56,7 @@ impl Command {
     }
 }
 
-/// A panic of the core is reported with its seed; printing it from a thread in between says nothing.
+/// A panic in the core is reported as a violation with its seed, so the default message would only be noise.
 fn silence_panics() {
     std::panic::set_hook(Box::new(|_| {}));
 }
@@ -71,7 +71,7 @@ fn count(number: usize, what: &str) -> String {
     format!("{number} {what}{ending}")
 }
 
-/// Says why nothing was done.
+/// Prints an error that prevented the command from running, and returns exit code 2.
 fn usage_error(reason: &str) -> ExitCode {
     const USAGE: u8 = 2;
     eprintln!("error: {reason}");

@@ -1,4 +1,4 @@
-//! What is broken, and when: a schedule drawn before the run, so that it can be printed, replayed and cut down.
+//! The fault schedule. It is drawn before the run, so that it can be printed, replayed and shrunk.
 
 mod class;
 mod degradation;
@@ -37,18 +37,18 @@ pub enum Death {
 pub struct ScheduledFault {
     /// When it begins.
     pub at: SimTime,
-    /// Whom it strikes, unless it strikes the network.
+    /// Its target, unless it applies to the network.
     pub target: Target,
     /// What it is.
     pub fault: Fault,
 }
 
-/// Whom something strikes.
+/// The target of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     /// A broker, by its index.
     Broker(usize),
-    /// Who leads a partition by then: of the topic of this number, the one with this index.
+    /// The current leader of a partition, given by topic number and partition index.
     LeaderOf(usize, i32),
     /// The next broker that comes to a moment: the fault waits for it.
     Next(Trigger),
@@ -68,7 +68,7 @@ pub enum Fault {
         down: Duration,
         /// How often it dies again.
         again: u8,
-        /// Whether the whole machine is gone, so that nobody hears of it: connections are not closed, and nobody refuses new ones.
+        /// Whether the whole machine goes down: connections are not closed, and new ones are not reset.
         is_silent: bool,
     },
     /// Nothing of the broker runs.
@@ -77,28 +77,28 @@ pub enum Fault {
     Degraded(Degradation, u64, Duration),
     /// All connections to the broker break.
     Resets,
-    /// Nothing crosses a cut through the whole world: it arrives when that is over.
+    /// A network partition of all nodes. Blocked bytes arrive when it ends.
     Partition(LinkSet, Duration),
-    /// Nothing crosses a cut that others go round.
+    /// A partition between some nodes, which others can still reach.
     PartialPartition(LinkSet, Duration),
-    /// The broker does not hear everybody else, or is not heard, or both.
+    /// The broker cannot receive, cannot send, or both.
     Isolation {
-        /// Whether it hears them.
+        /// Whether it can receive.
         hears: bool,
-        /// Whether they hear it.
+        /// Whether it can send.
         is_heard: bool,
         /// For how long.
         lasting: Duration,
     },
-    /// The broker is cut off from the other brokers, while clients reach it.
+    /// The broker is partitioned from the other brokers, while clients reach it.
     Apart(Duration),
-    /// What crosses a cut takes this many times longer.
+    /// The latency of these links is multiplied by this factor.
     SlowLinks(LinkSet, u32, Duration),
     /// The wall clock is set by this many milliseconds.
     ClockStep(i64),
-    /// The wall clock is off by this many milliseconds, hours or days of them, until somebody sets it right.
+    /// The wall clock is off by this many milliseconds, amounting to hours or days, until it is corrected.
     ClockLeap(i64, Duration),
-    /// The disk does not answer, while process and network go on.
+    /// The disk hangs, while the process and the network keep running.
     HungDisk(Hang, Duration),
     /// A bit flips in something that was synced.
     Rot(Rot),
@@ -119,10 +119,10 @@ pub enum Directory {
     RecoveryPoints,
 }
 
-/// What somebody has a copy of, and puts back.
+/// What an operator restores from an old copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Copied {
-    /// The whole disk. He follows `docs/recovery.md`, since no broker can tell that.
+    /// The whole disk. No broker can detect that, so the operator follows `docs/recovery.md`.
     Disk,
     /// The directory of one partition.
     Partition,
@@ -133,7 +133,7 @@ pub enum Copied {
 pub enum Rot {
     /// In the batches of a partition, below the recovery point.
     Batches,
-    /// In what can be made again from them: indexes, leader epochs, producers.
+    /// In files that can be rebuilt from them: indexes, leader epochs and producer snapshots.
     Derived,
     /// In what else a log has: where it starts, and where recovery may begin.
     Marks,
@@ -150,7 +150,7 @@ impl Fault {
         }
     }
 
-    /// Which class it belongs to if it strikes one broker.
+    /// Its class when it targets one broker.
     fn class(self) -> FaultClass {
         match self {
             Self::Death { death: Death::Kill, .. } => FaultClass::Kill,
@@ -187,7 +187,7 @@ impl ScheduledFault {
 }
 
 impl Fault {
-    /// Lets some machines be gone without a word: those that do not only lose a process.
+    /// Lets half of the faults that take down a whole machine do so without closing connections.
     fn maybe_silence(&mut self, rng: &mut Stream) {
         if let Self::Death { death: Death::PowerLoss | Death::Wipe, is_silent, .. } = self {
             *is_silent = rng.chance(500);

@@ -1,12 +1,12 @@
-//! The seeded world in which Highwater is tested.
+//! Highwater's deterministic simulator.
 //!
-//! One seed draws everything: the machines, the network, the workload, the faults and when they strike. The broker's
-//! core runs in it as it runs in the real node; disks, clocks, connections and processes are simulated. Clients send
-//! real bytes, and an oracle compares every acknowledged record.
+//! One seed determines everything: the machines, the network, the workload and the fault schedule. The broker's core
+//! runs as it does in a real node, while disks, clocks, connections and processes are simulated. Clients send real
+//! Kafka requests, and an oracle checks every acknowledged record.
 //!
 //! Invariants:
 //! * A run is a function of its seed: the same seed gives the same trace hash.
-//! * What may be lost is decided by the disk's model alone; the oracle forgives nothing else.
+//! * The disk model alone decides what may be lost; the oracle excuses nothing else.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

@@ -1,4 +1,4 @@
-//! Runs the simulator.
+//! The `sim` program.
 
 mod commands;
 
@@ -7,11 +7,11 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
-/// Worlds make and drop memory all the time, which glibc gives back to the system.
+/// Runs allocate and free memory constantly, and glibc would keep returning it to the system.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Runs Highwater in a simulated world, many worlds, one for each seed.
+/// Highwater's deterministic simulator: each seed is one run of a cluster with clients and faults.
 #[derive(Debug, Parser)]
 #[command(name = "sim", version)]
 struct Arguments {
@@ -25,15 +25,15 @@ fn main() -> ExitCode {
     arguments.command.run()
 }
 
-/// Becomes a process whose allocator gives nothing back to the system, because the next world wants what the last one had.
-/// The allocator hears that only from the environment, and only when a process begins.
+/// Re-executes the program with an allocator that never returns memory, because the next run needs it again. The
+/// allocator reads that setting only from the environment, at process start.
 fn keep_memory() {
     const PURGE_DELAY: &str = "MIMALLOC_PURGE_DELAY";
     if std::env::var_os(PURGE_DELAY).is_some() {
         return;
     }
     if let Ok(program) = std::env::current_exe() {
-        // Where that does not work, worlds are only slower.
+        // If this fails, runs are only slower.
         let _ = std::process::Command::new(program).args(std::env::args_os().skip(1)).env(PURGE_DELAY, "-1").exec();
     }
 }

@@ -1,4 +1,5 @@
-//! Connections of clients, and of brokers, to brokers: bytes are delayed and split, never reordered within one direction.
+//! Connections to brokers, from clients and other brokers. Bytes are delayed and split, but never reordered within one
+//! direction.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -12,7 +13,7 @@ use crate::options::{Options, Range};
 use crate::rng::Stream;
 use crate::topology::{LinkSet, Node};
 
-/// Who makes a connection.
+/// The initiator of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Dialler {
     /// A client, by its number.
@@ -21,7 +22,7 @@ pub enum Dialler {
     Shard {
         /// Which broker.
         broker: usize,
-        /// In which of its lives.
+        /// The broker's incarnation.
         incarnation: u64,
         /// Which shard.
         shard: ShardId,
@@ -30,16 +31,16 @@ pub enum Dialler {
     },
 }
 
-/// One connection, from the moment somebody dials. Its *client* is the end that dialled.
+/// One connection, from the moment it is initiated. Its *client* is the initiating end.
 #[derive(Debug)]
 pub struct Connection {
-    /// Who dialled.
+    /// The initiator.
     pub dialler: Dialler,
     /// Which of the broker's listeners was dialled.
     pub listener: usize,
-    /// Who was dialled.
+    /// The broker at the other end.
     pub broker: usize,
-    /// In which life of the broker it was accepted, and by which shard; `None` before and after.
+    /// The incarnation and shard that accepted it; `None` before it is accepted and after it is closed.
     pub accepted: Option<(u64, ShardId)>,
     /// Where the broker's end is in a frame.
     pub reader: FrameReader,
@@ -49,7 +50,7 @@ pub struct Connection {
     pub paused: bool,
     /// Whether the client still listens.
     pub client_listens: bool,
-    /// Until when an answer arrives piece by piece.
+    /// Until when a response arrives piece by piece.
     pub trickles_until: SimTime,
     /// When the last bytes arrive at the broker: nothing overtakes them.
     to_broker: SimTime,
@@ -61,7 +62,7 @@ pub struct Connection {
 #[derive(Debug)]
 pub struct Network {
     connections: BTreeMap<ConnectionId, Connection>,
-    /// The connections that brokers have made.
+    /// The connections that brokers have opened.
     made: BTreeMap<Dialler, ConnectionId>,
     latency: Range,
     split_per_mille: u32,
@@ -74,7 +75,7 @@ pub struct Network {
     rng: Stream,
 }
 
-/// What happens to bytes that cross a cut.
+/// A block or slowdown of a set of links.
 #[derive(Clone, Copy, Debug)]
 struct Disturbance {
     links: LinkSet,
@@ -106,7 +107,7 @@ impl Network {
         }
     }
 
-    /// A client dials; returns when the broker hears of it.
+    /// Starts a connection; returns when the attempt reaches the broker.
     pub fn dial(
         &mut self,
         id: ConnectionId,
@@ -140,19 +141,19 @@ impl Network {
         self.connections.get_mut(&id)
     }
 
-    /// Forgets a connection that is closed at both ends.
+    /// Removes a connection that is closed at both ends.
     pub fn forget(&mut self, id: ConnectionId) {
         if let Some(connection) = self.connections.remove(&id) {
             self.made.remove(&connection.dialler);
         }
     }
 
-    /// The connection that a shard of a broker has made and calls by this name.
+    /// The connection that a broker's shard has opened under this id.
     pub fn made_by(&self, dialler: Dialler) -> Option<ConnectionId> {
         self.made.get(&dialler).copied()
     }
 
-    /// The connections that a broker has made.
+    /// The connections that a broker has opened.
     pub fn made_by_broker(&self, index: usize) -> Vec<ConnectionId> {
         let is_its = |dialler: &Dialler| matches!(dialler, Dialler::Shard { broker, .. } if *broker == index);
         self.made.iter().filter(|(dialler, _)| is_its(dialler)).map(|(_, id)| *id).collect()
@@ -177,7 +178,7 @@ impl Network {
         pieces
     }
 
-    /// When what a client says now arrives at the broker.
+    /// When bytes that the client sends now arrive at the broker.
     pub fn arrival_at_broker(&mut self, id: ConnectionId, now: SimTime) -> SimTime {
         let connection = self.connections.get(&id).expect("only an open connection carries bytes");
         let at = self.arrival(connection.dialler.node(), Node::Broker(connection.broker), now);
@@ -186,7 +187,7 @@ impl Network {
         connection.to_broker
     }
 
-    /// When what the broker says now arrives at the client.
+    /// When bytes that the broker sends now arrive at the client.
     pub fn arrival_at_client(&mut self, id: ConnectionId, now: SimTime) -> SimTime {
         let connection = self.connections.get(&id).expect("only an open connection carries bytes");
         let at = self.arrival(Node::Broker(connection.broker), connection.dialler.node(), now);
@@ -195,12 +196,12 @@ impl Network {
         connection.to_client
     }
 
-    /// Lets nothing cross a cut for a while. What is sent meanwhile is not lost: it arrives later.
+    /// Blocks links for a while. Bytes sent meanwhile are delayed, not lost.
     pub fn clog(&mut self, links: LinkSet, until: SimTime) {
         self.disturbances.push(Disturbance { links, until, slowness: None });
     }
 
-    /// Lets what crosses a cut take longer for a while.
+    /// Slows links down for a while.
     pub fn slow_down(&mut self, links: LinkSet, slowness: u32, until: SimTime) {
         self.disturbances.push(Disturbance { links, until, slowness: Some(slowness) });
     }
@@ -253,7 +254,7 @@ impl Network {
 }
 
 impl Dialler {
-    /// Who that is on the network.
+    /// Its node on the network.
     pub fn node(self) -> Node {
         match self {
             Self::Client(number) => Node::Client(number),

@@ -1,9 +1,10 @@
-//! Bits that flip on the wire.
+//! Bit flips on the wire.
 //!
-//! Kafka's protocol has checksums for record batches only, and ours one for each message of the quorum: there, damage must be
-//! noticed whatever it hits. In a request it may hit the frame's length too, which must cost a connection at most.
+//! Kafka's protocol has checksums only for record batches, and Highwater adds one to each Raft message. Corruption
+//! there must always be detected. In a request it may also hit the frame length, which must cost at most the
+//! connection.
 //!
-//! Deliberately absent: damage elsewhere. Who is told another offset, or another name, cannot know.
+//! Deliberately absent: corruption of other fields. A receiver cannot detect a changed offset or name.
 
 use std::ops::Range;
 
@@ -16,7 +17,7 @@ use crate::rng::Stream;
 /// What comes before a frame.
 const PREFIX_LEN: usize = 4;
 
-/// Flips a bit in a frame that somebody sends to a broker; `None` if nothing there can be damaged.
+/// Flips a bit in a frame sent to a broker; `None` if it has no part that may be corrupted.
 pub fn damage_request(frame: &Bytes, rng: &mut Stream) -> Option<Bytes> {
     let guarded = guarded_in_request(frame);
     let spot = match guarded.is_empty() || rng.chance(200) {
@@ -26,7 +27,7 @@ pub fn damage_request(frame: &Bytes, rng: &mut Stream) -> Option<Bytes> {
     (!spot.is_empty()).then(|| flip(frame, spot, rng))
 }
 
-/// Flips a bit in a batch of an answer, if it has one.
+/// Flips a bit in a batch of a response, if it has one.
 pub fn damage_answer(frame: &Bytes, rng: &mut Stream) -> Option<Bytes> {
     let batches = batches(frame);
     (!batches.is_empty()).then(|| flip(frame, rng.pick(&batches).clone(), rng))
@@ -49,7 +50,7 @@ fn guarded_in_request(frame: &Bytes) -> Vec<Range<usize>> {
     }
 }
 
-/// Where whole batches lie, but for the fields that no checksum covers and that a leader sets anew.
+/// The byte ranges of whole batches, except the fields outside the checksum that a leader overwrites.
 fn batches(frame: &[u8]) -> Vec<Range<usize>> {
     let mut found = Vec::new();
     let mut at = PREFIX_LEN;

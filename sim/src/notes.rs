@@ -1,8 +1,8 @@
-//! What clients ask and what they hear, written down for somebody who knows nothing else: the checks of `jepsen`.
+//! The history of client operations, recorded for the black-box checkers of `jepsen`.
 //!
-//! * Nothing is written unless somebody wants to read it, and the world goes on in the same way if somebody does.
-//! * An answer that says nothing for certain is left out, so that the operation stays open: it may have happened.
-//! * A partition is a key, under the name that the world's story has for it.
+//! * Nothing is recorded unless requested, and recording does not change the run.
+//! * An indeterminate response is left out, so the operation stays open: it may have taken effect.
+//! * A partition is a key, with the name that it has in the event log.
 
 mod allowed;
 mod groups;
@@ -21,7 +21,7 @@ use crate::records::RecordId;
 #[derive(Debug, Default)]
 pub struct Notes(Option<Box<Book>>);
 
-/// An operation that was written down, if anybody wants to read it.
+/// A recorded operation; `None` if recording is off.
 pub type Noted = Option<OperationId>;
 
 #[derive(Debug, Default)]
@@ -32,17 +32,17 @@ struct Book {
 }
 
 impl Notes {
-    /// Notes that somebody wants to read, or nobody.
+    /// An empty history, with recording on or off.
     pub fn new(are_wanted: bool) -> Self {
         Self(are_wanted.then(Box::default))
     }
 
-    /// Somebody asks for something.
+    /// Records the start of an operation.
     pub fn asks<'a>(&mut self, now: SimTime, who: &str, what: impl FnOnce() -> Action<'a>) -> Noted {
         Some(self.0.as_mut()?.asks(now, who, &what()))
     }
 
-    /// It was done, and this is the answer.
+    /// Records a successful completion and its result.
     pub fn is_done<'a>(&mut self, now: SimTime, noted: Noted, answer: impl FnOnce() -> Action<'a>) {
         if let Some((book, id)) = self.0.as_mut().zip(noted) {
             book.hears(now, id, Outcome::Ok, Some(&answer()));
@@ -54,14 +54,14 @@ impl Notes {
         self.ends(now, noted, Outcome::Fail);
     }
 
-    /// It has ended like this, and the answer says no more.
+    /// Records a completion without a result.
     fn ends(&mut self, now: SimTime, noted: Noted, outcome: Outcome) {
         if let Some((book, id)) = self.0.as_mut().zip(noted) {
             book.hears(now, id, outcome, None);
         }
     }
 
-    /// A writer makes a batch. `keeps_order` names what promises that its batches stay in order, if anything does.
+    /// Records a new batch. `keeps_order` names what guarantees the order of the writer's batches, if anything does.
     pub fn sends(
         &mut self,
         now: SimTime,

@@ -1,4 +1,4 @@
-//! What one seed draws: topology, timing, workload and faults. Printed when a run fails.
+//! What one seed draws: topology, timing, workload and faults. `sim replay --full` prints it.
 
 mod ageing;
 mod cluster;
@@ -46,25 +46,25 @@ pub struct Options {
     pub topics: Vec<TopicOptions>,
     /// The smallest segments that hold every batch.
     pub segment_bytes_min: u64,
-    /// Who writes.
+    /// The producers.
     pub producers: Vec<ProducerOptions>,
-    /// Who reads.
+    /// The consumers without a group.
     pub consumers: Vec<ConsumerOptions>,
-    /// Who reads together.
+    /// The consumer groups.
     pub groups: Vec<GroupOptions>,
-    /// Who reads together by the core's own client, if anybody does.
+    /// The group that uses Highwater's own client, if any.
     pub library: Option<LibraryOptions>,
     /// The clients that write in transactions, if any do.
     pub transactions: Option<TransactionOptions>,
-    /// Whether somebody creates, alters and deletes topics all the time.
+    /// Whether the admin keeps creating, altering and deleting topics.
     pub admin: bool,
     /// How long that one thinks in between.
     pub admin_think: Range,
     /// What operators do besides.
     pub duties: BTreeSet<Duty>,
-    /// How long somebody thinks who sends bytes that are no requests, if there is somebody.
+    /// The think time of the client that sends malformed requests, if there is one.
     pub garbage_think: Option<Range>,
-    /// The clients that somebody has left out, by number.
+    /// The clients that a case leaves out, by number.
     pub left_out: BTreeSet<usize>,
     /// How long bytes are under way.
     pub latency: Range,
@@ -86,21 +86,21 @@ pub struct Options {
     pub is_ageing: bool,
     /// Whether every topic is encrypted on disk.
     pub is_encrypted: bool,
-    /// Whether tombstones go while the world lasts.
+    /// Whether tombstones expire during the run.
     pub forgets: bool,
-    /// Whether nothing happens for minutes before the end, to see that what nobody needs goes.
+    /// Whether the run idles for minutes before its end, to check that unneeded files are removed.
     pub rests: bool,
-    /// Whether somebody watches that clients are served by whoever is healthy.
+    /// Whether a probe checks that healthy brokers stay available.
     pub has_witness: bool,
     /// Whether a client goes on speaking after it was replaced.
     pub has_zombie: bool,
-    /// Whether the world runs a second time, which must leave the same trace.
+    /// Whether the seed runs a second time, which must give the same trace.
     pub runs_twice: bool,
     /// A shard's own invariants are asserted each time that it has run so often.
     pub runs_per_check: u32,
     /// How each broker ends between the two readings that judge it, after the heal.
     pub last_death: Death,
-    /// Who judges what happens.
+    /// Which checkers judge the run.
     pub judge: Judge,
 }
 
@@ -145,7 +145,7 @@ pub struct TopicOptions {
     pub page_cache: bool,
     /// Whether retention may remove records.
     pub retention: bool,
-    /// Whether somebody deletes records.
+    /// Whether the admin deletes its records.
     pub delete_records: bool,
     /// Whether the broker sets the timestamps.
     pub log_append_time: bool,
@@ -153,7 +153,7 @@ pub struct TopicOptions {
     pub compact: bool,
     /// How many brokers have each partition.
     pub replicas: i16,
-    /// How many of them must have a record before `acks=all` is answered.
+    /// Its `min.insync.replicas`.
     pub insync_min: i16,
 }
 
@@ -162,7 +162,7 @@ pub struct TopicOptions {
 pub struct ProducerOptions {
     /// Whether it has a producer id, and retries until it knows.
     pub idempotent: bool,
-    /// Which `acks` it asks for.
+    /// Its `acks`.
     pub acks: i16,
     /// The version of Produce that it speaks.
     pub version: i16,
@@ -172,17 +172,17 @@ pub struct ProducerOptions {
     pub records_max: u64,
     /// Bytes of one value at most.
     pub value_bytes_max: u64,
-    /// Requests that it sends ahead of their answers.
+    /// The maximum number of requests in flight.
     pub in_flight_max: usize,
     /// Batches that it sends in all.
     pub batches: u32,
     /// How long it thinks between two requests.
     pub think: Range,
-    /// How long it waits for an answer.
+    /// Its request timeout.
     pub timeout: Duration,
     /// Whether it leaves a connection open when it loses patience, so that what is under way may still arrive.
     pub abandons: bool,
-    /// How often a batch is one that must be refused.
+    /// How often a batch is invalid.
     pub bad_per_mille: u32,
     /// How old the events are that it sends.
     pub events_age: Duration,
@@ -201,7 +201,7 @@ pub struct ConsumerOptions {
     pub wait_ms_max: i32,
     /// What the broker waits for.
     pub bytes_min: i32,
-    /// What one answer may hold.
+    /// The maximum size of a response.
     pub bytes_max: i32,
     /// What one partition may add to it.
     pub partition_bytes_max: i32,
@@ -211,17 +211,17 @@ pub struct ConsumerOptions {
     pub seek_per_mille: u32,
 }
 
-/// How much faster or slower than the world a clock runs at most, in millionths.
+/// The largest clock drift, in parts per million.
 pub const DRIFT_PPM_MAX: u32 = 500;
 
-/// Worlds in a thousand that run twice.
+/// Seeds per mille that run twice.
 const TWICE_PER_MILLE: u32 = 20;
 
 /// Clients that create the topics of the run.
 const ADMINS: usize = 1;
 
-/// How long one drawn set of fault classes is on; a world that lasts longer draws another one then. One that lasts for
-/// its own sake has time to recover in between.
+/// How long one drawn set of fault classes is active; a longer run then draws another. A steady run gets time to
+/// recover in between.
 const FAULT_ROUND: Duration = Duration::from_secs(6);
 const STEADY_FAULT_ROUND: Duration = Duration::from_secs(15);
 
@@ -229,7 +229,7 @@ const STEADY_FAULT_ROUND: Duration = Duration::from_secs(15);
 const FAULTS_FROM: SimTime = SimTime(300_000_000);
 
 impl Options {
-    /// What a seed means, but for what somebody wants otherwise.
+    /// Draws the options of a seed, with overrides.
     pub fn draw(seed: u64, variation: &Variation) -> Self {
         let mut options = match variation.story {
             Some(story) => story.scenario().options(seed),
@@ -267,7 +267,7 @@ impl Options {
             .with_transactions(seed, variation)
     }
 
-    /// What it means for a world of one broker in which nothing breaks.
+    /// Draws the options of a run with one broker and no faults.
     fn of_one_broker(seed: u64) -> Self {
         let rng = &mut Stream::new(seed, Concern::Options, 0);
         let heal_at = SimTime(rng.between(2_000, 6_000) * 1_000_000);
@@ -318,7 +318,7 @@ impl Options {
             .with_small_group_logs(&mut rng(Concern::Groups, 2))
     }
 
-    /// Adds a client that goes on speaking after it was replaced, in some worlds. Where hours pass, brokers forget its successor.
+    /// Adds a zombie client to some runs. Not to ageing runs, in which brokers expire its successor.
     fn with_zombie(mut self, seed: u64) -> Self {
         self.has_zombie = !self.is_ageing && Stream::new(seed, Concern::Groups, 4).chance(50);
         self
@@ -332,7 +332,7 @@ impl Options {
         }
     }
 
-    /// Lets calls to the disks take time, in some worlds.
+    /// Gives disk calls a latency in some runs.
     fn with_slow_calls(mut self, seed: u64) -> Self {
         let rng = &mut Stream::new(seed, Concern::Machines, 1);
         if rng.chance(200) {
@@ -354,8 +354,7 @@ impl Options {
         ADMINS + self.producers.len() + self.consumers.len() + self.garbage_think.iter().count() + members
     }
 
-    /// Lets some producers send what happened days ago: longer than brokers remember silent producers, and not so long that
-    /// retention takes it at once.
+    /// Lets some producers use timestamps from days ago: older than the producer expiration, but within the retention.
     fn with_old_events(mut self, rng: &mut Stream) -> Self {
         const DAY: Duration = Duration::from_secs(24 * 60 * 60);
         for producer in &mut self.producers {
@@ -366,7 +365,7 @@ impl Options {
         self
     }
 
-    /// Makes some topics compacted ones.
+    /// Turns compaction on for some topics.
     fn with_compaction(mut self, rng: &mut Stream) -> Self {
         for topic in &mut self.topics {
             topic.compact = rng.chance(300);
@@ -410,7 +409,7 @@ impl Range {
         Self { from: Duration::from_millis(from), to: Duration::from_millis(to) }
     }
 
-    /// The same, so many times slower.
+    /// The same range, multiplied by a factor.
     fn slowed(self, times: u32) -> Self {
         Self { from: self.from * times, to: self.to * times }
     }

@@ -1,18 +1,19 @@
-//! Knows what was written, what was acknowledged and what was read, and says when they do not agree.
+//! The oracle tracks what was written, acknowledged and read, and reports the first violated property.
 //!
 //! Properties:
-//! * **NoAckedRecordLost**: what was acknowledged is found at its offset, byte for byte, unless retention or somebody's
-//!   request has removed it, or power was lost under `flush=page-cache`.
-//! * **ConsistentRead**: what a consumer has read at an offset, every later reader reads there.
-//! * **NoPhantom**: every record that is read is one that somebody sent to that partition, byte for byte, and that was
-//!   not refused for good.
-//! * **NoDuplicate**: a record of an idempotent producer stands at one offset.
-//! * **Contiguous**: readers see every offset, but for compacted topics.
-//! * **NewestOfKeyKept**: of a compacted topic a record is gone only if a newer one has its key.
-//! * **LogStart**: nothing before it is read; it moves only as far as somebody has asked.
-//! * **FetchFenced**: a broker refuses a fetch in a leader epoch that it knows to be over (KIP-320).
-//! * **TimestampLookup**: a look-up finds the first record at or after a timestamp.
-//! * Those of [`availability`], [`decisions`], [`groups`], [`images`], [`ledger`], [`reassignments`], [`quorum`] and [`replicas`].
+//! * **NoAckedRecordLost**: an acknowledged record is found at its offset, byte for byte, unless retention or
+//!   `DeleteRecords` removed it, or power was lost under `flush=page-cache`.
+//! * **ConsistentRead**: every later reader sees the same record at an offset as the first.
+//! * **NoPhantom**: every record that is read was sent to that partition, byte for byte, and was not definitely
+//!   rejected.
+//! * **NoDuplicate**: a record of an idempotent producer is at one offset only.
+//! * **Contiguous**: readers see every offset, except in compacted topics.
+//! * **NewestOfKeyKept**: compaction removes a record only if a newer one has its key.
+//! * **LogStart**: nothing before the log start offset is read, and it advances only as far as requested.
+//! * **FetchFenced**: a broker rejects a fetch with a leader epoch that it knows to be stale (KIP-320).
+//! * **TimestampLookup**: a lookup finds the first record at or after a timestamp.
+//! * Those of [`availability`], [`decisions`], [`groups`], [`images`], [`ledger`], [`reassignments`], [`quorum`] and
+//!   [`replicas`].
 
 mod audit;
 mod availability;
@@ -77,7 +78,7 @@ pub struct Place {
     pub partition: i32,
 }
 
-/// What everybody may know of a topic.
+/// What clients may know about a topic.
 #[derive(Clone, Debug)]
 pub struct Topic {
     /// Its name.
@@ -92,7 +93,7 @@ pub struct Topic {
     pub partitions: i32,
     page_cache: bool,
     retention: bool,
-    /// Whether somebody deletes records of it.
+    /// Whether the admin deletes its records.
     pub delete_records: bool,
     log_append_time: bool,
     /// Whether only the newest record of each key stays.
@@ -122,14 +123,14 @@ pub struct Oracle {
     replicas: Replicas,
     reassignments: Reassignments,
     recreated_topics: RecreatedTopics,
-    /// Topics that let somebody lead who may lack something, by the newest image that was looked at.
+    /// Topics that allow unclean leader election, in the newest image seen.
     unclean: BTreeSet<TopicId>,
     /// Until when the clock of each broker was hours late, if it ever was.
     clocks_late: BTreeMap<usize, SimTime>,
     availability: Availability,
     /// How long a cluster may take to find out what is broken.
     patience: Duration,
-    /// Whether the answer that somebody reads now has other bytes than were written.
+    /// Whether the response being read is corrupt.
     is_answer_damaged: bool,
     /// Whether tombstones get as old as they may.
     forgets: bool,
@@ -137,7 +138,7 @@ pub struct Oracle {
     noisy_at: Option<SimTime>,
     acked_records: u64,
     counts: BTreeMap<&'static str, u64>,
-    /// Whether somebody else judges, and only needs to know that the world comes to an end.
+    /// Whether only the history checkers judge the run, so that the oracle reports liveness alone.
     is_blind: bool,
     violation: Option<Violation>,
 }
@@ -190,7 +191,7 @@ impl Oracle {
         }
     }
 
-    /// The topics that exist from the start, then those that were made again.
+    /// The initial topics, followed by the recreated ones.
     pub fn topics(&self) -> &[Topic] {
         &self.topics
     }
@@ -251,7 +252,7 @@ impl Oracle {
         }
     }
 
-    /// Notes what somebody else has found.
+    /// Records a violation that a history checker has found.
     pub fn hear(&mut self, violation: Violation) {
         self.violation.get_or_insert(violation);
     }

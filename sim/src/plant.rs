@@ -1,4 +1,4 @@
-//! Bugs that are planted on purpose, by name. Only a build with `--cfg planted` can do that: see `highwater_core::planted`.
+//! Plants a bug for the duration of a run. This needs a build with `--cfg planted`: see `highwater_core::planted`.
 
 pub use highwater_core::planted::Bug;
 

@@ -1,4 +1,4 @@
-//! What is going to happen: events by time, and at one time in the order in which they were scheduled.
+//! The event queue, ordered by time and then by the order of scheduling.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -11,7 +11,7 @@ pub struct EventQueue<E> {
     now: SimTime,
     scheduled: u64,
     heap: BinaryHeap<Scheduled>,
-    /// What the heap's entries stand for: events are large, and a heap moves what it holds.
+    /// The events, kept outside the heap because they are large and a heap moves its entries.
     events: Vec<Option<E>>,
     vacant: Vec<usize>,
 }
@@ -47,7 +47,7 @@ impl<E> EventQueue<E> {
         self.heap.push(Scheduled { at: at.max(self.now), sequence: self.scheduled, event: place });
     }
 
-    /// The next event; time moves to it.
+    /// Takes the next event and advances time to it.
     pub fn pop(&mut self) -> Option<E> {
         let next = self.heap.pop()?;
         assert!(next.at >= self.now, "time does not go back");

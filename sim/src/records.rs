@@ -1,5 +1,5 @@
-//! What producers send: every record is a function of the seed and its id, so nothing needs to be kept to compare it
-//! with, byte for byte.
+//! The records that producers send. Each is a function of the seed and its id, so it can be compared byte for byte
+//! without being stored.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use highwater_wire::records::Record;
 use crate::options::ProducerOptions;
 use crate::oracle::Place;
 
-/// Names one record for ever: who made it, and how many he had made before.
+/// Identifies a record by its producer and its sequence in that producer's output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RecordId {
     /// The producer's number.
@@ -26,7 +26,7 @@ pub struct Sent {
     pub place: Place,
     /// Its timestamp.
     pub timestamp: i64,
-    /// Whether it must be refused, so that nobody ever reads it.
+    /// Whether it must be rejected, and so must never be read.
     pub refused: bool,
     /// Whether it goes to a compacted topic, and so needs a key, best one that others have too.
     pub compacted: bool,
@@ -68,7 +68,7 @@ impl Writer {
         self.sent.get(id.number as usize)
     }
 
-    /// Everything that was sent to a partition and not refused, of the writer with this number.
+    /// The records that this writer sent to a partition, except rejected ones.
     pub fn sent_to(&self, writer: usize, place: Place) -> impl Iterator<Item = RecordId> {
         let sent = self.sent.iter().zip(0..).filter(move |(sent, _)| sent.place == place && !sent.refused);
         sent.map(move |(_, number)| RecordId { writer, number })

@@ -1,4 +1,4 @@
-//! What came of a run, and of many.
+//! The outcome of one run, and the summary of many.
 
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
@@ -27,40 +27,40 @@ pub fn ordinary_command(verb: &str, subject: impl Display) -> String {
     format!("cargo run{profile} --bin sim -- {verb} {subject}")
 }
 
-/// How somebody sees a failure again, and how he gets to the bottom of it.
+/// The commands that replay and shrink a failure.
 pub fn how_to_replay(subject: impl Display) -> String {
     format!("replay it with: {}\n{}", command("replay", &subject), how_to_shrink(subject))
 }
 
-/// How somebody makes a failure smaller.
+/// The command that shrinks a failure.
 pub fn how_to_shrink(subject: impl Display) -> String {
     format!("shrink it with: {}", command("shrink", subject))
 }
 
-/// What came of one run.
+/// The outcome of one run.
 #[derive(Debug)]
 pub struct Outcome {
     /// Its seed.
     pub seed: u64,
-    /// What did not hold, if anything.
+    /// The first violation, if any.
     pub violation: Option<Violation>,
     /// Records that were acknowledged.
     pub acked_records: u64,
-    /// Events that happened.
+    /// The number of events.
     pub events: u64,
-    /// How long the world lasted.
+    /// The simulated duration.
     pub simulated: Duration,
-    /// The hash of everything that happened.
+    /// The hash of all events.
     pub trace_hash: u64,
-    /// How often a fault of each class struck.
+    /// The number of injected faults of each class.
     pub faults: BTreeMap<FaultClass, u64>,
-    /// How often rare things happened in the broker.
+    /// How often each rare state was reached.
     pub branches: BTreeMap<&'static str, u64>,
-    /// I/O errors that the disks answered with.
+    /// Injected I/O errors.
     pub disk_errors: u64,
-    /// Refusals for want of space that the disks answered with.
+    /// Injected `ENOSPC` errors.
     pub disk_refusals: u64,
-    /// What its clients have seen, if somebody wanted to know.
+    /// The clients' history, if it was recorded.
     pub history: Option<History>,
 }
 
@@ -82,10 +82,10 @@ impl Outcome {
         }
     }
 
-    /// Asserts, in a test, that nothing was violated under these options.
+    /// Asserts, in a test, that no property was violated.
     ///
     /// # Panics
-    /// Something was. The message says how that is replayed.
+    /// On a violation, with the command that replays it.
     pub fn assert_holds(&self, variation: &Variation) {
         if let Some(Violation { property, witness }) = &self.violation {
             let seed = self.seed;
@@ -93,27 +93,27 @@ impl Outcome {
         }
     }
 
-    /// Writes what the clients have seen, for `jepsen check`.
+    /// Writes the clients' history for `jepsen check`.
     ///
     /// # Errors
-    /// The file cannot be written, or nobody knows what they have seen.
+    /// The file cannot be written, or the history was lost in a panic.
     pub fn write_history(&self, file: &Path) -> io::Result<()> {
         let history = self.history.as_ref().ok_or_else(|| io::Error::other("it was lost when the run panicked"))?;
         highwater_jepsen::format::write(history, BufWriter::new(File::create(file)?))
     }
 
-    /// A fault struck.
+    /// Counts an injected fault.
     pub fn fault(&mut self, class: FaultClass) {
         *self.faults.entry(class).or_default() += 1;
     }
 
-    /// Something rare happened.
+    /// Counts a rare state.
     pub fn branch(&mut self, name: &'static str) {
         *self.branches.entry(name).or_default() += 1;
     }
 }
 
-/// What came of many runs, in the order of their seeds.
+/// The outcomes of many runs, in the order of their seeds.
 #[derive(Debug, Default)]
 pub struct Summary {
     /// How many runs there were.
@@ -131,19 +131,19 @@ pub struct Summary {
     trace: Digest,
 }
 
-/// Counts batches of clients that were acknowledged.
+/// Counts acknowledged batches.
 pub const PRODUCED: &str = "batch acknowledged";
 
-/// Counts answers that brought a client records of a partition.
+/// Counts responses that returned records of a partition.
 pub const FETCHED: &str = "records fetched";
 
-/// Seeds after which faults of every class must have struck.
+/// The number of seeds by which every common fault class must have been injected.
 const SEEDS_FOR_FAULTS: u64 = 500;
 
 /// Seeds after which everything in [`EXPECTED`] must have happened.
 const SEEDS_FOR_BRANCHES: u64 = 1000;
 
-/// What must happen in so many worlds, or faults and workloads do not reach what they are for.
+/// The states that a large range of seeds must reach, or the faults and workloads have stopped being effective.
 const EXPECTED: &[&str] = &[
     "ISR below its minimum",
     "ISR changed",
@@ -197,7 +197,8 @@ const EXPECTED: &[&str] = &[
 ];
 
 impl Summary {
-    /// Faults and rare states that so many runs should have met, and have not. Rare states are those of worlds as they are drawn.
+    /// The fault classes and rare states that this many runs should have reached but did not. Rare states are expected
+    /// only without overrides.
     pub fn unreached(&self, variation: &Variation) -> Vec<String> {
         let is_missing = |class: &&FaultClass| variation.expects(**class) && !self.faults.contains_key(*class);
         let faults = FaultClass::ALL.iter().filter(|_| self.seeds >= SEEDS_FOR_FAULTS).filter(is_missing);
@@ -234,20 +235,21 @@ impl Summary {
         self.trace.value()
     }
 
-    /// How long all worlds lasted together.
+    /// The total simulated time.
     pub fn simulated(&self) -> Duration {
         self.simulated
     }
 
-    /// How fast the worlds went, for people.
+    /// The speed of the runs, as text.
     pub fn speed(&self, wall: Duration) -> String {
         let (simulated, wall) = (self.simulated.as_secs_f64(), wall.as_secs_f64());
         let count = |branch| self.branches.get(branch).copied().unwrap_or(0);
         let operations = (count(PRODUCED) + count(FETCHED)) as f64;
         let (seeds, faults, failed) = (self.seeds, self.faults_injected.iter().sum::<u64>(), self.failed.len());
         format!(
-            "{seeds} runs, {faults} faults, {failed} failed: {simulated:.0} simulated seconds in {wall:.0} s, {:.0} times real \
-             time\n{:.1} client operations and {:.2} faults per simulated second; {:.0} events/s, {:.1} seeds/s\n",
+            "{seeds} runs, {faults} faults, {failed} failed: {simulated:.0} simulated seconds in {wall:.0} s, \
+             {:.0} times real time\n{:.1} client operations and {:.2} faults per simulated second; \
+             {:.0} events/s, {:.1} seeds/s\n",
             simulated / wall,
             operations / simulated,
             faults as f64 / simulated,
@@ -256,7 +258,7 @@ impl Summary {
         )
     }
 
-    /// What the runs reached, for people.
+    /// The coverage of the runs, as text.
     pub fn describe(&self) -> String {
         let mut text = format!("{:<22} {:>8} {:>8} {:>8} {:>8}\n", "per seed", "min", "median", "p90", "max");
         let rows = [("acknowledged records", &self.acked_records), ("faults", &self.faults_injected)];
@@ -291,7 +293,7 @@ impl Summary {
     }
 }
 
-/// The smallest, the middle, nine tenths up, the largest.
+/// The minimum, median, 90th percentile and maximum.
 fn quantiles(values: &[u64]) -> [u64; 4] {
     let mut sorted = values.to_vec();
     sorted.sort_unstable();

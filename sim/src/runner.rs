@@ -1,7 +1,7 @@
-//! Running seeds: one, or many on all cores.
+//! Runs one seed, or many on all cores.
 //!
 //! Property:
-//! * **Deterministic**: a world that runs a second time leaves the same trace.
+//! * **Deterministic**: a second run of a seed gives the same trace.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -21,7 +21,7 @@ pub fn run_seed(seed: u64, variation: &Variation, event_log: Option<&EventLog>) 
     while_planted(variation.plant, || run_simulation(seed, Options::draw(seed, variation), u64::MAX, event_log))
 }
 
-/// Runs a world of these options, and gives up after so many events.
+/// Runs a simulation with these options for at most `events_max` events.
 pub fn run_simulation(seed: u64, options: Options, events_max: u64, event_log: Option<&EventLog>) -> Outcome {
     let other = options.runs_twice.then(|| run_once(seed, options.clone(), events_max, None).trace_hash);
     let mut outcome = run_once(seed, options, events_max, event_log);
@@ -55,11 +55,11 @@ pub struct Plan {
     pub at_most: Option<Duration>,
     /// Whether to stop at the first failure.
     pub stop_at_failure: bool,
-    /// What is otherwise than the seeds say.
+    /// Overrides of what the seeds draw.
     pub variation: Variation,
 }
 
-/// Runs many seeds on all cores; `progress` hears of each, in order.
+/// Runs many seeds on all cores, and calls `progress` for each in order.
 pub fn run_many(plan: &Plan, mut progress: impl FnMut(&Outcome, &Summary)) -> Summary {
     let began = Instant::now();
     let next = AtomicU64::new(0);

@@ -1,5 +1,5 @@
-//! Worlds that are told, not drawn: so many brokers, and what strikes them when. The rest (machines, latencies, writers and
-//! readers) is drawn, so that a scenario holds over several seeds.
+//! Scripted runs, with a fixed cluster size and fault schedule. Machines, latencies and clients are still drawn, so a
+//! scenario is tested over several seeds.
 
 mod named;
 
@@ -22,19 +22,18 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// So many brokers, of which as many as possible, up to three, have every partition, and two must have a record before
-    /// it is acknowledged.
+    /// A cluster of this size, with a replication factor of up to three and `min.insync.replicas=2`.
     pub fn of(brokers: usize) -> Self {
         Self { brokers, partitions: None, schedule: Vec::new(), lasts: Duration::from_secs(5) }
     }
 
-    /// The first topic has so many partitions.
+    /// Sets the partition count of the first topic.
     pub fn with_partitions(mut self, partitions: i32) -> Self {
         self.partitions = Some(partitions);
         self
     }
 
-    /// Something strikes so many milliseconds after the beginning.
+    /// Schedules a fault `ms` milliseconds after the start.
     pub fn at_ms(mut self, ms: u64, target: Target, fault: Fault) -> Self {
         let at = SimTime(0) + Duration::from_millis(ms);
         self.lasts = self.lasts.max(Duration::from_millis(ms + 2000));
@@ -42,53 +41,53 @@ impl Scenario {
         self
     }
 
-    /// The classes of what is told.
+    /// The classes of its faults.
     pub fn classes(&self) -> impl Iterator<Item = FaultClass> {
         self.schedule.iter().map(ScheduledFault::class)
     }
 
-    /// The world of a seed, in which it happens.
+    /// The options of the scenario under a seed.
     pub(crate) fn options(&self, seed: u64) -> Options {
         Options::scripted(seed, self.brokers, self.partitions, &self.schedule, SimTime(0) + self.lasts)
     }
 }
 
-/// The process is killed, and comes back after so many milliseconds.
+/// A kill, with a restart after `down` milliseconds.
 pub fn killed_for_ms(down: u64) -> Fault {
     Fault::Death { death: Death::Kill, down: Duration::from_millis(down), again: 0, is_silent: false }
 }
 
-/// Power is lost, so that nobody hears of it, and comes back after so many milliseconds.
+/// A power loss that closes no connection, with a restart after `down` milliseconds.
 pub fn without_power_for_ms(down: u64) -> Fault {
     Fault::Death { death: Death::PowerLoss, down: Duration::from_millis(down), again: 0, is_silent: true }
 }
 
-/// The machine is lost with all that was on its disk; one with an empty disk is there after so many milliseconds.
+/// The loss of a machine, which one with an empty disk replaces after `down` milliseconds.
 pub fn wiped_and_back_after_ms(down: u64) -> Fault {
     Fault::Death { death: Death::Wipe, down: Duration::from_millis(down), again: 0, is_silent: true }
 }
 
-/// The broker is asked to stop, and is started again so many milliseconds after it has.
+/// A controlled shutdown, with a restart `down` milliseconds after it completes.
 pub fn restarted_after_ms(down: u64) -> Fault {
     Fault::Death { death: Death::Stop, down: Duration::from_millis(down), again: 0, is_silent: false }
 }
 
-/// The disk has no room for so many milliseconds.
+/// A full disk for `ms` milliseconds.
 pub fn full_disk_for_ms(ms: u64) -> Fault {
     Fault::Degraded(Degradation::DiskFull, 0, Duration::from_millis(ms))
 }
 
-/// Nothing that would change the disk returns for so many milliseconds.
+/// A disk whose writes hang for `ms` milliseconds.
 pub fn hung_disk_for_ms(ms: u64) -> Fault {
     Fault::HungDisk(Hang::Changes, Duration::from_millis(ms))
 }
 
-/// Nothing that the broker sends to others arrives, for so many milliseconds.
+/// A broker that cannot send for `ms` milliseconds.
 pub fn unheard_for_ms(ms: u64) -> Fault {
     Fault::Isolation { hears: true, is_heard: false, lasting: Duration::from_millis(ms) }
 }
 
-/// Nothing that others send to the broker arrives, for so many milliseconds.
+/// A broker that cannot receive for `ms` milliseconds.
 pub fn deaf_to_others_for_ms(ms: u64) -> Fault {
     Fault::Isolation { hears: false, is_heard: true, lasting: Duration::from_millis(ms) }
 }

@@ -1,14 +1,14 @@
-//! Makes a failing case smaller, until nothing can go that is there.
+//! Shrinks a failing case until nothing more can be removed.
 //!
-//! A world without something is another world, in which chance may turn out well where it did not before. So the dice are thrown
-//! anew for each, a few times.
+//! Removing something changes every later random choice, so a smaller case may pass by chance. Each candidate therefore
+//! runs with a few different seeds for those choices.
 //!
 //! Invariants:
-//! * Every case on the way violates what the first one did.
-//! * What comes of it is the same on any number of cores: of the cases that are tried together the first counts.
+//! * Every intermediate case violates the same property as the first.
+//! * The result is the same on any number of cores: of the candidates tried together, the first that fails is kept.
 //!
-//! Source: Zeller and Hildebrandt, *Simplifying and Isolating Failure-Inducing Input* (2002). `take_out` is their `ddmin`
-//! without its test of each part alone, which seldom fails in a world that needs several things.
+//! Source: Zeller and Hildebrandt, *Simplifying and Isolating Failure-Inducing Input* (2002). `take_out` is their
+//! `ddmin` without its test of each part alone, which seldom fails when a failure needs several things.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -19,7 +19,7 @@ use crate::clock::SimTime;
 use crate::faults::ScheduledFault;
 use crate::oracle::Violation;
 
-/// How often the dice are thrown for a world without something, and for one in which something is only simpler.
+/// The attempts for a candidate with something removed, and for one with something simplified.
 const ATTEMPTS_WITHOUT: usize = 8;
 const ATTEMPTS_SIMPLER: usize = 3;
 
@@ -27,7 +27,7 @@ const ATTEMPTS_SIMPLER: usize = 3;
 const EVENTS_TIMES: u64 = 2;
 const EVENTS_MIN: u64 = 5_000;
 
-/// Makes a case smaller; `progress` hears what has become of it after each step that has changed anything. None if the case holds.
+/// Shrinks a case, and calls `progress` after each step that changes it. Returns `None` if the case passes.
 pub fn shrink(case: &Case, progress: impl FnMut(&Progress<'_>)) -> Option<Case> {
     let outcome = case.run(None);
     let violation = outcome.violation?;
@@ -49,17 +49,17 @@ pub struct Progress<'a> {
     pub smallest: &'a Case,
     /// How many events it takes until it fails.
     pub events: u64,
-    /// How many worlds had to be tried.
+    /// The number of runs so far.
     pub runs: usize,
 }
 
 struct Shrinker<F, P> {
     smallest: Case,
-    /// Tells after how many events a case fails as the first one did, if it does within so many.
+    /// Returns after how many events a case fails like the first one, if it does so within a limit.
     fails: F,
     events: u64,
     runs: usize,
-    /// What was told last.
+    /// The case last reported.
     reported: Option<Case>,
     progress: P,
 }
@@ -95,7 +95,7 @@ impl<F: Fn(&Case, u64) -> Option<u64> + Sync, P: FnMut(&Progress<'_>)> Shrinker<
         self.report("simplified faults");
     }
 
-    /// Takes things out for as long as the case fails without them: all at once, half of them, ever fewer, then each alone.
+    /// Removes items for as long as the case still fails: all at once, then halves, and so on down to single ones.
     fn take_out<T: Clone>(&mut self, mut things: Vec<T>, with: impl Fn(&Case, &[T]) -> Case) {
         let mut count = things.len();
         let mut begin = 0;
@@ -120,7 +120,7 @@ impl<F: Fn(&Case, u64) -> Option<u64> + Sync, P: FnMut(&Progress<'_>)> Shrinker<
     fn take_out_brokers(&mut self) {
         loop {
             let brokers = self.smallest.options().brokers.len();
-            // A story is told of so many brokers as it is told of.
+            // A scenario has a fixed number of brokers.
             if brokers == 1 || self.smallest.variation.story.is_some() {
                 return;
             }
@@ -131,7 +131,8 @@ impl<F: Fn(&Case, u64) -> Option<u64> + Sync, P: FnMut(&Progress<'_>)> Shrinker<
         }
     }
 
-    /// Runs cases on all cores, each with the same dice first. The first that fails as it should is the smallest from now on.
+    /// Runs candidates on all cores, with the current random seed first. The first that fails in the same way becomes
+    /// the smallest.
     fn try_all(&mut self, cases: &[Case], attempts: usize) -> Option<usize> {
         let others = (0..).map(Some).filter(|rng_seed| *rng_seed != self.smallest.rng_seed);
         let rng_seed = [self.smallest.rng_seed].into_iter().chain(others).take(attempts);
@@ -166,7 +167,7 @@ impl<F: Fn(&Case, u64) -> Option<u64> + Sync, P: FnMut(&Progress<'_>)> Shrinker<
         Some(tries[at].0)
     }
 
-    /// Tells what has become of the case, if anything has.
+    /// Reports progress if the case has changed.
     fn report(&mut self, step: &'static str) {
         if self.reported.as_ref() == Some(&self.smallest) {
             return;
@@ -186,7 +187,7 @@ impl Case {
         Self { schedule: schedule.collect(), left_out: &self.left_out | &gone, ..self.clone() }
     }
 
-    /// The same with one broker less, of so many.
+    /// The same case without one of its `brokers`.
     fn without_broker(&self, gone: usize, brokers: usize) -> Self {
         let mut case = self.clone();
         case.variation.brokers = Some(brokers - 1);
@@ -219,7 +220,7 @@ impl Case {
 #[derive(Debug, PartialEq, Eq)]
 struct Symptom {
     property: &'static str,
-    /// What an assertion says, but for its numbers: there are many assertions, and all are one property.
+    /// The assertion's message without its numbers, since all assertions share one property.
     assertion: String,
 }
 
@@ -237,7 +238,7 @@ mod tests {
     use crate::faults::FaultClass;
     use crate::options::Variation;
 
-    /// Shrinks a case that fails whenever this is true, without any world.
+    /// Shrinks a case whose failure is given by a predicate, without running it.
     fn smallest(case: &Case, fails: impl Fn(&Case) -> bool + Sync) -> Case {
         let fails = |case: &Case, _| fails(case).then_some(1000);
         Shrinker {
@@ -265,7 +266,7 @@ mod tests {
             [FaultClass::Kill, FaultClass::Stall].iter().all(|class| count(case, *class) > 0)
                 && [1, 3].iter().all(|client| clients.contains(client))
         };
-        // In some worlds something else breaks for good, and nothing besides.
+        // Some seeds draw a lasting fault and no other.
         let cases: Vec<Case> = (0..20).map(|seed| Case::of_seed(seed, &wanted)).filter(fails).collect();
         assert!(cases.len() > 10, "only {} of 20 fail", cases.len());
         for case in cases {

@@ -1,10 +1,10 @@
-//! Where the network is cut: which nodes do not reach which.
+//! The nodes of the network, and sets of links between them.
 
 use std::fmt;
 
 use crate::rng::Stream;
 
-/// Somebody who sends and receives.
+/// A broker or a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Node {
     /// A broker, by its index.
@@ -17,7 +17,7 @@ pub enum Node {
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Nodes(u64);
 
-/// Brokers in one world at most.
+/// The maximum number of brokers in a run.
 pub const BROKERS_MAX: usize = 8;
 
 /// A line between nodes that bytes do not cross.
@@ -37,7 +37,7 @@ impl Nodes {
         Self(nodes.into_iter().fold(0, |bits, node| bits | Self::bit(node)))
     }
 
-    /// Every node of a world.
+    /// All nodes of a run.
     pub fn all(brokers: usize, clients: usize) -> Self {
         Self::of((0..brokers).map(Node::Broker).chain((0..clients).map(Node::Client)))
     }
@@ -52,7 +52,7 @@ impl Nodes {
         Self(self.0 & !other.0)
     }
 
-    /// Whether a node is one of them. Clients who come late are in no set.
+    /// Whether the set contains a node. Clients that start late are in no set.
     pub fn contains(self, node: Node) -> bool {
         self.0 & Self::bit(node) != 0
     }

@@ -1,4 +1,4 @@
-//! What a run did, as a hash and as a story.
+//! The record of a run: its trace hash and its event log.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -15,7 +15,7 @@ use crate::digest::Digest;
 use crate::report::Outcome;
 use crate::timeline::Recorder;
 
-/// Everything that one run did, in order.
+/// The hash of a run's events, and its optional event log.
 #[derive(Debug, Default)]
 pub struct Trace {
     digest: Digest,
@@ -23,8 +23,8 @@ pub struct Trace {
     event_log: Option<EventLog>,
 }
 
-/// What a run did in words: the last lines of it, all of them as they happen, or what a page needs. Clones share what they keep, so
-/// that it can be read after a panic.
+/// A run in words: its last lines, all lines as they happen, or the data of a timeline. Clones share their contents, so
+/// that those can be read after a panic.
 #[derive(Clone, Debug)]
 pub struct EventLog(Sink);
 
@@ -34,7 +34,7 @@ enum Sink {
     Tail(Rc<RefCell<Tail>>),
     /// Prints them.
     Printed,
-    /// Takes down more than lines.
+    /// Records a timeline.
     Recorder(Rc<RefCell<Recorder>>),
 }
 
@@ -77,10 +77,10 @@ impl EventLog {
         }
     }
 
-    /// Writes a page that shows a run which was [recorded](Self::recorded) and is over. `command` replays it.
+    /// Writes the timeline of a finished, [recorded](Self::recorded) run. `command` replays the run.
     ///
     /// # Errors
-    /// Whatever `out` fails with.
+    /// Writing to `out` fails.
     pub fn write_html(&self, out: impl Write, outcome: &Outcome, command: String) -> io::Result<()> {
         match &self.0 {
             Sink::Recorder(recorder) => recorder.borrow_mut().write(out, outcome, command),
@@ -104,7 +104,7 @@ impl EventLog {
     }
 }
 
-/// Prints a line. A reader like `head` may have seen enough: then nobody needs the rest.
+/// Prints a line, and exits quietly if a reader such as `head` has closed the pipe.
 pub fn print_line(line: impl fmt::Display) {
     if writeln!(io::stdout(), "{line}").is_err() {
         std::process::exit(0);
@@ -116,12 +116,12 @@ fn line(at: SimTime, who: &str, what: &str) -> String {
 }
 
 impl Trace {
-    /// An empty trace; words are only made where somebody reads them.
+    /// An empty trace. Lines are formatted only if there is an event log.
     pub fn new(event_log: Option<EventLog>) -> Self {
         Self { event_log, ..Self::default() }
     }
 
-    /// Notes that something happened, in at most 16 letters.
+    /// Hashes an event. `what` has at most 16 bytes, and changing it changes every trace hash.
     pub fn event(&mut self, at: SimTime, what: &str, target: u64) {
         self.events += 1;
         let mut entry = [0; 32];
@@ -132,30 +132,30 @@ impl Trace {
         self.digest.record(&entry);
     }
 
-    /// Notes bytes that belong to the last event.
+    /// Hashes bytes that belong to the last event.
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.digest.bytes(bytes);
     }
 
-    /// Notes a number that belongs to the last event.
+    /// Hashes a number that belongs to the last event.
     pub fn number(&mut self, number: u64) {
         self.digest.number(number);
     }
 
-    /// Tells a line of the story, if there is one: when, who, what.
+    /// Adds a line to the event log, if there is one. It does not affect the hash.
     pub fn log(&mut self, at: SimTime, who: impl fmt::Display, what: impl FnOnce() -> String) {
         if let Some(event_log) = &self.event_log {
             event_log.log(at, &who.to_string(), what());
         }
     }
 
-    /// Tells what a shard of a broker reports.
+    /// Logs an event that a shard has reported.
     pub fn core_event(&mut self, at: SimTime, (broker, shard): (usize, ShardId), event: &Event) {
         self.log(at, format_args!("broker {}/{shard}", broker + 1), || format!("{event:?}"));
         self.record(|recorder| recorder.core_event(at, broker, event));
     }
 
-    /// Lets whoever records the run take note of something, if anybody does.
+    /// Calls `note` with the timeline's recorder, if there is one.
     pub fn record(&mut self, note: impl FnOnce(&mut Recorder)) {
         if let Some(EventLog(Sink::Recorder(recorder))) = &self.event_log {
             note(&mut recorder.borrow_mut());

@@ -1,4 +1,4 @@
-//! The time of the world, and the clocks that brokers read.
+//! Simulated time, and the clocks that brokers read.
 
 use std::fmt;
 use std::ops::Add;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use highwater_base::time::Now;
 use highwater_base::time::{Instant, WallMs};
 
-/// Nanoseconds since the world began.
+/// Nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SimTime(pub u64);
 
@@ -40,7 +40,7 @@ impl fmt::Display for SimTime {
     }
 }
 
-/// When every world begins: a Tuesday in November 2023.
+/// The wall time at the start of every run: a Tuesday in November 2023.
 const WALL_AT_START_MS: i64 = 1_700_000_000_000;
 const NANOS_PER_MS: u64 = 1_000_000;
 const MILLION: i128 = 1_000_000;
@@ -48,13 +48,13 @@ const MILLION: i128 = 1_000_000;
 /// The clocks of one machine: they start anywhere, run a little fast or slow, and the wall clock is set now and then.
 #[derive(Clone, Copy, Debug)]
 pub struct BrokerClock {
-    /// What the monotonic clock shows when the world begins, in nanoseconds.
+    /// The monotonic clock at the start of the run, in nanoseconds.
     pub mono_at_start: u64,
-    /// How much faster than the world both clocks run, in millionths.
+    /// How much faster than simulated time both clocks run, in parts per million.
     pub drift_ppm: i32,
     /// How far the wall clock is off, in milliseconds.
     pub wall_offset_ms: i64,
-    /// How far it is off beside that until somebody sets it right: hours, or days.
+    /// An additional offset of hours or days, which lasts until the clock is corrected.
     pub leap_ms: i64,
 }
 

@@ -1,4 +1,4 @@
-//! A hash of what has happened.
+//! An incremental hash of the events of a run.
 
 use std::fmt;
 
@@ -15,7 +15,7 @@ impl Digest {
         self.0.update(bytes);
     }
 
-    /// Adds a record whose length everybody knows.
+    /// Adds a record of fixed length.
     pub fn record<const LEN: usize>(&mut self, record: &[u8; LEN]) {
         self.0.update(record);
     }

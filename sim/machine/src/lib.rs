@@ -1,7 +1,7 @@
-//! The machine that a simulated broker runs on: its disk, its clocks, and the dice.
+//! The machine that a simulated broker runs on: its disk, its clocks and its random streams.
 //!
-//! A crate of its own, since not only the [simulator](../highwater_sim/index.html) has use for it: `tests/madsim` runs whole brokers over
-//! the same disk.
+//! It is a crate of its own because `tests/madsim` runs whole brokers on the same disk as the
+//! [simulator](../highwater_sim/index.html).
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

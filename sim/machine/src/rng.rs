@@ -5,7 +5,7 @@
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-/// Who draws. The order is part of every seed's meaning: add at the end.
+/// The purpose of a stream. The order is part of every seed's meaning: add new ones at the end.
 #[derive(Clone, Copy, Debug)]
 pub enum Concern {
     /// The options of the run.
@@ -24,7 +24,7 @@ pub enum Concern {
     Client,
     /// The options of groups.
     Groups,
-    /// Which brokers clients ask; the client's number is added.
+    /// The brokers that clients contact; the client's number is added.
     Leaders,
     /// How many brokers there are, and what only several can have.
     Cluster,
@@ -32,9 +32,9 @@ pub enum Concern {
     Machines,
     /// What operators do, each class with streams of its own.
     Operators,
-    /// What is damaged behind everybody's back, and what is done about it.
+    /// Silent corruption, and its repair.
     Damage,
-    /// Whether hours pass, or days, what is kept for how long, and who comes back after that.
+    /// Whether hours or days pass, the retention periods, and the clients that return after them.
     Ageing,
     /// Which faults wait for which moments.
     TriggeredFaults,
@@ -42,7 +42,7 @@ pub enum Concern {
     Transactions,
 }
 
-/// Room for numbered streams of one concern.
+/// The number of streams reserved for one concern.
 const STREAMS_PER_CONCERN: u64 = 1 << 16;
 
 /// One stream of random numbers.
@@ -50,7 +50,7 @@ const STREAMS_PER_CONCERN: u64 = 1 << 16;
 pub struct Stream(ChaCha8Rng);
 
 impl Stream {
-    /// The stream of a concern under a seed. `index` tells apart the streams of numbered owners.
+    /// The stream of a concern under a seed. `index` distinguishes the streams of numbered owners.
     pub fn new(seed: u64, concern: Concern, index: u64) -> Self {
         assert!(index < STREAMS_PER_CONCERN, "the streams of two concerns must not overlap");
         let mut rng = ChaCha8Rng::seed_from_u64(seed);

@@ -1,7 +1,7 @@
-//! Cases as text, for people to read and to write:
+//! The format of `.case` files:
 //!
 //! ```text
-//! # What nobody needs to know starts with a hash.
+//! # A comment starts with a hash.
 //! seed 158
 //! options --brokers 3
 //! without-clients 0 4 5
@@ -13,8 +13,8 @@
 //! 1.3s network Partition from=b1 to=b2,b3 both-ways lasting=800ms
 //! ```
 //!
-//! Only the seed must be there. What is not said is as the seed draws it, but for what strikes: that is what the file says, and
-//! nothing else.
+//! Only the seed is required. Anything not given is drawn from the seed, except the faults: a case has exactly those
+//! that its file lists.
 
 use std::fmt::{self, Display};
 use std::str::FromStr;
@@ -26,7 +26,7 @@ use crate::clock::SimTime;
 use crate::faults::{ScheduledFault, parse_duration};
 use crate::options::Variation;
 
-/// Why a text is no case.
+/// A syntax or range error in a case file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParseError {
     /// The line, counted from 1.
@@ -35,7 +35,7 @@ pub struct ParseError {
     pub cause: String,
 }
 
-/// What stands behind `options`, as on the command line.
+/// The flags after `options`, as on the command line.
 #[derive(Debug, Parser)]
 #[command(no_binary_name = true, disable_help_flag = true)]
 struct Flags {
@@ -44,10 +44,10 @@ struct Flags {
 }
 
 impl Case {
-    /// Reads a case.
+    /// Parses a case.
     ///
     /// # Errors
-    /// The first line that says what no world can do.
+    /// The first line that is malformed or impossible.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
         let mut lines = Lines::of(text);
         let seed =
@@ -121,18 +121,18 @@ impl Display for ParseError {
     }
 }
 
-/// The lines that say something, with their numbers.
+/// The lines that are neither empty nor comments, with their numbers.
 struct Lines<'a>(Vec<(usize, &'a str)>);
 
 impl<'a> Lines<'a> {
-    /// Editors of some systems begin a text with a mark that nobody sees, and end lines with one more letter.
+    /// Accepts a byte order mark and CRLF line ends.
     fn of(text: &'a str) -> Self {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let said = |line: &'a str| line.split('#').next().unwrap_or_default().trim();
         Self((1..).zip(text.lines().map(said)).filter(|(_, line)| !line.is_empty()).collect())
     }
 
-    /// Takes out the line that begins with a word, and reads what it says.
+    /// Removes the line that starts with `key`, and parses the rest of it.
     fn take<T>(
         &mut self,
         key: &str,

@@ -1,4 +1,4 @@
-//! The place of a client that somebody has left out of a world.
+//! A placeholder for a client that a case leaves out.
 
 use super::{Client, ClientEvent, Context};
 

@@ -1,5 +1,5 @@
-//! A client that reads every partition from its start to its end, and what every group has committed, once nothing breaks
-//! any more, and has it judged.
+//! A client that, after all faults are healed, reads every partition from start to end and every group's committed
+//! offsets, for the oracle to check.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,12 +21,12 @@ use crate::rng::{Concern, Stream};
 pub struct Auditor {
     links: Links<About>,
     leaders: Leaders,
-    /// Whom it takes for the groups' coordinator.
+    /// The broker that it assumes to be the group coordinator.
     coordinator: usize,
     reader: Reader,
     /// Where each partition's log begins and ends, as far as that was learnt.
     bounds: BTreeMap<Place, (Option<i64>, Option<i64>)>,
-    /// How many groups have been asked for what they have committed.
+    /// The number of groups whose offsets it has fetched.
     groups_seen: usize,
     rng: Stream,
     judged: bool,
@@ -36,11 +36,11 @@ pub struct Auditor {
 enum About {
     Fetch(Question),
     Bound(Place, i64),
-    /// What the next group has committed, and when that was asked.
+    /// The next group's committed offsets, with the time of the request.
     Group(u64),
 }
 
-/// How long the auditor waits for an answer.
+/// The auditor's request timeout.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// How much the auditor reads at once.
@@ -66,7 +66,7 @@ impl Auditor {
         }
     }
 
-    /// Asks for the next thing that it lacks.
+    /// Requests the next piece of information that it lacks.
     fn work(&mut self, context: &mut Context<'_>) {
         self.leaders.tend(context);
         for (broker, _) in self.links.lose_patience(PATIENCE, None, context) {
@@ -99,7 +99,7 @@ impl Auditor {
         self.ask(broker, request, self.reader.version(), About::Fetch(question), context);
     }
 
-    /// Asks a broker, or connects to it first.
+    /// Sends a request to a broker, or connects first.
     fn ask<R: RequestMessage + Into<AnyRequest>>(
         &mut self,
         broker: usize,
@@ -122,7 +122,7 @@ impl Auditor {
         self.has_failed(context);
     }
 
-    /// Something was not answered, or not as it should be: the next try goes elsewhere, maybe.
+    /// A request failed or got no response, so the retry may go to another broker.
     fn has_failed(&mut self, context: &mut Context<'_>) {
         self.leaders.doubt(context);
         self.coordinator = self.leaders.any();

@@ -1,4 +1,4 @@
-//! A client that reads: on and on, sometimes from elsewhere, sometimes by timestamp.
+//! A consumer without a group. It reads on, and sometimes seeks to an offset or a timestamp.
 
 use std::time::Duration;
 
@@ -44,7 +44,7 @@ struct Lookup {
     go: bool,
 }
 
-/// How long a consumer waits for an answer, which a broker may put off.
+/// The consumer's request timeout, which allows for a fetch that waits.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// ListOffsets: the first offset.
@@ -64,7 +64,7 @@ pub fn list_offsets(place: Place, timestamp: i64, leaders: &Leaders, context: &C
     }
 }
 
-/// The answer to it: a timestamp and an offset, `None` where there is none, or an error.
+/// The result: a timestamp and an offset, `None` if there is none, or an error.
 pub fn listed_offset(response: &ListOffsetsResponse) -> Result<Option<(i64, i64)>, ErrorCode> {
     let row = response.topics.first().and_then(|topic| topic.partitions.first());
     let row = row.ok_or(ErrorCode::UnknownServerError)?;
@@ -106,7 +106,7 @@ impl Consumer {
         }
     }
 
-    /// Asks a broker the next thing about what it leads.
+    /// Sends a broker the next request about the partitions that it leads.
     fn work_with(&mut self, broker: usize, context: &mut Context<'_>) {
         let link = self.links.to(broker);
         if link.in_flight() > 0 {
@@ -153,7 +153,7 @@ impl Consumer {
 
     fn look_up(&mut self, broker: usize, place: Place, timestamp: i64, go: bool, context: &mut Context<'_>) {
         let era = context.oracle.era(place);
-        // Who leads no more and does not know yet may lack the newest records.
+        // A stale leader may lack the newest records.
         let end_at_asking = if self.leaders.are_several() { 0 } else { context.oracle.end_at_least(place) };
         let version = self.rng.between(1, 11) as i16;
         let about = About::Lookup(Lookup { place, timestamp, asked_at: context.now, era, end_at_asking, go });

@@ -1,4 +1,4 @@
-//! Reading with Fetch: where a reader is, what it asks, and what must hold of every answer.
+//! Reading with Fetch: a reader's positions, its requests, and the checks on every response.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,7 @@ pub struct Reader {
     pub positions: BTreeMap<Place, i64>,
     /// One with each broker, if it uses them.
     sessions: Option<BTreeMap<usize, Session>>,
-    /// What it has asked each broker last.
+    /// Its last poll of each broker.
     polls: BTreeMap<usize, Noted>,
 }
 
@@ -34,14 +34,14 @@ struct Session {
     epoch: i32,
     /// What the broker believes that the reader's positions are.
     told: BTreeMap<Place, i64>,
-    /// What the last answer has refused, where the reader relies on the session to go on as soon as that is over.
+    /// Partitions that failed in the last response, for which the reader relies on the session to resume.
     refused: BTreeSet<Place>,
-    /// The leader epochs that the broker was told last.
+    /// The leader epochs last sent to the broker.
     epochs: BTreeMap<Place, i32>,
 }
 
 impl Session {
-    /// Says again what was refused, if it was said for another leader epoch than the newest.
+    /// Resends failed partitions whose leader epoch has changed since they were sent.
     fn correct_epochs(&mut self, leaders: &Leaders) {
         for place in &self.refused {
             if self.epochs.get(place) != Some(&leaders.epoch(*place)) {
@@ -51,54 +51,53 @@ impl Session {
     }
 }
 
-/// What was asked about one partition.
+/// The request for one partition.
 #[derive(Clone, Copy, Debug)]
 pub struct Asked {
     offset: i64,
     era: u32,
     log_start: i64,
-    /// One more than the largest offset that anybody had heard of.
+    /// One more than the highest offset known to any client.
     end: i64,
     asked_at: SimTime,
     /// The leader epoch that the reader believes in, or -1.
     epoch: i32,
-    /// Whether somebody may answer who does not lead: it leads no more and does not know, or it was asked by chance.
+    /// Whether the response may come from a stale leader, or from a broker that was picked at random.
     may_be_stale: bool,
     /// Whether the broker knew that this epoch was over.
     is_fenced: bool,
 }
 
-/// What one request asked: in a session, what earlier ones asked too.
+/// The partitions of one request, including those of earlier requests in the same session.
 pub type Question = BTreeMap<Place, Asked>;
 
-/// How much may be in one answer.
+/// The limits of one response.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// How long the broker may wait.
     pub wait_ms_max: i32,
     /// What it waits for.
     pub bytes_min: i32,
-    /// What one answer may hold.
+    /// The maximum size of a response.
     pub bytes_max: i32,
     /// What one partition may add to it.
     pub partition_bytes_max: i32,
 }
 
-/// What a reader learns from an answer, beside records.
+/// What a response contains besides records.
 #[derive(Debug, Default)]
 pub struct Learnt {
     /// Partitions in which the position is not one that exists.
     pub out_of_range: Vec<Place>,
-    /// Whether the broker does not serve something that it was asked for.
+    /// Whether the broker returned an error for a requested partition.
     pub is_refused: bool,
 }
 
-/// The first version with sessions, the first in which a broker hears what epoch it is asked in, and the first with topic
-/// ids instead of names.
+/// The first versions with fetch sessions, with the current leader epoch, and with topic ids instead of names.
 const SESSIONS_FROM: i16 = 7;
 const EPOCHS_FROM: i16 = 9;
 
-/// A position that nobody has.
+/// A position that no reader has.
 const NEVER_SAID: i64 = -1;
 const TOPIC_IDS_FROM: i16 = 13;
 
@@ -114,14 +113,14 @@ impl Reader {
         self.version
     }
 
-    /// Begins a new session with a broker with the next request: the last answer was lost.
+    /// Starts a new session with the next request to a broker, because the last response was lost.
     pub fn forget_session(&mut self, broker: usize) {
         if let Some(sessions) = &mut self.sessions {
             sessions.remove(&broker);
         }
     }
 
-    /// The next request to a broker about what it leads, and what it asks.
+    /// The next request to a broker for the partitions that it leads, with its contents.
     pub fn request(
         &mut self,
         broker: usize,
@@ -136,7 +135,7 @@ impl Reader {
             let log_start = if leaders.are_several() { 0 } else { context.oracle.log_start_at_least(*place) };
             let (era, end, epoch) =
                 (context.oracle.era(*place), context.oracle.end_at_least(*place), leaders.epoch(*place));
-            // A session may have been told another epoch.
+            // A session may hold an older epoch.
             let is_fenced = tells_epoch && self.sessions.is_none() && context.oracle.is_over_at(broker, *place, epoch);
             (
                 *place,
@@ -187,7 +186,7 @@ impl Reader {
         request.topics = topics(partitions, context);
         (request, question)
     }
-    /// Takes a broker's answer: tells the oracle every record, moves on.
+    /// Handles a response: reports every record to the oracle and advances the positions.
     pub fn answered(
         &mut self,
         broker: usize,
@@ -262,7 +261,7 @@ impl Reader {
             Ok(ErrorCode::None) if context.oracle.may_be_believed(place, broker) => {
                 self.records(place, asked, row, context);
             }
-            // It is to be asked again: who reads everything must not take this for read.
+            // It must be fetched again: the auditor must not count it as read.
             Ok(ErrorCode::None) => learnt.is_refused = true,
             Ok(ErrorCode::OffsetOutOfRange) => {
                 let excused = asked.may_be_stale
@@ -274,7 +273,8 @@ impl Reader {
                 learnt.out_of_range.push(place);
             }
             Ok(error) if error.retriable() => {
-                // What the session believes may be wrong now: say it again, unless it must tell again by itself.
+                // The session's state may be stale now: resend the partition, unless the broker must repeat the error
+                // by itself.
                 if let Some(session) = self.sessions.as_mut().and_then(|sessions| sessions.get_mut(&broker)) {
                     if context.oracle.has_operators() {
                         session.refused.insert(place);
@@ -328,7 +328,7 @@ impl Reader {
         }
     }
 
-    /// Tells the oracle every record from the asked offset on; returns the offset after the last.
+    /// Reports every record from the requested offset on to the oracle; returns the offset after the last.
     fn read_batches(
         &self,
         place: Place,

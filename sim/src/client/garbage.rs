@@ -1,4 +1,4 @@
-//! A client that sends bytes which are no requests, or nearly. Whatever it is answered, others must not suffer.
+//! A client that sends malformed and nearly valid requests. Whatever it gets back, other clients must be unaffected.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

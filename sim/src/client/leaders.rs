@@ -1,7 +1,7 @@
-//! Who leads what, as one client believes.
+//! One client's cache of partition leaders.
 //!
-//! A client that was never told guesses, so that brokers are asked for what they do not lead, too. Who hears that it was
-//! wrong, or loses a connection, is in doubt, and asks any broker for the metadata; what an older image says is ignored.
+//! A client without metadata guesses, so brokers also get requests for partitions that they do not lead. After a
+//! leadership error or a lost connection the client refreshes its metadata from any broker, and ignores older images.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,11 +21,11 @@ pub struct Leaders {
     rng: Stream,
     link: Link<()>,
     known: BTreeMap<Place, Leadership>,
-    /// Whom it takes for the leader of what it knows nothing about.
+    /// The assumed leader of partitions without metadata.
     guess: usize,
-    /// When it asks, if it is in doubt.
+    /// The time of the next refresh, if one is needed.
     looks_at: Option<SimTime>,
-    /// When it was in doubt last, and how often it had been shortly before that.
+    /// When the cache was last invalidated, and how often shortly before that.
     doubted: (SimTime, u32),
 }
 
@@ -36,17 +36,17 @@ struct Leadership {
     epoch: i32,
 }
 
-/// How long it waits for the metadata before it asks another broker.
+/// The metadata request timeout, after which another broker is tried.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Doubts that are further apart have nothing to do with each other.
+/// Invalidations further apart than this are unrelated.
 const DOUBTS_FORGOTTEN_AFTER: Duration = Duration::from_secs(2);
 
 /// A version of Metadata with topic ids and leader epochs.
 const VERSION: i16 = 12;
 
 impl Leaders {
-    /// What a client believes that was told nothing.
+    /// An empty cache.
     pub fn new(name: &str, number: usize, seed: u64, brokers: usize) -> Self {
         let mut rng = Stream::new(seed, Concern::Leaders, number as u64);
         Self {
@@ -65,7 +65,7 @@ impl Leaders {
         self.rng.index(self.brokers)
     }
 
-    /// Whether there is more than one broker, so that somebody may be behind the others.
+    /// Whether there are several brokers, so that one may lag behind.
     pub fn are_several(&self) -> bool {
         self.brokers > 1
     }
@@ -75,7 +75,7 @@ impl Leaders {
         self.known.get(&place).and_then(|known| known.broker).unwrap_or(self.guess)
     }
 
-    /// Whether it believes to know who leads a partition.
+    /// Whether it has a leader for a partition.
     pub fn knows(&self, place: Place) -> bool {
         self.known.get(&place).is_some_and(|known| known.broker.is_some())
     }
@@ -107,7 +107,7 @@ impl Leaders {
         context.actions.push(Action::Wake(looks_at));
     }
 
-    /// Asks, if it is in doubt. To be called whenever the client wakes.
+    /// Refreshes the metadata if needed. Call it whenever the client wakes.
     pub fn tend(&mut self, context: &mut Context<'_>) {
         if self.link.is_overdue(PATIENCE, context.now) {
             self.link.hang_up(None, context);

@@ -1,7 +1,7 @@
-//! A member of a group that leaves everything to the core's own client, as `highwater consume --group` does. Now and then its process
-//! dies.
+//! A group member that uses Highwater's own client, as `highwater consume --group` does. Its process crashes now and
+//! then.
 //!
-//! What it has fetched counts as processed when it is woken next, so that dying loses what it had in hand.
+//! Fetched records count as processed at its next wakeup, so a crash loses the records in progress.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +25,7 @@ const FIRST_STREAM: u64 = 1000;
 /// How soon a process starts again that has died or given up.
 const RESTARTS_WITHIN_MS: u64 = 2_000;
 
-/// How often it looks whether there is anything left to read when nobody writes any more.
+/// How often it checks for unread records once producers have stopped.
 const LOOKS_EVERY: Duration = Duration::from_millis(100);
 
 /// See the [module](self).
@@ -40,12 +40,12 @@ pub struct LibraryMember {
     /// When it starts, if it does not run.
     starts_at: SimTime,
     healed: bool,
-    /// Whether nobody writes any more.
+    /// Whether producers have stopped.
     quiet: bool,
     is_over: bool,
 }
 
-/// One life of it.
+/// One process of the member.
 #[derive(Debug)]
 struct Incarnation {
     library: Process,
@@ -167,7 +167,7 @@ impl LibraryMember {
             }
             Completion::Assigned { .. } => context.oracle.count("library member owns partitions"),
             Completion::Revoked => {
-                // It may finish what it has begun, or drop it: whoever gets the partition reads that again.
+                // It may finish or drop the records in progress: the partition's next owner reads them again.
                 if self.rng.chance(500) {
                     self.process_records(context);
                 } else {

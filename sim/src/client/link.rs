@@ -1,4 +1,4 @@
-//! A client's connection to a broker: requests out, answers back in the same order.
+//! A client's connection to a broker. Responses arrive in the order of their requests.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -10,14 +10,14 @@ use highwater_wire::{AnyRequest, AnyResponse, ApiKey, RequestMessage};
 use super::{Action, Context};
 use crate::clock::SimTime;
 
-/// One connection at a time, and what was asked on it. `T` says what a question was about.
+/// One connection at a time, and its pending requests. `T` is the caller's context for a request.
 #[derive(Debug)]
 pub struct Link<T> {
     name: String,
     connection: Option<ConnectionId>,
-    /// Who was dialled, and when.
+    /// The broker of the last connection attempt, and its time.
     dialled: Option<(usize, SimTime)>,
-    /// How often it was closed, or could not be made, since something was answered.
+    /// Closed or failed connections since the last response.
     failures: u32,
     connected: bool,
     correlation_id: i32,
@@ -33,7 +33,7 @@ struct Pending<T> {
     about: T,
 }
 
-/// How long a client that was refused waits before it dials again.
+/// The backoff after a failed connection attempt.
 pub const REDIAL_AFTER: Duration = Duration::from_millis(25);
 
 /// How long a client rests that has failed so often in a row: twice as long each time, up to a bound.
@@ -42,7 +42,7 @@ pub fn rest_after(failures: u32) -> Duration {
     REDIAL_AFTER * (1 << failures.min(DOUBLINGS_MAX))
 }
 
-/// How long a client waits for a connection: a partition may keep it from being made for as long as it lasts.
+/// The connection timeout. A network partition may block a connection attempt for as long as it lasts.
 const DIAL_PATIENCE: Duration = Duration::from_secs(2);
 
 impl<T> Link<T> {
@@ -59,7 +59,7 @@ impl<T> Link<T> {
         }
     }
 
-    /// Who talks.
+    /// The client's name.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -96,17 +96,17 @@ impl<T> Link<T> {
         self.connected
     }
 
-    /// How many answers are still to come.
+    /// The number of pending responses.
     pub fn in_flight(&self) -> usize {
         self.pending.len()
     }
 
-    /// When the oldest question was asked that has no answer yet, and to which API.
+    /// The send time and API of the oldest pending request.
     pub fn oldest(&self) -> Option<(SimTime, ApiKey)> {
         self.pending.front().map(|pending| (pending.asked_at, pending.api))
     }
 
-    /// Whether an answer has not come within `patience`, or the connection has not been made within [`DIAL_PATIENCE`].
+    /// Whether a response has taken longer than `patience`, or connecting longer than [`DIAL_PATIENCE`].
     pub fn is_overdue(&self, patience: Duration, now: SimTime) -> bool {
         let dials = self.connection.is_some() && !self.connected;
         let dialled_at = self.dialled.filter(|_| dials).map(|(_, at)| at);
@@ -120,7 +120,7 @@ impl<T> Link<T> {
         self.is_on(id)
     }
 
-    /// Asks something.
+    /// Sends a request.
     pub fn ask<R: RequestMessage + Into<AnyRequest>>(
         &mut self,
         request: R,
@@ -135,7 +135,7 @@ impl<T> Link<T> {
         self.send(bytes, context);
     }
 
-    /// Says something that is never answered.
+    /// Sends a request that has no response.
     pub fn say<R: RequestMessage + Into<AnyRequest>>(&mut self, request: R, version: i16, context: &mut Context<'_>) {
         let bytes = self.encode(request.into(), version, context);
         self.send(bytes, context);
@@ -155,7 +155,7 @@ impl<T> Link<T> {
         frame.expect("a client sends only what its version can encode").bytes
     }
 
-    /// Takes the answer out of a frame and says what it is about. An answer that breaks the protocol is a violation.
+    /// Decodes a response and returns it with its context. A response that breaks the protocol is a violation.
     pub fn answer(&mut self, id: ConnectionId, frame: &Bytes, context: &mut Context<'_>) -> Option<(T, AnyResponse)> {
         if !self.is_on(id) {
             return None;
@@ -185,7 +185,7 @@ impl<T> Link<T> {
         }
     }
 
-    /// The connection is gone, if it is this one; returns what was never answered.
+    /// Handles the end of a connection, if it is this one; returns the unanswered requests.
     pub fn closed(&mut self, id: ConnectionId) -> Option<Vec<T>> {
         self.is_on(id).then(|| {
             self.failures += 1;
@@ -193,8 +193,8 @@ impl<T> Link<T> {
         })
     }
 
-    /// Gives the connection up and returns what was never answered. With `abandon`, what was sent may still arrive
-    /// within that time.
+    /// Closes the connection and returns the unanswered requests. With `abandon`, sent bytes may still arrive within
+    /// that time.
     pub fn hang_up(&mut self, abandon: Option<Duration>, context: &mut Context<'_>) -> Vec<T> {
         if let Some(id) = self.connection {
             context.actions.push(match abandon {

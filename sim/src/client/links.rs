@@ -1,4 +1,4 @@
-//! A client's connections to brokers, one to each that it has asked something.
+//! A client's connections, one to each broker that it has used.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,12 +19,12 @@ pub struct Links<T> {
 }
 
 impl<T> Links<T> {
-    /// Not connected to anybody.
+    /// No connections.
     pub fn new(name: String) -> Self {
         Self { name, by_broker: BTreeMap::new() }
     }
 
-    /// Who talks.
+    /// The client's name.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -34,12 +34,12 @@ impl<T> Links<T> {
         self.by_broker.entry(broker).or_insert_with(|| Link::new(self.name.clone()))
     }
 
-    /// How many answers are still to come.
+    /// The number of pending responses.
     pub fn in_flight(&self) -> usize {
         self.by_broker.values().map(Link::in_flight).sum()
     }
 
-    /// When the oldest question was asked that has no answer yet, and to which API.
+    /// The send time and API of the oldest pending request.
     pub fn oldest(&self) -> Option<(SimTime, ApiKey)> {
         self.by_broker.values().filter_map(Link::oldest).min_by_key(|(asked_at, _)| *asked_at)
     }
@@ -49,7 +49,7 @@ impl<T> Links<T> {
         self.by_broker.values_mut().any(|link| link.connected(id))
     }
 
-    /// Takes the answer out of a frame; says which broker has answered, and what it is about.
+    /// Decodes a response and returns it with its broker and context.
     pub fn answer(
         &mut self,
         id: ConnectionId,
@@ -61,12 +61,12 @@ impl<T> Links<T> {
         Some((*broker, about, response))
     }
 
-    /// The connection is gone, if it is one of these; returns whose it was and what was never answered.
+    /// Handles the end of a connection, if it is one of these; returns its broker and the unanswered requests.
     pub fn closed(&mut self, id: ConnectionId) -> Option<(usize, Vec<T>)> {
         self.by_broker.iter_mut().find_map(|(broker, link)| Some((*broker, link.closed(id)?)))
     }
 
-    /// Gives up the connections on which something is overdue; returns whose they were and what was never answered.
+    /// Closes the connections with an overdue response; returns their brokers and the unanswered requests.
     pub fn lose_patience(
         &mut self,
         patience: Duration,

@@ -1,9 +1,8 @@
-//! Virtual clients: small, impolite, and fluent in Kafka's bytes.
+//! Simulated clients, which speak Kafka's wire protocol.
 //!
-//! But for [`LibraryMember`] and those that write in transactions, they are no client library: they send what a library
-//! never would (a retry on a second connection while the first
-//! request is still under way, any version of any API, batches that must be refused) and tell the oracle what came of
-//! it.
+//! Except for [`LibraryMember`] and the transactional clients, they use no client library. They send what a library
+//! never would (a retry on a second connection while the first request is in flight, any version of any API, invalid
+//! batches) and report the results to the oracle.
 
 mod absent;
 mod admin;
@@ -46,7 +45,7 @@ use crate::notes::Notes;
 use crate::oracle::Oracle;
 use crate::trace::Trace;
 
-/// Somebody who talks to the brokers.
+/// A simulated client.
 pub trait Client: Debug {
     /// Takes note of something that happened.
     fn handle(&mut self, event: ClientEvent, context: &mut Context<'_>);
@@ -61,7 +60,7 @@ pub trait Client: Debug {
 /// What can happen to a client.
 #[derive(Debug)]
 pub enum ClientEvent {
-    /// A time that it asked for has come.
+    /// Its timer has fired.
     Woken,
     /// A connection is open.
     Connected(ConnectionId),
@@ -71,7 +70,7 @@ pub enum ClientEvent {
     Closed(ConnectionId),
     /// Nothing breaks from now on: begin nothing new, finish what was begun.
     Healed,
-    /// Nobody writes any more: groups get to the end.
+    /// Producers have stopped: groups read to the end.
     Quiet,
 }
 
@@ -90,24 +89,24 @@ pub enum Action {
     Wake(SimTime),
 }
 
-/// The world, as a client sees it.
+/// A client's view of the simulation.
 pub struct Context<'a> {
     /// What time it is.
     pub now: SimTime,
-    /// Who must be told everything.
+    /// The oracle, to which clients report every result.
     pub oracle: &'a mut Oracle,
-    /// Where clients write down what they ask and hear.
+    /// The history of client operations.
     pub notes: &'a mut Notes,
-    /// Where the story is told.
+    /// The trace and its event log.
     pub trace: &'a mut Trace,
-    /// Numbers the connections of the world.
+    /// The counter for connection ids.
     pub connections_made: &'a mut u64,
     /// What the client wants.
     pub actions: &'a mut Vec<Action>,
 }
 
 impl Context<'_> {
-    /// Asks to be woken after a while.
+    /// Sets the client's timer.
     pub fn wake_after(&mut self, after: Duration) {
         self.actions.push(Action::Wake(self.now + after));
     }

@@ -1,4 +1,4 @@
-//! One record that a client writes to see what the broker says.
+//! A single record that a client writes to see the broker's response.
 
 use highwater_wire::produce::{PartitionProduceData, TopicProduceData};
 use highwater_wire::records::BatchBuilder;
@@ -21,7 +21,8 @@ pub struct Probe {
 }
 
 impl Probe {
-    /// Makes a record of a writer that the oracle knows, and the request that carries it in `batch`. It names its topic by id.
+    /// Creates a record for a writer that the oracle knows, and the request that carries it in `batch`. The topic is
+    /// named by id.
     pub fn new(
         (name, writer): (&str, usize),
         place: Place,
@@ -41,7 +42,7 @@ impl Probe {
         (Self { place, id, era: context.oracle.era(place), sent_at: context.now, noted }, request)
     }
 
-    /// Tells the oracle what a broker has answered; returns whether the record is acknowledged.
+    /// Reports a response to the oracle; returns whether the record was acknowledged.
     pub fn answered(&self, broker: usize, response: &ProduceResponse, context: &mut Context<'_>) -> bool {
         let answer = response.responses.first().and_then(|topic| topic.partition_responses.first());
         let Some(answer) = answer.filter(|answer| answer.error_code == 0) else { return false };

@@ -1,4 +1,4 @@
-//! The core's own client in a simulated process.
+//! Highwater's own client in a simulated process.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::rng::Stream;
 #[derive(Debug)]
 pub struct Process {
     library: Library,
-    /// What the world calls the library's connections, and the brokers that they go to.
+    /// The simulation's ids for the library's connections, and their brokers.
     connections: BTreeMap<ConnectionId, (ConnectionId, usize)>,
 }
 
@@ -60,7 +60,7 @@ impl Process {
         }
     }
 
-    /// Gives the library something, and does what it wants then. A request to a broker that `diverts` takes is not sent, and its
+    /// Passes an input to the library and carries out its effects. A request that `diverts` takes is not sent, and its
     /// connection breaks.
     pub fn give(
         &mut self,

@@ -1,7 +1,7 @@
-//! A client that writes.
+//! A producer.
 //!
-//! With idempotence it keeps the batches of a partition in order and retries each until it knows what became of it.
-//! Without, it sends each once: what is not answered may or may not have happened.
+//! With idempotence it keeps each partition's batches in order and retries each until the outcome is known. Without, it
+//! sends each batch once, and the outcome of an unanswered one is unknown.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -48,13 +48,13 @@ enum About {
     Produce(Vec<(Place, u64)>),
 }
 
-/// The batches of one partition that are not settled, in order.
+/// The batches of one partition whose outcome is not known yet, in order.
 #[derive(Debug, Default)]
 struct Queue {
     batches: VecDeque<Batch>,
     batches_made: u64,
     next_sequence: i32,
-    /// The partition's era when the first of them was made.
+    /// The partition's era when the first of them was created.
     era: u32,
     /// Where those begin that were acknowledged, by their numbers.
     acked_at: BTreeMap<u64, i64>,
@@ -78,7 +78,7 @@ struct Batch {
     sent_at: SimTime,
     /// The broker that led then.
     leader: Option<usize>,
-    /// Whether it must be refused.
+    /// Whether it is invalid and must be rejected.
     bad: bool,
     noted: Noted,
 }
@@ -92,7 +92,7 @@ const FIRST: u64 = 1;
 /// How long something that was abandoned may stay under way.
 const ABANDONED_FOR: Duration = Duration::from_millis(300);
 
-/// How long a client waits for an answer once everything is healed.
+/// The request timeout once all faults are healed.
 const PATIENCE_AFTER_HEAL: Duration = Duration::from_secs(30);
 
 impl Producer {
@@ -149,7 +149,7 @@ impl Producer {
         brokers.into_iter().for_each(|broker| self.send_batches(broker, context));
     }
 
-    /// Asks any broker for a producer id.
+    /// Requests a producer id from any broker.
     fn identify(&mut self, context: &mut Context<'_>) {
         if self.links.in_flight() > 0 {
             return;
@@ -230,7 +230,7 @@ impl Producer {
         });
         let request = ProduceRequest {
             acks: self.options.acks,
-            // Only who waits for other replicas may be told that time is up.
+            // Only a request that waits for other replicas may time out.
             timeout_ms: if self.options.acks == -1 { 30_000 } else { 0 },
             topic_data: topic_data.collect(),
             ..ProduceRequest::default()
@@ -250,7 +250,7 @@ impl Producer {
         }
     }
 
-    /// Requests will never be answered.
+    /// Handles requests that will get no response.
     fn lost(&mut self, lost: Vec<About>, context: &mut Context<'_>) {
         for about in lost {
             let About::Produce(carried) = about else { continue };
@@ -337,7 +337,7 @@ impl Producer {
             Ok(ErrorCode::UnsupportedCompressionType) if batch.bad && self.options.version < ZSTD_VERSION => {
                 self.settle(place, number);
             }
-            // A leader that was replaced, and has not heard of it, lacks what its successor has acknowledged.
+            // A stale leader lacks what its successor has acknowledged.
             Ok(ErrorCode::OutOfOrderSequenceNumber)
                 if oldest && [batch.leader, context.oracle.leader(place)] != [Some(broker); 2] =>
             {
@@ -347,7 +347,8 @@ impl Producer {
             Ok(ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId) if self.options.idempotent => {
                 // A log lets a producer of which it knows nothing begin with any batch, be it the second (KIP-360).
                 let was_too_late = number == FIRST && queue.overtaken;
-                // Who has begun where a log starts now knows nothing of what was deleted from it; old versions do not say where.
+                // A replica that began at the current log start offset knows nothing of deleted batches; old versions
+                // do not return that offset.
                 let previous_at = queue.acked_at.range(..number).next_back().map_or(0, |(_, at)| *at);
                 let is_behind = answer.log_start_offset < 0 || answer.log_start_offset > previous_at;
                 let may_be_deleted = context.oracle.loses_records(place) && is_behind;
@@ -373,8 +374,8 @@ impl Producer {
         }
     }
 
-    /// The broker has forgotten this producer, which it may after a loss of power under `flush=page-cache`, or has never
-    /// taken its first batch: what is on its way is given up, and a new identity begins a new sequence everywhere.
+    /// The broker has no state for this producer: it lost power under `flush=page-cache`, or never accepted the first
+    /// batch. Batches in flight are abandoned, and a new producer id restarts all sequences.
     fn begin_again(&mut self) {
         self.identity = None;
         self.queues.clear();
@@ -441,7 +442,7 @@ impl Queue {
         // A broker remembers no more batches than this, and the oldest may be sent again.
         let is_near = |batch: &&mut Batch| batch.number < oldest + IN_FLIGHT_MAX as u64;
         let batch = self.batches.iter_mut().find(|batch| !batch.sent).filter(is_near)?;
-        // The first may be refused for now, or sent elsewhere again, before this one is taken.
+        // The first may get a retriable error, or be resent elsewhere, before this one is accepted.
         self.overtaken |= oldest == FIRST && batch.number > FIRST;
         (batch.sent, batch.sent_at) = (true, now);
         self.in_flight += 1;
@@ -456,12 +457,12 @@ impl Queue {
     }
 }
 
-/// Whether a batch that was damaged on its way may be refused for this.
+/// Whether corruption in transit explains this error.
 fn is_of_damage(error: ErrorCode) -> bool {
     matches!(error, ErrorCode::InvalidRecord | ErrorCode::UnsupportedCompressionType)
 }
 
-/// A batch that every broker must refuse: one bit behind the checksum is another.
+/// A batch that every broker must reject: one bit under the checksum is flipped.
 fn spoil(batch: &Bytes, rng: &mut Stream) -> Bytes {
     const CHECKSUMMED_FROM: usize = 21;
     let mut bytes = batch.to_vec();

@@ -1,6 +1,7 @@
-//! A client that writes wherever that must be possible, whatever is broken elsewhere, and tells when it was.
+//! The availability probe: a client that writes to every partition that must be writable despite the current faults,
+//! and reports its acknowledgements.
 //!
-//! It knows who leads from the newest metadata that anybody has, so that nobody keeps it waiting but the leader.
+//! It takes leaders from the newest metadata image of any broker, so only the leader itself can delay it.
 
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ pub struct Witness {
 /// How often it looks whether there is something to write.
 const LOOKS_EVERY: Duration = Duration::from_millis(50);
 
-/// How long it waits for an answer.
+/// Its request timeout.
 const PATIENCE: Duration = Duration::from_millis(700);
 
 impl Witness {

@@ -1,9 +1,10 @@
-//! A client that has itself replaced, and then speaks as what it was before: a member at an older generation or epoch, a static member
-//! whose name another process has, a producer at an older epoch.
+//! A zombie: a client that has itself replaced and then sends requests with its old identity. That is a member at an
+//! older generation or epoch, a static member whose instance id another process holds, or a producer at an older epoch.
 //!
 //! Property:
-//! * **StaysFenced**: once the replacement is acknowledged, every request of the earlier self is refused. For writes that holds across
-//!   crashes and new leaders. What only reads is asked of the broker that acknowledged, since a former coordinator may not know yet.
+//! * **StaysFenced**: once the replacement is acknowledged, every request with the old identity is rejected. For writes
+//!   this holds across crashes and leader changes. Reads go to the broker that acknowledged the replacement, since a
+//!   former coordinator may not know of it yet.
 
 use std::time::Duration;
 
@@ -61,7 +62,7 @@ const SCRIPTS: [Script; 4] = {
     [
         Script { alive: &[Join, Sync, Rejoin, Sync], undead: &[Heartbeat, Sync, Commit] },
         Script { alive: &[Join, Sync, Join, Sync], undead: &[Heartbeat, Sync, Commit] },
-        // One epoch behind is a member that has missed an answer, and may go on.
+        // A member one epoch behind has only missed a response, and may continue.
         Script { alive: &[Subscribe, Subscribe, Subscribe], undead: &[Commit, Subscribe] },
         Script { alive: &[Write, Write], undead: &[Write] },
     ]
@@ -74,9 +75,9 @@ struct Play {
     number: i64,
     place: Place,
     era: u32,
-    /// How many steps were answered.
+    /// The number of completed steps.
     done: usize,
-    /// How many records it has sent, answered or not.
+    /// The number of records sent, acknowledged or not.
     written: i32,
     /// The member ids and epochs that it has had, the oldest first.
     selves: Vec<(String, i32)>,
@@ -84,7 +85,7 @@ struct Play {
     acknowledged_by: usize,
 }
 
-/// How long it thinks between two requests, and waits for an answer.
+/// Its think time between requests, and its request timeout.
 const THINK_MS: (u64, u64) = (5, 300);
 const PATIENCE: Duration = Duration::from_secs(1);
 
@@ -93,7 +94,7 @@ const TRIES: usize = 4;
 
 const SESSION_MS: i32 = 3000;
 
-/// Above every id that brokers hand out in a world.
+/// Higher than any producer id that brokers allocate in a run.
 const PRODUCER_IDS_FROM: i64 = 1 << 40;
 
 impl Zombie {
@@ -117,7 +118,7 @@ impl Zombie {
         if link.is_connected() { play.ask(self.writer, link, context) } else { link.dial(broker, context) }
     }
 
-    /// A partition may forget a producer with its records, so only those are drawn that keep theirs.
+    /// A partition may drop a producer's state with its records, so only partitions that keep their records are drawn.
     fn draw_play(&mut self, oracle: &Oracle) -> Option<Play> {
         let mut places = oracle.places();
         places.retain(|place| !oracle.loses_records(*place));
@@ -239,7 +240,8 @@ impl Play {
                 link.ask(request, 9, None, context);
             }
             Step::Write => {
-                // Each epoch has one record, so the first sequence of the earlier self fits: only its epoch tells it apart.
+                // Each epoch has one record, so the zombie's first sequence number is valid: only its epoch gives it
+                // away.
                 let (epoch, sequence) = if self.is_undead() { (0, self.written - 1) } else { (self.done as i16, 0) };
                 self.written += 1;
                 let batch =
@@ -250,7 +252,7 @@ impl Play {
         }
     }
 
-    /// Takes what a broker has acknowledged. False if that should have made it another, and has not.
+    /// Handles an acknowledgement. Returns false if it should have changed the client's identity and did not.
     fn goes_on(&mut self, broker: usize, response: &AnyResponse) -> bool {
         self.acknowledged_by = broker;
         let new_self = match response {
@@ -298,7 +300,7 @@ impl Client for Zombie {
     }
 }
 
-/// The error code of a coordinator's answer.
+/// The error code in a coordinator's response.
 fn error_of(response: &AnyResponse) -> Option<i16> {
     match response {
         AnyResponse::JoinGroup(response) => Some(response.error_code),

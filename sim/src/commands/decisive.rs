@@ -1,4 +1,4 @@
-//! `sim decisive`: in which worlds it matters that the core refuses something.
+//! `sim decisive`: in which runs each of the core's named rejections has an effect.
 
 use std::process::ExitCode;
 
@@ -6,19 +6,20 @@ use super::flaws::{Flaw, Search, search};
 use super::planted::of_three;
 use super::sources::{in_project, quoted_in};
 
-/// Switches each refusal of the core off in turn, and tells in which worlds that changes anything. Fails if one matters in none
-/// and is not among the known blind spots.
+/// Disables each named rejection of the core in turn, and reports whether any run changes.
+///
+/// The exit code is 1 if a rejection affects no run and is not listed in sim/blind-spots.txt.
 #[derive(Debug, clap::Args)]
 pub struct Decisive {
-    /// How many seeds.
+    /// The number of seeds.
     #[arg(long, default_value_t = 500)]
     seeds: u64,
-    /// The first of them.
+    /// The first seed.
     #[arg(long, default_value_t = 0)]
     from: u64,
 }
 
-/// Refusals that matter in no world, each with the reason.
+/// Rejections that affect no run, each with the reason.
 const BLIND_SPOTS: &str = include_str!("../../blind-spots.txt");
 
 impl Decisive {
@@ -43,7 +44,7 @@ impl Decisive {
     }
 }
 
-/// The names of all refusals: those that the core's sources give them.
+/// The names of all rejections, read from the core's sources.
 fn refusals() -> Vec<&'static str> {
     let mut names = quoted_in(&in_project("../core"), |source| {
         let calls = source.split("refuses(").skip(1);

@@ -1,6 +1,7 @@
-//! Searches for the seeds in which a flaw shows: a bug that is planted on purpose, or a refusal of the core that is switched off.
+//! Searches for seeds that expose a flaw: a planted bug, or a disabled rejection of the core.
 //!
-//! A world is run as it is first. Only what it has come by is then planted in it, or switched off: nothing else can change it.
+//! Each seed first runs without a flaw. It then runs again only for the flaws whose code it reached, since no other can
+//! change it.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,42 +15,42 @@ use highwater_sim::runner::run_seed;
 
 use super::silence_panics;
 
-/// What may be wrong with a world.
+/// A deliberate defect in a run.
 #[derive(Clone, Copy, Debug)]
 pub enum Flaw {
-    /// A bug is planted.
+    /// A planted bug.
     Planted(Bug),
-    /// A refusal refuses nothing.
+    /// A disabled rejection.
     SwitchedOff(&'static str),
 }
 
-/// One flaw, and what is known of it.
+/// The search for one flaw, and its results so far.
 #[derive(Clone, Debug)]
 pub struct Search {
-    /// What is searched for.
+    /// The flaw.
     pub flaw: Flaw,
-    /// In how many seeds.
+    /// The number of seeds to search.
     pub seeds: u64,
-    /// Seeds that have come by it.
+    /// The number of seeds that reached its code.
     pub met: u64,
-    /// The first seed in which it changes anything.
+    /// The first seed whose trace it changes.
     pub differs: Option<u64>,
-    /// The first seed that finds it, and the property that does not hold then.
+    /// The first seed that exposes it, and the violated property.
     pub found: Option<(u64, &'static str)>,
-    /// Whether one of its worlds has failed without any flaw.
+    /// Whether one of its seeds has failed without any flaw.
     pub has_red_seed: bool,
 }
 
-/// Seeds in which a refusal that matters is switched off at most, to see whether anybody notices.
+/// The number of seeds in which an effective rejection is disabled, to see whether a property fails.
 const NOTICED_WITHIN: u64 = 12;
 
 impl Search {
-    /// A search in so many seeds that has not begun.
+    /// A search over this many seeds.
     pub fn new(flaw: Flaw, seeds: u64) -> Self {
         Self { flaw, seeds, met: 0, differs: None, found: None, has_red_seed: false }
     }
 
-    /// Whether a seed could say more than is known.
+    /// Whether running a seed could improve the result.
     fn wants(&self, seed: u64, from: u64) -> bool {
         let is_known = self.found.is_some_and(|(found, _)| found < seed);
         let is_enough =
@@ -72,7 +73,7 @@ impl Search {
 }
 
 impl Flaw {
-    /// What it is called.
+    /// Its name.
     pub fn name(self) -> &'static str {
         match self {
             Self::Planted(plant) => plant.name(),
@@ -87,7 +88,7 @@ impl Flaw {
         }
     }
 
-    /// Runs a world with it.
+    /// Runs a seed with the flaw.
     fn run(self, seed: u64, variation: &Variation) -> Outcome {
         let refusal = match self {
             Self::Planted(plant) => {
@@ -102,7 +103,7 @@ impl Flaw {
     }
 }
 
-/// Goes through worlds from a seed on, on all cores, until everything is found, or nowhere else to be sought, or it is too late.
+/// Runs seeds from `from` on all cores, until every flaw is found, the seeds are exhausted or the deadline passes.
 pub fn search(searches: Vec<Search>, from: u64, variation: &Variation, until: Option<Instant>) -> Vec<Search> {
     silence_panics();
     let (next, searches) = (AtomicU64::new(from), Mutex::new(searches));
@@ -120,7 +121,7 @@ pub fn search(searches: Vec<Search>, from: u64, variation: &Variation, until: Op
     searches.into_inner().expect("no thread panics while it holds the lock")
 }
 
-/// Runs a world as it is, then with each flaw that it has come by. False if there is nothing to be found any more.
+/// Runs a seed without a flaw, then with each flaw that it reached. Returns false if no search needs more seeds.
 fn run_flawed(seed: u64, from: u64, variation: &Variation, searches: &Mutex<Vec<Search>>) -> bool {
     let lock = || searches.lock().expect("no thread panics while it holds the lock");
     let wanted: Vec<(usize, Flaw)> = {
@@ -131,7 +132,7 @@ fn run_flawed(seed: u64, from: u64, variation: &Variation, searches: &Mutex<Vec<
     if wanted.is_empty() {
         return false;
     }
-    // The last bug shares the sound world with no other: that is needed only to see that a failure is the bug's.
+    // With one bug left, the run without it is needed only to confirm that the bug causes a failure.
     if let [(at, flaw @ Flaw::Planted(_))] = wanted[..] {
         forget_met();
         let holds = flaw.run(seed, variation).violation.is_none();

@@ -1,6 +1,4 @@
-//! `sim hunt`: how long the simulator takes to find each planted bug, as a table in the docs.
-//!
-//! An ordinary build holds no planted bug: it builds a simulator that does, and becomes that.
+//! `sim hunt`: how many seeds it takes to find each planted bug, as a table in the docs.
 
 #[cfg(planted)]
 mod searches;
@@ -11,27 +9,29 @@ use std::process::ExitCode;
 
 use highwater_sim::plant::Bug;
 
-/// Searches for each planted bug, and writes into docs/contributing/planted-bugs.md how many seeds that takes.
+/// Searches for each planted bug, and records in docs/contributing/planted-bugs.md how many seeds that takes.
 ///
-/// Each search has worlds of its own. Then each bug is searched for without one class of faults at a time, to learn which it needs. Bugs
-/// that share their worlds get their rows together, the oldest rows first. The exit code is 1 if a search gave up, or a world failed without any bug.
+/// Builds a simulator with planted bugs first, with the profile in the environment variable PROFILE (default: release).
+/// Each search has its own range of seeds. Each bug is then searched for without one fault class at a time, to find the
+/// classes that it requires. Bugs without a row come first. The exit code is 1 if a search gave up, or a seed failed
+/// without a planted bug.
 #[derive(Debug, clap::Args)]
 pub struct Hunt {
-    /// Only these bugs.
+    /// Search only for these bugs.
     #[arg(long, value_delimiter = ',', value_name = "NAME,...")]
     only: Vec<Bug>,
-    /// In how many seeds a search gives up.
+    /// The number of seeds after which a search gives up.
     #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u64).range(1..=SEEDS_MAX))]
     seeds: u64,
-    /// How often each bug is searched for.
+    /// The number of searches for each bug.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=100))]
     searches: u64,
-    /// Stop after so many minutes. Rows whose searches have not all ended by then stay as they are.
+    /// Stop after this many minutes. Rows with unfinished searches stay unchanged.
     #[arg(long)]
     minutes: Option<f64>,
 }
 
-/// More seeds than any search needs; each search has so many of its own.
+/// The size of each search's range of seeds, which is more than any search needs.
 const SEEDS_MAX: u64 = 1_000_000;
 
 #[cfg(not(planted))]

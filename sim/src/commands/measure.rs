@@ -1,4 +1,4 @@
-//! `sim measure`: how fast worlds go.
+//! `sim measure`: the speed of the simulator.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -9,16 +9,16 @@ use highwater_sim::runner::{Plan, run_many};
 use super::progress::Progress;
 use super::silence_panics;
 
-/// Measures how fast worlds of several brokers go on all cores, under faults and a steady load over sixteen partitions.
+/// Measures the simulator's speed on all cores, with several brokers, faults and a steady load on 16 partitions.
 #[derive(Debug, clap::Args)]
 pub struct Measure {
-    /// For how many minutes.
+    /// How long to measure, in minutes.
     #[arg(long, default_value_t = 1.0)]
     minutes: f64,
-    /// How many brokers.
+    /// The number of brokers.
     #[arg(long, default_value_t = 5, value_parser = parse_brokers)]
     brokers: usize,
-    /// How many seconds a world lasts before everything is healed.
+    /// Simulated seconds per run before all faults are healed.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
 }

@@ -1,4 +1,4 @@
-//! `sim planted`: which seed finds each bug that is planted.
+//! `sim planted`: the first seed that exposes each planted bug.
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -10,17 +10,16 @@ use highwater_sim::plant::Bug;
 use super::flaws::{Flaw, Search, search};
 use super::sources::{in_project, quoted_in};
 
-/// Plants each known bug in turn and searches for the first seed that finds it, in worlds of three brokers where it takes
-/// several.
+/// Plants each known bug in turn and searches for the first seed that exposes it.
 #[derive(Debug, clap::Args)]
 pub struct Planted {
-    /// How many seeds at most.
+    /// The number of seeds after which a search gives up.
     #[arg(long, default_value_t = 500)]
     seeds: u64,
-    /// The first of them.
+    /// The first seed.
     #[arg(long, default_value_t = 0)]
     from: u64,
-    /// Only these bugs.
+    /// Search only for these bugs.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Bug>,
 }
@@ -57,7 +56,7 @@ impl Planted {
     }
 }
 
-/// The bugs by the worlds in which they are searched for.
+/// Groups bugs by the variation in which they are searched for.
 pub fn by_variation(bugs: impl Iterator<Item = Bug>) -> Vec<(Variation, Vec<Bug>)> {
     let mut sets: Vec<(Variation, Vec<Bug>)> = Vec::new();
     for bug in bugs {
@@ -69,7 +68,7 @@ pub fn by_variation(bugs: impl Iterator<Item = Bug>) -> Vec<(Variation, Vec<Bug>
     sets
 }
 
-/// The worlds in which a bug is searched for. Seeds draw all of these by themselves; leaving out the others saves time.
+/// The variation in which a bug is searched for. Seeds draw all of these by themselves; forcing one only saves time.
 pub fn variation_of(bug: Bug) -> Variation {
     let with_transactions = |brokers, kind| Variation {
         brokers: Some(brokers),
@@ -150,12 +149,12 @@ pub fn variation_of(bug: Bug) -> Variation {
     Variation { brokers: Some(brokers), kind, with, ..Variation::default() }
 }
 
-/// Worlds of three brokers.
+/// Runs with three brokers.
 pub fn of_three() -> Variation {
     Variation { brokers: Some(3), ..Variation::default() }
 }
 
-/// The names of all properties: those that the heads of the oracle's modules define.
+/// The names of all properties, as the module heads define them.
 pub fn properties() -> Vec<String> {
     let mut names = quoted_in(&in_project("src"), |source| {
         let heads = source.lines().filter_map(|line| line.strip_prefix("//! * **"));

@@ -1,4 +1,4 @@
-//! What is said while many seeds run: a line on stderr now and then, and each failure at once.
+//! Progress output while many seeds run: a periodic line on stderr, and each failure at once.
 
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};

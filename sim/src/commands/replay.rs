@@ -1,4 +1,4 @@
-//! `sim replay`: one world, and what happens in it.
+//! `sim replay`: one run in detail.
 
 use std::fs::File;
 use std::io::BufWriter;
@@ -12,19 +12,21 @@ use highwater_sim::trace::{EventLog, print_line};
 use super::subject::Subject;
 use super::{excerpt, usage_error};
 
-/// Runs one seed, or the case of a file, and prints what happens: when, who, what.
+/// Runs one seed or case file, and prints its faults, the end of its event log and the verdict.
+///
+/// The exit code is 1 if a property is violated.
 #[derive(Debug, clap::Args)]
 pub struct Replay {
-    /// The seed, or the file of a case.
+    /// A seed or a case file.
     #[arg(value_name = "SEED|FILE")]
     subject: Subject,
-    /// Prints the drawn options and every line of the event log.
+    /// Print the drawn options and the whole event log.
     #[arg(long, conflicts_with = "html")]
     full: bool,
-    /// Writes a page that shows the run to this file, instead of printing it.
+    /// Write the run's timeline to this HTML file instead of printing the run.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Writes what the clients have seen to this file, for `jepsen check`; it is judged too, then.
+    /// Record and check the clients' history, and write it to this file for `jepsen check`.
     #[arg(long, value_name = "FILE")]
     history: Option<PathBuf>,
     #[command(flatten)]

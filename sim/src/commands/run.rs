@@ -1,4 +1,4 @@
-//! `sim run`: many worlds.
+//! `sim run`: a range of seeds.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -13,17 +13,17 @@ use super::{excerpt, silence_panics, usage_error};
 
 /// Runs a range of seeds on all cores.
 ///
-/// The last line of stdout is one JSON object; the exit code is 1 if a seed failed, or if five hundred seeds or more have never met a
-/// fault that they should, or a thousand a state.
+/// The last line of stdout is one JSON object. The exit code is 1 if a seed failed, if 500 or more seeds never injected
+/// one of the common fault classes, or if 1,000 or more never reached one of the expected rare states.
 #[derive(Debug, clap::Args)]
 pub struct Run {
-    /// How many seeds [default: 1000, or without end if --minutes is given].
+    /// The number of seeds [default: 1000, or unlimited if --minutes is given].
     #[arg(long)]
     seeds: Option<u64>,
     /// The first seed.
     #[arg(long, default_value_t = 0)]
     from: u64,
-    /// For how many minutes at most.
+    /// Stop after this many minutes.
     #[arg(long)]
     minutes: Option<f64>,
     #[command(flatten)]
@@ -32,7 +32,7 @@ pub struct Run {
 
 /// Failed seeds that are explained; more are only listed.
 const EXPLAINED_MAX: usize = 3;
-/// Seeds that are run unless somebody wants another number.
+/// The default number of seeds.
 const SEEDS: u64 = 1000;
 
 impl Run {
@@ -66,7 +66,7 @@ impl Run {
     }
 }
 
-/// Runs a failed seed again, to tell how it ends.
+/// Runs a failed seed again to show how it ends.
 fn explain(seed: u64, variation: &Variation) {
     let outcome = excerpt::run_and_print(&Case::of_seed(seed, variation));
     let Some(violation) = &outcome.violation else {

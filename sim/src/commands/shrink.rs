@@ -1,4 +1,4 @@
-//! `sim shrink`: the smallest world that still fails.
+//! `sim shrink`: the smallest case that still fails.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,16 +13,16 @@ use highwater_sim::shrink::{Progress, shrink};
 use super::subject::Subject;
 use super::{count, silence_panics, usage_error};
 
-/// Makes a failing seed, or the failing case of a file, as small as it gets.
+/// Reduces a failing seed or case file to a minimal case.
 ///
-/// Takes out classes of faults, clients, brokers and single faults for as long as the same property is violated, and writes a file
-/// that `replay` runs.
+/// Removes fault classes, clients, brokers and single faults for as long as the same property is violated, and writes a
+/// case file for `replay`.
 #[derive(Debug, clap::Args)]
 pub struct Shrink {
-    /// The seed, or the file of a case.
+    /// A seed or a case file.
     #[arg(value_name = "SEED|FILE")]
     subject: Subject,
-    /// Where the smallest case is written, each time that a smaller one is found [default: seed-SEED.case].
+    /// The output file, rewritten whenever a smaller case is found [default: seed-SEED.case].
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]

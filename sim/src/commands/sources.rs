@@ -1,13 +1,13 @@
-//! What the project's own sources say.
+//! Access to the project's own source files.
 
 use std::path::{Path, PathBuf};
 
-/// A path that is named from the simulator's folder.
+/// Resolves a path relative to the `sim` directory.
 pub fn in_project(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
 }
 
-/// What is found in every source file under a folder.
+/// Collects what `find` returns for every file under a directory.
 #[cfg(planted)]
 pub fn quoted_in(folder: &Path, find: impl Fn(&str) -> Vec<String> + Copy) -> Vec<String> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());

@@ -1,4 +1,4 @@
-//! What somebody wants to see again: a seed, or a case that a file tells.
+//! The argument of `replay` and `shrink`: a seed or a case file.
 
 use std::fmt;
 use std::fs::File;
@@ -14,7 +14,7 @@ use highwater_sim::options::Variation;
 pub enum Subject {
     /// A seed.
     Seed(u64),
-    /// The file of a case.
+    /// A case file.
     File(PathBuf),
 }
 
@@ -22,10 +22,10 @@ pub enum Subject {
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
 impl Subject {
-    /// The case that it is.
+    /// Loads the case.
     ///
     /// # Errors
-    /// Why it is none.
+    /// The file is unreadable or invalid, or the flags cannot be applied.
     pub fn case(&self, variation: &Variation) -> Result<Case, String> {
         match self {
             Self::Seed(seed) => {
@@ -44,7 +44,7 @@ impl Subject {
 }
 
 impl Subject {
-    /// How it is named on the command line.
+    /// Its form on the command line.
     pub fn with(&self, variation: &Variation) -> String {
         match self {
             Self::Seed(seed) => format!("{seed}{variation}"),

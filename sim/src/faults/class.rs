@@ -10,7 +10,7 @@ use crate::topology::{LinkSet, Nodes};
 
 macro_rules! classes {
     ($($(#[$says:meta])* $name:ident,)*) => {
-        /// One of them. A new one comes last: what the others draw depends on their places.
+        /// A fault class. Add new ones at the end: the draws of the others depend on their positions.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
         #[value(rename_all = "PascalCase")]
         pub enum FaultClass {
@@ -25,95 +25,95 @@ macro_rules! classes {
 }
 
 classes! {
-    /// `Fault::Death` by `Death::Kill`.
+    /// The process is killed; the page cache survives.
     Kill,
-    /// `Fault::Death` by `Death::PowerLoss`.
+    /// The machine loses power and any subset of its unsynced writes.
     PowerLoss,
-    /// `Fault::Death` by `Death::Stop`.
+    /// A controlled shutdown and restart.
     Stop,
-    /// `Fault::Stall`.
+    /// The process is paused.
     Stall,
-    /// `Degradation::DiskErrors`.
+    /// Disk operations fail with I/O errors.
     DiskErrors,
-    /// `Degradation::SyncErrors`.
+    /// Calls to fsync fail.
     SyncErrors,
-    /// `Degradation::DiskFull`.
+    /// The disk is nearly full.
     DiskFull,
-    /// `Degradation::DiskRefusals`.
+    /// Disk operations fail at random with ENOSPC.
     DiskRefusals,
-    /// `Degradation::SlowSync`.
+    /// Calls to fsync are slow.
     SlowSync,
-    /// `Degradation::SlowNetwork`.
+    /// All messages are slow.
     SlowNetwork,
-    /// `Fault::Resets`.
+    /// All connections to a broker are reset.
     Resets,
-    /// `Fault::ClockStep`.
+    /// A wall clock steps forward or back.
     ClockStep,
-    /// `Fault::Partition` in both directions.
+    /// A network partition in both directions.
     Partition,
-    /// `Fault::Partition` in one direction.
+    /// A network partition in one direction.
     OneWayPartition,
-    /// `Fault::PartialPartition` and `Fault::Apart`.
+    /// A partition between some nodes only.
     PartialPartition,
-    /// `Fault::SlowLinks`.
+    /// Some links are slow.
     SlowLinks,
-    /// A `Fault::Death` of every broker at once, by `Death::PowerLoss`.
+    /// All brokers lose power at once.
     Blackout,
-    /// `Fault::Death` by `Death::Wipe`.
+    /// A machine is replaced by one with an empty disk.
     Wipe,
-    /// `Fault::ClockLeap`.
+    /// A wall clock is hours or days late.
     ClockLeap,
-    /// `Fault::HungDisk`.
+    /// A disk hangs.
     HungDisk,
-    /// `Fault::Rot`.
+    /// A bit flips on a disk.
     Rot,
-    /// `Degradation::Noise`.
+    /// Bits flip on the network.
     Noise,
-    /// `Fault::LostDirectory`.
+    /// A log directory disappears.
     LostDirectory,
-    /// `Fault::OldCopy`.
+    /// An old copy of a disk or a directory is restored.
     OldCopy,
-    /// `Degradation::LostPackets`.
+    /// Packets are lost and retransmitted.
     LostPackets,
-    /// `Degradation::NarrowLink`.
+    /// Replication gets only a few bytes per second.
     NarrowLink,
-    /// `Degradation::Echo`.
+    /// Requests of a dead process arrive while its successor runs.
     Echo,
-    /// `Degradation::Repeat`.
+    /// Inter-broker requests are delivered twice.
     Repeat,
 }
 
 impl FaultClass {
-    /// Those that strike one broker, or everybody alike.
+    /// The classes that affect one broker, or all alike.
     pub(super) const OF_BROKERS: [Self; 12] = *Self::ALL.first_chunk().expect("there are more classes than that");
 
-    /// Those that strike the network between some nodes.
+    /// The classes that affect the links between some nodes.
     pub(super) const OF_LINKS: [Self; 4] =
         [Self::Partition, Self::OneWayPartition, Self::PartialPartition, Self::SlowLinks];
 
-    /// Those that only a cluster survives, or that strike all of it.
+    /// The classes that only a cluster survives, or that affect all of it.
     pub(super) const OF_CLUSTERS: [Self; 2] = [Self::Blackout, Self::Wipe];
 
-    /// Those that strike one machine, which goes on, but not as it should.
+    /// The classes under which a machine keeps running but misbehaves.
     pub(super) const OF_MACHINES: [Self; 2] = [Self::ClockLeap, Self::HungDisk];
 
-    /// Those that no call reports.
+    /// The classes that no system call reports.
     pub(crate) const UNSEEN: [Self; 4] = [Self::Rot, Self::Noise, Self::LostDirectory, Self::OldCopy];
 
-    /// Whether nobody is told of it.
+    /// Whether it is silent corruption or loss.
     pub(crate) fn is_unseen(self) -> bool {
         Self::UNSEEN.contains(&self)
     }
 
-    /// Whether so few worlds draw it that five hundred seeds may pass without it.
+    /// Whether it is so rare that 500 seeds may pass without it.
     pub(crate) fn is_rare(self) -> bool {
         self.is_unseen() || matches!(self, Self::NarrowLink | Self::Echo | Self::Repeat)
     }
 
-    /// How many brokers a world must have for it to strike.
+    /// The minimum number of brokers for it to be injected.
     pub(crate) fn brokers_min(self) -> usize {
         match self {
-            // Only what others make up for is lost.
+            // Data is lost only where other replicas can restore it.
             Self::Wipe | Self::NarrowLink | Self::Echo | Self::Repeat => 3,
             Self::LostDirectory | Self::OldCopy => 2,
             Self::Blackout => 2,
@@ -166,13 +166,13 @@ impl FaultClass {
     }
 }
 
-/// How far a clock is off at most: longer than records are kept where nobody says for how long.
+/// The largest clock error, which exceeds the default retention.
 const CLOCK_LEAP_HOURS_MAX: u64 = 20 * 24;
 
-/// For how long a disk hangs at most: far longer than any broker, or member of a group, may be silent.
+/// The longest disk hang, which far exceeds any broker or group session.
 const HANG_MS_MAX: u64 = 60_000;
 
-/// A cut through the whole world.
+/// Draws a split of all nodes into two sides.
 fn links(nodes: Nodes, both_ways: bool, rng: &mut Stream) -> LinkSet {
     let from = nodes.draw_part(rng);
     LinkSet { from, to: nodes.without(from), both_ways }

@@ -1,20 +1,20 @@
-//! What goes on, but worse than it should, until it is mended. How much worse is a number.
+//! Faults under which a component keeps working but is degraded, by some amount, until it is healed.
 
 use std::time::Duration;
 
 use super::{Fault, FaultClass};
 use crate::rng::Stream;
 
-/// In what a number says how much worse something is.
+/// The unit of a degradation's amount.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Measure {
-    /// So many of a thousand.
+    /// A rate per mille.
     PerMille,
-    /// So many times.
+    /// A factor.
     Times,
-    /// So many bytes are left.
+    /// Free bytes.
     Room,
-    /// So many bytes in a second.
+    /// Bytes per second.
     Rate,
 }
 
@@ -29,8 +29,11 @@ pub(super) struct Row {
 }
 
 macro_rules! rows {
-    ($($(#[$says:meta])* $name:ident: $measure:ident $least:literal to $most:literal, is_of_network: $network:literal, $words:literal;)*) => {
-        /// What can be worse. A new one is a row here, a class, and what it does in `world/faults.rs`.
+    ($(
+        $(#[$says:meta])*
+        $name:ident: $measure:ident $least:literal to $most:literal, is_of_network: $network:literal, $words:literal;
+    )*) => {
+        /// A kind of degradation. A new one needs a row here, a fault class, and its effect in `simulation/faults.rs`.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Degradation {
             $($(#[$says])* $name,)*
@@ -60,23 +63,23 @@ rows! {
     DiskErrors: PerMille 1 to 300, is_of_network: false, "disk fails {} of 1,000 calls";
     /// Syncs fail.
     SyncErrors: PerMille 10 to 500, is_of_network: false, "{} of 1,000 fsyncs fail";
-    /// The file system has only so much room.
+    /// The file system has little free space.
     DiskFull: Room 1 to 50_000, is_of_network: false, "disk has only {} bytes free";
-    /// Verbs that need room are told at random that there is none.
+    /// Operations that need space fail at random with `ENOSPC`.
     DiskRefusals: PerMille 10 to 500, is_of_network: false, "{} of 1,000 disk calls fail with ENOSPC";
     /// Syncs take longer.
     SlowSync: Times 2 to 100, is_of_network: false, "fsyncs take {} times longer";
     /// Messages take longer.
     SlowNetwork: Times 2 to 50, is_of_network: true, "all messages take {} times longer";
-    /// Messages lose a packet. Each is sent again after a while, and all that was said behind it on its connection waits; what is said
-    /// on others overtakes it.
+    /// Messages lose a packet, which is retransmitted after a while. Later bytes on that connection wait, and those on
+    /// other connections overtake it.
     LostPackets: PerMille 5 to 300, is_of_network: true, "{} of 1,000 messages lose a packet";
     /// Bits flip in what the broker sends and receives, and TCP does not notice.
     Noise: PerMille 1 to 300, is_of_network: false, "bits flip in {} of 1,000 messages";
     /// The records that a broker fetches arrive slowly, but without a pause.
     NarrowLink: Rate 5 to 50, is_of_network: false, "records arrive at {} bytes per second";
-    /// Requests of a broker's earlier life arrive while the next one runs.
-    Echo: PerMille 100 to 700, is_of_network: false, "{} of 1,000 requests are followed by one from an earlier incarnation";
+    /// Requests of a broker's earlier incarnation arrive while the next one runs.
+    Echo: PerMille 100 to 700, is_of_network: false, "{} of 1,000 requests are followed by a stale one";
     /// Raft's messages and proposals of ISRs arrive a second time, up to seconds later.
     Repeat: PerMille 100 to 700, is_of_network: true, "{} of 1,000 inter-broker requests are duplicated";
 }
@@ -92,12 +95,12 @@ impl Degradation {
         self.row().class
     }
 
-    /// How people say it.
+    /// Its label on the timeline.
     pub fn describe(self, amount: u64) -> String {
         self.row().words.replace("{}", &amount.to_string())
     }
 
-    /// Whether it strikes the network, not a broker.
+    /// Whether it applies to the network rather than a broker.
     pub fn is_of_network(self) -> bool {
         self.row().is_of_network
     }

@@ -1,4 +1,4 @@
-//! Draws what strikes a world, and when.
+//! Draws the fault schedule of a run.
 
 use std::time::Duration;
 
@@ -7,14 +7,14 @@ use crate::clock::SimTime;
 use crate::rng::{Concern, Stream};
 use crate::topology::Nodes;
 
-/// Streams for one round.
+/// The random streams of one period.
 const STREAMS_PER_ROUND: u64 = 8;
 
-/// Rounds in a thousand in which packets are lost for a while.
+/// Periods per mille with packet loss.
 const LOSSY_PER_MILLE: u32 = 150;
 
-/// Draws the schedule of a world of these brokers and clients over `[from, to)`: by time. Each round has fault classes of
-/// its own, and those that are `wanted`.
+/// Draws the schedule for these brokers and clients over `[from, to)`, sorted by time. Each period draws its own fault
+/// classes, in addition to the `wanted` ones.
 pub fn draw_schedule(
     seed: u64,
     wanted: &[FaultClass],
@@ -26,7 +26,7 @@ pub fn draw_schedule(
     let (mut begin, mut round) = (from, 0);
     while begin < to {
         let end = begin + lasting;
-        // What is left is no round of its own, but the end of this one.
+        // A remainder shorter than a period extends this one.
         let end = if end + lasting > to { to } else { end };
         schedule.extend(draw_round(seed, round, (brokers, clients), begin, end));
         let nodes = Nodes::all(brokers, clients);
@@ -45,7 +45,7 @@ fn draw_round(
     from: SimTime,
     to: SimTime,
 ) -> Vec<ScheduledFault> {
-    // The second stream is the world's own.
+    // The second stream belongs to the simulation itself.
     let stream = |index| Stream::new(seed, Concern::Faults, round * STREAMS_PER_ROUND + index);
     let nodes = Nodes::all(brokers, clients);
     let (rng, targets) = (&mut stream(0), &mut stream(2));
@@ -82,7 +82,7 @@ fn draw_round(
     schedule
 }
 
-/// The faults of one class in one round, from a stream of their own.
+/// The faults of one class in one period, from their own stream.
 pub fn draw_apart(
     (seed, round): (u64, u64),
     class: FaultClass,
@@ -100,7 +100,7 @@ pub fn draw_apart(
     (0..count).map(draw).collect()
 }
 
-/// What strikes machines for longer, or for good, in some rounds.
+/// Draws the long or permanent machine faults that some periods have.
 fn draw_lasting(seed: u64, round: u64, nodes: Nodes, (from, to): (SimTime, SimTime)) -> Vec<ScheduledFault> {
     let rng = &mut Stream::new(seed, Concern::Machines, round * STREAMS_PER_ROUND);
     if !rng.chance(250) {

@@ -1,4 +1,4 @@
-//! Less of the same: what a fault can do without while somebody looks for the smallest schedule that still fails.
+//! Simplifications of a single fault, for shrinking.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::topology::{LinkSet, Node, Nodes};
 const MS: u64 = 1_000_000;
 
 impl ScheduledFault {
-    /// The same in a world without one broker, whose successors move up; none if nobody is left whom it strikes.
+    /// The same fault without one broker, with later brokers renumbered; `None` if it has no target left.
     pub(crate) fn without_broker(mut self, gone: usize) -> Option<Self> {
         self.target = match self.target {
             Target::Broker(index) if index == gone && !self.fault.is_of_network() => return None,
@@ -24,7 +24,7 @@ impl ScheduledFault {
         })
     }
 
-    /// The same in a world without some clients; none if its cut divides nobody then.
+    /// The same fault without some clients; `None` if one side of its links becomes empty.
     pub(crate) fn without_clients(self, are_gone: impl Fn(usize) -> bool) -> Option<Self> {
         self.without_nodes(|node| match node {
             Node::Client(number) if are_gone(number) => None,
@@ -57,7 +57,7 @@ impl ScheduledFault {
         divided.chain(struck).max()
     }
 
-    /// What is one step simpler, the simplest first. Whoever goes on like this comes to an end.
+    /// The faults that are one step simpler, the simplest first. Repeating this terminates.
     pub(crate) fn simpler(self) -> Vec<Self> {
         let mut found = Vec::new();
         if let Fault::Death { death, down, again, is_silent } = self.fault
@@ -73,7 +73,7 @@ impl ScheduledFault {
         found
     }
 
-    /// The same for so many times less long, in whole milliseconds; none if that is no time.
+    /// The same fault with its duration divided, in whole milliseconds; `None` if that is zero.
     fn shorter(mut self, times: u64) -> Option<Self> {
         let lasting = self.fault.lasting_mut()?;
         *lasting = Duration::from_millis(lasting.as_millis() as u64 / times);
@@ -82,7 +82,7 @@ impl ScheduledFault {
 }
 
 impl Fault {
-    /// Whether it strikes the network, not a broker.
+    /// Whether it applies to the network rather than a broker.
     pub(super) fn is_of_network(self) -> bool {
         match self {
             Self::Degraded(what, ..) => what.is_of_network(),

@@ -1,7 +1,6 @@
-//! How people write down what strikes: `1.25s broker-2 Kill down=300ms again=1`.
+//! The text form of a scheduled fault: `1.25s broker-2 Kill down=300ms again=1`.
 //!
-//! What is written reads back as what it was, to the nanosecond: a case is replayed bit for bit. What people make up is refused if
-//! no world can do it.
+//! It round-trips to the nanosecond, so a case replays exactly. Faults that no run can inject are rejected.
 
 use std::fmt::{self, Debug, Display};
 use std::time::Duration;
@@ -15,7 +14,7 @@ use crate::topology::{BROKERS_MAX, LinkSet, Node, Nodes};
 /// How long anything lasts at most.
 const LASTING_MAX: Duration = Duration::from_secs(1000 * 3600);
 
-/// How far a clock may be set by one step: a broker whose clock is further off refuses what its clients send.
+/// The largest clock step. A broker whose clock is further off rejects its clients' timestamps.
 const CLOCK_STEP_MAX: Duration = Duration::from_secs(3600);
 
 /// How many times slower anything gets at most, and how often a broker dies again.
@@ -195,7 +194,7 @@ impl Measure {
     }
 }
 
-/// What is said of a fault: `key=value`, or a mark that stands alone.
+/// The arguments of a fault: `key=value`, or a bare flag.
 struct Fields<'a>(Vec<&'a str>);
 
 impl Fields<'_> {

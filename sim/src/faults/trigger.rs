@@ -1,4 +1,5 @@
-//! The moments that a fault can wait for. Each opens a window of a few milliseconds, which a fault at a drawn time hardly ever hits.
+//! The broker events that a fault can wait for. Each opens a window of a few milliseconds, which a fault at a random
+//! time hardly ever hits.
 
 use highwater_core::controller::quorum::{QuorumEvent, Role};
 use highwater_core::event::Event;
@@ -10,7 +11,7 @@ pub enum Trigger {
     Leads,
     /// It begins to follow a leader.
     Follows,
-    /// It has cut a log.
+    /// It has truncated a log.
     Truncates,
     /// It proposes a new member for an ISR.
     Proposes,
@@ -22,7 +23,7 @@ pub enum Trigger {
     Rolls,
     /// It is elected controller.
     Controls,
-    /// It waits for the sync after which it cuts a log.
+    /// It waits for the sync that precedes a truncation.
     PreparesCut,
 }
 

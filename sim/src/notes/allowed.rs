@@ -1,4 +1,4 @@
-//! What is no fault in a world, because its topics or what has happened to them allow it.
+//! Anomalies that a run's topic configurations or faults permit.
 
 use highwater_jepsen::report::Anomaly;
 
@@ -26,7 +26,7 @@ const OF_LOSS: &[Anomaly] = &[
 ];
 
 impl Notes {
-    /// Says in the history what is allowed in this world, as its end shows it.
+    /// Adds to the history what the finished run permits.
     pub fn allow(&mut self, oracle: &Oracle) {
         let Some(book) = &mut self.0 else { return };
         for (number, topic) in oracle.topics().iter().enumerate() {

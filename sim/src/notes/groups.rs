@@ -1,4 +1,4 @@
-//! What members of groups ask their coordinator.
+//! The history of requests to group coordinators.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::{Noted, Notes, key};
 use crate::clock::SimTime;
 use crate::oracle::{Assigned, CommitAnswer, Place};
 
-/// What has no answer yet, by the number of the group and that of the question in it.
+/// Pending operations, by group number and request number.
 #[derive(Debug, Default)]
 pub(super) struct Questions {
     commits: BTreeMap<(usize, usize), OperationId>,
@@ -28,7 +28,7 @@ impl Notes {
         }
     }
 
-    /// A commit was answered.
+    /// Records the response to a commit.
     pub fn commit_answered(&mut self, now: SimTime, group: usize, number: usize, answer: CommitAnswer) {
         let Some(book) = &mut self.0 else { return };
         let noted = book.questions.commits.remove(&(group, number));
@@ -39,7 +39,7 @@ impl Notes {
         }
     }
 
-    /// Somebody asks what a group has committed. `asked` is the group's own time.
+    /// Records the start of an offset fetch. `asked` is the group's logical time.
     pub fn looks_up(&mut self, now: SimTime, who: &str, (group, name): Group<'_>, asked: u64) {
         if let Some(book) = &mut self.0 {
             let look_up = book.asks(now, who, &Action::FetchOffsets(offsets(name, [])));
@@ -47,7 +47,7 @@ impl Notes {
         }
     }
 
-    /// That was answered. An offset is negative where there is none.
+    /// Records its result. An offset is negative if there is none.
     pub fn has_looked_up(
         &mut self,
         now: SimTime,
@@ -60,7 +60,7 @@ impl Notes {
         self.is_done(now, noted, || Action::FetchOffsets(offsets(name, found)));
     }
 
-    /// A member says what it owns.
+    /// Records a member's claim to partitions.
     pub fn claims(&mut self, now: SimTime, who: &str, group: &str, assigned: Assigned<'_>) -> Noted {
         self.asks(now, who, || ownership(group, assigned))
     }

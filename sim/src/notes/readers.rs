@@ -1,7 +1,7 @@
-//! What readers poll.
+//! The history of polls.
 //!
-//! A reader that goes somewhere else, by its own will or because an answer is missing, is another process from then on: only who
-//! goes on where he has stopped must see everything once.
+//! A reader that seeks, by choice or after a lost response, is a new process from then on. Only a reader that continues
+//! where it stopped must see every record once.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::records::RecordId;
 #[derive(Debug, Default)]
 pub(super) struct Readers {
     by_name: BTreeMap<String, Reader>,
-    /// What the answer holds that somebody reads now, and where it has brought him.
+    /// The records of the response being read, and the positions after it.
     heard: Vec<(Place, i64, RecordId)>,
     reached: Vec<(Place, i64)>,
 }
@@ -25,7 +25,7 @@ struct Reader {
     /// How often it has gone somewhere else, and its first poll since then.
     turns: u32,
     first_poll: Noted,
-    /// Where it stands; nowhere while it waits for an answer.
+    /// Its positions; `None` while it waits for a response.
     positions: BTreeMap<Place, Option<i64>>,
 }
 
@@ -36,7 +36,7 @@ impl Reader {
 }
 
 impl Notes {
-    /// A reader asks for what follows these positions.
+    /// Records the start of a poll from these positions.
     pub fn polls(&mut self, now: SimTime, who: &str, from: impl Iterator<Item = (Place, i64)>) -> Noted {
         let book = self.0.as_mut()?;
         let from: Vec<(Place, i64)> = from.collect();
@@ -53,28 +53,28 @@ impl Notes {
         Some(poll)
     }
 
-    /// The answer that a reader reads now holds a record.
+    /// Records one record of the response being read.
     pub fn hears(&mut self, place: Place, offset: i64, id: RecordId) {
         if let Some(book) = &mut self.0 {
             book.readers.heard.push((place, offset, id));
         }
     }
 
-    /// The answer has brought the reader to this offset of a partition.
+    /// The response has advanced the reader to this offset of a partition.
     pub fn reaches(&mut self, place: Place, offset: i64) {
         if let Some(book) = &mut self.0 {
             book.readers.reached.push((place, offset));
         }
     }
 
-    /// What the answer holds of a partition is damaged, and the reader knows.
+    /// The reader has detected corruption in a partition of the response.
     pub fn doubts(&mut self, place: Place) {
         if let Some(book) = &mut self.0 {
             book.readers.heard.retain(|(of, ..)| *of != place);
         }
     }
 
-    /// A reader has read the answer to a poll, which had asked for what follows these positions.
+    /// Records the completion of a poll from these positions.
     pub fn has_polled(&mut self, now: SimTime, who: &str, noted: Noted, from: impl Iterator<Item = (Place, i64)>) {
         let Some((book, poll)) = self.0.as_mut().zip(noted) else { return };
         let (heard, reached) = (std::mem::take(&mut book.readers.heard), std::mem::take(&mut book.readers.reached));
@@ -89,7 +89,7 @@ impl Notes {
         }
     }
 
-    /// Somebody has read every one of these partitions to its end, and nobody writes any more.
+    /// Records that these partitions were read to their ends after producers had stopped.
     pub fn has_read_everything<'a>(&mut self, now: SimTime, who: &str, places: impl Iterator<Item = &'a Place>) {
         let Some(book) = &mut self.0 else { return };
         let process = format!("{who} at the end");

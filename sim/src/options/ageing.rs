@@ -1,7 +1,7 @@
-//! Worlds in which hours and days pass while everybody works. Nobody is in a hurry, so that waiting costs little.
+//! Ageing runs, in which hours and days pass under load. Timeouts and think times are long, so waiting is cheap.
 //!
-//! What is kept for so long, and no longer, goes while it is in use and while it is not: records and segments by their age,
-//! tombstones, idempotent producers, committed offsets.
+//! Everything with an expiry expires, both in use and idle: records, segments, tombstones, idempotent producers and
+//! committed offsets.
 
 use std::time::Duration;
 
@@ -9,17 +9,18 @@ use super::{Options, Range};
 use crate::clock::SimTime;
 use crate::rng::{Concern, Stream};
 
-/// Worlds in a thousand: each takes as long as five others.
+/// Runs per mille. Each costs as much as five others.
 const PER_MILLE: u32 = 10;
 
 /// How long they last, in hours.
 const HOURS_MAX: u64 = 10;
 
-/// How long members of a group may be silent: shorter than offsets are kept at least, however often one is away. And how often they do something in that time.
+/// The group session timeout, short enough that offsets outlast a member's absences, and the number of a member's
+/// actions per session.
 const GROUP_SESSION: Duration = Duration::from_secs(10 * 60);
 const STEPS_PER_SESSION: u32 = 8;
 
-/// What breaks an invariant of a shard is seen soon enough in a world that lasts.
+/// In a long run, checking a shard's invariants this often is enough.
 const RUNS_PER_CHECK: u32 = 32;
 
 /// How long brokers wait for each other, and how often they look for something to do.
@@ -37,11 +38,11 @@ const PATIENCE: [(&str, u64); 11] = [
     ("group.consumer.max.heartbeat.interval.ms", GROUP_SESSION.as_millis() as u64),
 ];
 
-/// What a topic says of ages.
+/// The topic configurations that set an age.
 const AGES: [&str; 4] = ["retention.ms", "segment.ms", "min.compaction.lag.ms", "max.compaction.lag.ms"];
 
 impl Options {
-    /// Lets hours or days pass: in a few worlds, or in all on request.
+    /// Lets hours or days pass: in a few runs, or in all on request.
     pub(super) fn with_ageing(mut self, seed: u64, is_wanted: bool) -> Self {
         let is_drawn = Stream::new(seed, Concern::Ageing, 4).chance(PER_MILLE);
         if !(is_wanted || is_drawn) || self.has_witness {

@@ -1,31 +1,30 @@
-//! What only worlds of several brokers have.
+//! The options of runs with several brokers.
 
 use super::{BrokerOptions, Options, TopicOptions};
 use crate::clock::SimTime;
 use crate::faults::{Death, Degradation, Fault, ScheduledFault};
 use crate::rng::{Concern, Stream};
 
-/// Worlds of several brokers in a thousand.
+/// Runs per mille with several brokers.
 const SEVERAL_PER_MILLE: u32 = 500;
 
-/// How many brokers such a world has, the usual numbers more often.
+/// The cluster sizes, with the usual ones repeated.
 const SIZES: [usize; 8] = [2, 3, 3, 3, 4, 5, 5, 7];
 
 /// The cluster's id, which brokers that join must know.
 const CLUSTER_ID: &str = "simulatedClusterOfSeed";
 
-/// From so many brokers on, worlds differ in how many of them vote.
+/// From this cluster size on, the number of voters varies.
 const VOTERS_DIFFER_FROM: usize = 5;
 
-/// From so many brokers on, votes may go on from some to others.
+/// From this cluster size on, dead voters may be replaced.
 const VOTERS_REPLACED_FROM: usize = 4;
 
 /// Replicas of one partition at most.
 const REPLICAS_MAX: usize = 3;
 
 impl Options {
-    /// Makes some worlds ones of several brokers, which differ in shards, clocks and racks; or all of them, of so many as
-    /// somebody wants.
+    /// Gives some runs several brokers, which differ in shards, clocks and racks. `--brokers` does so for all runs.
     pub(super) fn with_several_brokers(self, wanted: Option<usize>, rng: &mut Stream) -> Self {
         let are_several = rng.chance(SEVERAL_PER_MILLE);
         let count = if are_several { *rng.pick(&SIZES) } else { 1 };
@@ -35,7 +34,7 @@ impl Options {
         }
     }
 
-    /// Makes the world one of so many brokers.
+    /// Sets the number of brokers.
     pub(super) fn with_brokers(mut self, count: usize, rng: &mut Stream) -> Self {
         let first = self.brokers.swap_remove(0);
         let common = common_configs(count, rng);
@@ -62,7 +61,8 @@ impl Options {
         self
     }
 
-    /// Allows somebody to lead who may lack something, where all replicas may have lost what counts: nobody would else.
+    /// Enables unclean leader election where all replicas may lose committed records, since there would be no leader
+    /// otherwise.
     pub(super) fn with_unclean_elections(mut self) -> Self {
         let loses_page_cache = self.last_death == Death::PowerLoss
             || self.faults.iter().any(|scheduled| match scheduled.fault {
@@ -79,8 +79,8 @@ impl Options {
         self
     }
 
-    /// A world of so many brokers that is struck as somebody tells, and in which every record that counts is on the disks of
-    /// two of them. The first topic has `partitions`, if that is told too.
+    /// A run with a given cluster size and fault schedule, in which every committed record is on two brokers' disks.
+    /// The first topic has `partitions`, if given.
     pub fn scripted(
         seed: u64,
         brokers: usize,

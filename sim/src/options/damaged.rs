@@ -1,16 +1,16 @@
-//! Worlds with damage that no call reports: bits flip on disks and wires, directories vanish, old copies come back.
+//! Runs with silent corruption: bits flip on disks and on the wire, directories vanish, and old copies are restored.
 
 use super::{FAULTS_FROM, Options};
 use crate::faults::{FaultClass, draw_apart};
 use crate::rng::{Concern, Stream};
 use crate::topology::Nodes;
 
-/// Worlds in a thousand of those that may be damaged.
+/// Runs per mille of those that allow corruption.
 const PER_MILLE: u32 = 120;
 
 impl Options {
-    /// Adds one class of damage to some worlds. Not where operators are at work: the fault budget counts on the replicas and minimums
-    /// that partitions have when the damage is done. Nor where one thing alone is to break.
+    /// Adds one class of corruption to some runs. Not with operators, because the fault budget relies on stable
+    /// replicas and minimum ISR sizes, and not where a single lasting fault is tested.
     pub(super) fn with_damage(mut self, seed: u64) -> Self {
         let rng = &mut Stream::new(seed, Concern::Ageing, 3);
         if !self.duties.is_empty() || self.has_witness || !rng.chance(PER_MILLE) {

@@ -1,9 +1,9 @@
-//! Worlds in which every topic is encrypted, the brokers' own too.
+//! Runs in which every topic is encrypted, including the internal ones.
 
 use super::{Options, Variation};
 use crate::rng::{Concern, Stream};
 
-/// Worlds in a thousand of those that are drawn.
+/// Runs per mille.
 const PER_MILLE: u32 = 150;
 
 /// What brokers are first started with.
@@ -14,7 +14,7 @@ pub const MASTER_KEYS_LATER: &str = "2222222222222222222222222222222222222222222
                                      1111111111111111111111111111111111111111111111111111111111111111";
 
 impl Options {
-    /// Encrypts some worlds. Stories and steady loads are what they say.
+    /// Turns encryption on in some runs. Scenarios and steady runs are not encrypted by chance.
     pub(super) fn with_encryption(mut self, seed: u64, variation: &Variation) -> Self {
         let is_drawn = variation.story.is_none() && variation.steady.is_none();
         let draw = || is_drawn && Stream::new(seed, Concern::Options, 4).chance(PER_MILLE);

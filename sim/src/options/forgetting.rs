@@ -1,7 +1,7 @@
-//! Worlds in which compacted topics forget quickly, and brokers are away for longer than that.
+//! Runs in which tombstones expire quickly, and brokers stay down for longer than that.
 //!
-//! Who comes back then may have keys that were deleted meanwhile, or records that were never committed, and the others may have
-//! nothing left that says so.
+//! A returning broker may hold keys that were deleted meanwhile, or records that were never committed, and the other
+//! replicas may have no trace of that left.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::clock::SimTime;
 use crate::faults::{Death, Directory, Fault, ScheduledFault, Target};
 use crate::rng::{Concern, Stream};
 
-/// Worlds in a thousand.
+/// Runs per mille.
 const PER_MILLE: u32 = 100;
 
 /// How long they last.
@@ -19,24 +19,24 @@ const LASTS_MS: (u64, u64) = (8_000, 14_000);
 /// How long a tombstone stays.
 const TOMBSTONES_MS_MAX: u64 = 500;
 
-/// When somebody goes, after who went before, and how long he is away.
+/// The delay between two brokers going down, and their downtime.
 const GOES_AFTER_MS: (u64, u64) = (200, 2_500);
 const AWAY_MS: (u64, u64) = (500, 5_000);
 
-/// Such worlds in a thousand in which the others lose their copies one after the other while somebody is away. Tombstones stay, or he
-/// would begin anew.
+/// Such runs per mille in which the other replicas are lost one by one while a broker is down. Tombstones are kept, or
+/// that broker would refetch its whole log.
 const REPLACED_PER_MILLE: u32 = 400;
 
-/// How many copies there are then.
+/// The replication factor of those runs.
 const COPIES: usize = 3;
 
-/// After what time the next one is replaced: it has taken that long to copy everything from the others.
+/// The delay until the next replica is lost, which lets the previous one catch up.
 const COPIED_MS: (u64, u64) = (800, 2_500);
 
 /// How long tombstones stay.
 const TOMBSTONES_STAY: &str = "delete.retention.ms";
 
-/// What a topic says of compaction, and brokers of how soon they do it.
+/// The compaction settings of topics and brokers.
 const OF_TOPICS: [&str; 5] = [
     "cleanup.policy",
     "internal.segment.bytes",
@@ -48,7 +48,7 @@ const OF_BROKERS: [&str; 3] =
     ["log.cleaner.backoff.ms", "log.cleaner.io.max.bytes.per.second", "replica.lag.time.max.ms"];
 
 impl Options {
-    /// Lets topics forget quickly in some worlds, and brokers come back from long ago.
+    /// Gives some runs short tombstone retention and long broker outages.
     pub(super) fn with_forgetting(mut self, seed: u64, wanted: Option<Kind>) -> Self {
         let rng = &mut Stream::new(seed, Concern::Ageing, 1);
         if !self.becomes(Kind::Forgetting, wanted, rng.chance(PER_MILLE)) {
@@ -117,8 +117,8 @@ fn absences(brokers: usize, until: SimTime, rng: &mut Stream) -> Vec<ScheduledFa
     schedule
 }
 
-/// Whoever leads is cut off with what clients still send him, dies, and comes back when somebody leads who has copied everything from
-/// others.
+/// The leader is partitioned while clients still write to it, crashes, and returns when the new leader has fetched its
+/// whole log from other replicas.
 fn replacements(until: SimTime, rng: &mut Stream) -> Vec<ScheduledFault> {
     let leader = |at: SimTime, fault: Fault| ScheduledFault { at, target: Target::LeaderOf(0, 0), fault };
     let death = |down: Duration| Fault::Death { death: Death::Kill, down, again: 0, is_silent: false };

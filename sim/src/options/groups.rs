@@ -14,11 +14,11 @@ pub struct GroupOptions {
     pub protocol: GroupProtocol,
     /// Whether members of the classic protocol keep what they own while they join again (KIP-429).
     pub is_cooperative: bool,
-    /// The assignor that members of the consumer protocol ask for.
+    /// The server-side assignor that members of the consumer protocol request.
     pub assignor: Option<&'static str>,
     /// The topics that it reads, by number.
     pub topics: BTreeSet<usize>,
-    /// For how long nothing may be heard of a member.
+    /// The session timeout.
     pub session_timeout_ms: i32,
     /// How long members have to join again.
     pub rebalance_timeout_ms: i32,
@@ -33,20 +33,20 @@ pub enum GroupProtocol {
     Classic,
     /// ConsumerGroupHeartbeat (KIP-848).
     Consumer,
-    /// Some this, some that, and who comes back may have changed its mind.
+    /// Members use either protocol, and may switch when they restart.
     Mixed,
 }
 
 /// One member of a group.
 #[derive(Clone, Debug)]
 pub struct MemberOptions {
-    /// Whether it exists: somebody may have left it out.
+    /// Whether it takes part; a case may leave it out.
     pub is_there: bool,
     /// Whether it speaks the consumer protocol at first.
     pub speaks_consumer: bool,
     /// The version of ConsumerGroupHeartbeat that it speaks.
     pub heartbeat_version: i16,
-    /// Whether it names its topics by a regular expression, where that can be said.
+    /// Whether it subscribes by regular expression, where the protocol allows that.
     pub uses_regex: bool,
     /// Whether it knows topics by their ids wherever it commits.
     pub commits_by_id: bool,
@@ -64,13 +64,13 @@ pub struct MemberOptions {
     pub leave_per_mille: u32,
 }
 
-/// The shortest session that members ask for: several of their steps and syncs, so that nothing ends by itself.
+/// The shortest session timeout. It covers several steps and syncs, so that sessions do not expire without a fault.
 pub const GROUP_SESSION_MS_MIN: u64 = 500;
 
 /// More bytes than a coordinator writes at once for groups of this size.
 const GROUP_DECISION_BYTES_MAX: u64 = 4096;
 
-/// Draws who reads together.
+/// Draws the groups.
 pub fn draw(topics: usize, rng: &mut Stream) -> Vec<GroupOptions> {
     let count = *rng.pick(&[0, 0, 0, 1, 1, 2]);
     (0..count).map(|number| GroupOptions::draw(number, topics, rng)).collect()
@@ -152,7 +152,7 @@ impl Options {
         self
     }
 
-    /// Lets logs of groups roll and be compacted often, in some worlds.
+    /// Lets the offsets topic roll and compact often in some runs.
     pub(super) fn with_small_group_logs(mut self, rng: &mut Stream) -> Self {
         for broker in &mut self.brokers {
             if rng.chance(400) {

@@ -1,23 +1,23 @@
-//! Who judges a world.
+//! The choice of checkers for a run.
 
 use std::fmt;
 
 use clap::ValueEnum;
 
-/// Who says whether a world is as it should be.
+/// The checkers that judge a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Judge {
-    /// The oracle, which looks inside.
+    /// The oracle, which sees the brokers' internal state.
     #[default]
     Oracle,
-    /// The oracle, and the history of what clients have seen.
+    /// The oracle, and the black-box checkers of the clients' history.
     Both,
-    /// That history alone. The oracle says only whether everything comes to an end.
+    /// The history checkers alone; the oracle checks only liveness.
     History,
 }
 
 impl Judge {
-    /// Whether clients must write down what they see.
+    /// Whether clients must record a history.
     pub fn reads_history(self) -> bool {
         self != Self::Oracle
     }

@@ -1,4 +1,4 @@
-//! The kinds of worlds, each with its own way to draw faults.
+//! The kinds of run, each with its own way of drawing faults.
 
 use std::fmt;
 
@@ -6,23 +6,23 @@ use clap::ValueEnum;
 
 use super::Options;
 
-/// One of them.
+/// A kind of run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Kind {
-    /// Faults strike at drawn times.
+    /// Faults are injected at random times.
     Plain,
-    /// One thing breaks for good, and the others must go on.
+    /// One component fails permanently, and the other brokers must stay available.
     Lasting,
-    /// Compacted topics forget quickly, and brokers are away for longer.
+    /// Tombstones expire quickly, and brokers stay down for longer than that.
     Forgetting,
     /// A machine behind a bad network is replaced several times.
     Replaced,
-    /// Faults wait for the moments in which they do most harm.
+    /// Faults are triggered by broker events, such as becoming leader.
     Ambushed,
 }
 
 impl Options {
-    /// Makes a plain world one of a kind, if that kind is wanted, or drawn where none is. Tells whether it has.
+    /// Converts a plain run to a kind if that kind is requested, or drawn when none is. Returns whether it did.
     pub(super) fn becomes(&mut self, kind: Kind, wanted: Option<Kind>, is_drawn: bool) -> bool {
         let becomes = self.kind == Kind::Plain && !self.is_ageing && wanted.map_or(is_drawn, |wanted| wanted == kind);
         if becomes {

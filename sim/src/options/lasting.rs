@@ -1,4 +1,4 @@
-//! Worlds in which something breaks for good: until everything is healed. The rest of the cluster must go on without it.
+//! Runs with a fault that lasts until the final heal. The rest of the cluster must stay available.
 
 use std::time::Duration;
 
@@ -8,13 +8,13 @@ use crate::disk::Hang;
 use crate::faults::{Death, Degradation, Fault, ScheduledFault, Target};
 use crate::rng::{Concern, Stream};
 
-/// Worlds in a thousand of those that have enough brokers.
+/// Runs per mille of those with enough brokers.
 const PER_MILLE: u32 = 100;
 
-/// Worlds in a thousand of the others in which a link becomes narrow.
+/// Runs per mille of the others in which a link becomes narrow.
 const NARROW_PER_MILLE: u32 = 35;
 
-/// So many brokers lose one, and so many two.
+/// The cluster sizes from which one broker fails, and two.
 const ONE_OF: usize = 3;
 const TWO_OF: usize = 5;
 
@@ -23,13 +23,13 @@ const BREAKS_FROM_MS: u64 = 1500;
 const BREAKS_UNTIL_MS: u64 = 3000;
 const HEALED_AT: Duration = Duration::from_secs(14);
 
-/// Who fails is missed soon in such a world.
+/// Failures are detected quickly in these runs.
 const ELECTION_TIMEOUT_MS: u64 = 500;
 const SESSION_MS_MAX: u64 = 1000;
 const LAG_MS_MAX: u64 = 1000;
 
 impl Options {
-    /// Lets something break for good in some worlds, and nothing else.
+    /// Gives some runs a lasting fault and no other.
     pub(super) fn with_lasting_fault(mut self, seed: u64, wanted: Option<Kind>) -> Self {
         let rng = &mut Stream::new(seed, Concern::Cluster, 2);
         let breaks = rng.chance(PER_MILLE);

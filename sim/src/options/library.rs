@@ -1,4 +1,4 @@
-//! Worlds in which some clients leave everything to the core's own client.
+//! Runs in which some clients use Highwater's own client.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{Duty, Options, Range};
 use crate::rng::{Concern, Stream};
 
-/// Who reads together, by the client that Highwater brings along.
+/// The group that uses Highwater's own client.
 #[derive(Clone, Debug)]
 pub struct LibraryOptions {
     /// The members of their group, by number.
@@ -17,13 +17,14 @@ pub struct LibraryOptions {
     pub crash_per_mille: u32,
 }
 
-/// Worlds in a thousand.
+/// Runs per mille.
 const PER_MILLE: u32 = 100;
 
 const MEMBERS_MAX: u64 = 3;
 
 impl Options {
-    /// Adds such a group to some worlds. It knows topics by their names, so none may be made again; and it does not wait for hours.
+    /// Adds that group to some runs. It subscribes by name, so no topic may be recreated, and it is left out of ageing
+    /// runs.
     pub(super) fn with_library(mut self, seed: u64) -> Self {
         let rng = &mut Stream::new(seed, Concern::Groups, 3);
         let is_apart = self.is_ageing || self.duties.contains(&Duty::Recreations);

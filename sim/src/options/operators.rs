@@ -1,4 +1,4 @@
-//! What operators do in some worlds while everything else goes on.
+//! The operator actions that some runs have alongside their workload and faults.
 
 use std::collections::BTreeSet;
 
@@ -8,19 +8,19 @@ use crate::rng::{Concern, Stream};
 /// One class of what operators do, each with draws of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Duty {
-    /// Partitions move to other brokers, and back.
+    /// Partitions are reassigned to other brokers, and back.
     Reassignments,
-    /// Topics are deleted and made again under their names.
+    /// Topics are deleted and recreated under the same names.
     Recreations,
     /// Topics get other settings while they are in use.
     Settings,
-    /// Votes are given and taken, and brokers that are down are forgotten.
+    /// Voters are added and removed, and dead brokers are unregistered.
     Votes,
     /// Replication is slowed down.
     Throttles,
 }
 
-/// Worlds in a thousand that draw a class.
+/// Runs per mille that draw each class.
 const PER_MILLE: u32 = 200;
 
 /// Streams for the draws of one class: whether it is on, and what it does then.
@@ -49,8 +49,7 @@ impl Duty {
 }
 
 impl Options {
-    /// Lets operators do something in some worlds. Not where things are damaged behind their backs, or hours pass: there the checks
-    /// of what they do would need other bounds.
+    /// Adds operators to some runs. Not with silent corruption or ageing, where their checks would need other bounds.
     pub(super) fn with_operators(mut self, seed: u64) -> Self {
         if self.is_ageing || self.faults.iter().any(|scheduled| scheduled.class().is_unseen()) {
             return self;
@@ -63,7 +62,7 @@ impl Options {
         self
     }
 
-    /// Who knows a topic by its name only may mean one and get another: then nobody could say what must have become of it.
+    /// A request by topic name could reach a recreated topic, and its outcome could not be checked.
     fn know_topics_by_id(&mut self) {
         self.producers.iter_mut().for_each(|producer| producer.version = TOPIC_IDS_VERSION);
         let members = self.groups.iter_mut().flat_map(|group| &mut group.members);

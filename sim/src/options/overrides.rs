@@ -1,4 +1,4 @@
-//! What somebody tells in place of what a seed has drawn: who is not there, and what strikes.
+//! Overrides of a seed's draws by a case: the clients that are left out, and the fault schedule.
 
 use std::collections::BTreeSet;
 
@@ -6,12 +6,12 @@ use super::Options;
 use crate::clock::SimTime;
 use crate::faults::{ScheduledFault, Target};
 
-/// Who creates the topics: the first client.
+/// The first client, which creates the topics.
 const ADMIN: usize = 0;
 
 impl Options {
-    /// How many clients there are from the start: those whose links can break, then whoever watches over them, then those that use
-    /// the core's own client, then the zombie, then those that write in transactions.
+    /// The number of clients at the start. They are numbered in this order: those subject to network faults, the
+    /// availability probe, the users of Highwater's own client, the zombie, and the transactional ones.
     pub(crate) fn all_clients(&self) -> usize {
         self.clients()
             + usize::from(self.has_witness)
@@ -20,8 +20,8 @@ impl Options {
             + self.transactors()
     }
 
-    /// Leaves clients out. The others keep their numbers, and with them what they draw. Of the first client enough stays to create the
-    /// topics.
+    /// Leaves clients out. The others keep their numbers, and so their random streams. The first client still creates
+    /// the topics.
     pub(crate) fn without_clients(mut self, numbers: &BTreeSet<usize>) -> Self {
         if numbers.contains(&ADMIN) {
             self.admin = false;
@@ -53,7 +53,7 @@ impl Options {
         self
     }
 
-    /// Lets this strike, and nothing else.
+    /// Replaces the fault schedule.
     pub(crate) fn with_schedule(mut self, schedule: Vec<ScheduledFault>) -> Self {
         if schedule.iter().any(|scheduled| scheduled.class().is_unseen()) {
             self.duties.clear();
@@ -62,10 +62,10 @@ impl Options {
         self.with_unclean_elections()
     }
 
-    /// Whether something can strike this world.
+    /// Checks that a fault can be injected into this run.
     ///
     /// # Errors
-    /// Why not.
+    /// Its target does not exist, or it is due after the heal.
     pub(crate) fn require_possible(&self, scheduled: &ScheduledFault) -> Result<(), String> {
         let (brokers, topics) = (self.brokers.len(), self.topics.len());
         if scheduled.broker_last().is_some_and(|last| last >= brokers) {

@@ -1,6 +1,6 @@
-//! Worlds in which a machine with a bad network is replaced by an empty one, several times in a row.
+//! Runs in which a machine behind a bad network is replaced by an empty one several times in a row.
 //!
-//! What one has said may arrive when the next one speaks already.
+//! One machine's requests may arrive while its successor is already running.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::clock::SimTime;
 use crate::faults::{Death, Degradation, Fault, ScheduledFault, Target};
 use crate::rng::{Concern, Stream};
 
-/// Worlds in a thousand.
+/// Runs per mille.
 const PER_MILLE: u32 = 60;
 
 /// A disk may be lost only while this many brokers have everything.
@@ -29,7 +29,7 @@ const NEXT_MS_MAX: u64 = 50;
 const JOINS_WITHIN: Duration = Duration::from_secs(4);
 
 impl Options {
-    /// Replaces a machine several times in some worlds.
+    /// Replaces a machine several times in some runs.
     pub(super) fn with_replaced_machine(mut self, seed: u64, wanted: Option<Kind>) -> Self {
         let rng = &mut Stream::new(seed, Concern::Ageing, 2);
         if self.brokers.len() < COPIES || !self.becomes(Kind::Replaced, wanted, rng.chance(PER_MILLE)) {

@@ -1,7 +1,6 @@
-//! Worlds that last, under a load that does not change: to see what only time brings, and to measure.
+//! Long runs under a constant load, for effects that need time and for measurements.
 //!
-//! Nobody is in a hurry, neither brokers nor clients: else most of what happens in a long time is that somebody looks and
-//! finds nothing to do.
+//! Brokers and clients use long intervals. Otherwise most events of a long run would be idle polling.
 
 use std::time::Duration;
 
@@ -12,20 +11,20 @@ use crate::clock::SimTime;
 const TOPICS: usize = 4;
 const PARTITIONS: i32 = 4;
 
-/// Who writes, and how often each of them sends something.
+/// The number of producers, and their send interval.
 const PRODUCERS: usize = 4;
 const PRODUCER_THINK: Range = Range::of_millis(250, 800);
 const PRODUCER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long who reads thinks, and lets a broker wait.
+/// The consumers' think time and fetch wait.
 const CONSUMER_THINK: Range = Range::of_millis(100, 400);
 const CONSUMER_WAIT_MS: i32 = 1500;
 const CONSUMER_SEEKS_PER_MILLE_MAX: u32 = 20;
 
-/// What breaks an invariant of a shard is seen soon enough in a world that lasts.
+/// In a long run, checking a shard's invariants this often is enough.
 const RUNS_PER_CHECK: u32 = 16;
 
-/// How long everybody else thinks.
+/// The think time of all other clients.
 const IDLE_THINK: Range = Range::of_millis(500, 3000);
 
 /// How long brokers wait for each other: three times the defaults.
@@ -36,7 +35,7 @@ const PATIENCE: [(&str, &str); 4] = [
     ("replica.fetch.wait.max.ms", "1500"),
 ];
 
-/// What else says how often something is looked at has its default.
+/// These intervals are reset to their defaults.
 const INTERVALS: [&str; 7] = [
     "group.consumer.heartbeat.interval.ms",
     "group.consumer.min.heartbeat.interval.ms",
@@ -48,7 +47,7 @@ const INTERVALS: [&str; 7] = [
 ];
 
 impl Options {
-    /// Makes the world last so many seconds. Its topics and writers are of the kinds that were drawn.
+    /// Sets the run's length in seconds. Topics and producers keep their drawn kinds.
     pub(super) fn make_steady(&mut self, seconds: u64) {
         self.heal_at = SimTime(0) + Duration::from_secs(seconds);
         let topic = |(number, drawn): (usize, &TopicOptions)| TopicOptions {

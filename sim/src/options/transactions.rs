@@ -1,4 +1,4 @@
-//! Worlds in which some clients write in transactions.
+//! Runs with transactional clients.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use crate::clock::SimTime;
 use crate::faults::{Degradation, ScheduledFault, Target};
 use crate::rng::{Concern, Stream};
 
-/// Worlds in a thousand.
+/// Runs per mille.
 const PER_MILLE: u32 = 200;
 
 /// Those clients, and their topics.
@@ -26,7 +26,7 @@ pub struct TransactionOptions {
     pub timeout: Duration,
     /// How long a client thinks between two steps.
     pub think: Range,
-    /// How often it dies instead of taking a step, and how often it stands still for about a time-out.
+    /// How often it crashes instead of taking a step, and how often it pauses for about a timeout.
     pub mishap_per_mille: u32,
     /// How often a request arrives late and on another connection, while its own breaks.
     pub late_per_mille: u32,
@@ -50,7 +50,8 @@ pub enum Transactor {
 }
 
 impl Options {
-    /// Adds such clients to some worlds. Not where hours pass, and not beside damage: the core's client gives up on a damaged batch.
+    /// Adds transactional clients to some runs. Not to ageing runs, nor with corruption: Highwater's client gives up on
+    /// a corrupt batch.
     pub(super) fn with_transactions(mut self, seed: u64, variation: &Variation) -> Self {
         let rng = &mut Stream::new(seed, Concern::Transactions, 0);
         let is_drawn = rng.chance(PER_MILLE) && variation.kind.is_none();
@@ -73,7 +74,7 @@ impl Options {
         });
         self.configure_brokers(&[
             ("transaction.state.log.num.partitions", rng.between(1, 2)),
-            // A copier that has started must get its partitions before its id is forgotten.
+            // A new copier must get its partitions before its transactional id expires.
             ("transactional.id.expiration.ms", rng.skewed(7_000, 100_000)),
         ]);
         if self.brokers.len() > 1 && rng.chance(400) {

@@ -1,7 +1,7 @@
-//! Worlds in which leaders change all the time, and faults wait for the moments in which they do most harm.
+//! Runs with constant leader changes and triggered faults (`--kind ambushed`).
 //!
-//! A world draws a few tactics, each a moment and a fault, and repeats them. So it happens several times in a row that a new leader is
-//! cut off, or that a follower dies when it is about to join the ISR.
+//! A run draws a few pairs of a trigger and a fault, and repeats them. For example, several new leaders in a row are
+//! partitioned, or a follower crashes each time it is about to join the ISR.
 
 use std::time::Duration;
 
@@ -11,19 +11,19 @@ use crate::disk::Hang;
 use crate::faults::{Death, Degradation, Fault, ScheduledFault, Target, Trigger};
 use crate::rng::{Concern, Stream};
 
-/// Worlds in a thousand of those that have enough brokers.
+/// Runs per mille of those with enough brokers.
 const PER_MILLE: u32 = 250;
 
-/// With fewer brokers, nothing is decided while one is struck.
+/// With fewer brokers, the quorum is unavailable while one is down.
 const BROKERS_MIN: usize = 3;
 
 /// How often a tactic is one for both ends of a moment: leader and follower.
 const BOTH_PER_MILLE: u32 = 600;
 
-/// Such worlds in a thousand in which disks are lost.
+/// Such runs per mille in which disks are lost.
 const LOSES_DISKS_PER_MILLE: u32 = 250;
 
-/// Such worlds in a thousand in which disks hang while logs wait for their cuts.
+/// Such runs per mille in which disks hang while a truncation is pending.
 const HOLDS_CUTS_PER_MILLE: u32 = 200;
 
 /// The moments that go with any fault, each with its other end.
@@ -39,14 +39,14 @@ const MOMENTS: [(Trigger, Option<Trigger>); 8] = [
 ];
 
 impl Options {
-    /// Lays ambushes in some worlds. Of the faults that were drawn, only those stay that the variation asks for.
+    /// Adds triggered faults to some runs. Of the faults drawn before, only those that the variation requests are kept.
     pub(super) fn with_triggered_faults(mut self, seed: u64, variation: &Variation) -> Self {
         let is_drawn = Stream::new(seed, Concern::TriggeredFaults, 0).chance(PER_MILLE);
         if self.brokers.len() < BROKERS_MIN || !self.becomes(Kind::Ambushed, variation.kind, is_drawn) {
             return self;
         }
         let rng = &mut Stream::new(seed, Concern::TriggeredFaults, 1);
-        // A long session outlasts every cut: what the broker has sent meanwhile arrives late, and still counts.
+        // A long session outlasts every partition: the broker's delayed requests arrive late and are still valid.
         let session = if rng.chance(300) { 1_500 } else { rng.between(200, 500) };
         self.configure_brokers(&[
             ("controller.quorum.election.timeout.ms", rng.between(300, 500)),
@@ -85,7 +85,7 @@ impl Options {
             self.faults.push(ScheduledFault { at: SimTime(0), target: Target::Broker(0), fault });
         }
         if rng.chance(HOLDS_CUTS_PER_MILLE) {
-            // The leader that has asked for the cut is often gone when the disk answers again.
+            // The leader that caused the truncation is often gone when the disk recovers.
             let fault = Fault::HungDisk(Hang::Syncs, Duration::from_millis(rng.between(500, 1_500)));
             self.faults.push(ScheduledFault { at: FAULTS_FROM, target: Target::Next(Trigger::PreparesCut), fault });
         }

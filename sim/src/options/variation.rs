@@ -1,4 +1,4 @@
-//! What somebody wants to be otherwise than a seed says: to learn what a failure needs, or which faults earn their keep.
+//! Overrides of what a seed draws, to find out what a failure needs or which faults are effective.
 
 use std::fmt;
 
@@ -8,55 +8,55 @@ use crate::plant::Bug;
 use crate::scenario::NamedScenario;
 use crate::topology::BROKERS_MAX;
 
-/// What is otherwise than the seed says: nothing, by default.
+/// Overrides of what a seed draws; none by default.
 #[derive(Clone, Debug, Default, PartialEq, clap::Args)]
 pub struct Variation {
-    /// Every world is one of this story.
+    /// Run this scripted scenario.
     #[arg(long, conflicts_with_all = ["brokers", "steady", "calm"])]
     pub story: Option<NamedScenario>,
-    /// Every world has so many brokers.
+    /// The number of brokers in every run.
     #[arg(long, value_parser = parse_brokers)]
     pub brokers: Option<usize>,
-    /// Every world lasts so many seconds before everything is healed, under a steady load.
+    /// Run a steady load for this many simulated seconds before all faults are healed.
     #[arg(long, value_name = "SECONDS")]
     pub steady: Option<u64>,
-    /// In every world hours pass, or days.
+    /// Let hours or days of simulated time pass in every run.
     #[arg(long, conflicts_with = "steady")]
     pub ageing: bool,
-    /// Every world that has enough brokers is of this kind.
+    /// The kind of every run that has enough brokers.
     #[arg(long, conflicts_with_all = ["story", "steady", "ageing"])]
     pub kind: Option<Kind>,
-    /// Clients write in transactions, in every world without damage. With `--kind` they do so only if this says it.
+    /// Add transactional clients to every run without corruption. With --kind, only this flag adds them.
     #[arg(long, conflicts_with_all = ["story", "steady", "ageing"])]
     pub transactions: bool,
-    /// Every world has its topics encrypted on disk, or none has.
+    /// Whether topics are encrypted at rest, in every run.
     #[arg(long)]
     pub encrypted: Option<bool>,
-    /// In every world brokers write small batches ahead, or in none.
+    /// Whether brokers use the write-ahead log (WAL) for small batches, in every run.
     #[arg(long)]
     pub write_ahead: Option<bool>,
-    /// Nothing breaks before the end.
+    /// Inject no faults.
     #[arg(long)]
     pub calm: bool,
-    /// Who judges the worlds.
+    /// The checkers that judge each run.
     #[arg(long, value_enum, default_value_t)]
     pub judge: Judge,
-    /// Faults of these classes strike in every world, as far as it has anything to strike.
+    /// Inject these fault classes in every run where they apply.
     #[arg(long, value_delimiter = ',')]
     pub with: Vec<FaultClass>,
-    /// Faults of these classes do not strike.
+    /// Never inject these fault classes.
     #[arg(long, value_delimiter = ',')]
     pub without: Vec<FaultClass>,
-    /// This bug is planted.
+    /// Plant this bug.
     #[arg(long, value_name = "NAME", hide = cfg!(not(planted)))]
     pub plant: Option<Bug>,
 }
 
 impl Variation {
-    /// Whether a build like this one can do that.
+    /// Checks that this build supports the variation.
     ///
     /// # Errors
-    /// It cannot, and which one can.
+    /// It plants a bug, and this build has none.
     pub fn require_possible(&self) -> Result<(), String> {
         match self.plant {
             Some(plant) if !cfg!(planted) => {
@@ -66,18 +66,18 @@ impl Variation {
         }
     }
 
-    /// The same, where clients write down what they see.
+    /// The same variation, with clients recording a history.
     pub fn with_history(mut self) -> Self {
         self.judge = self.judge.max(Judge::Both);
         self
     }
 
-    /// Whether faults of a class may strike.
+    /// Whether faults of a class may be injected.
     pub fn allows(&self, class: FaultClass) -> bool {
         !self.calm && !self.without.contains(&class)
     }
 
-    /// Whether many worlds must meet faults of a class.
+    /// Whether a large range of seeds must inject faults of a class.
     pub fn expects(&self, class: FaultClass) -> bool {
         let is_told = self.story.is_none_or(|story| story.scenario().classes().any(|told| told == class));
         let is_drawn = !class.is_rare() && self.kind.is_none() || self.with.contains(&class);
@@ -124,10 +124,10 @@ impl fmt::Display for Variation {
     }
 }
 
-/// Reads how many brokers a world has.
+/// Parses a number of brokers.
 ///
 /// # Errors
-/// There is no such world.
+/// It is not a number in the supported range.
 pub fn parse_brokers(word: &str) -> Result<usize, String> {
     let brokers = word.parse().ok().filter(|brokers| (1..=BROKERS_MAX).contains(brokers));
     brokers.ok_or_else(|| format!("a run has 1 to {BROKERS_MAX} brokers"))

@@ -1,13 +1,13 @@
-//! How large the rings are in which brokers write ahead. They are small, so that they go round many times in a world's few seconds.
+//! The size of the brokers' WALs. They are small, so that they wrap around many times in a run of a few seconds.
 
 use super::{Options, Variation};
 use crate::rng::{Concern, Stream};
 
-/// Worlds in a thousand. In the others every append is synced in its own file, as a large one always is.
+/// Runs per mille. In the others every append is synced in its own segment, as a large one always is.
 const PER_MILLE: u32 = 700;
 
 impl Options {
-    /// Gives every broker's shards rings, or none.
+    /// Enables the WAL on all brokers, or on none.
     pub(super) fn with_write_ahead(mut self, seed: u64, variation: &Variation) -> Self {
         let rng = &mut Stream::new(seed, Concern::Options, 5);
         let is_drawn = rng.chance(PER_MILLE);

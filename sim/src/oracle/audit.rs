@@ -35,13 +35,14 @@ impl Oracle {
                 partition.judge_slots(place, log_start, end).and_then(|()| partition.judge_lookups(place, log_start))
             }
         });
-        // Where a log is compacted, one copy may still have what another had no more when it was read.
+        // In a compacted log, one replica may still have records that another had removed when it was read.
         let library = self.library.as_ref().filter(|_| !topic.compact);
         let result = result.and_then(|()| judge_groups((&self.groups, library), place, partition, log_start));
         self.note(result);
     }
 
-    /// The keys of tombstones that were sent to a partition, and of which nobody has heard since: they may have been there, and gone.
+    /// The keys of tombstones that were sent to a partition but never acknowledged or read. They may have been written
+    /// and expired.
     fn maybe_deleted(&self, place: Place) -> BTreeSet<Option<Bytes>> {
         let slots = self.partitions.get(&place).into_iter().flat_map(|partition| &partition.slots);
         let known: BTreeSet<RecordId> = slots.flat_map(|slot| [slot.acked, slot.read]).flatten().collect();

@@ -1,11 +1,11 @@
-//! Which partitions must take records although something is broken, and whether they do.
+//! Checks that partitions stay writable during faults that leave enough replicas healthy.
 //!
 //! Properties:
-//! * **Available**: a partition of which enough replicas are healthy acknowledges what is written to it, as soon as the cluster has
-//!   had the time that its configuration gives it to find out what is broken.
+//! * **Available**: a partition with enough healthy replicas acknowledges writes, once the cluster has had the time
+//!   that its configuration allows for failure detection.
 //!
-//! Healthy is who runs on a disk that moves and is connected with the others that are healthy, most of the voters among them. That
-//! is known from what was broken, not from what brokers say of each other.
+//! A broker is healthy if it runs on a responsive disk and is connected to the other healthy brokers, which include a
+//! majority of the voters. This is derived from the injected faults, not from the brokers' own views.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -35,8 +35,8 @@ const WRITTEN_EVERY: Duration = Duration::from_secs(1);
 const WRITTEN_WITHIN: Duration = Duration::from_secs(3);
 
 impl Availability {
-    /// These brokers are healthy together now, and have enough of these partitions. What was promised counts on while nobody falls
-    /// out of the group.
+    /// Records the healthy brokers and the partitions that they have enough replicas of. Deadlines keep running while
+    /// no broker drops out.
     pub fn look(&mut self, now: SimTime, healthy: BTreeSet<usize>, places: &BTreeSet<Place>) {
         if !self.healthy.is_subset(&healthy) || self.healthy.is_empty() {
             (self.healthy, self.promised) = (healthy, BTreeMap::new());
@@ -66,7 +66,7 @@ impl Availability {
         self.promised.iter().find(|(_, promise)| is_overdue(promise)).map(|(place, promise)| (*place, promise.since))
     }
 
-    /// Who is healthy.
+    /// The healthy brokers.
     pub fn healthy(&self) -> &BTreeSet<usize> {
         &self.healthy
     }

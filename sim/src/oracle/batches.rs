@@ -1,5 +1,5 @@
-//! What batches were found to hold. A batch is read again and again, by consumers, members and auditors: what its bytes
-//! say is found out once, and only said again while they are the same.
+//! A cache of decoded batches. Consumers, members and auditors read a batch many times, and it is decoded only once as
+//! long as its bytes stay the same.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Place;
 use crate::records::RecordId;
 
-/// A record that was found in a batch and is, byte for byte, what somebody sent.
+/// A record in a batch that matches what a producer sent, byte for byte.
 #[derive(Clone, Copy, Debug)]
 pub struct Found {
     /// Which.

@@ -1,4 +1,4 @@
-//! What the oracle is shown of the brokers' insides, and what faults and clients may ask about them.
+//! The brokers' internal state as reported to the oracle, and the queries that faults and clients run on it.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::clock::SimTime;
 use crate::faults::Trigger;
 
 impl Oracle {
-    /// A broker shows an image in one of its lives.
+    /// An incarnation of a broker has published a metadata image.
     pub fn image_shown(&mut self, broker: usize, incarnation: u64, image: &Arc<Image>) {
         let (offset, before) = match self.images.newest() {
             Some(newest) => (Some(newest.offset()), Some(coordinators(newest))),
@@ -42,7 +42,7 @@ impl Oracle {
         }
     }
 
-    /// Somebody leads who may lack what counts, as topics allow, those above all that count on the page cache.
+    /// Starts a new era after an unclean election in a topic that allows one, typically under `flush=page-cache`.
     fn note_unclean_elections(&mut self, image: &Image) {
         for (number, known) in self.topics.iter().enumerate() {
             let Some(topic) = topic_of(image, known) else { continue };
@@ -62,7 +62,7 @@ impl Oracle {
         }
     }
 
-    /// A shard of a broker may have changed its copies of partitions in one of its lives.
+    /// Checks the replicas of a shard, which may have changed.
     pub fn replicas_changed(
         &mut self,
         now: (SimTime, Now),
@@ -79,13 +79,13 @@ impl Oracle {
         self.replicas.compare_again();
     }
 
-    /// A broker's member of the quorum may have changed in one of its lives.
+    /// Checks a broker's Raft state, which may have changed.
     pub fn quorum_moved(&mut self, broker: usize, incarnation: u64, quorum: &Quorum) {
         let result = self.quorum.look(broker, incarnation, quorum);
         self.note(result);
     }
 
-    /// The moments that only a look into brokers shows, with the broker that has come to each, since this was asked last.
+    /// Takes the triggers that only internal state reveals, each with its broker.
     pub fn take_triggers(&mut self) -> Vec<(Trigger, usize)> {
         std::mem::take(&mut self.replicas.triggers)
     }
@@ -95,22 +95,22 @@ impl Oracle {
         self.images.disk_lost();
     }
 
-    /// Somebody is about to ask for a broker to be forgotten.
+    /// An operator is about to unregister a broker.
     pub fn forget_asked(&mut self, broker: BrokerId) {
         self.images.forget_asked(broker);
     }
 
-    /// Whether a broker may have been forgotten, and have come back.
+    /// Whether a broker may have been unregistered and have rejoined.
     pub fn may_be_forgotten(&self, broker: usize) -> bool {
         self.images.may_be_forgotten(broker)
     }
 
-    /// Whether somebody else has everything that a broker has of partitions that need several replicas in sync.
+    /// Whether every partition of a broker with a minimum ISR above one has another complete replica.
     pub fn can_spare(&self, broker: usize) -> bool {
         self.images.can_spare(broker)
     }
 
-    /// Whether somebody else has everything that a broker has of a partition, which needs several replicas in sync and their disks.
+    /// Whether a partition has another complete replica, a minimum ISR above one, and `flush` set to sync.
     pub fn can_spare_replica(&self, broker: usize, partition: PartitionId) -> bool {
         self.images.can_spare_replica(broker, partition)
     }
@@ -125,8 +125,8 @@ impl Oracle {
         self.images.has_everything(broker, lost)
     }
 
-    /// The least replicas in sync that a record has before it counts, over all partitions with records. A topic that is about to be made
-    /// again counts with what it asks for: it may be on a broker that has just lost its disk.
+    /// The smallest minimum ISR size of all partitions. A topic about to be recreated counts with its planned value,
+    /// since it may land on a broker that has just lost its disk.
     pub fn insync_min(&self) -> usize {
         let Some(image) = self.images.newest() else { return 0 };
         let topics = self.topics.iter().map(|topic| (topic.name.as_str(), topic.insync_min as usize));
@@ -156,7 +156,7 @@ impl Oracle {
         self.images.was_active_since(broker, offset)
     }
 
-    /// How far the metadata are that a broker shows in one of its lives.
+    /// The metadata offset that an incarnation of a broker has published.
     pub fn shown_by(&self, broker: usize, incarnation: u64) -> Option<Offset> {
         self.images.shown_by(broker, incarnation)
     }
@@ -173,7 +173,7 @@ impl Oracle {
         usize::try_from(leader.0 - 1).ok()
     }
 
-    /// Whether somebody leads a partition in a newer epoch than this: whoever led in it may lack what was written since.
+    /// Whether a partition has a newer leader epoch than this one, whose leader may therefore lack recent records.
     pub fn is_over(&self, place: Place, epoch: i32) -> bool {
         let newest = self.images.newest().and_then(|image| topic_of(image, &self.topics[place.topic]));
         let row = newest.and_then(|topic| topic.partition(PartitionIndex(place.partition)));
@@ -193,12 +193,12 @@ impl Oracle {
             .map_or(0, |(id, _)| self.replicas.end_of(id).0)
     }
 
-    /// The copies that differ still, if any do.
+    /// Describes the replicas that still differ, if any do.
     pub fn differing_replicas(&self) -> Option<String> {
         self.replicas.differing(self.images.newest()?)
     }
 
-    /// What keeps the cluster of so many brokers from being whole, if anything does.
+    /// Describes what keeps a cluster of this size from being fully recovered, if anything does.
     pub fn is_lacking(&self, brokers: usize) -> Option<String> {
         self.images.is_lacking(brokers)
     }

@@ -1,4 +1,4 @@
-//! Which broker coordinates a group, and so whose answers count in the group's history.
+//! Tracks each group's current coordinator, whose responses alone count in the group's history.
 
 use std::collections::BTreeMap;
 
@@ -46,8 +46,8 @@ impl Oracle {
         (other != broker? && self.replicas.epoch_at(other, log) == Some(epoch)).then_some(epoch)
     }
 
-    /// Whether a broker coordinates a group. One that did and is cut off, or waits for its disk, answers from what it knows until it hears
-    /// of its successor: what it says then counts for nobody else.
+    /// Whether a broker coordinates a group. A former coordinator that is partitioned or blocked on its disk responds
+    /// from stale state until it learns of its successor, and those responses are ignored.
     pub fn coordinates(&self, broker: Option<usize>, group: usize) -> bool {
         broker.is_some() && broker == self.coordinator(&self.groups[group].name)
     }
@@ -57,9 +57,9 @@ impl Oracle {
         self.groups.iter_mut().for_each(GroupHistory::coordinator_died);
     }
 
-    /// A broker has answered a client that joins a group. `known` is what the group's generation was when the client asked. A
-    /// coordinator that was asleep while another one took over may answer before it hears of that: the assignment that it is asked for
-    /// next does not reach the log, so nobody works by this generation.
+    /// A broker has responded to a join. `known` is the group's generation when the request was sent. A coordinator
+    /// that was paused during a failover may respond before it learns of that. The following assignment then never
+    /// reaches the log, so no member uses that generation.
     pub fn joined(&mut self, broker: Option<usize>, group: usize, client: usize, number: i32, known: Generation) {
         if self.coordinates(broker, group) {
             let grown = self.groups[group].joined(client, number, known);
@@ -67,7 +67,7 @@ impl Oracle {
         }
     }
 
-    /// A broker has answered the heartbeat that a member of a group sent at a time.
+    /// A broker has responded to a heartbeat that a member sent at `at`.
     pub fn heartbeat_answered(&mut self, broker: usize, group: usize, member: &str, at: SimTime) {
         if self.coordinates(Some(broker), group) {
             self.groups[group].heard_of(member, at);
@@ -82,8 +82,8 @@ impl Oracle {
         });
     }
 
-    /// A coordinator has put a member of a group out, maybe because it was silent. One that another has followed decides nothing
-    /// any more.
+    /// A coordinator has removed a member, possibly for a session timeout. Removals by a former coordinator are
+    /// ignored.
     pub fn member_removed(&mut self, now: SimTime, broker: usize, group: &str, member: &str, is_silent: bool) {
         let leads = self.coordinator(group) == Some(broker);
         let Some(group) = self.group_named(group).filter(|_| leads) else { return };
@@ -121,8 +121,8 @@ impl Oracle {
     }
 }
 
-/// Whether every group has processed what is in a partition. What was lost under `flush=page-cache` makes room for records
-/// at offsets that a group has passed.
+/// Checks that every group has processed a partition's records. After a loss under `flush=page-cache`, new records may
+/// take offsets that a group has already passed.
 pub(super) fn judge_groups(
     (groups, library): (&[GroupHistory], Option<&LibraryGroup>),
     place: Place,

@@ -1,12 +1,13 @@
-//! What one decision of the controller may change. A wrong step is seen here at once; a record is lost by it only with more bad luck.
+//! Checks each single decision of the controller. A wrong step is caught at once, whereas it would lose a record only
+//! with further faults.
 //!
 //! Properties:
-//! * **IsrAsProposed**: a broker joins the ISR of a leader only if that leader has proposed this incarnation of it, for this partition
+//! * **IsrAsProposed**: a broker joins an ISR only if the leader proposed this incarnation of it, for this partition
 //!   epoch (KIP-497, KIP-903).
-//! * **MovedWhenInSync**: a move ends with all of its new replicas in sync.
-//! * **RivalRefused**: a broker that is not fenced keeps its id against a process with another data directory.
+//! * **MovedWhenInSync**: a reassignment completes with all new replicas in sync.
+//! * **RivalRefused**: an unfenced broker keeps its id against a process with another data directory.
 //!
-//! Deliberately absent: decisions that were committed together, so that no broker has shown the image between them.
+//! Deliberately absent: decisions that were committed together, so that no broker published the image between them.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +25,7 @@ pub struct Decisions {
 }
 
 impl Decisions {
-    /// Takes note of what the leader of a copy proposes. Returns the brokers that it had not proposed before.
+    /// Records a leader's ISR proposal. Returns the brokers that it had not proposed before.
     pub fn look(&mut self, view: &ReplicaView<'_>) -> Vec<usize> {
         let new = view.proposed.into_iter().flatten().filter(|(member, epoch)| {
             !view.state.isr.contains(member)
@@ -71,7 +72,7 @@ impl Decisions {
     }
 }
 
-/// A new replica that is not in sync, although its move is over.
+/// A new replica that is out of sync although its reassignment has completed.
 fn moved_to_early(was: &Partition, row: &Partition) -> Option<BrokerId> {
     row.replicas_before().find(|replica| was.replicas_before().all(|old| old != *replica) && !row.isr.contains(replica))
 }

@@ -5,7 +5,7 @@ use highwater_core::ids::Offset;
 use super::{Oracle, Place};
 
 impl Oracle {
-    /// Whether a partition's records may be deleted, by retention or because somebody asks for it.
+    /// Whether retention or `DeleteRecords` may delete a partition's records.
     pub fn loses_records(&self, place: Place) -> bool {
         let topic = &self.topics[place.topic];
         topic.retention || topic.delete_records
@@ -16,11 +16,11 @@ impl Oracle {
         self.partition_id(place).map_or(0, |id| self.replicas.start_of(id).0)
     }
 
-    /// Somebody asks to delete what lies before an offset.
+    /// A client requests the deletion of records before an offset.
     pub fn delete_asked(&mut self, place: Place, offset: i64) {
         let partition = self.partitions.entry(place).or_default();
         partition.delete_asked = partition.delete_asked.max(offset);
-        // The request has only the topic's name, and a broker that is cut off may still lead a deleted topic of that name.
+        // The request names the topic, and a partitioned broker may still lead a deleted topic of that name.
         for topic in 0..=place.topic {
             let has_same_name = self.topics[topic].name == self.topics[place.topic].name;
             if let Some(id) = self.partition_id(Place { topic, ..place }).filter(|_| has_same_name) {
@@ -29,7 +29,7 @@ impl Oracle {
         }
     }
 
-    /// That was done, wherever somebody is in sync.
+    /// The deletion was acknowledged, so every in-sync replica must have applied it.
     pub fn delete_acked(&mut self, place: Place, offset: i64) {
         if let Some((id, newest)) = self.partition_id(place).zip(self.images.newest()) {
             let judged = self.replicas.judge_deletion(id, Offset(offset), newest);
@@ -39,7 +39,7 @@ impl Oracle {
         partition.delete_acked = partition.delete_acked.max(offset);
     }
 
-    /// The lowest offset that a reader who asks now may be given.
+    /// The lowest offset that a fetch sent now may return.
     pub fn log_start_at_least(&self, place: Place) -> i64 {
         self.partitions.get(&place).map_or(0, |partition| partition.delete_acked)
     }

@@ -13,7 +13,7 @@ impl Oracle {
         self.partitions.get(&place).map_or(0, |partition| partition.era)
     }
 
-    /// Somebody has set the clock of a broker: hours late, or right.
+    /// A broker's clock has been set hours late, or corrected.
     pub fn clock_set(&mut self, broker: usize, is_late: bool, now: SimTime) {
         if is_late {
             self.clocks_late.insert(broker, SimTime::NEVER);
@@ -27,8 +27,8 @@ impl Oracle {
         self.clocks_late.get(&broker).is_some_and(|until| sent_at <= *until)
     }
 
-    /// A broker's process is gone, and what its coordinators had decided last, maybe. Its logs may start again where they did before somebody
-    /// asked to delete records, or before retention.
+    /// A broker's process has ended, possibly losing its coordinators' latest decisions. Its log start offsets may
+    /// revert to where they were before a deletion or retention.
     pub fn process_ended(&mut self) {
         self.coordinators_died();
         for (place, partition) in &mut self.partitions {
@@ -37,15 +37,15 @@ impl Oracle {
         }
     }
 
-    /// A broker has lost power: partitions that count on the page cache may have lost anything, if nobody else has everything, all
-    /// others nothing that counts.
+    /// A broker has lost power. Partitions with `flush=page-cache` may have lost anything unless another replica is
+    /// complete; no other partition may lose a committed record.
     pub fn power_lost(&mut self, broker: usize) {
         let newest = self.images.newest().cloned();
         let lost = newest.map(|newest| self.replicas.power_lost(broker, &newest)).unwrap_or_default();
         self.begin_eras(&lost);
     }
 
-    /// Nobody has everything of these partitions any more: what was learnt of them counts no more.
+    /// These partitions have no complete replica left, so what was known about them no longer applies.
     pub(super) fn begin_eras(&mut self, lost: &[PartitionId]) {
         if lost.is_empty() {
             return;
@@ -57,12 +57,12 @@ impl Oracle {
         lost.for_each(|(_, partition)| partition.begin_era());
     }
 
-    /// Whether the answer that a client is about to read was damaged where it lay: it must notice.
+    /// Sets whether the next response is corrupt, which the client must detect.
     pub fn set_answer_damaged(&mut self, is_damaged: bool) {
         self.is_answer_damaged = is_damaged;
     }
 
-    /// Whether the answer that is read now was damaged.
+    /// Whether the response being read is corrupt.
     pub fn is_answer_damaged(&self) -> bool {
         self.is_answer_damaged
     }

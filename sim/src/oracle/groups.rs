@@ -1,21 +1,21 @@
-//! What the members of a group were told, and what they have done with it.
+//! Checks the assignments and commits of a group's members.
 //!
 //! Properties:
-//! * **DoubleOwnership**: in one generation of the classic protocol no partition belongs to two members; a static member that
-//!   comes back owns what its former self did. Of members that speak the consumer protocol no two own a partition at any
-//!   epochs: who must give one up owns it until it says that it has, or until it is put out.
-//! * **GenerationsGrow**: who joins is told of no generation older than one whose assignment was known before it asked,
-//!   unless the group was removed meanwhile: its next life begins at the first generation again.
-//! * **MemberKept**: a member of the classic protocol whose heartbeat was answered is not put out for its silence before its session
-//!   is over.
-//! * **CoordinatorLeads**: a broker that knows that it does not lead a group's partition accepts no heartbeat of it. One that has a
-//!   successor tells no stable offsets, whether it knows or not.
-//! * **FencedCommit**: what a member asks to commit after it was put out is refused.
-//! * **CommitRegression**: what is looked up is the last commit that is known to have happened, or one that was concurrent
-//!   with it or came later. A commit that was refused has not happened.
-//! * **AtLeastOnce**: every record is processed by some member, unless it was gone before the group came to it.
-//! * **EventuallyStable**: in the end all members share a generation or an epoch, own every partition between them, and have
-//!   committed its end. The world's deadline asserts it.
+//! * **DoubleOwnership**: within a generation of the classic protocol, no partition has two owners; a returning static
+//!   member owns what it owned before. Under the consumer protocol no two members own a partition at any epochs: a
+//!   member owns a revoked partition until it reports the release or is removed.
+//! * **GenerationsGrow**: a joining member gets no generation older than one whose assignment was known before its
+//!   request, unless the group was deleted meanwhile and restarted at the first generation.
+//! * **MemberKept**: the session of a classic member does not expire before the session timeout has passed since its
+//!   last successful heartbeat.
+//! * **CoordinatorLeads**: a broker that knows that it does not lead a group's partition accepts no heartbeat for it. A
+//!   coordinator with a successor returns no stable offsets, whether or not it knows.
+//! * **FencedCommit**: a commit sent after the member's removal is rejected.
+//! * **CommitRegression**: an offset fetch returns the last commit known to have succeeded, or a concurrent or later
+//!   one. It never returns a rejected commit.
+//! * **AtLeastOnce**: every record is processed by some member, unless it was deleted before the group reached it.
+//! * **EventuallyStable**: in the end all members share a generation or an epoch, own every partition between them, and
+//!   have committed its end offset. The phase deadline enforces this.
 
 mod commits;
 mod owners;
@@ -38,7 +38,7 @@ pub struct GroupHistory {
     pub name: String,
     topics: BTreeSet<usize>,
     members_wished: usize,
-    /// Counts what is told, so that before and after have a meaning.
+    /// A logical clock that orders the reported events.
     ticks: u64,
     /// Which protocol its members speak.
     pub protocol: GroupProtocol,
@@ -47,14 +47,14 @@ pub struct GroupHistory {
     /// What was processed, or was gone before that: by partition and offset.
     delivered: BTreeMap<Place, Vec<bool>>,
     is_settled: bool,
-    /// When each member sent the last heartbeat that its coordinator has answered.
+    /// When each member sent its last successful heartbeat.
     heard: BTreeMap<String, SimTime>,
-    /// For how long nothing may be heard of a member.
+    /// The shortest time after which a silent member may be removed.
     silence_max: Duration,
 }
 
 impl GroupHistory {
-    /// A group that nobody has joined.
+    /// A group without members.
     pub fn new(options: &GroupOptions) -> Self {
         Self {
             name: options.name.clone(),
@@ -65,7 +65,7 @@ impl GroupHistory {
             owners: Owners::default(),
             commits: Commits::default(),
             delivered: BTreeMap::new(),
-            // Of a group that reads nothing nobody waits for anything.
+            // A group without topics has nothing to wait for.
             is_settled: options.topics.is_empty(),
             heard: BTreeMap::new(),
             silence_max: Duration::from_millis(options.session_timeout_ms.min(options.rebalance_timeout_ms) as u64),
@@ -77,14 +77,14 @@ impl GroupHistory {
         self.topics.contains(&topic)
     }
 
-    /// A topic that it reads, if it does, was made again: the new one is another.
+    /// Switches the subscription from a deleted topic to its recreated successor.
     pub fn follow(&mut self, former: usize, topic: usize) {
         if self.topics.remove(&former) {
             self.topics.insert(topic);
         }
     }
 
-    /// A moment: what is told before it lies before it.
+    /// Advances the logical clock and returns the new time.
     pub fn tick(&mut self) -> u64 {
         self.ticks += 1;
         self.ticks
@@ -95,7 +95,7 @@ impl GroupHistory {
         self.owners.group_removed();
     }
 
-    /// The coordinator has answered the heartbeat that a member sent at a time.
+    /// The coordinator has accepted a heartbeat that a member sent at `at`.
     pub fn heard_of(&mut self, member_id: &str, at: SimTime) {
         self.heard.insert(member_id.to_owned(), at);
     }
@@ -121,7 +121,7 @@ impl GroupHistory {
         }
     }
 
-    /// The coordinator has put a member out, which may not have heard of it yet.
+    /// The coordinator has removed a member, which may not know yet.
     pub fn member_removed(&mut self, member_id: &str) {
         let now = self.tick();
         self.owners.fence(member_id, now);
@@ -133,15 +133,15 @@ impl GroupHistory {
         self.heard.clear();
     }
 
-    /// The newest generation whose assignment somebody knows.
+    /// The newest generation whose assignment a member has received.
     pub fn generation(&self) -> Generation {
         self.owners.generation()
     }
 
-    /// A client was told of a generation. `known` is what [`generation`](Self::generation) was when it asked.
+    /// A client has joined a generation. `known` is what [`generation`](Self::generation) was when it sent the request.
     ///
     /// # Errors
-    /// The group's generations do not grow.
+    /// The generation has decreased.
     pub fn joined(&mut self, client: usize, number: i32, known: Generation) -> Result<(), Violation> {
         let is_certain = self.owners.let_in(client, known.incarnation);
         // Where both protocols meet, a member may be behind the others until it has given partitions up.
@@ -153,24 +153,24 @@ impl GroupHistory {
         Err(Violation { property: "GenerationsGrow", witness })
     }
 
-    /// A client of the classic protocol was told what it owns, by the answer to what it asked at `asked`. `owner` is its
-    /// static name, or its id.
+    /// A classic member has received its assignment, in response to a request sent at `asked`. `owner` is its instance
+    /// id or member id.
     ///
     /// # Errors
-    /// Somebody else owns some of it.
+    /// Another member owns one of the partitions.
     pub fn synced(&mut self, assigned: Assigned<'_>, owner: &str, asked: u64) -> Result<(), Violation> {
         self.owners.is_known(assigned.member_id, asked);
         let rival = self.owners.synced(assigned, owner);
-        // A group that changes its protocol without members begins to count anew, and says nothing of it.
+        // An empty group that changes its protocol silently restarts its generations.
         let rival = rival.filter(|_| self.protocol != GroupProtocol::Mixed);
         self.require_alone(assigned, rival)
     }
 
-    /// A client of the consumer protocol was told what it owns, by the answer to what it asked at `asked` in a certain life
-    /// of the group.
+    /// A member of the consumer protocol has received its assignment, in response to a request sent at `asked` in the
+    /// given incarnation of the group.
     ///
     /// # Errors
-    /// Another current member owns some of it.
+    /// Another current member owns one of the partitions.
     pub fn holds(&mut self, assigned: Assigned<'_>, asked: u64, incarnation: u64) -> Result<(), Violation> {
         self.owners.let_in(assigned.client, incarnation);
         self.owners.is_known(assigned.member_id, asked);
@@ -185,7 +185,7 @@ impl GroupHistory {
         Err(Violation { property: "DoubleOwnership", witness })
     }
 
-    /// A client is going to tell the coordinator that it owns nothing but this.
+    /// A client is about to report that it owns only these partitions.
     pub fn keeps(&mut self, client: usize, places: &BTreeSet<Place>) {
         self.owners.keeps(client, places);
     }
@@ -208,10 +208,10 @@ impl GroupHistory {
         self.commits.push(Commit::new(place, offset, member_id, [since, generation], asked))
     }
 
-    /// A commit was answered.
+    /// Records the response to a commit.
     ///
     /// # Errors
-    /// It has happened although the member had been put out.
+    /// It succeeded although the member had been removed.
     pub fn commit_answered(&mut self, number: usize, answer: CommitAnswer) -> Result<(), Violation> {
         let now = self.tick();
         let commit = self.commits.answered(number, answer, now);
@@ -222,11 +222,11 @@ impl GroupHistory {
         Err(Violation { property: "FencedCommit", witness })
     }
 
-    /// An offset was looked up by a question asked at `asked`; there is none if it is negative. `note` is the number of
-    /// its commit.
+    /// Checks the result of an offset fetch sent at `asked`. A negative offset means none. `note` is the number of its
+    /// commit.
     ///
     /// # Errors
-    /// The answer is none that the commits allow.
+    /// The recorded commits do not allow this result.
     pub fn fetched(&mut self, asked: u64, place: Place, offset: i64, note: &str) -> Result<(), Violation> {
         let now = self.tick();
         self.commits.fetched((asked, now), place, offset, note).map_err(|why| {
@@ -254,7 +254,7 @@ impl GroupHistory {
         self.is_settled
     }
 
-    /// A record that was found at an offset must have been processed, if the group has passed it or it was acknowledged.
+    /// Checks that a record was processed, if it was acknowledged or the group has committed past it.
     ///
     /// # Errors
     /// It was not.

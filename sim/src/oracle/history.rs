@@ -18,7 +18,7 @@ pub(super) struct Slot {
     pub acked: Option<RecordId>,
     pub read: Option<RecordId>,
     pub timestamp: i64,
-    /// Whether it was read since somebody began to read everything.
+    /// Whether the current audit has read it.
     pub audited: bool,
 }
 
@@ -28,9 +28,9 @@ pub(super) struct Partition {
     pub slots: Vec<Slot>,
     /// Where each record of an idempotent producer stands.
     pub places: BTreeMap<RecordId, i64>,
-    /// The largest offset before which somebody has asked to delete, answered or not.
+    /// The highest offset of any `DeleteRecords` request, acknowledged or not.
     pub delete_asked: i64,
-    /// The largest of those that were answered with success.
+    /// The highest offset of an acknowledged one.
     pub delete_acked: i64,
     /// How often it may have lost what counted.
     pub era: u32,
@@ -39,12 +39,12 @@ pub(super) struct Partition {
     pub lookups: Vec<Lookup>,
 }
 
-/// A timestamp that somebody looked for.
+/// A lookup by timestamp.
 #[derive(Debug)]
 pub(super) struct Lookup {
     pub timestamp: i64,
     pub found: Option<(i64, i64)>,
-    /// The first offset that may have existed when the question was asked.
+    /// The known end offset when the request was sent.
     pub end_at_asking: i64,
     /// What lies before may have been gone then, and come back since.
     pub start_at_most: i64,
@@ -129,7 +129,7 @@ impl Partition {
             return Ok(());
         }
         if first.min(offset) < self.delete_asked.max(start()) {
-            // A copy that began behind a deleted record has never heard of it: if that copy leads, it takes the record once more.
+            // A replica that started after a deleted record has no state for it, and accepts it again as leader.
             self.places.insert(id, first.max(offset));
             return Ok(());
         }
@@ -137,7 +137,7 @@ impl Partition {
         Err(Violation { property: "NoDuplicate", witness })
     }
 
-    /// `start` is where a leader has begun, by retention or because somebody has asked for it.
+    /// `start` is the highest log start offset that a leader has reached, by retention or on request.
     pub fn judge_log_start(&self, place: Place, log_start: i64, start: i64) -> Result<(), Violation> {
         let violation = |witness| Err(Violation { property: "LogStart", witness });
         if log_start < self.delete_acked {
@@ -148,15 +148,15 @@ impl Partition {
         }
         if log_start > self.delete_asked.max(start) {
             return violation(format!(
-                "{place} starts at {log_start}, but deletion was requested only up to {}, and its leaders started at {start}",
+                "{place} starts at {log_start}, but deletion was requested up to {} and leaders started at {start}",
                 self.delete_asked
             ));
         }
         Ok(())
     }
 
-    /// What is known to have been there, and is not, has been superseded, or is a tombstone that may go. Those who followed an unclean leader may have compacted
-    /// by records that it never had: of what is older than its election nothing is certain.
+    /// Checks that every missing record was superseded or is an expired tombstone. After an unclean election, followers
+    /// may have compacted against records that the new leader never had, so older records are uncertain.
     pub fn judge_compacted(
         &self,
         place: Place,

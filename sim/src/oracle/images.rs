@@ -1,17 +1,17 @@
-//! What the committed images of all brokers must have in common.
+//! Checks the committed metadata images of all brokers.
 //!
 //! Properties:
-//! * **ImagesAgree**: at one offset all images are equal, whoever shows them and in whichever life: each is what a prefix of
-//!   the controller's log makes.
-//! * **ImagesGrow**: in one life of a broker they do not go back.
-//! * **LeaderInIsr**: who leads is a replica in sync.
-//! * **FencedInNoIsr**: who is fenced is not in sync.
-//! * **ForgottenInNoElr**: who was forgotten may not be elected.
-//! * **MinimumAsSet**: as many replicas must be in sync as the topic says at the same offset, but no more than a partition has had
-//!   before it moves, or will have then.
-//! * **EpochsGrow**: the epochs of a partition do not go back, and nobody leads in an epoch in which somebody else has led.
+//! * **ImagesAgree**: all images at one offset are equal, across brokers and incarnations: each is the result of a
+//!   prefix of the metadata log.
+//! * **ImagesGrow**: within one incarnation of a broker, the image offset never decreases.
+//! * **LeaderInIsr**: a leader is in the ISR.
+//! * **FencedInNoIsr**: a fenced broker is in no ISR.
+//! * **ForgottenInNoElr**: an unregistered broker is in no ELR.
+//! * **MinimumAsSet**: a partition's minimum ISR size is its topic's `min.insync.replicas` at the same offset, capped
+//!   by the number of replicas before and after a reassignment.
+//! * **EpochsGrow**: a partition's epochs never decrease, and a leader epoch has one leader at most.
 //!
-//! Deliberately absent: images that were applied but not shown, and what shards have adopted of them.
+//! Deliberately absent: images that were applied but not published, and the images that shards have adopted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use super::Violation;
 #[derive(Debug, Default)]
 pub struct Images {
     by_offset: BTreeMap<Offset, Shown>,
-    /// What each broker has shown last, and in which of its lives.
+    /// The incarnation and offset of each broker's last image.
     shown: BTreeMap<usize, (u64, Offset)>,
     epochs: BTreeMap<PartitionId, Epochs>,
     /// Partitions that other brokers have, or are to have, than at first.
@@ -36,11 +36,11 @@ pub struct Images {
     turns: Vec<&'static str>,
     /// Whether any broker has lost its disk.
     has_lost_disk: bool,
-    /// Brokers that somebody has asked to forget.
+    /// Brokers that an operator has tried to unregister.
     forgotten: BTreeSet<usize>,
 }
 
-/// An image, and the records that would make it.
+/// An image, and its representation as records.
 #[derive(Debug)]
 struct Shown {
     image: Arc<Image>,
@@ -50,16 +50,16 @@ struct Shown {
 /// The epochs of one partition, as far as they are known.
 #[derive(Debug)]
 struct Epochs {
-    /// What the newest image says.
+    /// The partition in the newest image.
     newest: Partition,
     leaders: BTreeMap<LeaderEpoch, BrokerId>,
 }
 
 impl Images {
-    /// A broker shows an image in one of its lives.
+    /// An incarnation of a broker has published an image.
     ///
     /// # Errors
-    /// The first property that does not hold.
+    /// The first violated property.
     pub fn show(&mut self, broker: usize, incarnation: u64, image: &Arc<Image>) -> Result<(), Violation> {
         let offset = image.offset();
         if let Some((_, before)) =
@@ -78,7 +78,7 @@ impl Images {
         if is_newest { self.look_into(image) } else { Ok(()) }
     }
 
-    /// What has become of partitions since this was asked last.
+    /// Takes the partition transitions seen since the last call.
     pub fn take_turns(&mut self) -> Vec<&'static str> {
         std::mem::take(&mut self.turns)
     }
@@ -94,7 +94,7 @@ impl Images {
         before.into_iter().chain(self.by_offset.range(offset..)).all(|(_, shown)| shown.image.is_active(id_of(broker)))
     }
 
-    /// How far the metadata are that a broker shows in one of its lives.
+    /// The metadata offset that an incarnation of a broker has published.
     pub fn shown_by(&self, broker: usize, incarnation: u64) -> Option<Offset> {
         self.shown.get(&broker).filter(|(known, _)| *known == incarnation).map(|(_, offset)| *offset)
     }
@@ -109,7 +109,7 @@ impl Images {
         Some(self.newest()?.broker(id_of(broker))?.epoch)
     }
 
-    /// Whether somebody else has everything that a broker has of a partition, which needs several replicas in sync and their disks.
+    /// Whether a partition has another complete replica, a minimum ISR above one, and `flush` set to sync.
     pub fn can_spare_replica(&self, broker: usize, partition: PartitionId) -> bool {
         let id = id_of(broker);
         let is_spare = |image: &Image| {
@@ -120,8 +120,9 @@ impl Images {
         self.newest().and_then(|image| is_spare(image)).unwrap_or(false)
     }
 
-    /// Whether everything that a broker has counts on others too, or on it alone. Among several `brokers` the log of groups does not
-    /// stay with one: it may have got replicas that lack everything by the time that the broker is back.
+    /// Whether each partition of a broker either has another complete replica or has no other replica at all. With
+    /// several `brokers` the offsets topic never counts as single: it may gain empty replicas before the broker is
+    /// back.
     pub fn can_doubt(&self, broker: usize, brokers: usize) -> bool {
         let Some(newest) = self.newest() else { return false };
         let id = id_of(broker);
@@ -139,8 +140,8 @@ impl Images {
             && partitions.all(|(_, row)| !row.replicas.contains(&id) || row.isr.contains(&id))
     }
 
-    /// Whether somebody else has everything of each partition that needs several replicas in sync: one that has just been
-    /// made may be in sync on one broker alone.
+    /// Whether every partition of a broker with a minimum ISR above one has another complete replica. A new partition
+    /// may be in sync on one broker only.
     pub fn can_spare(&self, broker: usize) -> bool {
         let Some(newest) = self.newest() else { return false };
         let id = id_of(broker);
@@ -163,8 +164,8 @@ impl Images {
         row.is_some_and(|row| are_there(&row.replicas) >= row.isr_min && are_there(&row.isr) + are_there(&row.elr) > 0)
     }
 
-    /// What keeps the cluster from being whole: a broker of `brokers` that does not show the newest image, or a partition
-    /// without a leader or with a replica that is not in sync. `None` if nothing does.
+    /// Describes what keeps the cluster from being fully recovered: a broker without the newest image, or a partition
+    /// without a leader or with a replica out of sync.
     pub fn is_lacking(&self, brokers: usize) -> Option<String> {
         let Some(newest) = self.newest() else { return Some("no broker has published a metadata image".to_owned()) };
         let behind = |broker: &usize| self.shown.get(broker).is_none_or(|(_, offset)| *offset != newest.offset());
@@ -181,19 +182,20 @@ impl Images {
         lacking.map(|(topic, index, row)| format!("{}/{index} is {row:?}", topic.name))
     }
 
-    /// Whether nobody has a partition any more whose records needed one replica only: its disk was lost, as one may be, or
-    /// a late request had its broker forgotten.
+    /// Whether a partition with a minimum ISR of one has legitimately lost its last replica, to a lost disk or a late
+    /// request that unregistered its broker.
     fn may_be_lost(&self, row: &Partition) -> bool {
         let is_forgotten = || self.forgotten.iter().any(|broker| row.replicas == [id_of(*broker)]);
         (self.has_lost_disk || is_forgotten()) && row.isr_min == 1 && row.isr.is_empty() && row.elr.is_empty()
     }
 
-    /// Somebody asks to forget a broker. If it comes back, it is another member of the quorum, and does not know what has left it.
+    /// An operator tries to unregister a broker. If it returns, it is a new quorum member and does not know which
+    /// partitions it lost.
     pub fn forget_asked(&mut self, broker: BrokerId) {
         self.forgotten.insert(broker.0 as usize - 1);
     }
 
-    /// Whether somebody has asked to forget a broker.
+    /// Whether an operator has tried to unregister a broker.
     pub fn may_be_forgotten(&self, broker: usize) -> bool {
         self.forgotten.contains(&broker)
     }
@@ -203,7 +205,7 @@ impl Images {
         self.has_lost_disk = true;
     }
 
-    /// What the newest image says of each partition.
+    /// Checks every partition of the newest image.
     fn look_into(&mut self, image: &Image) -> Result<(), Violation> {
         for topic in image.topics() {
             for (index, partition) in topic.partitions() {
@@ -277,7 +279,7 @@ fn has_minimum(topic: &Topic, id: PartitionId, partition: &Partition) -> Result<
         false => Err(Violation {
             property: "MinimumAsSet",
             witness: format!(
-                "partition {id} has the wrong minimum ISR size for {wanted:?} configured and {most} replicas: {partition:?}"
+                "partition {id} has the wrong minimum ISR for {wanted:?} and {most} replicas: {partition:?}"
             ),
         }),
     }
@@ -298,7 +300,7 @@ impl Epochs {
         Self { newest: partition.clone(), leaders: BTreeMap::new() }
     }
 
-    /// What of the rarer things in a partition's life happens to it now.
+    /// The rare transitions that a partition goes through in this step.
     fn turns(&self, now: &Partition) -> impl Iterator<Item = &'static str> {
         let before = &self.newest;
         let is_below = |row: &Partition| row.isr.len() < row.isr_min;

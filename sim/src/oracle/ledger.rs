@@ -1,15 +1,17 @@
-//! What was written in transactions, what their producers were told, and what `read_committed` readers see.
+//! Checks what `read_committed` consumers see against the outcomes reported to transactional producers.
 //!
-//! A transaction writes some entries to [`LEDGER`], and one to a key of [`BALANCES`], which is compacted. A group copies the ledger
-//! to [`COPIES`].
+//! A transaction writes some entries to [`LEDGER`], and one to a key of [`BALANCES`], which is compacted. A group
+//! copies the ledger to [`COPIES`].
 //!
 //! Properties:
-//! * **NoDirtyRead**: no reader sees an entry before its commit was asked for, nor one of a transaction that was reported as aborted.
-//! * **Atomicity**: a transaction that was reported as committed, or of which one entry was seen, has all of its entries, each once.
-//! * **ExactlyOnce**: the copies are the entries of the ledger, each once.
+//! * **NoDirtyRead**: no reader sees an entry before its commit was requested, or one of a transaction reported as
+//!   aborted.
+//! * **Atomicity**: a transaction that was reported as committed, or of which one entry was seen, has each of its
+//!   entries exactly once.
+//! * **ExactlyOnce**: the copies are the entries of the ledger, each exactly once.
 //! * **NewestCommittedKept**: the last balance of each key is that of its last committed transaction.
 //!
-//! A transaction that hangs keeps readers from the end, which breaks Liveness.
+//! A hanging transaction keeps readers from reaching the end, which violates Liveness.
 
 use std::collections::BTreeMap;
 
@@ -45,13 +47,13 @@ struct Transaction {
 /// What is known of a transaction's end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// Its commit was not asked for.
+    /// Its commit has not been requested.
     Open,
     /// It was.
     Undecided,
-    /// Its producer was told so, or a reader has seen it.
+    /// The commit was acknowledged, or a reader has seen one of its entries.
     Committed,
-    /// Its producer was told so.
+    /// The abort was reported to its producer.
     Aborted,
 }
 
@@ -76,7 +78,7 @@ pub struct Books {
 }
 
 impl Ledger {
-    /// A transaction with so many entries begins. Returns its number.
+    /// Starts a transaction with this many entries, and returns its number.
     pub fn begin(&mut self, entries: usize) -> usize {
         self.transactions.push(Transaction { entries, fate: Fate::Open, balance: None });
         self.transactions.len() - 1
@@ -113,7 +115,7 @@ impl Ledger {
             .flat_map(|(transaction, known)| (0..known.entries).map(move |index| (Entry { transaction, index }, 1)))
             .collect();
         same("Atomicity", &entries, &books.ledger)?;
-        // Nothing is copied in a world that was shrunk to no copier.
+        // A shrunk case may have no copier.
         if !self.copied_to.is_empty() {
             same("ExactlyOnce", &entries, &books.copies)?;
         }

@@ -1,9 +1,10 @@
-//! What a group has processed whose members leave everything to the core's own client.
+//! Checks the group whose members use Highwater's own client.
 //!
 //! Properties:
-//! * **AtLeastOnce**: every acknowledged record that is still there was processed by some member, unless its topic is compacted.
+//! * **AtLeastOnce**: every acknowledged record that still exists was processed by some member, unless its topic is
+//!   compacted.
 //!
-//! Deliberately absent: who owns what, and what was committed. Only the client's inside knows.
+//! Deliberately absent: ownership and commits, which are internal to the client.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,7 @@ use super::{Place, Violation};
 #[derive(Debug, Default)]
 pub struct LibraryGroup {
     processed: BTreeMap<Place, BTreeSet<i64>>,
-    /// The ends that somebody has reached, with everything before processed.
+    /// The end offsets that a member has reached, with all earlier records processed.
     reached: BTreeMap<Place, i64>,
 }
 
@@ -29,16 +30,16 @@ impl LibraryGroup {
         *reached = end.max(*reached);
     }
 
-    /// The first of these partitions whose end nobody has reached.
+    /// The first of these partitions whose end no member has reached.
     pub fn unread(&self, ends: &BTreeMap<Place, i64>) -> Option<Place> {
         let is_missing = |(place, end): &(&Place, &i64)| self.reached.get(place).is_none_or(|reached| reached < *end);
         ends.iter().find(is_missing).map(|(place, _)| *place)
     }
 
-    /// An acknowledged record was found at an offset in the end.
+    /// Checks an acknowledged record that the audit has found.
     ///
     /// # Errors
-    /// Nobody has processed it.
+    /// No member has processed it.
     pub fn judge(&self, place: Place, offset: i64) -> Result<(), Violation> {
         if self.processed.get(&place).is_some_and(|processed| processed.contains(&offset)) {
             return Ok(());

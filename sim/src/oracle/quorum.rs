@@ -1,20 +1,22 @@
-//! What the members of the quorum that keeps the metadata must have in common. That they decide the same is seen in the images
-//! they show.
+//! Checks the Raft state of the metadata quorum's members. That they apply the same decisions is checked on their
+//! images.
 //!
 //! Properties:
-//! * **ElectionSafety**: one member leads in a term at most.
-//! * **RaftLogMatching**: entries of one index and term are the same, and so are those before them, in every log.
-//! * **StateMachineSafety**: at one index everybody learns the same entry to be committed, in every life.
-//! * **CommittedOnQuorum**: what a leader takes for committed is durable on a majority of the voters.
-//! * **RaftLeaderCompleteness**: who comes to lead has everything that was committed.
-//! * **CommitsOwnTerm**: a leader commits entries of earlier terms only with one of its own (figure 8 of the Raft paper).
-//! * **RaftAppendOnly**: a member that has an entry of its present term loses none in that term.
-//! * **LeadsDurably**: no member has an entry of a term that its leader may still forget, and lead a second time.
-//! * **MonotonicTerm**, **MonotonicVote**: a member's term does not go back, and in a term it votes once: in one life of its broker,
-//!   and as far as somebody may have heard of it, for ever.
-//! * **MonotonicCommit**, **MonotonicApplied**: in one life neither what it knows to be committed nor what it has applied goes back.
+//! * **ElectionSafety**: a term has one leader at most.
+//! * **RaftLogMatching**: entries with the same index and term are equal in every log, and so are all before them.
+//! * **StateMachineSafety**: all members, in all incarnations, commit the same entry at an index.
+//! * **CommittedOnQuorum**: an entry that a leader commits is durable on a majority of the voters.
+//! * **RaftLeaderCompleteness**: a new leader has every committed entry.
+//! * **CommitsOwnTerm**: a leader commits entries of earlier terms only with one of its own (figure 8 of the Raft
+//!   paper).
+//! * **RaftAppendOnly**: a member that has an entry of its current term loses no entry in that term.
+//! * **LeadsDurably**: no member has an entry of a term that its leader has not persisted, and could lead again.
+//! * **MonotonicTerm**, **MonotonicVote**: a member's term never decreases, and it votes once per term. This holds
+//!   within an incarnation, and across restarts once others may have seen the term or vote.
+//! * **MonotonicCommit**, **MonotonicApplied**: within an incarnation, the commit index and the applied index never
+//!   decrease.
 //!
-//! Deliberately absent: that nobody applies what is not committed, which the core asserts.
+//! Deliberately absent: that only committed entries are applied, which the core asserts.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -43,25 +45,25 @@ pub struct QuorumHistory {
 struct Member {
     incarnation: u64,
     view: QuorumView,
-    /// Term and vote that somebody may have heard of.
+    /// The term and vote that other members may have seen.
     promised: Ballot,
     voters: [Vec<RaftId>; 2],
-    /// Up to which index nothing of its log is forgotten.
+    /// The index up to which its log is durable.
     durable: u64,
     /// The term of each entry of its log.
     terms: BTreeMap<u64, u64>,
 }
 
-/// A term, and whom a member has voted for in it.
+/// A term, and the member's vote in it.
 type Ballot = (u64, Option<RaftId>);
 
 type Failure = (&'static str, String);
 
 impl QuorumHistory {
-    /// Looks at what has changed of a broker's member in one of its lives.
+    /// Checks the changes in the Raft state of a broker's incarnation.
     ///
     /// # Errors
-    /// The first property that does not hold.
+    /// The first violated property.
     pub fn look(&mut self, broker: usize, incarnation: u64, quorum: &Quorum) -> Result<(), Violation> {
         let Some(view) = quorum.look() else { return Ok(()) };
         let before = self.members.get(&view.id);
@@ -82,7 +84,7 @@ impl QuorumHistory {
         compared.map_err(|(property, what)| Violation { property, witness: format!("broker {}: {what}", broker + 1) })
     }
 
-    /// Nobody has heard of a leader whose term is not durable: who votes alone may forget that it has led.
+    /// A leader whose term is not durable must be unknown to others: a sole voter may lose the record of its own term.
     fn take_leadership(&mut self, broker: usize, view: &QuorumView) -> Result<(), Failure> {
         let term = view.last.1;
         let may_forget = |leader: &Member| {
@@ -117,7 +119,7 @@ impl QuorumHistory {
         from: u64,
     ) -> Result<(), Failure> {
         let member = self.members.entry(view.id).or_insert_with(|| Member::new(incarnation, view.clone()));
-        // A new process knows less to be durable than its predecessor had made so.
+        // A new process underestimates what its predecessor made durable.
         member.durable = view.durable.max(member.durable.min(view.last.0));
         (member.incarnation, member.view) = (incarnation, view.clone());
         if view.is_term_durable {
@@ -131,7 +133,7 @@ impl QuorumHistory {
                 member.terms.get(&(index - 1)).copied().unwrap_or(0)
             };
             member.terms.insert(index, term);
-            // Who votes alone may lead a term twice, as long as nobody has heard of the first time.
+            // A sole voter may lead a term twice, as long as no other member saw the first time.
             if !view.is_term_durable && index > view.commit {
                 continue;
             }
@@ -147,13 +149,13 @@ impl QuorumHistory {
         Ok(())
     }
 
-    /// Compares what has become known as committed behind `from` with what others know; and who leads, with all of it.
+    /// Compares the entries committed after `from` with those of other members, and checks that a leader has them all.
     fn take_commits(&mut self, id: RaftId, from: u64, voters: [Vec<RaftId>; 2]) -> Result<(), Failure> {
         let member = self.members.get_mut(&id).expect("the member was recorded before");
         let voters_before = std::mem::replace(&mut member.voters, voters);
         let member = &self.members[&id];
         let newest = self.committed.last_key_value().map(|(index, term)| (*index, *term));
-        // Who was deposed and has not heard of it lacks what others have committed since.
+        // A stale leader lacks what others have committed since.
         let lacking = newest.filter(|newest| newest.1 <= member.view.term && !member.has(*newest));
         if member.view.role == Role::Leader && lacking.is_some() {
             return Err((
@@ -173,7 +175,7 @@ impl QuorumHistory {
                 ));
             }
         }
-        // A founder's snapshot is nothing that anybody has agreed to.
+        // The bootstrap snapshot was never replicated.
         let commit = member.terms.get(&member.view.commit).map(|term| (member.view.commit, *term));
         let Some(commit) = commit.filter(|_| member.view.role == Role::Leader) else { return Ok(()) };
         let is_news = newest.is_none_or(|newest| newest.0 < commit.0);
@@ -192,7 +194,7 @@ impl QuorumHistory {
     }
 }
 
-/// Whether a member remembers its term, and whom it has voted for.
+/// Checks that a member has kept its term and vote.
 fn keeps_promises((term, vote): Ballot, now: &QuorumView) -> Result<(), Failure> {
     let failure = |property| Err((property, format!("it was in term {term} and voted for {vote:?}: {now:?}")));
     match (now.term.cmp(&term), vote) {
@@ -202,7 +204,7 @@ fn keeps_promises((term, vote): Ballot, now: &QuorumView) -> Result<(), Failure>
     }
 }
 
-/// Whether what a member is now may follow from what it was in the same life.
+/// Checks that a member's state may follow from its earlier state in the same incarnation.
 fn goes_on(before: &QuorumView, now: &QuorumView) -> Result<(), Failure> {
     let failure = |property, what: &str| Err((property, format!("its {what}: {before:?} becomes {now:?}")));
     keeps_promises((before.term, before.vote), now)?;
@@ -266,7 +268,7 @@ mod tests {
         QuorumView { id, role, term: last.1, vote, is_term_durable: true, start, last, commit, applied, durable }
     }
 
-    /// Lets a quorum of three see members one after another; says which property the last of them breaks.
+    /// Feeds member states to a quorum of three in turn; returns the property that the last one violates.
     fn broken_by(views: &[(QuorumView, &[u64])]) -> Option<&'static str> {
         let mut history = QuorumHistory::default();
         let mut last = None;

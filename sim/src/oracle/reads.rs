@@ -11,17 +11,17 @@ use super::{Oracle, Place, Violation};
 use crate::records::RecordId;
 
 impl Oracle {
-    /// Whether what a broker shows of a partition counts: not if a leader was elected uncleanly and this is another broker, which may
-    /// not have heard of that yet.
+    /// Whether a broker's view of a partition counts. After an unclean election only the new leader's does, since
+    /// others may not know of it yet.
     pub fn may_be_believed(&self, place: Place, broker: usize) -> bool {
         let is_parted = self.partitions.get(&place).is_some_and(|partition| partition.unclean_epoch.is_some());
         !is_parted || self.leader(place) == Some(broker)
     }
 
-    /// What is in a batch: records that are, byte for byte, what somebody sent there. Others are violations.
+    /// Decodes a batch into records that match what producers sent there. Any other record is a violation.
     ///
     /// # Errors
-    /// What is wrong with the batch's bytes.
+    /// The batch is corrupt.
     pub fn open_batch(&mut self, place: Place, base_offset: i64, batch: Bytes) -> Result<Rc<[Found]>, String> {
         if let Some(found) = self.batches.known(place, base_offset, &batch) {
             return Ok(found);
@@ -79,23 +79,23 @@ impl Oracle {
         partition.note_read(place, found, writer.idempotent, start)
     }
 
-    /// Whether a reader who asked for an offset in an era may hear that there is no such offset. When it asked, nobody had heard of any
-    /// from `end` on: what was written since may not have been there when the leader looked.
+    /// Whether a fetch of `offset` in an era may fail as out of range. `end` is the known end offset when it was sent:
+    /// later records may not have existed when the leader handled it.
     pub fn may_be_out_of_range(&self, place: Place, era: u32, offset: i64, end: i64) -> bool {
-        // Of a partition that nobody has read or heard of, retention may have taken the beginning all the same.
+        // Retention may have advanced the start of a partition that no client has used.
         let start = self.start_of(place);
         let Some(partition) = self.partitions.get(&place) else { return offset != 0 || start > 0 };
         offset > end || offset < partition.delete_asked.max(start) || partition.era != era
     }
 
-    /// One more than the largest offset that anybody has heard of.
+    /// One more than the highest offset known to any client.
     pub fn end_at_least(&self, place: Place) -> i64 {
         self.partitions.get(&place).map_or(0, |partition| partition.slots.len() as i64)
     }
 
-    /// A look-up by timestamp was answered: `found` is a timestamp and an offset.
+    /// Records the result of a lookup by timestamp: `found` is a timestamp and an offset.
     pub fn looked_up(&mut self, place: Place, era: u32, timestamp: i64, found: Option<(i64, i64)>, end_at_asking: i64) {
-        // A deletion that was never acknowledged may be lost with the leader that has answered.
+        // An unacknowledged deletion may be lost with the leader that responded.
         let start_at_most = self.start_of(place);
         let partition = self.partitions.entry(place).or_default();
         if partition.era == era {

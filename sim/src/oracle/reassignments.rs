@@ -1,8 +1,8 @@
-//! Where partitions are to live, as operators have asked.
+//! Checks that partitions end up where operators have reassigned them.
 //!
 //! Properties:
-//! * **MovedAsAsked**: in the end a partition lives on the brokers that the last move has named, or, if that was called off, on those
-//!   that it had before. Where an answer is missing, a broker is to get rid of everything, or every copy was lost, nobody judges.
+//! * **MovedAsAsked**: in the end a partition is on the brokers of its last reassignment or, if that was cancelled, on
+//!   its previous brokers. It is not checked if a response is missing, a broker is drained, or all replicas were lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,28 +16,28 @@ use super::{Oracle, Violation};
 #[derive(Debug, Default)]
 pub struct Reassignments {
     requested: BTreeMap<PartitionId, Requested>,
-    /// Partitions, by the names of their topics, of which a move was not answered: it may happen at any time, be it to a topic that was
-    /// made anew.
+    /// Partitions, by topic name, with an unanswered reassignment. It may take effect at any time, even on a recreated
+    /// topic.
     unclear: BTreeSet<(Arc<str>, PartitionIndex)>,
     /// Brokers that were ever to get rid of everything.
     drained: BTreeSet<BrokerId>,
 }
 
-/// What is wished for one partition.
+/// The requested assignment of one partition.
 #[derive(Debug)]
 struct Requested {
-    /// Where it may have lived before the last move.
+    /// Its possible assignments before the last reassignment.
     before: BTreeSet<Vec<BrokerId>>,
     /// Where it is to live.
     after: BTreeSet<Vec<BrokerId>>,
-    /// What will come of it cannot be told.
+    /// Whether the outcome is unknown.
     is_unclear: bool,
     /// The topic's name.
     topic: Arc<str>,
 }
 
 impl Reassignments {
-    /// Somebody is about to ask for a move, or to call one off.
+    /// An operator is about to request or cancel a reassignment.
     pub fn asked(&mut self, id: PartitionId, newest: &Image) {
         let Some(topic) = newest.topic_by_id(id.topic) else { return };
         let Some(row) = topic.partition(id.index) else { return };
@@ -52,7 +52,7 @@ impl Reassignments {
         });
     }
 
-    /// A move was begun, whether the one before it was over or not.
+    /// A reassignment has started, whether or not the previous one had completed.
     pub fn begun(&mut self, id: PartitionId, target: &[BrokerId]) {
         if let Some(wish) = self.requested.get_mut(&id) {
             let replaced = std::mem::replace(&mut wish.after, BTreeSet::from([sorted(target.iter().copied())]));
@@ -60,7 +60,7 @@ impl Reassignments {
         }
     }
 
-    /// A move was called off before it was over: the last one, or one off a broker that was to get rid of everything.
+    /// A reassignment in progress was cancelled: the last requested one, or one caused by draining a broker.
     pub fn called_off(&mut self, id: PartitionId) {
         if let Some(wish) = self.requested.get_mut(&id) {
             wish.is_unclear |= wish.after.iter().flatten().any(|broker| self.drained.contains(broker));
@@ -68,7 +68,7 @@ impl Reassignments {
         }
     }
 
-    /// A move may happen at any time, or never.
+    /// A reassignment may take effect at any time, or never.
     pub fn unclear(&mut self, id: PartitionId) {
         let asked = self.requested.get(&id);
         self.unclear.extend(asked.map(|wish| (Arc::clone(&wish.topic), id.index)));
@@ -79,10 +79,10 @@ impl Reassignments {
         self.drained.insert(broker);
     }
 
-    /// Whether everything lives where it is to live, now that nothing moves any more. The coordinators' topics get replicas by themselves.
+    /// Checks all assignments once no reassignment is in progress. Internal topics gain replicas by themselves.
     ///
     /// # Errors
-    /// A partition does not.
+    /// A partition is on other brokers than requested.
     pub fn judge(&self, newest: &Image) -> Result<(), Violation> {
         let is_clear = |(id, wish): &(&PartitionId, &Requested)| {
             !wish.is_unclear && !self.unclear.contains(&(Arc::clone(&wish.topic), id.index))
@@ -102,7 +102,7 @@ impl Reassignments {
 }
 
 impl Oracle {
-    /// Somebody is about to ask for a partition to be moved, or for its move to be called off.
+    /// An operator is about to request or cancel a reassignment.
     pub fn reassignment_asked(&mut self, partition: PartitionId) {
         if let Some(newest) = self.images.newest() {
             self.reassignments.asked(partition, newest);
@@ -119,17 +119,17 @@ impl Oracle {
         self.reassignments.called_off(partition);
     }
 
-    /// Nobody knows whether a move will ever happen.
+    /// The outcome of a reassignment request is unknown.
     pub fn reassignment_unclear(&mut self, partition: PartitionId) {
         self.reassignments.unclear(partition);
     }
 
-    /// Somebody is about to ask for a broker to get rid of its replicas, or not any longer.
+    /// An operator is about to start or stop draining a broker.
     pub fn drain_asked(&mut self, broker: BrokerId) {
         self.reassignments.drained(broker);
     }
 
-    /// Judges where everything lives, now that nothing moves any more.
+    /// Checks all assignments once no reassignment is in progress.
     pub fn judge_reassignments(&mut self) {
         let judged = self.images.newest().map_or(Ok(()), |newest| self.reassignments.judge(newest));
         self.note(judged);

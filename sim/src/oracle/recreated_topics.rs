@@ -1,12 +1,12 @@
-//! Topics that are deleted and made again under their names. Each is another topic, with partitions and a history of its own: what
-//! clients knew of the one before means nothing for it.
+//! Topics that are deleted and recreated under the same name. Each is a new topic with its own partitions and history.
 //!
 //! Properties:
-//! * **AnswersAreKnown**: all shards of a broker work by a change that it has told somebody of.
-//! * **FailureToldAgain**: in a fetch session, a broker that has refused a partition says so again while it has no replica of it.
+//! * **AnswersAreKnown**: all shards of a broker have applied a change before the broker acknowledges it.
+//! * **FailureToldAgain**: in a fetch session, a broker repeats a partition's error for as long as it has no replica of
+//!   it.
 //!
-//! Some requests know topics by their names only. A broker that has not heard of the new one answers them with what it knows of the
-//! old one, which nobody can tell from the answer.
+//! Some requests identify topics only by name. A broker that does not know the new topic yet serves them from the old
+//! one, and the response does not reveal that.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,11 +26,11 @@ pub struct RecreatedTopics {
     adopted: BTreeMap<(usize, ShardId), Adopted>,
 }
 
-/// What one shard has heard of in one of its broker's lives.
+/// The metadata that one shard has adopted in one incarnation of its broker.
 #[derive(Debug, Default)]
 struct Adopted {
     incarnation: u64,
-    /// Since when it has worked in that life.
+    /// When it adopted its first image in that incarnation.
     born: SimTime,
     newest: Option<Arc<Image>>,
     /// Since when it has worked by that.
@@ -39,13 +39,13 @@ struct Adopted {
 }
 
 impl RecreatedTopics {
-    /// No shard has heard of anything.
+    /// No shard has adopted an image yet.
     pub fn new(options: &Options) -> Self {
         let shards = options.brokers.iter().filter(|_| !options.duties.is_empty());
         Self { shards: shards.map(|broker| broker.shards).collect(), adopted: BTreeMap::new() }
     }
 
-    /// A shard of a broker works with this image in one of its lives.
+    /// Records that a shard has adopted an image.
     pub fn adopt(&mut self, now: SimTime, (broker, incarnation, shard): (usize, u64, ShardId), image: &Arc<Image>) {
         if self.shards.is_empty() {
             return;
@@ -71,7 +71,7 @@ impl RecreatedTopics {
         self.adopted.range((broker, ShardId(0))..=(broker, ShardId(u16::MAX))).map(|(_, adopted)| adopted)
     }
 
-    /// Whether all shards of a broker have worked with a topic since a time, in one life.
+    /// Whether all shards of a broker's current incarnation have known a topic since `at`.
     fn have_known(&self, broker: usize, topic: TopicId, at: SimTime) -> bool {
         let incarnation = self.of(broker).map(|adopted| adopted.incarnation).max();
         let knows = |adopted: &&Adopted| adopted.since.get(&topic).is_some_and(|since| *since <= at);
@@ -81,7 +81,7 @@ impl RecreatedTopics {
 }
 
 impl Oracle {
-    /// Somebody is about to ask for a topic to be deleted, and to be made again then. Nobody judges any more what it holds.
+    /// An operator is about to delete and recreate a topic. Its contents are no longer checked.
     pub fn topic_given_up(&mut self, number: usize) {
         let successor = self.topics.len();
         self.topics[number].is_gone = true;
@@ -93,7 +93,7 @@ impl Oracle {
         self.groups.iter_mut().for_each(|group| group.follow(number, successor));
     }
 
-    /// A request to delete records that was not answered knows the topic by its name, and may come late.
+    /// An unanswered `DeleteRecords` names the topic, and may arrive after it is recreated.
     fn inherit_deletion(&mut self, from: Place, to: Place) {
         let unanswered = self.partitions.get(&from).filter(|former| former.delete_asked > former.delete_acked);
         if let Some(offset) = unanswered.map(|former| former.delete_asked) {
@@ -101,7 +101,7 @@ impl Oracle {
         }
     }
 
-    /// What somebody has asked to delete of a topic may have been asked of another one of its name.
+    /// Applies to a new topic the deletions requested for an earlier one of its name.
     pub(super) fn deletions_may_come(&mut self, topic: usize) {
         for partition in 0..self.topics[topic].partitions {
             let place = Place { topic, partition };
@@ -112,12 +112,12 @@ impl Oracle {
         }
     }
 
-    /// A shard of a broker works with an image in one of its lives.
+    /// Records that a shard has adopted an image.
     pub fn image_adopted(&mut self, now: SimTime, shard: (usize, u64, ShardId), image: &Arc<Image>) {
         self.recreated_topics.adopt(now, shard, image);
     }
 
-    /// Whether operators do anything in this world.
+    /// Whether this run has operators.
     pub fn has_operators(&self) -> bool {
         !self.recreated_topics.shards.is_empty()
     }
@@ -133,15 +133,15 @@ impl Oracle {
         topic.id.is_some() && !topic.is_gone
     }
 
-    /// Whether what a broker was asked at a time about a partition, by the topic's name, can have been about no other topic of that
-    /// name.
+    /// Whether a request by topic name, sent to a broker at `asked_at`, can only have reached this topic and no other
+    /// of its name.
     pub fn is_meant(&self, place: Place, broker: usize, asked_at: SimTime) -> bool {
         let topic = &self.topics[place.topic];
         let is_known = |id| self.recreated_topics.have_known(broker, TopicId(id), asked_at);
         !topic.is_gone && (!topic.is_remade || topic.id.is_some_and(|id| is_known(id.0)))
     }
 
-    /// A broker has told somebody, who had asked at a time, of a change after which something holds of the metadata.
+    /// Checks that a broker which acknowledged a change, requested at `asked_at`, has applied it on all shards.
     pub fn require_known(
         &mut self,
         broker: usize,
@@ -155,7 +155,7 @@ impl Oracle {
         });
     }
 
-    /// A broker that has refused a partition before says nothing of it any more to who asked at a time: it must have it by now.
+    /// A fetch session has stopped reporting a partition's error, so the broker must have a replica of it by now.
     pub fn served_again(&mut self, place: Place, broker: usize, asked_at: SimTime) {
         let Some(id) = self.partition_id(place) else { return };
         let own = BrokerId(broker as i32 + 1);

@@ -1,23 +1,25 @@
-//! What the copies of a partition must have in common, whoever has them and whoever leads.
+//! Checks the replicas of each partition against each other.
 //!
 //! Properties:
-//! * **LogMatching**: below a high watermark every copy has the same batches, byte for byte, without a gap, in every life of its
-//!   broker; what was compared is compared again every so often. A compacted copy has the same records where it has any.
-//! * **LatestValues**: a compacted copy has the newest record of each key; where that is a tombstone, it may have nothing.
-//! * **LeaderCompleteness**: who leads in a new epoch has everything that was ever below a high watermark.
-//! * **StrongIsr**: who is in sync, by the newest image, has everything that was ever below a high watermark.
-//! * **LeaderCandidateCompleteness**: so has everybody else who may be elected: the eligible leader replicas.
-//! * **ReplicationQuorumSuperset**: a leader waits for everybody who may be elected: its maximal ISR holds ISR and ELR of the newest
-//!   image, while that ISR is large enough for the high watermark to move.
-//! * **JoinsAsItIs**: a leader proposes no incarnation of a follower that it knows to be over.
-//! * **WatermarkGrows**: in one life of a broker and one leader epoch, the high watermark does not go back, unless the copy begins
-//!   anew behind all that it had.
-//! * **RetentionAsSet**: a copy loses its beginning only to what retention may take, by size or by age, to somebody who has asked to
-//!   delete it, or after its leader. Nobody judges that of compacted copies.
-//! * **DeletedEverywhere**: when somebody hears that records are deleted, no replica in sync has them any more, nor one that joins them.
+//! * **LogMatching**: below the high watermark all replicas have the same batches, byte for byte and without a gap, in
+//!   every incarnation. The comparison is repeated periodically. Compacted replicas agree on the records that they
+//!   have.
+//! * **LatestValues**: a compacted replica has the newest record of each key; if that is a tombstone, it may have none.
+//! * **LeaderCompleteness**: the leader of a new epoch has every record that was ever below a high watermark.
+//! * **StrongIsr**: every ISR member in the newest image has every such record.
+//! * **LeaderCandidateCompleteness**: so has every eligible leader replica (ELR).
+//! * **ReplicationQuorumSuperset**: a leader waits for every replica that may be elected. Its maximal ISR contains the
+//!   ISR and ELR of the newest image, while that ISR is large enough for the high watermark to advance.
+//! * **JoinsAsItIs**: a leader proposes no incarnation of a follower that it knows to have ended.
+//! * **WatermarkGrows**: within an incarnation and a leader epoch, the high watermark never decreases, unless the
+//!   replica discards its log and starts over.
+//! * **RetentionAsSet**: a replica's log start offset advances only by retention (size or age), by `DeleteRecords`, or
+//!   to follow its leader. Compacted replicas are not checked.
+//! * **DeletedEverywhere**: once a deletion is acknowledged, no in-sync replica has those records, nor does one that
+//!   joins the ISR.
 //!
-//! What counts on the page cache may be lost, but only when everybody who had all of it has lost power before one of them was
-//! complete again; and what an unclean election gives up is lost. From then on the copies have another history.
+//! Under `flush=page-cache`, committed records may be lost, but only if all complete replicas lose power before one of
+//! them has caught up again. An unclean election loses records too. In both cases the partition starts a new era.
 
 mod committed;
 mod compacted;
@@ -45,19 +47,19 @@ use crate::clock::SimTime;
 use crate::disk::SimDisk;
 use crate::faults::Trigger;
 
-/// Everything that was ever below a high watermark, and what was seen of every copy.
+/// Everything that was ever below a high watermark, and the last state of every replica.
 #[derive(Debug, Default)]
 pub struct Replicas {
     committed: BTreeMap<PartitionId, Committed>,
     seen: BTreeMap<(usize, PartitionId), Seen>,
     terms: Terms,
-    /// The moments that brokers have come to and no event reports, until the world takes them.
+    /// Triggers that brokers have reached and no event reports, until the simulation takes them.
     pub triggers: Vec<(Trigger, usize)>,
     clocks: Clocks,
     codecs: Codecs,
 }
 
-/// One copy, when it was looked at last.
+/// The last observed state of one replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Seen {
     incarnation: u64,
@@ -68,9 +70,9 @@ struct Seen {
     high_watermark: Offset,
     log_start: Offset,
     log_end: Offset,
-    /// The leader epoch since which it waits for a cut.
+    /// The leader epoch in which its pending truncation was decided.
     truncation_asked_in: Option<LeaderEpoch>,
-    /// Whom its high watermark waits for, if it leads.
+    /// The replicas that its high watermark waits for, if it leads.
     maximal_isr: Brokers,
     /// What may be taken off its front.
     retention: Retention,
@@ -81,25 +83,26 @@ struct Seen {
     is_due: bool,
 }
 
-/// What a log's configuration says of old segments.
+/// A log's retention settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Retention {
     /// Older batches go.
     ms: Option<i64>,
-    /// At least so many bytes stay.
+    /// The minimum number of bytes to keep.
     bytes: Option<u64>,
 }
 
-/// How far the clock of each broker was ahead at most, in milliseconds. Nobody deletes by one clock that is ahead of all others.
+/// The most that each broker's clock has been ahead, in milliseconds. A single clock that is ahead of all others must
+/// not cause deletions.
 #[derive(Debug, Default)]
 struct Clocks(BTreeMap<usize, i64>);
 
 impl Clocks {
     /// A broker's clock shows `now`: how late it may be by what brokers agree on.
     fn latest_ms(&mut self, broker: usize, at: SimTime, now: Now, is_alone: bool) -> i64 {
-        /// Before that, a broker may not have heard of others.
+        /// Before this time, a broker may not know of the others.
         const ALONE_UNTIL: SimTime = SimTime(2_000_000_000);
-        /// What clocks drift between two times that they are told.
+        /// The drift between two exchanges of clock readings.
         const DRIFT_MS: i64 = 20;
         let ahead = now.wall.0 - at.wall_ms();
         let most = self.0.entry(broker).or_insert(ahead);
@@ -119,7 +122,7 @@ impl Retention {
         }
     }
 
-    /// Whether a batch of this age, with so many bytes behind it, may be gone.
+    /// Whether retention may delete a batch of this age that is followed by `kept_bytes`.
     fn takes(&self, now_ms: i64, timestamp: i64, kept_bytes: u64) -> bool {
         self.ms.is_some_and(|limit| now_ms.saturating_sub(timestamp) > limit)
             || self.bytes.is_some_and(|limit| kept_bytes >= limit)
@@ -131,10 +134,10 @@ impl Retention {
 struct Brokers(u64);
 
 impl Replicas {
-    /// Looks at what has changed of the copies that a shard of a broker has in one of its lives.
+    /// Checks the changes in the replicas of one shard.
     ///
     /// # Errors
-    /// The first property that does not hold.
+    /// The first violated property.
     pub fn look(
         &mut self,
         (at, now): (SimTime, Now),
@@ -143,7 +146,7 @@ impl Replicas {
         newest: Option<&Arc<Image>>,
         decisions: &mut Decisions,
     ) -> Result<(), Violation> {
-        // Only followers tell a shard the time: without any, it goes by its own clock after a while.
+        // Only followers report the time to a shard. Without any, it trusts its own clock after a while.
         let has_followers = || partitions.copies().any(|view| view.leads && view.state.replicas.len() > 1);
         let is_alone = newest.is_none_or(|image| image.brokers().nth(1).is_none())
             || at.since(SimTime(0)) >= CLOCK_TRUSTED_FOR && !has_followers();
@@ -177,7 +180,7 @@ impl Replicas {
             let looked = looked.and_then(|()| row.map_or(Ok(()), |row| committed.judge(broker, seen, row)));
             looked.map_err(|failure| violation(broker, view.partition, failure))?;
             if row.is_some_and(|row| !Brokers::of(&row.replicas).contains(broker)) {
-                // It goes; if the partition comes back, another copy begins.
+                // The replica is being removed; if the partition returns, it starts a new one.
                 self.seen.remove(&(broker, view.partition));
             }
         }
@@ -209,11 +212,10 @@ impl Replicas {
         }
     }
 
-    /// The newest image is another one: looks at everybody whom it concerns. By the one before, the topics in `unclean` have let
-    /// somebody lead who may lack something.
+    /// Checks all replicas against a new image. The topics in `unclean` allowed unclean elections in the previous one.
     ///
     /// # Errors
-    /// The first property that does not hold.
+    /// The first violated property.
     pub fn image_changed(&mut self, newest: &Image, unclean: &BTreeSet<TopicId>) -> Result<(), Violation> {
         for (topic, index, row) in newest.partitions() {
             let partition = PartitionId { topic: topic.id, index };
@@ -235,8 +237,7 @@ impl Replicas {
         Ok(())
     }
 
-    /// A broker has lost what was only in its page cache. Returns the partitions of which nobody has everything any more that
-    /// counted, where it counted on that.
+    /// A broker has lost its page cache. Returns the partitions that relied on it and have no complete replica left.
     pub fn power_lost(&mut self, broker: usize, newest: &Image) -> Vec<PartitionId> {
         let id = BrokerId(broker as i32 + 1);
         let Some(epoch) = newest.broker(id).map(|known| known.epoch) else { return Vec::new() };
@@ -260,7 +261,7 @@ impl Replicas {
         lost
     }
 
-    /// The partitions that somebody has left to one replica, which had lost its page cache before anybody knew.
+    /// The partitions that were reduced to one replica whose loss of its page cache was not known yet.
     pub fn left_to_lossy(&mut self, newest: &Image) -> Vec<PartitionId> {
         let mut lost = Vec::new();
         for (partition, committed) in self.committed.iter_mut().filter(|(_, committed)| !committed.lossy.is_empty()) {
@@ -273,16 +274,16 @@ impl Replicas {
         lost
     }
 
-    /// Somebody asks to delete what lies before an offset.
+    /// A client requests the deletion of records before an offset.
     pub fn delete_asked(&mut self, partition: PartitionId, offset: Offset) {
         let committed = self.committed.entry(partition).or_default();
         committed.delete_asked = committed.delete_asked.max(offset);
     }
 
-    /// Somebody was told that everything is deleted before an offset.
+    /// Checks an acknowledged deletion of the records before an offset.
     ///
     /// # Errors
-    /// A replica in sync has it still.
+    /// An in-sync replica still has them.
     pub fn judge_deletion(&self, id: PartitionId, offset: Offset, newest: &Image) -> Result<(), Violation> {
         let Some(row) = newest.partition(id) else { return Ok(()) };
         for broker in Brokers::of(&row.isr).iter() {
@@ -303,7 +304,7 @@ impl Replicas {
         self.committed.get(&partition).map_or(Offset(0), |committed| committed.end)
     }
 
-    /// The leader epoch that a broker's copy of a partition is in.
+    /// The leader epoch of a broker's replica.
     pub fn epoch_at(&self, broker: usize, partition: PartitionId) -> Option<LeaderEpoch> {
         self.seen.get(&(broker, partition)).map(|seen| seen.epoch)
     }
@@ -318,7 +319,7 @@ impl Replicas {
         self.seen.values_mut().for_each(|seen| (seen.compared, seen.is_due) = (Offset(0), true));
     }
 
-    /// The first partition whose copies do not all end where its leader's does, or do not know that it is committed.
+    /// The first partition whose replicas differ in log end offset, or whose high watermarks have not reached it.
     pub fn differing(&self, newest: &Image) -> Option<String> {
         newest.partitions().find_map(|(topic, index, row)| {
             let partition = PartitionId { topic: topic.id, index };
@@ -364,7 +365,7 @@ impl fmt::Debug for Brokers {
 }
 
 impl Seen {
-    /// Takes note of how the copy is now; returns how it was. In a new life nothing of it was compared.
+    /// Updates the observed state and returns the previous one. A new incarnation is compared from the start.
     fn turn_to(&mut self, view: &ReplicaView<'_>, incarnation: u64, at: SimTime) -> Self {
         let before = *self;
         let is_same = before.incarnation == incarnation && before.leads == view.leads;

@@ -6,13 +6,14 @@ use super::{Oracle, Place};
 use crate::records::{RecordId, Sent};
 
 impl Oracle {
-    /// A producer makes a record; it may be sent from now on.
+    /// Creates a producer's next record, which may be sent from now on.
     pub fn write(&mut self, writer: usize, sent: Sent) -> (RecordId, Record) {
         let id = self.writers[writer].push(writer, sent);
         (id, self.writers[writer].record(self.seed, id))
     }
 
-    /// Whether nobody but its leader has ever had a partition: what one of several has acknowledged alone may be lost with it.
+    /// Whether a partition has only ever had one replica. With several, a record acknowledged by the leader alone may
+    /// be lost with it.
     pub fn is_sole(&self, place: Place) -> bool {
         let Some(id) = self.partition_id(place) else { return self.topics[place.topic].replicas == 1 };
         // One that was added has as many replicas as the first one had by then.
@@ -20,7 +21,7 @@ impl Oracle {
         row.is_some_and(|row| row.replicas.len() == 1) && !self.images.has_moved(id)
     }
 
-    /// A batch was acknowledged. `era` is that of its sending; `offset` is missing where the protocol does not say.
+    /// A batch was acknowledged at `offset`. `era` is the partition's era when it was sent.
     pub fn acked(&mut self, place: Place, era: u32, ids: &[RecordId], offset: i64) {
         let known = self.partition_id(place);
         let Self { partitions, replicas, writers, .. } = self;

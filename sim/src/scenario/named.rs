@@ -1,5 +1,5 @@
-//! The stories that a cluster must survive. Writers and readers are at work all the time, and every acknowledged record is read
-//! back in the end.
+//! The scenarios that a cluster must survive (`--story`). Producers and consumers run throughout, and every
+//! acknowledged record is read back at the end.
 
 use std::fmt;
 use std::ops::Range;
@@ -14,14 +14,14 @@ use crate::options::Variation;
 use crate::report::Outcome;
 use crate::runner::run_seed;
 
-/// A story, by its name.
+/// A scenario, by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum NamedScenario {
     /// The leader is killed, and another takes over.
     LeaderKilled,
-    /// A leader hears the others, but is not heard.
+    /// A leader can receive but not send.
     LeaderUnheard,
-    /// A leader is heard, but hears nobody.
+    /// A leader can send but not receive.
     LeaderDeaf,
     /// Clocks jump by half an hour, in both directions.
     ClocksJump,
@@ -29,24 +29,24 @@ pub enum NamedScenario {
     PowerLostEverywhere,
     /// One disk is full for a while.
     DiskFull,
-    /// One disk answers nothing for longer than a session, while its broker goes on.
+    /// One disk hangs for longer than a broker session, while its process keeps running.
     DiskHung,
     /// Every broker is restarted, one after another.
     RestartedInTurn,
     /// The last replica standing leads alone until the others are back.
     LastReplicaStanding,
-    /// A broker comes back with an empty disk, and gets everything again.
+    /// A broker restarts with an empty disk and replicates everything again.
     DiskWiped,
-    /// All brokers are killed, and the last leader's disk is wiped: Apache Kafka 4.3.1 elects the wiped leader, and has the others
-    /// cut off what was acknowledged, unclean election off.
+    /// All brokers are killed, and the last leader's disk is wiped. Apache Kafka 4.3.1 elects the wiped leader and
+    /// truncates acknowledged records on the others, with unclean election disabled.
     LastLeaderWiped,
 }
 
 const LEADER: Target = Target::LeaderOf(0, 0);
 
 impl NamedScenario {
-    /// Runs it under several seeds. Every one must hold, and what is told must happen under most of them: a disk is not lost
-    /// where the others could not make up for it.
+    /// Runs it under several seeds. All must pass, and most must inject its faults: a disk is not wiped if the other
+    /// replicas could not restore it.
     pub fn holds(self, seeds: Range<u64>) {
         let variation = Variation { story: Some(self), ..Variation::default() };
         let outcomes: Vec<Outcome> = seeds.map(|seed| run_seed(seed, &variation, None)).collect();
@@ -61,7 +61,7 @@ impl NamedScenario {
         }
     }
 
-    /// What happens in it.
+    /// Its cluster and fault schedule.
     pub fn scenario(self) -> Scenario {
         let three = Scenario::of(3);
         match self {
@@ -96,7 +96,7 @@ impl NamedScenario {
 }
 
 fn clocks_jump(three: Scenario) -> Scenario {
-    // A broker whose clock is more than an hour late refuses what its clients send.
+    // A broker whose clock is more than an hour late rejects its clients' timestamps.
     const JUMP_MS: i64 = 1_800_000;
     three
         .at_ms(800, Target::Broker(0), Fault::ClockStep(JUMP_MS))

@@ -1,4 +1,4 @@
-//! Who is healthy while something is broken.
+//! Determines which brokers are healthy during faults.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,16 +9,16 @@ use crate::topology::Node;
 /// How often that is looked at.
 const LOOKED_AT_EVERY: Duration = Duration::from_millis(100);
 
-/// Elections that a quorum may need to agree on a controller, and sessions after which it has missed whoever is gone: it gives
-/// everybody a fresh one.
+/// The elections that a quorum may need to agree on a controller, and the sessions until it fences a dead broker: a new
+/// controller gives every broker a fresh session.
 pub(super) const ELECTIONS_MAX: u32 = 4;
 const SESSIONS_MAX: u32 = 2;
 
-/// Times that a follower may lag until its leader has noticed, who looks twice in each.
+/// The lag periods until a leader notices a slow follower. It checks twice in each.
 const LAGS_MAX: u32 = 2;
 
 impl Simulation {
-    /// Takes note of who is healthy, and judges whether that is enough for clients.
+    /// Records the healthy brokers, and checks availability.
     pub(super) fn look_at_health(&mut self) {
         let now = self.queue.now();
         if self.phase != Phase::Chaos {
@@ -38,8 +38,8 @@ impl Simulation {
             + config.replica_lag_time_max * LAGS_MAX
     }
 
-    /// The healthy brokers that are connected with each other, if most of the voters are among them. Nobody, if somebody else is
-    /// connected with only some of them: whom that one hears of, it may take for the only ones.
+    /// The healthy brokers that are connected to each other, if they include a majority of the voters. Empty if another
+    /// broker reaches only some of them, since it may take those for the whole cluster.
     fn healthy_group(&self) -> BTreeSet<usize> {
         let now = self.queue.now();
         let all = 0..self.brokers.len();
@@ -58,7 +58,7 @@ impl Simulation {
             let seen = group.iter().filter(|member| are_connected(index, **member)).count();
             seen == group.len() || seen == 0 && !group.contains(&index)
         };
-        // Somebody may have got a vote whose process is gone by now, and never knew.
+        // A broker may have become a voter and crashed before it learnt of that.
         let hears_most_voters = |index: &usize| {
             let voters = &self.brokers[*index].voters;
             voters.intersection(&group).count() * 2 > voters.len()

@@ -1,4 +1,4 @@
-//! The processes' half of the world: the loop of every driver, carried out event by event.
+//! Broker processes: each driver's loop, executed event by event.
 
 use std::io;
 use std::sync::Arc;
@@ -29,10 +29,10 @@ const DIES_AGAIN_WITHIN: Duration = Duration::from_millis(20);
 /// The same for one that loses its next disk too: it has joined the others by then, or is about to.
 const LOSES_NEXT_DISK_WITHIN: Duration = Duration::from_secs(1);
 
-/// Within what time after its start others have called a founder that has lost its disk.
+/// The time within which other nodes contact a first node that restarts with an empty disk.
 const FOUNDER_CALLED_WITHIN: Duration = Duration::from_secs(3);
 
-/// How long a supervisor waits before it starts a broker again, unless a fault says otherwise.
+/// The supervisor's restart delay, unless a fault sets another.
 pub const RESTART_AFTER: Duration = Duration::from_millis(20);
 
 impl Simulation {
@@ -175,7 +175,7 @@ impl Simulation {
             None => Some(outbox),
             Some(returns) => {
                 if self.oracle.violation().is_some() {
-                    // The world ends before the calls return, and these events tell what the shard has done wrong.
+                    // The run ends before the calls return, and these events show what the shard did wrong.
                     outbox.events.iter().for_each(|event| self.trace.core_event(at, (index, shard), event));
                 }
                 hosted.held = Some((returns, outbox));
@@ -424,7 +424,7 @@ impl Simulation {
         self.end_process(index, Death::Kill);
     }
 
-    /// A process dies, or is asked to stop.
+    /// Crashes a process, or starts its controlled shutdown.
     pub(super) fn die(&mut self, index: usize, death: Death) {
         let now = self.queue.now();
         self.trace.event(now, "die", death as u64);
@@ -495,8 +495,8 @@ impl Simulation {
         self.maybe_over();
     }
 
-    /// Whether somebody starts a broker that has lost its disk as it was, although it may be the founder: then the others must be
-    /// able to call it. Nothing else goes wrong before they have.
+    /// Whether a broker that lost its disk restarts with its old configuration, although it may be the first node. The
+    /// other nodes must then be able to reach it, so no new fault is injected until they have.
     fn keeps_quiet(&mut self, index: usize) -> bool {
         let now = self.queue.now();
         let until = now + self.brokers[index].down + FOUNDER_CALLED_WITHIN;
@@ -505,7 +505,7 @@ impl Simulation {
             .iter()
             .enumerate()
             .all(|(other, broker)| other == index || broker.is_ready() && broker.is_sound(now));
-        // Who is in no hurry calls a founder too late.
+        // With the long intervals of an ageing run, the others would contact the first node too late.
         let are_in_time = !self.options.is_ageing;
         let is_quiet = index == 0
             && are_in_time
@@ -532,7 +532,7 @@ impl Simulation {
     }
 }
 
-/// Whether a broker ends for what its disk has answered, and not for something else that went wrong since.
+/// Whether a halt was caused by an injected disk error, and not by a later failure.
 fn is_of_the_disk(halt: &Halt) -> bool {
     let (reason, full) = (halt.to_string(), io::Error::from(io::ErrorKind::StorageFull).to_string());
     reason.contains(INJECTED) || reason.contains(&full)

@@ -1,19 +1,20 @@
-//! The fault budget: how much may be lost before losing acknowledged records is legitimate.
+//! The fault budget: how much may be destroyed before losing acknowledged records becomes legitimate.
 //!
-//! * *Disks*: of the brokers that have a partition, fewer than `min(min.insync.replicas, replicas)` may have lost theirs and not
-//!   have everything again, and fewer than half of the voters. So one disk at a time is lost, while every partition needs two
-//!   replicas in sync and has them, while three brokers vote (between two configurations the one voter of the old one is
-//!   indispensable), and only once whoever lost something before has everything again. Only that one may lose its next disk too.
-//! * *Directories* are lost and rot by the same rule, but only the partition that is concerned must have another copy.
-//! * *Power* may be lost anywhere and everywhere at any time: what counts is synced. Partitions with `flush=page-cache` have
-//!   promised nothing then, and the oracle starts anew with them.
-//! * *The rest* (kills, pauses, partitions, clocks, failing and full disks) loses nothing, however often it strikes.
+//! * *Disks*: fewer than `min(min.insync.replicas, replicas)` of a partition's brokers, and fewer than half of the
+//!   voters, may be recovering from a lost disk. So one disk is lost at a time, and only while every partition requires
+//!   and has two in-sync replicas, three brokers are voters (in a joint configuration the old one's single voter is
+//!   indispensable), and earlier losses are repaired. Only the recovering broker may lose its next disk too.
+//! * *Directories* are lost and corrupted by the same rule, but only the affected partition needs another replica.
+//! * *Power* may be lost anywhere at any time, because committed records are synced. Partitions with `flush=page-cache`
+//!   guarantee nothing then, and the oracle starts a new era for them.
+//! * *All other faults* (kills, pauses, partitions, clocks, failing and full disks) must lose nothing, however often
+//!   they are injected.
 
 use highwater_core::ids::PartitionId;
 
 use super::Simulation;
 
-/// The least copies in sync for a disk to be lost.
+/// The smallest minimum ISR size at which a disk may be lost.
 const INSYNC_MIN: usize = 2;
 
 /// The least voters.
@@ -26,7 +27,7 @@ pub(super) enum Loss {
     Disk(Option<u128>),
     /// What is damaged, and still there.
     Damage,
-    /// A directory, when it had registered last in this epoch. `was_voter` says that it was the metadata's.
+    /// A directory, lost at this broker epoch. `was_voter` is set if it was a voter's metadata log.
     Directory { epoch: Option<i64>, was_voter: bool },
 }
 
@@ -41,7 +42,7 @@ impl Simulation {
         are_whole && oracle.insync_min() >= INSYNC_MIN && oracle.can_spare(target) && voters >= VOTERS_MIN
     }
 
-    /// Whether a broker may lose its copy of a partition now.
+    /// Whether a broker may lose its replica of a partition now.
     pub(super) fn may_lose_replica(&mut self, broker: usize, partition: PartitionId) -> bool {
         self.review_losses();
         self.recovering.is_empty() && self.oracle.can_spare_replica(broker, partition)
@@ -53,7 +54,8 @@ impl Simulation {
         self.recovering.is_empty() && self.voters() >= VOTERS_MIN
     }
 
-    /// Whether nobody may vouch for what a broker has now: somebody else has everything that counts, or nobody ever had to.
+    /// Whether a broker's whole data directory may become untrusted now: each of its partitions has another complete
+    /// replica, or never had a second one.
     pub(super) fn may_doubt(&mut self, broker: usize) -> bool {
         self.review_losses();
         self.recovering.is_empty() && self.oracle.can_doubt(broker, self.brokers.len())
@@ -63,14 +65,14 @@ impl Simulation {
         self.brokers.iter().filter(|broker| broker.votes).count()
     }
 
-    /// Forgets the losses of brokers that have everything again.
+    /// Drops the losses that have been repaired.
     fn review_losses(&mut self) {
         let (brokers, oracle) = (&self.brokers, &self.oracle);
         self.recovering.retain(|index, loss| {
             let broker = &brokers[*index];
             !match *loss {
                 Loss::Disk(lost) => broker.votes && oracle.has_everything(*index, lost),
-                // What was rotten may have been deleted since, or written anew.
+                // Corrupt files may have been deleted or rewritten since.
                 Loss::Damage => broker.damaged_directories().is_empty(),
                 Loss::Directory { epoch, was_voter } => {
                     let has_registered = broker.is_ready() && oracle.epoch_of(*index) > epoch;

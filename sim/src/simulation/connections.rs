@@ -1,4 +1,4 @@
-//! The network's half of the world: bytes go from clients to shards, answers go back.
+//! Connections: requests travel from clients to shards, and responses travel back.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
@@ -28,14 +28,15 @@ impl Simulation {
             OnConnection::ClosedByBroker => {
                 self.trace.record(|recorder| recorder.hangs_up(self.queue.now(), id));
                 self.notify_dialler(id, "closed", ClientEvent::Closed(id));
-                // One that was reset while it was being made may have been accepted since.
+                // A connection that was reset during its setup may have been accepted since.
                 self.end_at_broker(id);
                 self.network.forget(id);
             }
         }
     }
 
-    /// A broker that runs accepts, on a shard of the driver's choice; one that does not refuses. A machine that is gone does nothing.
+    /// A running broker accepts on a random shard, a stopped one resets the connection, and a dead machine does
+    /// nothing.
     fn dialled(&mut self, id: ConnectionId) {
         let Some(connection) = self.network.find(id) else { return };
         let (broker, listener) = (connection.broker, connection.listener);
@@ -52,7 +53,7 @@ impl Simulation {
         self.say(id, OnConnection::Connected);
     }
 
-    /// Lets the client know something, after all that it was told before.
+    /// Delivers an event to the client, after all earlier ones on the connection.
     pub(super) fn say(&mut self, id: ConnectionId, what: OnConnection) {
         let at = self.network.arrival_at_client(id, self.queue.now());
         self.queue.schedule(at, Event::Connection { id, what });
@@ -91,7 +92,7 @@ impl Simulation {
         self.read(id, &bytes);
     }
 
-    /// Cuts bytes into frames for the shard that owns the connection.
+    /// Splits bytes into frames for the shard that owns the connection.
     fn read(&mut self, id: ConnectionId, bytes: &Bytes) {
         let Some(connection) = self.network.find(id) else { return };
         let (Some((incarnation, shard)), broker) = (connection.accepted, connection.broker) else { return };
@@ -120,8 +121,8 @@ impl Simulation {
         }
     }
 
-    /// Carries an answer to the client. The bytes of its file slices are read when it arrives: by then the file may be
-    /// gone, and only the pins keep them.
+    /// Sends a response to the client. Its file slices are read on arrival: by then the file may be deleted, and only
+    /// the pins keep the bytes.
     pub(super) fn reply(&mut self, id: ConnectionId, reply: Reply) {
         if self.network.find(id).is_some_and(|connection| connection.accepted.is_some()) {
             self.trace.record(|recorder| recorder.answer(self.queue.now(), id, &reply));
@@ -168,7 +169,8 @@ impl Simulation {
         }
     }
 
-    /// Damaged batches of an encrypted topic do not leave: the driver fails to unseal them, which ends their connection and the process.
+    /// Corrupt batches of an encrypted topic are never sent: the driver fails to decrypt them, which ends the
+    /// connection and the process.
     fn meet_encrypted_damage(&mut self, id: ConnectionId) {
         let Some((broker, accepted)) = self.network.find(id).map(|found| (found.broker, found.accepted)) else {
             return;
@@ -180,7 +182,7 @@ impl Simulation {
         }
     }
 
-    /// Whether a connection was made by a process that is gone without a word, on a machine that is there again.
+    /// Whether a connection belongs to a process that went down silently, on a machine that has since restarted.
     fn is_forgotten(&self, dialler: Dialler) -> bool {
         let Dialler::Shard { broker, incarnation, .. } = dialler else { return false };
         !self.is_running(broker, incarnation) && self.brokers[broker].is_there
@@ -204,7 +206,7 @@ impl Simulation {
         }
     }
 
-    /// The client stops listening now; the broker hears of it after what was sent before, and `after`.
+    /// The client closes a connection. The broker notices after the bytes in flight, plus `after`.
     pub(super) fn close_by_client(&mut self, id: ConnectionId, after: Duration) {
         let Some(connection) = self.network.find(id) else { return };
         connection.client_listens = false;
@@ -235,7 +237,7 @@ impl Simulation {
         }
     }
 
-    /// The broker closes a connection: the core hears of it too, as of every end.
+    /// The broker closes a connection. The core is notified, as for every closed connection.
     fn close_by_broker(&mut self, id: ConnectionId) {
         self.end_at_broker(id);
         self.say(id, OnConnection::ClosedByBroker);
@@ -247,7 +249,7 @@ impl Simulation {
         self.say(id, OnConnection::ClosedByBroker);
     }
 
-    /// The shard that owns a connection hears that it is gone.
+    /// Notifies the owning shard that a connection is closed.
     fn end_at_broker(&mut self, id: ConnectionId) {
         let Some(connection) = self.network.find(id) else { return };
         let (broker, accepted) = (connection.broker, connection.accepted.take());
@@ -260,12 +262,12 @@ impl Simulation {
     }
 }
 
-/// Whether an answer has bytes of a file that are not what was written.
+/// Whether a response contains corrupt file bytes.
 fn is_rotten(reply: &Reply) -> bool {
     reply.parts.iter().any(|part| matches!(part, Part::File(slice) if is_flipped(slice)))
 }
 
-/// The bytes of an answer, those that lie in files too.
+/// The bytes of a response, including its file slices.
 fn resolve(reply: &Reply) -> std::io::Result<Bytes> {
     if let [Part::Bytes(bytes)] = &reply.parts[..] {
         return Ok(bytes.clone());

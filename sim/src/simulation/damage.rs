@@ -1,8 +1,8 @@
-//! Damage that nobody is told of, and somebody who deals with it as `docs/recovery.md` says once it is found.
+//! Silent disk corruption, and an operator who repairs it according to `docs/recovery.md` once it is detected.
 //!
 //! Properties:
-//! * **DamageIsNamed**: a broker that stops over damage names the directory in which it is.
-//! * **DamageIsFound**: where a reader has got other bytes than were written, `highwater log verify` finds the log.
+//! * **DamageIsNamed**: a broker that halts on corruption names the affected directory.
+//! * **DamageIsFound**: if a reader got corrupt bytes, `highwater log verify` finds the log.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use super::{Event, Phase, Simulation};
 use crate::disk::SimDisk;
 use crate::faults::{Death, FaultClass, Rot};
 
-/// How long it takes until somebody has read a complaint, at most.
+/// The operator's longest reaction time.
 const HEARD_WITHIN: Duration = Duration::from_secs(1);
 
 /// Where a batch's length begins, behind its offset, and where its leader epoch lies. No checksum covers those two.
@@ -65,7 +65,7 @@ impl Simulation {
         Some((path, at))
     }
 
-    /// Somebody reads why a broker has stopped, and moves away what it calls damaged. False if nothing is.
+    /// The operator reads why a broker halted, and removes the directory that it names. Returns false if there is none.
     pub(super) fn heed(&mut self, index: usize, reason: &str) -> bool {
         let damaged = self.brokers[index].damaged_directories();
         let named = damaged.iter().find(|dir| reason.contains(dir.as_str())).cloned();
@@ -75,7 +75,7 @@ impl Simulation {
         named.inspect(|dir| self.move_away(index, dir)).is_some()
     }
 
-    /// A reader has got bytes from a broker whose checksum is wrong. Somebody will hear of it.
+    /// A reader got a batch with a bad checksum from a broker. Schedules a repair.
     pub(super) fn complain(&mut self, index: usize) {
         self.outcome.branch("corruption found by a reader");
         if !std::mem::replace(&mut self.brokers[index].is_complained_of, true) {
@@ -84,7 +84,7 @@ impl Simulation {
         }
     }
 
-    /// Somebody stops a broker that readers complain of, looks for damage, and moves away what he finds.
+    /// The operator stops a broker that served corrupt batches, verifies its logs, and removes the corrupt ones.
     pub(super) fn repair(&mut self, index: usize) {
         self.brokers[index].is_complained_of = false;
         let is_over = matches!(self.phase, Phase::Stopping | Phase::Over);
@@ -108,7 +108,7 @@ impl Simulation {
 }
 
 impl Rot {
-    /// Whether it strikes files of this name.
+    /// Whether it applies to files of this name.
     fn affects(self, name: &str) -> bool {
         let is_derived = name.ends_with(".index") || name.ends_with(".snapshot") || name == "leader-epoch-checkpoint";
         match self {
@@ -129,7 +129,8 @@ pub(super) fn logs(disk: &SimDisk) -> Vec<(PartitionId, LogPath)> {
     [(METADATA_PARTITION, LogPath::root().join(METADATA_LOG))].into_iter().chain(found).collect()
 }
 
-/// The bytes of a file that somebody would miss: of a segment, those of batches below the recovery point.
+/// The positions in a file whose corruption must be detected. In a segment, those are the batches below the recovery
+/// point.
 fn durable_bytes(disk: &mut SimDisk, path: &LogPath, point: Offset) -> Vec<u64> {
     let Ok(mut segment) = SegmentReader::open(disk, path, None) else {
         let file = highwater_core::disk::read_file(disk, path, u64::MAX).ok().flatten();

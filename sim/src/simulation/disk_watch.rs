@@ -1,7 +1,8 @@
-//! The driver's watch over a disk that does not answer, as `node` keeps it.
+//! The driver's watchdog for a hung disk, as in `node`.
 //!
 //! Property:
-//! * **KeepsServing**: however long syncs take, no shard stands still for them. Its reads, heartbeats and other partitions would wait too.
+//! * **KeepsServing**: no shard blocks on a sync, however long it takes. Its reads, heartbeats and other partitions
+//!   would wait too.
 
 use std::time::Duration;
 
@@ -33,7 +34,7 @@ impl Simulation {
         self.queue.schedule(self.queue.now() + INTERVAL, Event::DiskWatch { broker: index, incarnation });
     }
 
-    /// Tells the controller's shard how long somebody has waited, and sends clients away from shards that stand still.
+    /// Reports the disk wait to the controller's shard, and resets connections if shards are blocked.
     pub(super) fn watch_disk(&mut self, index: usize) {
         let now = self.queue.now();
         let broker = &mut self.brokers[index];

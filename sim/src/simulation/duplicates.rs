@@ -1,8 +1,8 @@
-//! Requests that arrive a second time, or outlive the process that sent them.
+//! Requests that arrive twice, or outlive the process that sent them.
 //!
-//! A broker repeats a request to the controller on a new connection when the answer is late. The first one may lie in a proxy or in a
-//! socket's buffer meanwhile, and be read when its sender is dead and its successor runs. The other faults need much luck to bring that
-//! about, so this one sends the copy itself.
+//! A broker retries a request to the controller on a new connection when the response is late. The first attempt may
+//! sit in a proxy or a socket buffer, and be read after its sender has restarted. Other faults rarely produce that, so
+//! this one sends the duplicate itself.
 
 use std::time::Duration;
 
@@ -14,17 +14,17 @@ use super::peers::api_of;
 use super::{Event, OnConnection, Simulation};
 use crate::network::Dialler;
 
-/// The requests that are repeated. Heartbeats are not: a dead broker that goes on sending them cannot be told from a living one.
+/// The requests that are duplicated. Heartbeats are not, because they would make a dead broker look alive.
 const REPEATED: [ApiKey; 4] =
     [ApiKey::JoinQuorum, ApiKey::BrokerRegistration, ApiKey::AlterPartition, ApiKey::AllocateProducerIds];
 
-/// How long after the successor's request the copy sets out.
+/// The delay between the successor's request and the stale one.
 const AFTER_US: (u64, u64) = (100, 300_000);
 
-/// How long after a request of a living broker its copy does.
+/// The delay between a running broker's request and its duplicate.
 const REPEATED_AFTER_US: (u64, u64) = (500, 3_000_000);
 
-/// One request, the life of a broker that sent it, and the broker and listener that it goes to.
+/// A request, the incarnation that sent it, and its destination broker and listener.
 #[derive(Debug)]
 pub(super) struct Echo {
     frame: Bytes,
@@ -34,7 +34,8 @@ pub(super) struct Echo {
 }
 
 impl Simulation {
-    /// A broker sends a request. The last ones of its earlier lives may follow: they do most harm while it takes their place.
+    /// A broker sends a request. The last requests of its earlier incarnations may follow, since they do most harm
+    /// while it takes over.
     pub(super) fn maybe_echo(&mut self, broker: usize, id: ConnectionId, frame: &Bytes) {
         let is_to_controller = |api: &ApiKey| REPEATED.contains(api) || *api == ApiKey::BrokerHeartbeat;
         let Some(api) = api_of(frame).filter(is_to_controller) else { return };
@@ -50,7 +51,7 @@ impl Simulation {
             let at = self.queue.now() + Duration::from_micros(self.fault_rng.skewed(AFTER_US.0, AFTER_US.1));
             self.queue.schedule(at, Event::Echo(Echo { frame: frame.clone(), broker, incarnation, to }));
             if api == ApiKey::BrokerRegistration {
-                // It is a sign of life too, so it comes once.
+                // A registration also renews the session, so it is replayed only once.
                 self.last_requests.remove(&(broker, api, incarnation));
             }
         }
@@ -70,15 +71,15 @@ impl Simulation {
             )
             && self.fault_rng.chance(self.repeats_per_mille);
         let Some(connection) = self.network.find(id).filter(|_| is_repeated) else { return };
-        // No process has this life, so none hears the answer.
+        // No process has incarnation 0, so the response is dropped.
         let echo = Echo { frame: frame.clone(), broker, incarnation: 0, to: (connection.broker, connection.listener) };
         let after = Duration::from_micros(self.fault_rng.skewed(REPEATED_AFTER_US.0, REPEATED_AFTER_US.1));
         let incarnation = self.brokers[broker].incarnation;
         self.queue.schedule(self.before_heal(self.queue.now() + after), Event::Repeat { broker, incarnation, echo });
     }
 
-    /// Whether a request proposes an ISR that the controller could still adopt. That is not repeated behind its leader's back: a leader
-    /// knows when an attempt of its own may be on the way, and only then goes on waiting for a member that was refused.
+    /// Whether a request proposes an ISR that the controller could still accept. Such a request is not duplicated: a
+    /// leader knows when its own attempt may be in flight, and only then keeps waiting for a rejected member.
     pub(super) fn is_open_proposal(&self, echo: &Echo) -> bool {
         let Ok((_, AnyRequest::AlterPartition(request))) = decode_request(&echo.frame.slice(size_of::<i32>()..)) else {
             return false;

@@ -1,8 +1,10 @@
-//! What somebody finds who takes the disks of an encrypted world.
+//! Checks what the disks of an encrypted run would reveal.
 //!
 //! Properties:
-//! * **SealedAtRest**: in the end, every batch in every segment of a partition is encrypted, and its topic's keys vouch for it.
-//! * **KeysErased**: once a broker says that it has erased retired keys, no loss of power brings back one of a topic that was deleted by then.
+//! * **SealedAtRest**: in the end, every batch in every segment of a partition is encrypted and authenticates under its
+//!   topic's keys.
+//! * **KeysErased**: once a broker reports retired keys as erased, no power loss brings back a key of a topic deleted
+//!   before then.
 
 use highwater_core::controller::stored_data_keys;
 use highwater_core::ids::{Offset, TopicId};
@@ -12,8 +14,8 @@ use super::Simulation;
 use super::damage::logs;
 
 impl Simulation {
-    /// An operator changes the master key, broker by broker as they start. He begins when all have joined: the controller waits for no
-    /// broker that it has never heard of, and one that comes later with the old key alone is refused.
+    /// An operator rotates the master key, broker by broker as they restart. This begins once all have joined: the
+    /// controller does not wait for unknown brokers, and rejects a later one that has only the old key.
     pub(super) fn maybe_give_new_master_key(&mut self, index: usize) {
         let have_joined =
             || self.oracle.newest_image().is_some_and(|image| image.brokers().count() == self.brokers.len());
@@ -22,12 +24,13 @@ impl Simulation {
         }
     }
 
-    /// Whether a broker has the old master key alone, and was forgotten while it ran: nobody has waited for it to get the new one.
+    /// Whether a broker has only the old master key and was unregistered while running, so that the rotation did not
+    /// wait for it.
     pub(super) fn may_lack_master_key(&self, index: usize) -> bool {
         !self.brokers[index].has_new_master_key && self.oracle.may_be_forgotten(index)
     }
 
-    /// A broker says that it has erased the keys that were retired up to an offset.
+    /// Checks a broker's report that it has erased the keys retired up to an offset.
     pub(super) fn judge_erasure(&mut self, index: usize, offset: Offset) {
         self.outcome.branch("retired keys erased");
         let stored = stored_data_keys(&mut self.brokers[index].disk.durable(self.damage_rng.clone()));

@@ -1,4 +1,4 @@
-//! Breaking things by the schedule, and mending them.
+//! Injects the scheduled faults, and heals them.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ impl Simulation {
         self.inject_all(index, &targets);
     }
 
-    /// Lets a fault of the schedule strike these brokers, as far as the budget allows.
+    /// Injects a scheduled fault into these brokers, within the fault budget.
     pub(super) fn inject_all(&mut self, index: usize, targets: &[usize]) {
         let now = self.queue.now();
         if now < self.quiet_until {
@@ -50,7 +50,8 @@ impl Simulation {
             Fault::Death { death, down, again, is_silent } => {
                 self.brokers[broker].down = down;
                 self.brokers[broker].goes_silently = is_silent;
-                // Nobody stops a broker softly while it starts; but it may be killed, or lose power or its disk, at any moment.
+                // A starting broker gets no controlled shutdown, but it may be killed or lose its power or disk at any
+                // time.
                 let again_by = if death == Death::Stop { Death::Kill } else { death };
                 self.brokers[broker].dies_again = (again, Some(again_by));
                 self.die(broker, death);
@@ -94,7 +95,7 @@ impl Simulation {
         }
     }
 
-    /// Sets a clock wrong, or right. Who knows what clients may be told must hear of it.
+    /// Sets a clock's error, and reports it to the oracle because it changes the valid responses.
     fn set_clock_off(&mut self, broker: usize, by_ms: i64) {
         self.brokers[broker].clock.leap_ms = by_ms;
         self.oracle.clock_set(broker, by_ms < 0, self.queue.now());
@@ -111,7 +112,7 @@ impl Simulation {
         }
     }
 
-    /// What is clogged flows again, and who hangs goes on, at a time that is known from the start, which is not after the heal.
+    /// Caps the end of a block or hang, which is fixed when it begins, at the time of the heal.
     pub(super) fn before_heal(&self, until: SimTime) -> SimTime {
         if until > self.options.heal_at && planted::is(Bug::HealLeftOut) {
             return until + Duration::from_hours(24);
@@ -149,7 +150,7 @@ impl Simulation {
         }
     }
 
-    /// Mends it; a disk with several faults gets rid of all of them.
+    /// Ends a degradation. A disk with several faults loses all of them.
     fn restore(&mut self, index: usize, what: Degradation) {
         let broker = &mut self.brokers[index];
         match what {

@@ -1,8 +1,8 @@
-//! What is left on the disks when nobody has wanted anything for minutes.
+//! Checks the disks after minutes without load.
 //!
 //! Properties:
-//! * **NothingLeftOver**: a log has no other segments on the disk than those that it consists of, no more indexes and states of
-//!   producers than segments, and no directory waits for its removal.
+//! * **NothingLeftOver**: a log's directory has only its current segments and no more indexes and producer snapshots
+//!   than segments, and no directory awaits deletion.
 
 use highwater_core::Disk;
 use highwater_core::disk::LogPath;
@@ -13,7 +13,7 @@ use super::Simulation;
 use crate::disk::SimDisk;
 
 impl Simulation {
-    /// Looks for files that nobody needs.
+    /// Checks for unneeded files.
     pub(super) fn judge_growth(&mut self) {
         for index in 0..self.brokers.len() {
             let broker = &self.brokers[index];

@@ -1,11 +1,11 @@
-//! What clients have seen is judged by checks that know nothing of the world.
+//! Runs the black-box checkers on the clients' history.
 
 use highwater_jepsen::{Options, check};
 
 use super::Simulation;
 use crate::oracle::Violation;
 
-/// How many steps a search for an order may take: many more than histories of a world need.
+/// The step limit of the search for a valid order, far above what a run's history needs.
 const STEPS_MAX: u64 = 1_000_000;
 
 impl Simulation {

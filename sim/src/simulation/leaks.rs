@@ -1,7 +1,7 @@
-//! What brokers still hold when all faults are over, by their own gauges.
+//! Checks the brokers' own gauges for leaks once all faults are healed.
 //!
 //! Property:
-//! * **NoConnectionLeaks**: a shard that has heard all news keeps no more connections than the network has to it.
+//! * **NoConnectionLeaks**: a shard with an empty inbox holds no more connections than the network has to it.
 
 use highwater_core::measure::Gauge;
 use highwater_core::{Input, Outbox};

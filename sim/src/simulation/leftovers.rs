@@ -1,8 +1,8 @@
-//! What brokers leave on their disks.
+//! Checks what brokers leave on their disks.
 //!
 //! Properties:
-//! * **NothingLeftBehind**: in the end no disk has a partition that has left its broker, if the broker knows that it was there. Who was
-//!   forgotten is another member of the quorum when it comes back, and cannot know.
+//! * **NothingLeftBehind**: in the end no disk holds a partition that its broker once knew and is no longer assigned.
+//!   An unregistered broker returns as a new quorum member, and is exempt.
 
 use std::collections::BTreeSet;
 

@@ -1,12 +1,13 @@
-//! Directories that are lost, and copies that somebody puts back: what is done to data directories by people who mean well.
+//! Operator mistakes: lost directories, and restored old copies.
 //!
-//! A broker cannot tell a disk that is as it was some time ago from a sound one, not even by its votes. So somebody who puts an old
-//! one back does what `docs/recovery.md` says: he moves away what speaks for the rest.
+//! A broker cannot tell an old image of its disk from a current one, not even by its Raft votes. An operator who
+//! restores one therefore follows `docs/recovery.md`, and removes the metadata log and the recovery points.
 //!
 //! Properties:
-//! * **NoStaleClaim**: a partition that comes back to a broker gets its new log only when the disk claims nothing of the old one.
-//! * **NoFalseLoss**: a broker reports a lost log only if a directory was taken from it. A false report costs a whole replica its place
-//!   in ISR and ELR.
+//! * **NoStaleClaim**: a partition that returns to a broker gets a new log only once the old log's recovery point is
+//!   durably gone.
+//! * **NoFalseLoss**: a broker reports a lost log only if a directory was removed. A false report takes a complete
+//!   replica out of the ISR and ELR.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +24,7 @@ use super::{Event, Phase, Simulation};
 use crate::disk::SimDisk;
 use crate::faults::{Copied, Death, Directory, FaultClass};
 
-/// The directory that says how far logs are durable.
+/// The directory of the recovery points.
 const RECOVERY_POINTS: &str = "recovery-points";
 
 /// A disk as it was, and what of it is put back: everything, if no directory is named.
@@ -34,7 +35,7 @@ pub(super) struct SavedCopy {
 }
 
 impl Simulation {
-    /// A broker says that its log of a partition is gone.
+    /// Checks a broker's report of a lost log.
     pub(super) fn judge_loss(&mut self, index: usize, partition: PartitionId) {
         self.outcome.branch("replica lost");
         self.oracle.require(self.brokers[index].has_lost_directory, "NoFalseLoss", || {
@@ -72,7 +73,7 @@ impl Simulation {
         self.move_away(index, &dir);
     }
 
-    /// Somebody copies a broker's disk, to put it back later, or one directory of it.
+    /// Takes a copy of a broker's disk, to restore all of it or one directory later.
     pub(super) fn make_copy(&mut self, index: usize, copied: Copied, after: Duration) {
         let disk = self.brokers[index].disk.durable(self.damage_rng.clone());
         let directory = match copied {
@@ -88,7 +89,7 @@ impl Simulation {
         self.queue.schedule(self.before_heal(self.queue.now() + after), Event::PutBack { broker: index, copy });
     }
 
-    /// Somebody puts a copy back, if what has come since may be lost.
+    /// Restores a copy, if the fault budget allows losing what was written since.
     pub(super) fn put_back(&mut self, index: usize, copy: &SavedCopy) {
         if self.phase != Phase::Chaos {
             return;
@@ -129,7 +130,8 @@ impl Simulation {
         self.recovering.insert(index, Loss::Damage);
     }
 
-    /// Whether a copy ends before the recovery point. One that only lacks what was synced last is like a torn one.
+    /// Whether a copy ends before the recovery point. One that lacks only the last synced batches looks like a torn
+    /// tail.
     fn lacks_what_was_durable(&self, index: usize, partition: PartitionId, (copy, dir): (&SimDisk, &LogPath)) -> bool {
         let point = self.durable_point(index, partition);
         let copied = inspect::verify(&mut copy.clone(), dir, Offset(0), None, |_| {});
@@ -148,13 +150,13 @@ impl Simulation {
         Some(logs.get(self.damage_rng.index(logs.len().max(1)))?.1.clone())
     }
 
-    /// Moves a directory away. Who has moved that of the metadata has the broker join the others anew.
+    /// Removes a directory. If it is the metadata log, the broker is reconfigured to rejoin the cluster.
     pub(super) fn move_away(&mut self, index: usize, dir: &LogPath) {
         self.log_operator(index, || format!("moves {dir} away"));
         self.outcome.branch("directory moved away");
         let is_metadata = dir.as_str() == METADATA_LOG;
         if dir.as_str() == RECOVERY_POINTS {
-            // Of a log that is not there, nobody can tell whether it ever held anything.
+            // Without recovery points, a missing log cannot be told from one that was always empty.
             self.oracle.disk_lost();
         }
         let (epoch, broker) = (self.oracle.epoch_of(index), &mut self.brokers[index]);

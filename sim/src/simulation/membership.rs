@@ -1,9 +1,9 @@
-//! Members of the metadata's quorum that it sends away, or should.
+//! Checks removals from the metadata quorum.
 //!
 //! Properties:
-//! * **StaysMember**: a member whose process runs stays one, unless somebody asks to forget its broker.
-//! * **VotesGoOn**: a voter that is gone loses its vote in time to a healthy broker without one. Else the next loss stops the metadata,
-//!   however many brokers live.
+//! * **StaysMember**: a running member is not removed unless an operator unregisters its broker.
+//! * **VotesGoOn**: a dead voter is replaced in time by a healthy non-voter. Otherwise the next failure would stop the
+//!   quorum, however many brokers are alive.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::options::Duty;
 impl Simulation {
     /// These brokers are healthy together, most voters among them.
     pub(super) fn judge_votes(&mut self, healthy: &BTreeSet<usize>) {
-        // A broker whose vote an operator has taken gets none by itself.
+        // A broker that an operator has removed as a voter is not promoted automatically.
         if self.options.duties.contains(&Duty::Votes) {
             return;
         }
@@ -35,7 +35,7 @@ impl Simulation {
         }
     }
 
-    /// A broker has learned that this member is one no more, in this life or when it read its log.
+    /// Checks the removal of a member, which a broker has just applied or replayed from its log.
     pub(super) fn judge_removal(&mut self, removed: &Member) {
         let index = removed.node_id as usize - 1;
         let process = self.brokers[index].process.as_ref();

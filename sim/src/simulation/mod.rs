@@ -1,8 +1,8 @@
-//! The world of one seed: machines, a network, clients, and the order in which things happen to them.
+//! The simulation of one seed: machines, a network, clients, and the event loop.
 //!
-//! A run has a safety phase, in which everything that can break does; then everything is healed, and within a bound
-//! every client must get what it asked for; then every group must get to the end; then every acknowledged record is read
-//! back, all brokers end once more, and every record is read back again.
+//! A run starts with a safety phase, in which faults are injected. Then all faults are healed, and every pending
+//! request must complete within a bound. Then every group must read to the end. Finally every acknowledged record is
+//! read back, all brokers restart, and every record is read back again.
 
 mod availability;
 mod brokers;
@@ -78,7 +78,7 @@ pub struct Simulation {
     recovering: BTreeMap<usize, Loss>,
     /// Where in the metadata log encrypted topics were deleted.
     retired_keys: BTreeMap<TopicId, Offset>,
-    /// What each broker has asked a controller last, by API and life.
+    /// Each broker's last request to a controller, by API and incarnation.
     last_requests: BTreeMap<(usize, ApiKey, u64), Bytes>,
     /// How many of a thousand requests among brokers arrive once more.
     repeats_per_mille: u32,
@@ -88,7 +88,7 @@ pub struct Simulation {
     /// When the newest controller was elected.
     controller_since: SimTime,
     phase: Phase,
-    /// How often all copies were compared again.
+    /// How often the comparison of all replicas was repeated.
     compared_times: u64,
     outcome: Outcome,
 }
@@ -96,7 +96,7 @@ pub struct Simulation {
 /// Events after which everything that was compared is compared again.
 const COMPARED_EVERY: u64 = 50_000;
 
-/// The world's own stream of damage, behind those of the schedule.
+/// The simulation's own stream for corruption, after those of the schedule.
 const DAMAGE_STREAM: u64 = u16::MAX as u64;
 
 /// What can happen.
@@ -114,21 +114,21 @@ enum Event {
     Wake { client: usize },
     /// A fault of the schedule begins.
     Fault { index: usize },
-    /// One that has waited strikes.
+    /// A triggered fault is injected.
     TriggeredFault { index: usize, broker: usize },
     /// A fault ends.
     FaultEnds { index: usize, broker: usize },
-    /// The driver of a process looks whether its disk answers, if it is still the same.
+    /// The disk watchdog of a process runs, unless the process has ended.
     DiskWatch { broker: usize, incarnation: u64 },
-    /// Somebody puts a copy back that he has made.
+    /// An operator restores an old copy.
     PutBack { broker: usize, copy: SavedCopy },
-    /// Somebody looks into a broker of which readers complain.
+    /// An operator repairs a broker that served corrupt batches.
     Repair { broker: usize },
-    /// A request of an earlier life of a broker is on its way once more.
+    /// A request of a broker's earlier incarnation is sent again.
     Echo(Echo),
-    /// So is one of a process, if it still runs: it is a sign of life.
+    /// A request is duplicated, but only while its sender runs, since it shows the sender to be alive.
     Repeat { broker: usize, incarnation: u64, echo: Echo },
-    /// Somebody looks at who is healthy.
+    /// The availability check runs.
     Look,
     /// Everything is healed.
     Heal,
@@ -156,24 +156,24 @@ enum Inside {
 /// What can happen on a connection.
 #[derive(Debug)]
 enum OnConnection {
-    /// The broker hears of it.
+    /// The connection attempt reaches the broker.
     Dialled,
-    /// The client hears that it is open.
+    /// The client sees the connection open.
     Connected,
     /// Bytes arrive at the broker.
     Bytes(Bytes),
-    /// A part of an answer arrives at the client.
+    /// Part of a response arrives at the client.
     Progress,
-    /// An answer arrives at the client.
+    /// A response arrives at the client.
     Reply(Reply),
-    /// The broker hears that the client has closed it.
+    /// The client's close reaches the broker.
     ClosedByClient,
-    /// The client hears that it is closed.
+    /// The broker's close reaches the client.
     ClosedByBroker,
 }
 
 impl Simulation {
-    /// The world of a seed, before its first event.
+    /// The simulation of a seed, before its first event.
     pub fn new(seed: u64, options: Options, event_log: Option<EventLog>) -> Self {
         let brokers: Vec<Broker> =
             options.brokers.iter().enumerate().map(|(index, drawn)| Broker::new(seed, index, drawn)).collect();
@@ -210,7 +210,7 @@ impl Simulation {
         simulation
     }
 
-    /// Runs to the end, to the first violation, or until there were so many events.
+    /// Runs to the end, to the first violation, or for `events_max` events.
     pub fn run(&mut self, events_max: u64) -> Outcome {
         while self.phase != Phase::Over && self.oracle.violation().is_none() {
             if self.trace.events() >= events_max {
@@ -300,7 +300,7 @@ impl Simulation {
         self.brokers[broker].process.is_some() && self.brokers[broker].incarnation == incarnation
     }
 
-    /// Lets a client take note of something, then does what it wants; the world goes on if nobody waits for more.
+    /// Passes an event to a client, carries out its actions, and advances the phase if it is complete.
     fn notify_client(&mut self, client: usize, event: ClientEvent) {
         self.pass_on(client, event);
         self.maybe_advance();
@@ -373,7 +373,7 @@ impl Simulation {
     }
 }
 
-/// Everybody who talks to the brokers, by number.
+/// All clients, by number.
 fn clients(seed: u64, options: &Options) -> Vec<Box<dyn Client>> {
     let brokers = options.brokers.len();
     let mut clients: Vec<Box<dyn Client>> = vec![Box::new(Admin::new(0, seed, options))];

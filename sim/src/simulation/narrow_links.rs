@@ -1,8 +1,8 @@
-//! Links so narrow that one answer takes longer than any time-out.
+//! Links so narrow that one response takes longer than any timeout.
 //!
 //! Property:
-//! * **WaitsWhileBytesArrive**: a broker does not hang up on an answer that is arriving. It would ask for the same records again, and
-//!   never get them.
+//! * **WaitsWhileBytesArrive**: a broker does not close a connection while a response is arriving. It would fetch the
+//!   same records again and never get them.
 
 use std::time::Duration;
 
@@ -12,11 +12,11 @@ use highwater_core::outbox::{Input, Part, PeerInput, Reply};
 use super::{Event, OnConnection, Simulation};
 use crate::network::Dialler;
 
-/// How often a driver tells that a part of an answer has arrived, as `client` does.
+/// How often a driver reports a partial response, as `client` does.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Simulation {
-    /// Lets an answer take the time that its records need, if it goes to a broker behind a narrow link.
+    /// Delays a response by the transfer time of its records, if it goes to a broker behind a narrow link.
     pub(super) fn maybe_trickle(&mut self, id: ConnectionId, reply: &Reply) {
         let Some(connection) = self.network.find(id) else { return };
         let Dialler::Shard { broker, .. } = connection.dialler else { return };
@@ -40,7 +40,7 @@ impl Simulation {
         }
     }
 
-    /// A broker closes a connection that it has made. It may if the other broker is no member of the cluster any more.
+    /// Checks a broker's close of an outgoing connection, which is always allowed if the peer has been unregistered.
     pub(super) fn judge_patience(&mut self, index: usize, id: ConnectionId) {
         let Some(connection) = self.network.find(id) else { return };
         let (other, is_arriving) = (connection.broker, connection.trickles_until > self.queue.now());

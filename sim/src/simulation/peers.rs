@@ -1,4 +1,4 @@
-//! The connections that brokers make to each other: a shard is then what a client is otherwise.
+//! Inter-broker connections, on which a shard takes the role of the client.
 
 use std::time::Duration;
 
@@ -70,7 +70,7 @@ impl Simulation {
         self.queue.schedule(at, Event::Connection { id, what: OnConnection::Dialled });
     }
 
-    /// A shard hears of a connection that it has made, if its process is still the same.
+    /// Passes an event of an outgoing connection to its shard, unless the process has ended.
     pub(super) fn notify_shard(
         &mut self,
         (broker, incarnation, shard): (usize, u64, ShardId),
@@ -91,7 +91,7 @@ impl Simulation {
         self.push_input(broker, shard, Input::Peer(name, input));
     }
 
-    /// The connections of a broker end with its process, whoever has made them.
+    /// Closes all connections of a broker whose process has ended, incoming and outgoing.
     pub(super) fn hang_up(&mut self, index: usize) {
         for id in self.network.of_broker(index) {
             if self.network.find(id).is_some_and(|connection| connection.accepted.take().is_some()) {

@@ -1,4 +1,4 @@
-//! From chaos to judgement.
+//! The phases of a run, from fault injection to the final audit.
 
 use std::time::Duration;
 
@@ -14,15 +14,15 @@ pub enum Phase {
     Chaos,
     /// Nothing breaks any more: every client must get what it still waits for.
     Settle,
-    /// Nobody writes any more: every group must get to the end.
+    /// Producers have stopped: every group must read to the end.
     CatchUp,
     /// Everything is read back.
     Audit,
     /// All brokers have ended once more, and everything is read back again.
     LastAudit,
-    /// Nobody wants anything.
+    /// The cluster is idle.
     Rest,
-    /// All brokers are asked to stop, and must.
+    /// All brokers must complete a controlled shutdown.
     Stopping,
     /// The run is over.
     Over,
@@ -46,10 +46,10 @@ impl Phase {
 /// How long a phase after the heal may take, besides what its groups have to wait for.
 const PHASE_MAX: Duration = Duration::from_secs(60);
 
-/// After how long without work nothing is on a disk that nobody needs: several checkpoints, each of which lets more go.
+/// The idle time after which no unneeded file may remain: several checkpoints, each of which releases more.
 const REST_LASTS: Duration = Duration::from_secs(5 * 60);
 
-/// How many times longer it may take where nobody is in a hurry.
+/// The factor on that limit in ageing runs.
 const AGEING_TIMES: u32 = 60;
 
 /// Heartbeats after which every member has given up what it must, and got what others have given up.
@@ -130,8 +130,8 @@ impl Simulation {
         (client..self.clients.len()).for_each(|client| self.set_alarm(client, self.queue.now()));
     }
 
-    /// How long a phase may take. Who vanished just before the heal belongs to its group until its session is over, which a
-    /// coordinator that takes over later counts anew.
+    /// The time limit of a phase. A member that crashed just before the heal stays in its group for a session, which a
+    /// new coordinator restarts.
     fn at_most(&self, phase: Phase) -> Duration {
         let times = &self.brokers[0].config.groups.consumer.times;
         let phase_max = if self.options.is_ageing { PHASE_MAX * AGEING_TIMES } else { PHASE_MAX };

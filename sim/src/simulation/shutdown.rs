@@ -1,8 +1,9 @@
-//! Brokers that are asked to stop.
+//! Checks controlled shutdowns.
 //!
 //! Properties:
-//! * **GoesWhenKnown**: a broker goes only when everybody who serves has heard that others lead instead, unless that takes too long.
-//! * **GoesInTime**: that does not take long where nothing is broken and somebody is the controller.
+//! * **GoesWhenKnown**: a broker exits only after all serving brokers know its partitions' new leaders, unless that
+//!   times out.
+//! * **GoesInTime**: without faults, and with an active controller, a controlled shutdown is quick.
 
 use std::time::Duration;
 
@@ -15,8 +16,8 @@ use crate::oracle::Violation;
 /// For less than this a broker always waits for the others.
 const WAITS_AT_LEAST: Duration = Duration::from_secs(9);
 
-/// After this it has gone, if nothing is broken any more. The time counts anew when a controller is elected, which gives every broker a
-/// fresh session, even one that is dead; but elections may not go on for ever.
+/// The limit for a shutdown once all faults are healed. It restarts with each new controller, which gives even dead
+/// brokers a fresh session, but the number of elections is bounded.
 const GOES_WITHIN: Duration = Duration::from_secs(5);
 
 impl Simulation {
@@ -26,7 +27,7 @@ impl Simulation {
         let (now, leaves_since) = (self.queue.now(), self.brokers[index].leaves_since);
         let own = newest.broker(id_of(index)).filter(|broker| !broker.is_fenced);
         let Some(since) = own.and_then(|broker| broker.stopping_since) else { return };
-        // In the end all go at once. Where hours pass, brokers hear of each other too seldom to be waited for.
+        // At the end all brokers stop at once. In ageing runs, heartbeats are too rare to wait for.
         if self.phase == Phase::Stopping || self.options.is_ageing {
             return;
         }
@@ -42,10 +43,11 @@ impl Simulation {
         }
         let ignorant = (0..self.brokers.len()).filter(|other| *other != index).find(|other| {
             let broker = &self.brokers[*other];
-            // Who wants to go itself is not waited for, though the others may not have heard of that yet.
+            // A broker that is shutting down itself is not waited for, although others may not know that yet.
             let stays = broker.leaves_since <= broker.started_at;
             let serves = broker.process.is_some() && broker.started_at < leaves_since;
-            // Who was fenced when the others could lead instead may be let in by the very decision that lets this one go.
+            // A broker that was fenced during the handover may be unfenced by the same decision that completes this
+            // shutdown.
             let serves = serves && stays && self.oracle.was_active_since(*other, since);
             // No image shows a fence that was committed together with its end.
             let serves = serves && broker.fenced_at < leaves_since;

@@ -1,4 +1,4 @@
-//! The threads that wait for the medium: each shard has one for its syncs, and one for the rounds that it writes ahead.
+//! The I/O threads: each shard has one for its syncs and one for its WAL writes.
 
 use highwater_core::Input;
 use highwater_core::ids::{ShardId, SyncToken};
@@ -6,7 +6,7 @@ use highwater_core::outbox::{Overwrite, SyncRequest};
 
 use super::{Event, Inside, Simulation};
 
-/// What the timeline knows a round by: no sync has this token.
+/// The token of a WAL write on the timeline, which no sync uses.
 const WAL_WRITE: SyncToken = SyncToken(u64::MAX);
 
 impl Simulation {

@@ -1,4 +1,4 @@
-//! Faults that wait for a [`Trigger`], and strike the broker that comes to it.
+//! Faults that wait for a [`Trigger`], and are injected into the broker that reaches it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -7,10 +7,10 @@ use super::{Event, Simulation};
 use crate::clock::SimTime;
 use crate::faults::Trigger;
 
-/// A broker comes to one moment for many partitions at once: within so long, that springs one ambush.
+/// A broker reaches a trigger for many partitions at once. Within this time, that releases only one fault.
 const SAME_WITHIN: Duration = Duration::from_millis(50);
 
-/// How long after the moment a fault strikes that does not strike at once.
+/// The delay after the trigger, for faults that are not injected at once.
 const AFTER_US: (u64, u64) = (100, 50_000);
 
 /// The faults that wait, by their places in the schedule.

@@ -1,4 +1,4 @@
-//! What brokers report, in words.
+//! The timeline's labels for broker events.
 
 use highwater_core::controller::ControllerEvent;
 use highwater_core::controller::quorum::QuorumEvent;
@@ -12,7 +12,7 @@ use super::names::{Names, partition};
 /// A kind, a text, and the partition that it is about, if it is about one.
 type Description = (Kind, String, Option<String>);
 
-/// What an event says on the page; nothing if it stands there already, or happens all the time.
+/// The label of an event; `None` if the timeline shows it in another way, or it is too frequent.
 pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
     let of = |id| Some(names.partition(id));
     let note = |text: String, subject| Some((Kind::Note, text, subject));

@@ -1,4 +1,4 @@
-//! What breaks, in words, for each lane that it strikes.
+//! The timeline's labels for faults, on each affected lane.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ pub fn of_death(death: Death, unsynced: u64) -> String {
     }
 }
 
-/// Whom a fault strikes that is aimed at a broker, and what it does there; nobody in particular stands for the whole network.
-/// Deaths, and damage that somebody is told of, are told when they happen.
+/// The nodes that a fault affects, each with a label; `None` stands for the whole network. Crashes and corruption are
+/// labelled when they take effect.
 pub fn describe(fault: Fault, broker: usize, everybody: &[Node]) -> Vec<(Option<Node>, String)> {
     let here = |text: String| vec![(Some(Node::Broker(broker)), text)];
     match fault {
@@ -60,8 +60,8 @@ fn off(by_ms: i64) -> String {
     format!("{by} {}", if by_ms < 0 { "back" } else { "ahead" })
 }
 
-/// Who is on one side of a cut, and what lies on the other: both ways, what it sends to, what it hears from. Clients do not talk to
-/// each other.
+/// Labels each node with its peers across these links, using the words for both directions, sending and receiving.
+/// Clients do not connect to each other.
 fn across(links: LinkSet, everybody: &[Node], [both, there, back]: [&str; 3]) -> Vec<(Option<Node>, String)> {
     let mut targets = Vec::new();
     for node in everybody {

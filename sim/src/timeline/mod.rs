@@ -1,12 +1,12 @@
-//! Takes down what happens in a world, for the page of [`highwater_jepsen::timeline`].
+//! Records a run for the page of [`highwater_jepsen::timeline`].
 //!
-//! The world tells a [`Recorder`] everything as it happens, if there is one: [`Trace::record`](crate::trace::Trace::record) does
-//! nothing otherwise. A recorder only listens. It draws no random number and changes no event, so that a run that is recorded has
-//! the trace that it has without.
+//! The simulation reports everything to a [`Recorder`] through [`Trace::record`](crate::trace::Trace::record), which
+//! does nothing without one. A recorder draws no random number and changes no event, so recording does not change the
+//! trace.
 //!
-//! * `conversations` follows requests and their answers: messages between lanes, and operations of clients.
-//! * `copies` follows what each broker has of each partition: who leads, who follows, how far.
-//! * `faults` and `events` put into words what breaks and what brokers report; `verdict` explains what does not hold.
+//! * `requests` tracks requests and responses: messages between lanes, and client operations.
+//! * `replicas` tracks each replica's role and offsets.
+//! * `faults` and `events` label faults and broker events; `verdict` explains a violation.
 
 mod events;
 mod faults;
@@ -54,7 +54,7 @@ struct Broker {
 }
 
 impl Recorder {
-    /// A recorder of a world that has not begun.
+    /// An empty recorder.
     pub(crate) fn new() -> Self {
         let mut timeline = Timeline::new("A simulated run");
         let simulation = timeline.add_lane(Lane { name: "the run".to_owned(), of: Who::World });
@@ -69,7 +69,7 @@ impl Recorder {
         }
     }
 
-    /// A world begins, with so many of each.
+    /// Adds the lanes of a run's brokers and clients.
     pub(crate) fn begin(&mut self, brokers: usize, clients: usize) {
         for number in 1..=brokers {
             let lane = self.timeline.add_lane(Lane { name: format!("broker {number}"), of: Who::Broker });
@@ -109,7 +109,7 @@ impl Recorder {
         }
     }
 
-    /// Something of the schedule strikes a broker, and is over by `heal_at`.
+    /// A scheduled fault is injected into a broker, and ends by `heal_at`.
     pub(crate) fn fault(&mut self, (at, heal_at): (SimTime, SimTime), broker: usize, fault: Fault) {
         let everybody = (0..self.brokers.len()).map(Node::Broker).chain((0..self.clients.len()).map(Node::Client));
         let targets = faults::describe(fault, broker, &everybody.collect::<Vec<_>>());
@@ -152,8 +152,8 @@ impl Recorder {
         }
     }
 
-    /// Something is worth knowing of somebody: a client by its name, or whoever tends the brokers. What clients ask, and what they
-    /// are answered, stands there already.
+    /// Adds a line of the event log to the lane of a client or the operator. Requests and responses are skipped, since
+    /// the timeline already shows them.
     pub(crate) fn note(&mut self, at: SimTime, who: &str, what: &str) {
         if ["sends ", "receives ", "topic-"].iter().any(|begin| what.starts_with(begin)) {
             return;
@@ -181,7 +181,7 @@ impl Recorder {
         }
     }
 
-    /// The lane of a client, who may have come late.
+    /// The lane of a client, which may have started late.
     fn client(&mut self, number: usize) -> LaneId {
         while self.clients.len() <= number {
             let name = format!("client {}", self.clients.len());

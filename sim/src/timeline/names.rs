@@ -1,4 +1,4 @@
-//! What things are called on the page.
+//! The names of topics and partitions on the timeline.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use highwater_core::event::Event as CoreEvent;
 use highwater_core::ids::{PartitionId, PartitionIndex, TopicId};
 use highwater_wire::Uuid;
 
-/// The names of topics, by their ids, as far as any broker has told them.
+/// Topic names by id, as far as brokers have reported them.
 #[derive(Debug, Default)]
 pub struct Names(BTreeMap<TopicId, String>);
 
@@ -16,7 +16,7 @@ impl Names {
         self.0.entry(topic).or_insert_with(|| name.to_owned());
     }
 
-    /// Takes note of a name that an event tells.
+    /// Records the topic name in an event.
     pub fn learn(&mut self, event: &CoreEvent) {
         if let CoreEvent::LogRecovered { partition, topic, .. } | CoreEvent::ReplicaLost { partition, topic, .. } =
             event
@@ -71,7 +71,7 @@ pub fn partition(topic: &str, index: i32) -> String {
     format!("{topic}/{index}")
 }
 
-/// The client that a connection belongs to: some have several, of which each says what it is for.
+/// The client of a connection. A client with several connections appends the purpose of each to its name.
 pub fn of_client(connection: &str) -> &str {
     connection.split_once(", ").map_or(connection, |(client, _)| client)
 }

@@ -1,4 +1,4 @@
-//! What one broker has of each partition, from one look at it to the next.
+//! Tracks the changes in one broker's replicas.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +10,11 @@ use super::names::Names;
 use super::{Recorder, end};
 use crate::clock::SimTime;
 
-/// The copies of one broker, by the shard that has them.
+/// The replicas of one broker, by shard.
 #[derive(Debug, Default)]
 pub struct Replicas(BTreeMap<(ShardId, PartitionId), Replica>);
 
-/// One copy as it was seen last.
+/// The last observed state of one replica.
 #[derive(Debug)]
 struct Replica {
     role: Role,
@@ -25,14 +25,14 @@ struct Replica {
 /// What a broker is to a partition.
 #[derive(Debug, PartialEq, Eq)]
 struct Role {
-    /// Whom it follows, if it does not lead; nobody leads if that is nobody.
+    /// `None` for a leader; otherwise the leader that it follows, if there is one.
     follows: Option<Option<BrokerId>>,
     epoch: LeaderEpoch,
     is_in_sync: bool,
 }
 
 impl Recorder {
-    /// A shard may have changed its copies.
+    /// Records the replicas of a shard, which may have changed.
     pub(crate) fn replicas(&mut self, at: SimTime, index: usize, shard: ShardId, partitions: &Partitions) {
         let (broker, id) = (&mut self.brokers[index], BrokerId(index as i32 + 1));
         let views: BTreeMap<PartitionId, ReplicaView<'_>> =
@@ -52,14 +52,14 @@ impl Recorder {
 }
 
 impl Replicas {
-    /// The broker is gone, and does nothing with its copies.
+    /// Ends all replica spans of a broker that is down.
     pub fn close(&mut self, at: SimTime, timeline: &mut Timeline) {
         std::mem::take(&mut self.0).into_values().for_each(|replica| end(timeline, Some(replica.begun), at));
     }
 }
 
 impl Replica {
-    /// Tells what is otherwise than before.
+    /// Records the changes since the last observation.
     fn look(
         known: Option<Self>,
         (at, lane, broker): (SimTime, LaneId, BrokerId),

@@ -1,7 +1,7 @@
-//! Requests and their answers, as they cross the network: messages between lanes, and operations of clients.
+//! Requests and responses on the network: messages between lanes, and client operations.
 //!
-//! What comes of an operation is what its client can know: without an answer, or after an error that does not say whether something
-//! was done, it is unclear.
+//! An operation's outcome is what its client can know. It is unknown without a response, or after an error that leaves
+//! open whether the request took effect.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ const PREFIX: usize = 4;
 /// Partitions of one request that are named.
 const NAMED_MAX: usize = 3;
 
-/// Requests that were not answered yet, by connection and correlation id.
+/// Pending requests, by connection and correlation id.
 #[derive(Debug, Default)]
 pub struct Requests {
     asked: BTreeMap<(ConnectionId, i32), Asked>,
@@ -40,12 +40,12 @@ struct Asked {
     broker: usize,
     subjects: Vec<String>,
     operation: Option<Begun>,
-    /// The answer, while it is on its way.
+    /// The response, while it is in transit.
     answer: Option<Begun>,
 }
 
 impl Recorder {
-    /// Somebody sends a broker a frame, be it a request or not.
+    /// Records a frame sent to a broker, which may be malformed.
     pub(crate) fn request(&mut self, at: SimTime, id: ConnectionId, (asker, broker): (Node, usize), bytes: &Bytes) {
         let (from, to) = (self.lane_of(asker), self.brokers[broker].lane);
         let message = |text| Event { other: Some(to), ..Event::lasting_from(at.0, from, Kind::Message, text) };
@@ -76,7 +76,7 @@ impl Recorder {
         end(&mut self.timeline, self.requests.sent, at);
     }
 
-    /// A broker sends an answer.
+    /// Records a response leaving a broker.
     pub(crate) fn answer(&mut self, at: SimTime, id: ConnectionId, reply: &Reply) {
         let Some(Part::Bytes(begin)) = reply.parts.first().filter(|part| part.len() > PREFIX as u64) else { return };
         let Ok(correlation_id) = correlation_id(&begin.slice(PREFIX..)) else { return };
@@ -105,7 +105,7 @@ impl Recorder {
         }
     }
 
-    /// The asker has lost a connection, or given it up: what was not answered never will be.
+    /// The sender has lost or closed a connection, so its pending requests will get no response.
     pub(crate) fn hangs_up(&mut self, at: SimTime, id: ConnectionId) {
         let lost = self.requests.asked.extract_if((id, i32::MIN)..=(id, i32::MAX), |_, _| true);
         lost.for_each(|(_, asked)| never_answered(&mut self.timeline, at, &asked));
@@ -120,7 +120,7 @@ fn never_answered(timeline: &mut Timeline, at: SimTime, asked: &Asked) {
     }
 }
 
-/// Whether clients ask this only to find out whom to ask, or to stay alive.
+/// Whether clients use this API only for discovery or heartbeats.
 fn is_chatter(api: ApiKey) -> bool {
     matches!(
         api,
@@ -193,7 +193,7 @@ fn list(verb: &str, parts: impl Iterator<Item = (String, String)>) -> (String, V
     (text, subjects)
 }
 
-/// What an answer says of the operation, and the rest of it in a few words.
+/// The outcome of an operation, and a short form of its response.
 fn judge(response: &AnyResponse) -> (Outcome, String) {
     let errors: Vec<i16> = match response {
         AnyResponse::Fetch(response) => {
@@ -221,7 +221,7 @@ fn judge(response: &AnyResponse) -> (Outcome, String) {
     }
 }
 
-/// The errors in an answer: whichever of Kafka's messages it is, that is what their fields are called.
+/// The error codes in a response's debug form. All Kafka messages use the same field name.
 fn error_codes(response: &str) -> Vec<i16> {
     let fields = response.split("error_code: ").skip(1);
     let number =
@@ -229,7 +229,7 @@ fn error_codes(response: &str) -> Vec<i16> {
     fields.filter_map(number).collect()
 }
 
-/// Whether nothing changes by what was asked.
+/// Whether the request was read-only.
 fn is_read(response: &AnyResponse) -> bool {
     matches!(response, AnyResponse::Fetch(_) | AnyResponse::ListOffsets(_) | AnyResponse::OffsetFetch(_))
 }

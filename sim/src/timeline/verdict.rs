@@ -1,4 +1,4 @@
-//! What does not hold, for somebody who does not know the code.
+//! Explains a violation to a reader who does not know the code.
 
 use highwater_jepsen::timeline::{Lane, LaneId, Timeline, Violation as Verdict, Who};
 
@@ -28,7 +28,7 @@ fn meaning_of(property: &str) -> Option<&'static str> {
     PROPERTIES.lines().find_map(|line| line.strip_prefix(property)?.strip_prefix(": "))
 }
 
-/// What a witness says before it lists the values of some structure, which only who knows the code can read.
+/// The part of a violation's message before its dump of a structure.
 fn first_sentence(witness: &str) -> &str {
     let Some(structure) = witness.find(" {") else { return witness };
     let before = &witness[..structure];

@@ -1,5 +1,5 @@
-//! One compacted log on the simulated disk, driven at random through crashes at every step of its compactions: of every
-//! key the newest record that was synced survives, what is read is what was written, and readers reach the end.
+//! One compacted log on the simulated disk, under random operations and crashes at every step of compaction. The newest
+//! synced record of every key survives, reads return what was written, and readers reach the end.
 //!
 //! `HIGHWATER_SEEDS=N` runs seeds 0 to N, `HIGHWATER_SEED=S` replays one.
 
@@ -210,7 +210,8 @@ impl Harness {
     fn crash(&mut self, power: bool) {
         self.pending.clear();
         self.step_done = None;
-        // A new incarnation resumes no epoch: that is how recovery tells a file that came back from what replaced it.
+        // A new incarnation resumes no epoch: that is how recovery distinguishes a resurrected file from its
+        // replacement.
         self.epoch += 1;
         let end = self.log.end_offset().0;
         if power {
@@ -269,9 +270,7 @@ fn the_newest_record_of_every_key_survives_every_crash() {
     let seeds = number("HIGHWATER_SEEDS").unwrap_or(100);
     for seed in 0..seeds {
         compactions += std::panic::catch_unwind(|| run(seed)).unwrap_or_else(|panic| {
-            eprintln!(
-                "replay with HIGHWATER_SEED={seed} cargo test -p highwater-sim --test integration compaction_under_power_loss"
-            );
+            eprintln!("replay with HIGHWATER_SEED={seed} cargo test -p highwater-sim compaction_under_power_loss");
             std::panic::resume_unwind(panic);
         });
     }

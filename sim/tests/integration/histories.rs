@@ -1,4 +1,4 @@
-//! What the clients of a world have seen, judged by checks that know nothing else of it.
+//! Client histories of simulated runs, under the black-box checkers.
 
 use highwater_sim::options::{Judge, Variation};
 use highwater_sim::report::Outcome;

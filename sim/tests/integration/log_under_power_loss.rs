@@ -1,5 +1,5 @@
-//! One log on the simulated disk, driven at random through crashes: what was reported as synced is never lost, what is
-//! there is what was written, and the log opens again whatever the crash left behind.
+//! One log on the simulated disk, under random operations and crashes. Synced batches are never lost, reads return what
+//! was written, and the log reopens after any crash.
 //!
 //! `HIGHWATER_SEEDS=N` runs seeds 0 to N, `HIGHWATER_SEED=S` replays one.
 
@@ -24,7 +24,7 @@ struct Model {
     batches: Vec<(i64, Bytes)>,
     /// Reported as synced.
     durable: i64,
-    /// No higher start than this was asked for; no lower one than the durable one may come back.
+    /// The highest requested log start offset. It must never fall below the durable one.
     start: i64,
     durable_start: i64,
     epoch: i32,
@@ -53,7 +53,7 @@ struct Harness {
     pending: VecDeque<Pending>,
     /// A truncation whose lower claims are durable.
     truncation: Option<Offset>,
-    /// Whether the log was cut, or opened, since the last sync: nothing is appended before that is durable.
+    /// Whether the log was truncated or opened since the last sync. Nothing is appended until that is durable.
     must_sync: bool,
     /// Every batch that was ever in the log.
     written: BTreeSet<Bytes>,
@@ -197,7 +197,7 @@ impl Harness {
         }
     }
 
-    /// As a follower whose leader lacks its last records: first the claims, then the cut.
+    /// Truncates as a diverged follower does: first the recovery point, then the log.
     fn truncate(&mut self) {
         match self.truncation {
             None => {
@@ -274,8 +274,7 @@ impl Harness {
         }
     }
 
-    /// Beyond what was synced a loss of power may leave any batches that were ever written there, also such as a cut
-    /// had removed.
+    /// Beyond the synced offset, a power loss may leave any batches ever written there, including truncated ones.
     fn adopt(&mut self, found: &Bytes, start: i64) {
         let settled = self.model.durable.max(start);
         self.model.batches.retain(|(next, _)| *next <= settled);
@@ -291,7 +290,8 @@ impl Harness {
     fn crash(&mut self, power: bool) {
         self.pending.clear();
         (self.truncation, self.must_sync) = (None, true);
-        // A new incarnation resumes no epoch: that is how recovery tells a file that came back from what replaced it.
+        // A new incarnation resumes no epoch: that is how recovery distinguishes a resurrected file from its
+        // replacement.
         self.model.epoch += 1;
         if power {
             self.disk.lose_power();
@@ -351,9 +351,7 @@ fn a_log_keeps_what_was_synced_through_every_crash() {
     }
     for seed in 0..number("HIGHWATER_SEEDS").unwrap_or(300) {
         if let Err(panic) = std::panic::catch_unwind(|| run(seed)) {
-            eprintln!(
-                "replay with HIGHWATER_SEED={seed} cargo test -p highwater-sim --test integration log_under_power_loss"
-            );
+            eprintln!("replay with HIGHWATER_SEED={seed} cargo test -p highwater-sim log_under_power_loss");
             std::panic::resume_unwind(panic);
         }
     }

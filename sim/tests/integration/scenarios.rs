@@ -1,4 +1,4 @@
-//! Stories that a cluster must survive, each under a few seeds; `sim run --story NAME` tells one under many.
+//! The scenarios that a cluster must survive, each under a few seeds. `sim run --story NAME` runs one under many.
 
 use highwater_sim::scenario::NamedScenario;
 

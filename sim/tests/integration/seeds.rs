@@ -1,4 +1,4 @@
-//! The simulator over a few hundred seeds, and over those that once failed.
+//! The simulator over a few hundred seeds, and over the regression seeds.
 
 use highwater_sim::options::Variation;
 use highwater_sim::report::Outcome;
@@ -27,13 +27,19 @@ fn seeds_that_once_failed_hold() {
     seeds.into_iter().for_each(|seed| run_seed(seed, &variation, None).assert_holds(&variation));
 }
 
-/// What they found: a copy that began anew behind its leader's start; a term that nobody had heard of; a log of the quorum cut below
-/// its recovery point; a coordinator that did not hear of a new topic; a member that did not know where its leader was; a stale
-/// index that came back with the power, in place of the one that a checkpoint counted on; a follower's cut that power loss undid below
-/// the next segment; a broker that was forgotten while it ran, and one without a vote that was cut off by then: neither came back; a
-/// reassignment that dropped the only whole copy, which the one before had added; a follower that joined the ISR with deleted
-/// records; checks that did not allow for a producer whose batches were deleted, a shard that nobody tells the time, a fence that no image shows, or a page cache
-/// lost while its replica was proposed.
+/// These seeds exposed:
+///
+/// * a replica that restarted its log after its leader's start;
+/// * a Raft term unknown to all other members;
+/// * a metadata log truncated below its recovery point;
+/// * a coordinator that missed a new topic, and a member that could not find its leader;
+/// * a stale index that a power loss restored in place of the one that a checkpoint relied on;
+/// * a follower's truncation that a power loss undid below the next segment;
+/// * a broker unregistered while running, and a partitioned non-voter, neither of which rejoined;
+/// * a reassignment that dropped the only complete replica, which the previous one had added;
+/// * a follower that joined the ISR with deleted records;
+/// * checks that did not allow for a producer whose batches were deleted, a shard without followers to report the time,
+///   a fence that no image shows, or a page cache lost while its replica was proposed.
 #[test]
 fn seeds_of_clusters_that_once_failed_hold() {
     for (brokers, seed) in [

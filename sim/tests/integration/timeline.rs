@@ -1,4 +1,4 @@
-//! The page of a simulated run.
+//! The timeline of a simulated run.
 
 use highwater_sim::options::Variation;
 use highwater_sim::runner::run_seed;

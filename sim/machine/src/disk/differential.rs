@@ -1,4 +1,5 @@
-//! The same random verbs on two disks, which must answer alike: how the simulated disk is held to the real one.
+//! A differential test of the simulated disk against the real one: both get the same random operations, and must return
+//! the same results.
 
 use std::fmt::Debug;
 use std::io;
@@ -25,7 +26,7 @@ struct BothPinned {
 /// How many files are open at once at most.
 const OPEN_MAX: usize = 8;
 
-/// Does `steps` random verbs on both disks and compares every answer: values, kinds of errors, bytes.
+/// Runs `steps` random operations on both disks and compares every result: values, error kinds and bytes.
 ///
 /// # Panics
 /// At the first difference, with the seed and the step.
@@ -198,7 +199,7 @@ impl<A: Disk, B: Disk> Differential<A, B> {
         if self.rng.chance(300) { dir.join("sub") } else { dir }
     }
 
-    /// Where only files are made, so that no verb meets a file where it expects a directory.
+    /// A path used only for files, so that no operation finds a file where it expects a directory.
     fn file_path(&mut self) -> LogPath {
         let dir = if self.rng.chance(400) { LogPath::root() } else { self.dir_path() };
         dir.join(self.rng.pick::<&str>(&["a", "b", "c"]))

@@ -1,4 +1,4 @@
-//! One directory: its names as the process sees them, and which of them would survive losing power.
+//! One directory: the entries that the process sees, and those that would survive a power loss.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -27,7 +27,8 @@ impl DirectoryImage {
         &self.live
     }
 
-    /// Files never got the name that the last of them has: that leads to `earlier` still. Tells whether it was in here.
+    /// Undoes the replacement of a file, so that its name leads to `earlier` again. Returns whether the name was in
+    /// this directory.
     pub(super) fn take_back(&mut self, files: &[InodeId], earlier: Option<InodeId>) -> bool {
         let has_name = |(_, there): &(&String, &InodeId)| files.last() == Some(there);
         let Some(name) = self.live.iter().find(has_name).map(|(name, _)| name.clone()) else { return false };

@@ -1,11 +1,12 @@
-//! One file: its bytes as the process sees them, and what of them would survive losing power.
+//! One file: the bytes that the process sees, and those that would survive a power loss.
 //!
-//! Only the live bytes are stored whole. What is not yet durable is a list of operations that can be undone: an append
-//! is a length, a truncation or an overwrite keeps the bytes that it took. The durable image is made only when power is lost.
+//! Only the live bytes are stored whole. Unsynced changes are a list of operations that can be undone: an append is a
+//! length, and a truncation or an overwrite keeps the bytes that it replaced. The durable image is built only when
+//! power is lost.
 //!
 //! Invariant: undoing every unsynced operation, newest first, gives the durable bytes.
 //!
-//! Bits that have flipped are kept beside the bytes: whoever reads the file sees them, who judges it sees what was written.
+//! Bit flips are stored beside the bytes: a process that reads the file sees them, the oracle sees what was written.
 
 use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
@@ -115,7 +116,7 @@ enum FileOp {
 pub(super) struct FileImage {
     content: Arc<Content>,
     unsynced: VecDeque<(u64, FileOp)>,
-    /// Whether a name leads to it: else its bytes take no room.
+    /// Whether it has a name. Unlinked bytes use no space.
     pub(super) linked: bool,
 }
 
@@ -192,7 +193,7 @@ impl FileImage {
         len
     }
 
-    /// Cuts the file; where somebody has pinned it, the file goes on with a copy.
+    /// Truncates the file. If it is pinned, the file continues with a copy of its bytes.
     pub(super) fn truncate(&mut self, seq: u64, len: u64) {
         let len = usize::try_from(len).expect("a length in memory fits");
         let mut state = self.content.lock();
@@ -262,8 +263,8 @@ impl FileImage {
     }
 }
 
-/// The durable bytes, then the bytes after each unsynced operation. Each is the beginning of a layer, since only a
-/// truncation or an overwrite makes bytes differ.
+/// The durable bytes, then the bytes after each unsynced operation. Each is a prefix of a layer, since only a
+/// truncation or an overwrite changes existing bytes.
 struct Past {
     layers: Vec<Vec<u8>>,
     states: Vec<(usize, usize)>,

@@ -17,10 +17,10 @@ use crate::rng::Stream;
 
 const ROOT: InodeId = InodeId(0);
 
-/// How large the file system is when it is not made full on purpose.
+/// The size of the file system unless a fault fills it.
 const CAPACITY: u64 = 1 << 40;
 
-/// The unit in which files take room: a full disk has none for a small file either.
+/// The unit of allocation: a full disk has no space for a small file either.
 const BLOCK: u64 = 4096;
 
 /// What every I/O error begins with that is drawn.
@@ -33,7 +33,7 @@ pub struct DiskFaults {
     pub error_per_mille: u32,
     /// How often a sync fails.
     pub sync_error_per_mille: u32,
-    /// How often a verb that needs room is told that there is none.
+    /// How often an operation that needs space fails with `ENOSPC`.
     pub full_per_mille: u32,
     /// How many more bytes fit, counted from now.
     pub room: Option<u64>,
@@ -56,9 +56,9 @@ enum Inode {
 struct Replaced {
     /// The number of the change.
     seq: u64,
-    /// Who had it when the directory was synced last.
+    /// The inode of the name at the directory's last sync.
     durable: Option<InodeId>,
-    /// Who had it since, with the numbers of those changes.
+    /// The inodes of the name since then, with the numbers of those changes.
     passing: Vec<(u64, InodeId)>,
 }
 
@@ -73,7 +73,7 @@ pub(super) struct FileSystem {
     used: u64,
     capacity: u64,
     faults: DiskFaults,
-    /// Files that have taken others' names, to whom a kill may give them back.
+    /// Files that have replaced others. A kill may undo the replacement.
     replaced: BTreeMap<InodeId, Replaced>,
     /// Whether nothing goes wrong all the same.
     pub(super) is_undisturbed: bool,
@@ -214,7 +214,7 @@ impl FileSystem {
         Ok(())
     }
 
-    /// Writes over bytes of a file that need not be open. Returns what makes that durable.
+    /// Overwrites bytes of a file, which need not be open. Returns the sync that makes the write durable.
     pub(super) fn begin_overwrite(&mut self, path: &LogPath, pos: u64, bytes: &[u8]) -> SyncScope {
         let inode = self.find(path).expect("an overwritten file exists");
         self.write_over(inode, pos, bytes);
@@ -371,7 +371,7 @@ impl FileSystem {
         Ok(())
     }
 
-    /// Whatever was done to a file or directory up to an operation is durable now, with the other halves of its renames.
+    /// Marks the changes to a file or directory up to an operation as durable, with the other halves of its renames.
     fn make_durable(&mut self, inode: InodeId, upto: u64) {
         let mut pending = vec![(inode, upto)];
         while let Some((inode, upto)) = pending.pop() {
@@ -461,7 +461,7 @@ impl FileSystem {
         Ok(())
     }
 
-    /// Refuses what does not fit.
+    /// Fails if the bytes do not fit.
     fn reserve(&mut self, bytes: u64) -> io::Result<()> {
         if self.used + bytes > self.capacity || self.rng_chance(self.faults.full_per_mille) {
             self.refusals_fired += 1;
@@ -527,7 +527,7 @@ impl FileSystem {
         }
     }
 
-    /// A name no longer leads to the inode; its bytes take no room from now on.
+    /// Removes a name of the inode, whose bytes use no space from now on.
     fn unlink(&mut self, inode: InodeId) {
         if let Some(Inode::File(file)) = self.inodes.get_mut(&inode) {
             file.linked = false;
@@ -548,7 +548,7 @@ impl FileSystem {
     }
 }
 
-/// What is left of a file system where these changes of names survive, and of each file what `bytes` says.
+/// The file system in which these directory changes survive, with the file contents that `bytes` returns.
 fn surviving(
     inodes: &BTreeMap<InodeId, Inode>,
     names: &BTreeSet<u64>,
@@ -572,12 +572,12 @@ fn surviving(
     found
 }
 
-/// The room that these files take.
+/// The space that these files use.
 fn used(inodes: &BTreeMap<InodeId, Inode>) -> u64 {
     inodes.values().map(|inode| if let Inode::File(file) = inode { room(file.len()) } else { 0 }).sum()
 }
 
-/// The room that so many bytes take.
+/// The space that a file of this length uses.
 fn room(len: u64) -> u64 {
     len.next_multiple_of(BLOCK)
 }

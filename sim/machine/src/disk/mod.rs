@@ -1,14 +1,14 @@
-//! A simulated file system that can lose power, fail and run full.
+//! A simulated file system that can lose power, fail and fill up.
 //!
-//! * The process sees every verb at once; a sync makes durable what was done before it was *submitted*, nothing later.
-//! * A kill keeps everything (the page cache survives a process), but new contents of a replaced file may not have taken the old
-//!   ones' place before a sync of its directory. A loss of power keeps what is durable and, of the
-//!   rest, any subset: sectors survive, vanish or tear whatever their order, lengths and truncations may be undone,
-//!   names appear or not. Only `replace` is atomic.
-//! * A sync through a pin whose file was truncated since covers nothing that was done after the truncation: the real
-//!   disk goes on with another file there.
-//!
-//! * A bit that has flipped is read by every process until its file is gone or cut; [`SimDisk::undisturbed`] shows what was
+//! * The process sees every operation at once. A sync makes durable what was done before it was *submitted*, and
+//!   nothing later.
+//! * A kill keeps everything, since the page cache survives a process. The exception is a replaced file, which may
+//!   revert to its old contents until its directory is synced.
+//! * A power loss keeps what is durable and any subset of the rest: sectors survive, vanish or tear in any order,
+//!   lengths and truncations may be undone, and directory entries may or may not appear. Only `replace` is atomic.
+//! * A sync through a pin whose file has been truncated covers nothing after the truncation, because the real disk
+//!   continues with another file.
+//! * Every process reads a flipped bit until its file is removed or truncated. [`SimDisk::undisturbed`] shows what was
 //!   written.
 //!
 //! Deliberately absent: misdirected writes.
@@ -35,7 +35,7 @@ pub use pace::{Calls, Hang, Pace};
 
 use crate::rng::Stream;
 
-/// Whether somebody who reads this gets other bytes than were written.
+/// Whether reading this slice returns other bytes than were written.
 pub fn is_flipped(slice: &FileSlice) -> bool {
     let content = slice.bytes.as_any().downcast_ref::<Content>();
     content.is_some_and(|content| content.is_flipped_within(slice.pos, slice.stored(u64::MAX).len))
@@ -121,7 +121,7 @@ impl SimDisk {
         self.lock().has(path)
     }
 
-    /// Somebody moves a directory elsewhere, while no process runs.
+    /// Removes a directory while no process runs, as an operator would.
     pub fn take_away(&self, directory: &LogPath) {
         self.lock().take_away(directory);
     }
@@ -139,17 +139,17 @@ impl SimDisk {
         seen
     }
 
-    /// How many faults the file system has answered with so far: I/O errors, then refusals for want of space.
+    /// The number of injected errors so far: I/O errors, then `ENOSPC`.
     pub fn faults_fired(&self) -> (u64, u64) {
         self.lock().faults_fired()
     }
 
-    /// How many calls were made so far.
+    /// The number of calls so far.
     pub fn calls(&self) -> Calls {
         self.lock().calls
     }
 
-    /// The room that files with a name take.
+    /// The space used by files that have a name.
     pub fn used(&self) -> u64 {
         self.lock().used()
     }

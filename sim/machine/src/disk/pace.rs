@@ -1,10 +1,10 @@
-//! How long a disk takes over the calls that a shard's thread waits in, and for how long it does not answer at all.
+//! The latency of the disk calls that block a shard's thread, and the periods in which the disk hangs.
 
 use std::time::Duration;
 
 use crate::clock::SimTime;
 
-/// Calls that somebody has made.
+/// Counts of disk calls.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Calls {
     /// Those that only look.
@@ -15,7 +15,7 @@ pub struct Calls {
     pub syncs: u64,
 }
 
-/// What a disk that hangs does not answer.
+/// The calls that a hung disk blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hang {
     /// Syncs.
@@ -29,14 +29,14 @@ pub enum Hang {
 /// What its verbs take now, and for how long it hangs.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
-    /// How long a call takes that changes something; in a world where that is nothing, no call takes any time.
+    /// The latency of a call that changes something. If it is zero, all calls return at once.
     pub call: Duration,
     hang: Hang,
     hangs_until: SimTime,
 }
 
 impl Calls {
-    /// Those that were made since.
+    /// The calls since an earlier count.
     pub fn since(self, earlier: Self) -> Self {
         Self {
             reads: self.reads - earlier.reads,
@@ -55,12 +55,12 @@ impl Calls {
 }
 
 impl Pace {
-    /// A disk that answers.
+    /// A disk that does not hang.
     pub fn new(call: Duration) -> Self {
         Self { call, hang: Hang::Syncs, hangs_until: SimTime::default() }
     }
 
-    /// The disk does not answer until then.
+    /// Hangs the disk until the given time.
     pub fn hang(&mut self, hang: Hang, until: SimTime) {
         (self.hang, self.hangs_until) = (hang, until);
     }
@@ -80,7 +80,7 @@ impl Pace {
         self.hangs_until(now).filter(|_| self.hang == Hang::All)
     }
 
-    /// When calls return that are made now; none if they do at once.
+    /// When calls issued now return; `None` if they return at once.
     pub fn returns(&self, calls: Calls, now: SimTime) -> Option<SimTime> {
         let begins = self.hangs_until(now).filter(|_| calls.meet(self.hang));
         let takes = self.call * calls.changes as u32;

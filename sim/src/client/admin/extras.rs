@@ -1,6 +1,6 @@
-//! Topics that come and go: a model of what the metadata must say about them.
+//! Topics that the admin creates and deletes, with a model of what the metadata must show for them.
 //!
-//! A topic about which an answer is missing is never looked at again: what was asked may still happen.
+//! A topic with an unanswered request is never checked again, because the request may still take effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,14 +35,14 @@ struct Extra {
     max_message_bytes: String,
 }
 
-/// Something that was asked for.
+/// A requested change.
 #[derive(Debug)]
 pub enum Operation {
-    /// A topic with so many partitions and such a largest message.
+    /// A topic with its partition count and maximum message size.
     Create(String, i32, String),
     /// Its end.
     Delete(String),
-    /// So many partitions.
+    /// A new partition count.
     Grow(String, i32),
     /// Another largest message.
     Configure(String, String),
@@ -56,7 +56,7 @@ const PARTITIONS_MAX: i32 = 4;
 const KEY: &str = "max.message.bytes";
 
 impl Extras {
-    /// Asks for the next change.
+    /// Requests the next change.
     pub fn next(&mut self, rng: &mut Stream, link: &mut Link<About>, context: &mut Context<'_>) {
         let names: Vec<String> = self.present.keys().cloned().collect();
         let max_message_bytes = rng.skewed(1024, 64 * 1024).to_string();
@@ -79,10 +79,10 @@ impl Extras {
         ask(operation, rng, link, context);
     }
 
-    /// Something was answered, by a broker that may be behind others.
+    /// Handles a response from a broker, which may lag behind others.
     ///
     /// # Errors
-    /// What it says, where that is not what was done before.
+    /// The response contradicts the model.
     pub fn answered(
         &mut self,
         operation: Operation,
@@ -134,7 +134,7 @@ impl Extras {
         }
     }
 
-    /// Something was never answered, or refused for now: it may or may not have happened.
+    /// A request got no response or a retriable error, so its outcome is unknown.
     pub fn lost(&mut self, operation: &Operation) {
         match operation {
             Operation::Create(..) | Operation::Describe(_) => {}
@@ -235,7 +235,7 @@ fn ask(operation: Operation, rng: &mut Stream, link: &mut Link<About>, context: 
     }
 }
 
-/// The error of an answer about one topic.
+/// The error in a response about one topic.
 fn error_code(response: &AnyResponse) -> Option<i16> {
     match response {
         AnyResponse::CreateTopics(response) => response.topics.first().map(|row| row.error_code),

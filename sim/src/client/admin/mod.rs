@@ -1,5 +1,6 @@
-//! A client that creates the topics of the run, and then deletes records, alters configurations, and creates, grows and
-//! deletes topics of its own. In some worlds it is where [`operators`] sit, too. What it was told has happened must be found in the metadata from then on.
+//! The admin client. It creates the run's topics, then deletes records, alters configurations, and creates, grows and
+//! deletes topics of its own. In some runs it also hosts the [`operators`]. Every acknowledged change must appear in
+//! the metadata from then on.
 
 mod extras;
 mod operators;
@@ -34,7 +35,7 @@ use crate::rng::{Concern, Stream};
 pub struct Admin {
     topics: Vec<TopicOptions>,
     segment_bytes_min: u64,
-    /// The version of data keys that it has asked for last, where topics are encrypted.
+    /// The last data key version that it requested, if topics are encrypted.
     key_version: Option<u32>,
     busy: bool,
     rng: Stream,
@@ -62,14 +63,14 @@ enum About {
     DeleteRecords(Place, i64, SimTime),
     Extra(ExtraOperation),
     Operation(Operation),
-    /// Something of which nothing is expected but an answer.
+    /// A request for which any response is acceptable.
     Anything,
 }
 
 /// The type of a topic among the resources that can be configured.
 const TOPIC_RESOURCE: i8 = 2;
 
-/// How long the admin waits for an answer.
+/// The admin's request timeout.
 const PATIENCE: Duration = Duration::from_secs(2);
 const PATIENCE_AFTER_HEAL: Duration = Duration::from_secs(30);
 
@@ -307,7 +308,7 @@ impl Admin {
         Ok(())
     }
 
-    /// Whether what a broker says is what it must say. One that may be behind is asked again later.
+    /// Whether a broker's response matches the model. A broker that may lag is queried again later.
     fn agrees(&self, seen: Result<(), String>, context: &mut Context<'_>) -> bool {
         let agrees = seen.is_ok();
         if let Err(witness) = seen {
@@ -385,7 +386,7 @@ fn set_config(topic: String, key: &str, value: &str) -> IncrementalAlterConfigsR
     IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false }
 }
 
-/// Whether an error may be gone at the next try: a disk has no room, or too few brokers are there.
+/// Whether an error may clear on retry: a disk is full, or too few brokers are up.
 fn may_come_right(error_code: i16) -> bool {
     match ErrorCode::try_from(error_code) {
         Ok(ErrorCode::KafkaStorageError | ErrorCode::InvalidReplicationFactor) => true,

@@ -1,11 +1,11 @@
-//! What the leader of a classic group gives to whom.
+//! The assignors that the leader of a classic group runs.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::oracle::Place;
 
-/// What a member says that it owns, and since which generation.
+/// The partitions that a member claims to own, and since which generation.
 #[derive(Debug, Default)]
 pub struct Claim {
     /// The generation; a claim of an older one counts for nothing where another contradicts it.
@@ -23,8 +23,8 @@ pub fn in_turn(places: &[Place], members: usize, first: usize) -> Vec<BTreeSet<P
     given
 }
 
-/// Gives out what nobody owns, and leaves to everybody what is owned, up to a fair share. What lies beyond that is given to
-/// nobody, for its owner must give it up first (KIP-429).
+/// Assigns unowned partitions, and leaves owned ones in place up to a fair share. The surplus stays unassigned, because
+/// its owner must revoke it first (KIP-429).
 pub fn by_claims(places: &[Place], claims: &[Claim]) -> Vec<BTreeSet<Place>> {
     let mut owners: BTreeMap<Place, usize> = BTreeMap::new();
     for (member, claim) in claims.iter().enumerate() {
@@ -48,7 +48,7 @@ pub fn by_claims(places: &[Place], claims: &[Claim]) -> Vec<BTreeSet<Place>> {
     given
 }
 
-/// Nobody keeps more than a fair share; whoever has the most may have one more than others, if it does not come out even.
+/// Limits each member to a fair share. If partitions do not divide evenly, the members with the most keep one more.
 fn cut_to_shares(given: &mut [BTreeSet<Place>], places: usize) {
     let members = given.len();
     let mut ranked: Vec<&mut BTreeSet<Place>> = given.iter_mut().collect();

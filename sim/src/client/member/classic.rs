@@ -1,4 +1,4 @@
-//! The classic protocol, as a member speaks it: join, lead if one must, fetch the assignment, stay, leave.
+//! The member's side of the classic protocol: join, assign as leader, sync, heartbeat, leave.
 
 use std::time::Duration;
 
@@ -21,9 +21,9 @@ use crate::oracle::{Assigned, Generation, Place};
 /// What a member remembers between two generations.
 #[derive(Debug, Default)]
 pub struct Classic {
-    /// The partitions that there were when it told the group of them.
+    /// The partitions that existed when it sent its subscription.
     seen: Vec<Place>,
-    /// The generation in which it was told what it owns.
+    /// The generation in which it received its assignment.
     owning_since: i32,
     /// The group has begun another generation.
     pub must_rejoin: bool,
@@ -32,13 +32,13 @@ pub struct Classic {
 /// Heartbeats within one session.
 const HEARTBEATS_PER_SESSION: u32 = 4;
 
-/// The first version of a subscription that says what its member owns and since which generation.
+/// The first subscription version with owned partitions and their generation.
 const GENERATIONS_FROM: u64 = 2;
 
 impl Member {
     pub(super) fn join(&mut self, context: &mut Context<'_>) {
         let version = self.version(0, 5, 9);
-        // A static member that comes back is not listened to: only its next join can tell the group of new partitions.
+        // The subscription of a returning static member is ignored: only its next join reports new partitions.
         if !self.options.is_static || !self.member_id.is_empty() {
             self.classic.seen = context.oracle.places_of_group(self.group);
         }
@@ -87,7 +87,7 @@ impl Member {
         self.ask_coordinator(context);
     }
 
-    /// Gives out every partition, or all that nobody has still to give up.
+    /// Assigns every partition, or all that do not have to be revoked first.
     fn assign(&mut self, response: &JoinGroupResponse, context: &mut Context<'_>) -> Vec<SyncGroupRequestAssignment> {
         let members = &response.members;
         let has_members = !members.is_empty();
@@ -148,7 +148,7 @@ impl Member {
         } else {
             self.take_over(places);
         }
-        // In a generation that it has missed somebody else may have owned what it loses, and got further.
+        // In a generation that it missed, another member may have owned the lost partitions and advanced further.
         let has_missed_one = self.epoch > self.classic.owning_since + 1;
         self.classic.must_rejoin = has_missed_one && self.lose_surplus();
         self.classic.owning_since = self.epoch;
@@ -176,7 +176,7 @@ impl Member {
             return self.join(context);
         }
         if self.heartbeat_at <= context.now {
-            // Who hears too late that the others join again is left out, and begins the next round, for ever.
+            // A member that learns of a rebalance too late is left out and triggers the next one, for ever.
             let GroupOptions { session_timeout_ms, rebalance_timeout_ms, .. } = self.group_options;
             let patience = Duration::from_millis(session_timeout_ms.min(rebalance_timeout_ms) as u64);
             self.heartbeat_at = context.now + patience / HEARTBEATS_PER_SESSION;

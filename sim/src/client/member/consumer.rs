@@ -1,7 +1,7 @@
-//! The consumer protocol (KIP-848), as a member speaks it: heartbeats say who it is, what it wants and what it owns, and
-//! their answers say what it shall own.
+//! The member's side of the consumer protocol (KIP-848). Heartbeats carry its identity, subscription and owned
+//! partitions, and responses carry its target assignment.
 //!
-//! What it must give up it stops reading at once and mostly commits; only then it says that it owns it no longer.
+//! It stops reading revoked partitions at once and usually commits them. Only then does it report them as released.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,9 +18,9 @@ use crate::oracle::{Assigned, Place};
 /// What a member remembers between two heartbeats.
 #[derive(Debug, Default)]
 pub struct Beating {
-    /// Whether it shall own topics too of which nobody has told it.
+    /// Whether its target assignment includes topics that it has no metadata for.
     is_unresolved: bool,
-    /// What the coordinator has heard that it owns; none if it must be told everything anew.
+    /// The owned partitions last reported; `None` if the next heartbeat must be a full one.
     said: Option<BTreeSet<Place>>,
     /// How many ids it has given itself.
     ids_made: u32,
@@ -29,10 +29,10 @@ pub struct Beating {
 /// A heartbeat that is under way.
 #[derive(Debug)]
 pub struct Beat {
-    /// When it was sent, and in which life of the group.
+    /// When it was sent, and in which incarnation of the group.
     asked: u64,
     incarnation: u64,
-    /// What it says that the member owns.
+    /// The owned partitions that it reports.
     owned: Option<BTreeSet<Place>>,
     noted: Noted,
 }
@@ -40,7 +40,7 @@ pub struct Beat {
 /// The first version in which members give themselves their ids, and may use regular expressions.
 const IDS_ARE_THE_CLIENTS: i16 = 1;
 
-/// The epochs of who leaves: for good, or to come back under the same static name.
+/// The epochs for leaving: for good, or to return with the same instance id.
 const LEAVES: i32 = -1;
 const LEAVES_FOR_NOW: i32 = -2;
 
@@ -153,7 +153,7 @@ impl Member {
         self.tend_offsets(context);
     }
 
-    /// Says that it leaves: what it owned is not its own any more.
+    /// Sends the leave heartbeat, which releases all its partitions.
     pub(super) fn leave_beating(&mut self, context: &mut Context<'_>) {
         let comes_back = self.options.is_static && self.rng.chance(800);
         let request = self.heartbeat_of(if comes_back { LEAVES_FOR_NOW } else { LEAVES });
@@ -161,7 +161,7 @@ impl Member {
         self.coordinator.ask(request, self.options.heartbeat_version, Asked::Leave, context);
     }
 
-    /// The coordinator must be told everything: it may be another, or know the member at another epoch.
+    /// Schedules a full heartbeat: the coordinator may have changed, or may know the member at another epoch.
     pub(super) fn say_all_again(&mut self) {
         self.beating.said = None;
     }

@@ -1,4 +1,4 @@
-//! What a member owns, and how far it has got with it.
+//! A member's partitions and its positions in them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +38,7 @@ impl Holding {
         self.unknown.extend(places);
     }
 
-    /// Reading a place begins here, or begins anew; returns where it stood.
+    /// Sets or resets the position in a partition; returns the previous one.
     pub fn begin(&mut self, place: Place, offset: i64) -> i64 {
         self.lost.remove(&place);
         self.processed.insert(place, offset).unwrap_or(0)

@@ -1,7 +1,7 @@
-//! A member of a group: it joins, reads what it is given from where the group has got to, commits what it has processed,
-//! and now and then stands still, vanishes or leaves.
+//! A group member. It joins, reads its partitions from the committed offsets, commits what it has processed, and now
+//! and then pauses, crashes or leaves.
 //!
-//! What it has fetched counts as processed when it does the next thing, so that vanishing loses what it had in hand.
+//! Fetched records count as processed at its next step, so a crash loses the records in progress.
 
 mod assigning;
 mod classic;
@@ -48,7 +48,7 @@ pub struct Member {
     group_options: GroupOptions,
     options: MemberOptions,
     rng: Stream,
-    /// To the coordinator, and to those who have the records: a join keeps its connection busy for long.
+    /// Separate connections to the coordinator and to leaders, because a join blocks its connection for long.
     coordinator: Link<Asked>,
     data: Links<Reading>,
     leaders: Leaders,
@@ -66,13 +66,13 @@ pub struct Member {
     holding: Holding,
     /// What it shall own.
     target: BTreeSet<Place>,
-    /// Counts what it has owned so far: answers about records are of use only while it owns the same.
+    /// Counts changes of its assignment: a fetch response is valid only for the assignment that requested it.
     stint: u64,
-    /// Whether it has stood still, and may have been put out meanwhile.
+    /// Whether it has paused, and may have been removed meanwhile.
     stood_still: bool,
     /// Whether to look what it has committed up again: the broker may have died since.
     doubts: bool,
-    /// When to say something again.
+    /// When the next heartbeat is due.
     heartbeat_at: SimTime,
     /// When to commit again.
     commit_at: SimTime,
@@ -80,7 +80,7 @@ pub struct Member {
     stalled_until: SimTime,
     unnoticed: Vec<ClientEvent>,
     healed: bool,
-    /// Whether nobody writes any more.
+    /// Whether producers have stopped.
     quiet: bool,
     is_over: bool,
 }
@@ -98,7 +98,7 @@ enum Phase {
     Leaving,
 }
 
-/// What the coordinator was asked.
+/// A request to the coordinator.
 #[derive(Debug)]
 enum Asked {
     Find,
@@ -115,11 +115,12 @@ enum Asked {
     Leave,
 }
 
-/// How long a client waits for an answer once everything is healed.
+/// The request timeout once all faults are healed.
 const PATIENCE_AFTER_HEAL: Duration = Duration::from_secs(30);
 
 impl Member {
-    /// A member that has not joined. `number` is the client's, `group` and `place` say which member of which group it is.
+    /// A member that has not joined. `number` is the client's; `group` and `place` identify the group and the member in
+    /// it.
     pub fn new(
         number: usize,
         seed: u64,
@@ -177,7 +178,7 @@ impl Member {
         self.work(context);
     }
 
-    /// Gives up connections on which an answer is overdue.
+    /// Closes connections with an overdue response.
     fn lose_patience(&mut self, context: &mut Context<'_>) {
         let rebalance = Duration::from_millis(self.group_options.rebalance_timeout_ms as u64);
         let patience =
@@ -298,7 +299,7 @@ impl Member {
         }
     }
 
-    /// A version of an API in which a static member can say who it is, if it is one.
+    /// Draws a version of an API. A static member gets one that carries its instance id.
     fn version(&mut self, first: i16, statics_from: i16, last: i16) -> i16 {
         let first = if self.options.is_static { statics_from } else { first };
         self.rng.between(first as u64, last as u64) as i16
@@ -313,7 +314,7 @@ impl Member {
         self.forget_group(context.now + away, context);
     }
 
-    /// The coordinator has refused something.
+    /// Handles an error from the coordinator.
     fn failed(&mut self, what: &str, error: ErrorCode, context: &mut Context<'_>) {
         context.trace.log(context.now, self.coordinator.name(), || format!("fails to {what}: {error:?}"));
         match error {
@@ -386,7 +387,8 @@ impl Member {
         }
     }
 
-    /// Questions to the coordinator will never be answered. Who has asked to leave has left, as far as it cares.
+    /// Handles requests to the coordinator that will get no response. A member that has sent a leave considers itself
+    /// gone.
     fn lost(&mut self, lost: &[Asked], context: &mut Context<'_>) {
         if lost.iter().any(|asked| matches!(asked, Asked::Leave)) {
             self.has_left(context);

@@ -1,4 +1,4 @@
-//! A member commits what it has processed, and asks where to begin with what it was given.
+//! A member's offset commits, and the offset fetches for new partitions.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::oracle::{CommitAnswer, Place};
 /// The first version of OffsetCommit and OffsetFetch that members of the consumer protocol may use.
 const EPOCHS_FROM: u64 = 9;
 
-/// The first version of OffsetFetch that can ask for stable offsets, which no former coordinator may answer.
+/// The first version of `OffsetFetch` that can require stable offsets, which a former coordinator must not return.
 const STABLE_FROM: i16 = 7;
 
 /// A look-up that is under way.
@@ -46,7 +46,8 @@ impl Member {
         }
     }
 
-    /// Who has stood still commits what it had in hand before it hears what has happened meanwhile. Returns whether it does.
+    /// After a pause, a member commits its records in progress before it learns what has changed. Returns whether it
+    /// does.
     pub(super) fn commits_first(&mut self, context: &mut Context<'_>) -> bool {
         if !matches!(self.phase, Phase::Owning) || !std::mem::take(&mut self.stood_still) {
             return false;
@@ -117,7 +118,7 @@ impl Member {
         let (group, client, member_id) = (context.oracle.group(self.group), self.number, self.member_id.as_str());
         let number = |(place, offset)| (place, offset, group.committing(client, member_id, place, offset, self.epoch));
         let commits: Vec<_> = offsets.into_iter().map(number).collect();
-        // The answer may be lost, and after a log has lost its end, the member may come to the former offset again.
+        // The response may be lost, and after a log has lost its tail the member may reach the former offset again.
         self.holding.committed.retain(|place, _| commits.iter().all(|(asked, ..)| asked != place));
         let group = (self.group, self.group_options.name.as_str());
         context.notes.commits(context.now, self.coordinator.name(), group, &commits);
@@ -164,7 +165,7 @@ impl Member {
     }
 }
 
-/// Tells everybody who judges what a group has committed, as a question says that was asked at `asked`.
+/// Reports a group's committed offsets, requested at `asked`, to the oracle and the history.
 pub fn tell_offsets(group: usize, asked: u64, found: &[Committed], context: &mut Context<'_>) {
     // A topic may be deleted, and its offsets with it, while the question waits.
     let found: Vec<_> =
@@ -178,7 +179,7 @@ pub fn tell_offsets(group: usize, asked: u64, found: &[Committed], context: &mut
     }
 }
 
-/// Whether a commit with this answer has happened.
+/// Whether a commit with this error code has taken effect.
 fn commit_answer(error: ErrorCode) -> CommitAnswer {
     match error {
         ErrorCode::None => CommitAnswer::Acknowledged,

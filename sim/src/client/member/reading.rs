@@ -1,4 +1,4 @@
-//! A member reads on in what it owns.
+//! A member's fetches from the partitions that it owns.
 
 use highwater_wire::{AnyResponse, ListOffsetsResponse};
 
@@ -9,7 +9,7 @@ use crate::client::fetch::{Limits, Question};
 use crate::clock::SimTime;
 use crate::oracle::Place;
 
-/// What was asked about records, and in which stint.
+/// A request about records, and the assignment that it belongs to.
 #[derive(Debug)]
 pub struct Reading {
     stint: u64,
@@ -23,11 +23,11 @@ enum What {
     Start(Place, SimTime),
 }
 
-/// How much a member reads at once when nobody writes any more.
+/// The fetch limits once producers have stopped.
 const CATCHING_UP: Limits = Limits { wait_ms_max: 100, bytes_min: 1, bytes_max: 8 << 20, partition_bytes_max: 1 << 20 };
 
 impl Member {
-    /// Asks everybody for more who leads some of what it owns, unless that was asked for.
+    /// Fetches from every leader of an owned partition that has no fetch in flight.
     pub(super) fn read(&mut self, context: &mut Context<'_>) {
         self.leaders.tend(context);
         if !self.is_reading() {
@@ -74,7 +74,7 @@ impl Member {
         self.data.to(broker).ask(request, self.reader.version(), reading, context);
     }
 
-    /// Takes an answer, if what it owns is still what it owned when it asked.
+    /// Handles a response, unless the assignment has changed since the request.
     pub(super) fn has_read(
         &mut self,
         broker: usize,

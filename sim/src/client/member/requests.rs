@@ -1,4 +1,4 @@
-//! What members and those who look after them ask a coordinator, in any version, and what the answers say.
+//! Builds requests to a group coordinator in any version, and reads their responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ const SEVERAL_KEYS_FROM: i16 = 4;
 /// A committed offset: the place, the offset, and the note that was committed with it.
 pub type Committed = (Place, i64, String);
 
-/// Asks where a group's coordinator is.
+/// A request for a group's coordinator.
 pub fn find_coordinator(group: &str, version: i16) -> FindCoordinatorRequest {
     let key = group.to_owned();
     match version {
@@ -49,7 +49,7 @@ pub fn newest_version<'a>(mut places: impl Iterator<Item = &'a Place>, oracle: &
     if are_known { TOPIC_IDS_FROM as u64 } else { TOPIC_IDS_FROM as u64 - 1 }
 }
 
-/// Asks what a group has committed. A `member` says who it is and at which epoch.
+/// A request for a group's committed offsets. A `member` gives its id and epoch.
 pub fn offset_fetch(
     group: &str,
     member: Option<(&str, i32)>,
@@ -76,7 +76,7 @@ pub fn offset_fetch(
     OffsetFetchRequest { groups: vec![group], ..Default::default() }
 }
 
-/// What it has committed, or the first error of the answer.
+/// The committed offsets, or the first error in the response.
 pub fn fetched_offsets(response: &OffsetFetchResponse, oracle: &Oracle) -> Result<Vec<Committed>, ErrorCode> {
     let mut found = Vec::new();
     let mut take = |topic: Option<usize>, partition, offset, note: &Option<String>, code| {
@@ -125,7 +125,7 @@ pub fn committed_topics(
     topics.collect()
 }
 
-/// What the answer to a commit says of each partition.
+/// The error of each partition in the response to a commit.
 pub fn commit_errors(response: &OffsetCommitResponse, oracle: &Oracle) -> BTreeMap<Place, ErrorCode> {
     let rows = response.topics.iter().filter_map(|topic| Some((named(oracle, &topic.name, topic.topic_id)?, topic)));
     let errors = rows.flat_map(|(number, topic)| {
@@ -137,8 +137,8 @@ pub fn commit_errors(response: &OffsetCommitResponse, oracle: &Oracle) -> BTreeM
     errors.collect()
 }
 
-/// What a member says of itself when it joins: other partitions make other bytes, so that the group is rebalanced. A
-/// cooperative member says what it owns.
+/// A member's subscription. Its bytes change with the set of partitions, which triggers a rebalance. A cooperative
+/// member includes its owned partitions.
 pub fn subscription(
     topics: impl Iterator<Item = usize>,
     partitions: usize,
@@ -156,7 +156,7 @@ pub fn subscription(
     subscription.to_bytes(version).expect("names of topics are short")
 }
 
-/// What a member says that it owns, if a member says so.
+/// The owned partitions in a subscription, if it has them.
 pub fn claimed(metadata: &Bytes, oracle: &Oracle) -> Option<Claim> {
     let subscription = ConsumerProtocolSubscription::from_bytes(metadata).ok()?;
     let places = places_of(subscription.owned_partitions, oracle)?;
@@ -221,7 +221,7 @@ pub fn topics_regex(topics: impl Iterator<Item = usize>, oracle: &Oracle) -> Str
     topics.map(|topic| oracle.topics()[topic].name.as_str()).collect::<Vec<_>>().join("|")
 }
 
-/// An answer's code.
+/// Decodes an error code.
 pub fn error_code(code: i16) -> ErrorCode {
     ErrorCode::try_from(code).unwrap_or(ErrorCode::UnknownServerError)
 }

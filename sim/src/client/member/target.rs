@@ -1,5 +1,4 @@
-//! A member turns from what it owns to what it shall own: at once as far as it only takes over, step by step as far as it
-//! must give up.
+//! Reconciliation with the target assignment: new partitions are taken at once, revoked ones are released step by step.
 
 use std::collections::BTreeSet;
 

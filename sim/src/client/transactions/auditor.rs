@@ -1,4 +1,4 @@
-//! Reads all that is committed, up to the very end, and has it judged.
+//! Reads all committed records to the end, for the oracle to check.
 
 use std::collections::BTreeSet;
 

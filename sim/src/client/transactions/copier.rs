@@ -1,4 +1,4 @@
-//! Read, process, write: copies its share of the ledger, and commits the copies together with how far it has read.
+//! A read-process-write client: it copies its share of the ledger, and commits the copies together with its offsets.
 
 use std::collections::BTreeMap;
 
@@ -169,7 +169,7 @@ fn partition(index: i32) -> TopicPartition {
     TopicPartition::new(LEDGER, PartitionIndex(index))
 }
 
-/// Where the group stands, if it says so of every partition.
+/// The group's committed offsets, if the response has them for every partition.
 fn offsets(answer: &Answer) -> Option<Vec<(i32, i64)>> {
     let topic = answer.decode::<OffsetFetchRequest>().ok()?.groups.pop()?.topics.pop()?;
     topic

@@ -1,4 +1,4 @@
-//! Requests that reach their broker late, each on a connection of its own, as from a proxy that has held them back.
+//! Requests that reach their broker late, each on its own connection, as if a proxy had held them back.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub struct LateRequests {
 }
 
 impl LateRequests {
-    /// Holds back so many in a thousand, and says whether this is one.
+    /// Decides whether to hold back this request, at the given rate per mille.
     pub fn maybe_divert(
         &mut self,
         now: SimTime,
@@ -49,7 +49,7 @@ impl LateRequests {
         diverts
     }
 
-    /// Sends a request at a time. Nobody reads its answer.
+    /// Sends a request at a later time. Its response is not read.
     pub fn hold(&mut self, until: SimTime, broker: usize, frame: Bytes) {
         self.held.push((until, broker, frame));
     }

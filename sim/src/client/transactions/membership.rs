@@ -1,5 +1,5 @@
-//! A copier's part in its group, in either protocol. It speaks only between transactions, so one that stands still is put out, and goes on
-//! as if it were not.
+//! A copier's group membership, in either protocol. It contacts the coordinator only between transactions, so a paused
+//! copier is removed from the group and continues unaware.
 
 use highwater_core::client::Answer;
 use highwater_wire::consumer_group_heartbeat::TopicPartitions;
@@ -31,7 +31,7 @@ enum Next {
     Join,
     Sync(Vec<SyncGroupRequestAssignment>),
     Heartbeat,
-    /// With what it was told to own last.
+    /// With its last assignment.
     ConsumerHeartbeat(Vec<TopicPartitions>),
 }
 
@@ -88,7 +88,7 @@ impl Membership {
         }
     }
 
-    /// Takes the answer to that, or its loss. After any trouble it owns nothing, and joins again.
+    /// Handles the response, or its loss. After any error the copier owns nothing and rejoins.
     pub fn take(&mut self, answer: Option<&Answer>, partitions: i32) {
         match answer.and_then(|answer| self.read(answer, partitions)) {
             Some(0) => {}
@@ -103,7 +103,7 @@ impl Membership {
         }
     }
 
-    /// Goes by an answer as if it had no error, and returns its error code.
+    /// Applies a response as if it had no error, and returns its error code.
     fn read(&mut self, answer: &Answer, partitions: i32) -> Option<i16> {
         Some(match &mut self.next {
             Next::Join => {

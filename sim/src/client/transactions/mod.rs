@@ -1,6 +1,7 @@
-//! Clients that write in transactions, by the core's own client. Their processes die and stand still, and their requests come late.
+//! Transactional clients, built on Highwater's own client. Their processes crash and pause, and their requests arrive
+//! late.
 //!
-//! What they write, and what must hold of it, is in the [ledger](crate::oracle::ledger).
+//! The [ledger](crate::oracle::ledger) describes what they write and the properties that must hold.
 
 mod auditor;
 mod copier;
@@ -32,13 +33,13 @@ use crate::oracle::ledger::{BALANCES, Entry, Fate, TOPICS};
 use crate::rng::{Concern, Stream};
 use crate::simulation::api_of;
 
-/// The name of a call whose answer says nothing that the oracle's image does not.
+/// The id of a call whose response adds nothing to the oracle's metadata image.
 const UNHEEDED: CommandId = CommandId(0);
 
 /// The name of every other call: there is one at a time.
 const HEEDED: CommandId = CommandId(1);
 
-/// What a process does, step by step. A step that asks something ends with the answer.
+/// The steps of a process. A step that sends a request ends with the response.
 trait Program: Clone + Debug {
     /// The id that its transactions have, if the library is to write any.
     fn transactional_id(&self) -> Option<String>;
@@ -46,10 +47,10 @@ trait Program: Clone + Debug {
     /// What the library is to do next.
     fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Command>;
 
-    /// Takes what the library tells.
+    /// Handles a completion from the library.
     ///
     /// # Errors
-    /// Why the process ends.
+    /// The reason why the process exits.
     fn take(&mut self, completion: Completion, scene: &mut Scene<'_>) -> Result<(), String>;
 
     /// Whether nothing is left to do.
@@ -86,15 +87,15 @@ struct Runner<P> {
     fresh: P,
     program: P,
     process: Option<Process>,
-    /// When the next step is; none while one waits for its answer.
+    /// The time of the next step; `None` while a step waits for a response.
     steps_at: Option<SimTime>,
     stage: Stage,
-    /// The stage in which the world waits for its end.
+    /// The stage in which the simulation waits for it to finish.
     ends_in: Stage,
     is_over: bool,
 }
 
-/// The clients of a world.
+/// The transactional clients of a run.
 pub fn transactional(seed: u64, brokers: usize, options: &TransactionOptions) -> Vec<Box<dyn Client>> {
     let client = |(&number, kind): (&usize, &Transactor)| -> Box<dyn Client> {
         let simulation = (Stream::new(seed, Concern::Transactions, 2 + number as u64), brokers, options);
@@ -195,7 +196,7 @@ impl<P: Program> Runner<P> {
         Vec::from_iter(config.producer.transactional.map(|_| Command::Transact(TransactionStep::Start)))
     }
 
-    /// A time-out that a slow world cannot keep is one of its faults, and is healed with the others.
+    /// A timeout too short for a slow run counts as a fault, and is healed with the others.
     fn timeout(&self) -> Duration {
         if self.stage == Stage::Chaos { self.options.timeout } else { Duration::from_secs(10) }
     }
@@ -314,10 +315,10 @@ impl Scene<'_> {
         entry
     }
 
-    /// The broker that coordinates a key in one of the two topics.
+    /// The coordinator of a key in one of the two internal topics.
     ///
     /// # Errors
-    /// The call that has the topic made, while there is no such broker.
+    /// The call that creates the topic, while there is no coordinator.
     fn coordinator(&self, topic: &str, key: &str) -> Result<BrokerId, Vec<Command>> {
         let key_type = if topic == TRANSACTIONS_TOPIC {
             FindCoordinatorRequest::TRANSACTIONS

@@ -1,5 +1,5 @@
-//! A producer from before KIP-890 that aborts without waiting for its batch, and never comes back. Whichever of the two arrives first,
-//! the batch must not be seen, and must not hold readers back.
+//! A producer from before KIP-890 that aborts without waiting for its batch, and never returns. Whichever request
+//! arrives first, the batch must stay invisible and must not block readers.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ const VERSION: i16 = 3;
 #[derive(Clone, Debug)]
 pub enum Straggler {
     Idle,
-    /// It has asked a coordinator for the producer id of a new transactional id.
+    /// It has requested the producer id of a new transactional id.
     Starting(BrokerId, String),
 }
 

@@ -15,7 +15,7 @@ use super::{Hunt, SEEDS_MAX};
 use crate::commands::flaws::{Flaw, Search, search};
 use crate::commands::planted::by_variation;
 
-/// Bugs that worlds show too seldom, if at all: they are searched for only by name.
+/// Bugs that runs expose too rarely, if at all. They are searched for only by name.
 const TOO_RARE: &[Bug] = &[
     Bug::SnapshotCountsUnsynced,
     Bug::LaggingMemberKept,
@@ -33,10 +33,10 @@ const TOO_RARE: &[Bug] = &[
     Bug::MarkersBeforeDecision,
 ];
 
-/// How many times the median number of seeds a bug is searched for without a class of faults.
+/// A search without one fault class takes this multiple of the median number of seeds.
 const WITHOUT_CLASS_TIMES: u64 = 10;
 
-/// Searches, and writes the rows of each set of worlds when its searches have ended.
+/// Runs the searches, and writes the rows of each variation when its searches have finished.
 ///
 /// # Errors
 /// The table cannot be read or written.
@@ -77,7 +77,7 @@ struct Hunted {
     has_red_seed: bool,
 }
 
-/// Searches for some bugs as often as somebody wants. None if the time is up before.
+/// Runs all searches for some bugs. Returns `None` if the deadline passes first.
 fn hunt_together(hunt: &Hunt, plants: &[Bug], variation: &Variation, until: Option<Instant>) -> Option<Vec<Hunted>> {
     let is_late = || until.is_some_and(|until| Instant::now() >= until);
     let mut hunted: Vec<Hunted> = plants
@@ -144,7 +144,7 @@ impl Hunted {
         self.searches.iter().filter_map(|search| Some(search.found?.0))
     }
 
-    /// Whether every world that has found the bug has faults of a class, and holds without them.
+    /// Whether every seed that exposed the bug has faults of a class, and passes without them.
     fn may_need(&self, class: FaultClass, variation: &Variation, without: &Variation) -> bool {
         let flawed = Variation { plant: Some(self.plant), ..without.clone() };
         self.median().is_some()

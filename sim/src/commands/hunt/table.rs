@@ -1,4 +1,4 @@
-//! The table in `docs/contributing/planted-bugs.md`, between two marks. What stands beside it is left alone.
+//! The table in `docs/contributing/planted-bugs.md`, between two markers. The rest of the page is left alone.
 
 use std::fmt::{self, Display, Write};
 use std::io;
@@ -18,7 +18,7 @@ const HEAD: &str = "\
 |---|---|---|---|---|---|---|
 ";
 
-/// One bug, and what came of the searches for it.
+/// One bug, and the results of its searches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
     /// The bug.
@@ -27,11 +27,11 @@ pub struct Row {
     pub properties: String,
     /// The classes of faults without which it is not found.
     pub needs: String,
-    /// How many seeds the search in the middle took.
+    /// The median number of seeds per search.
     pub median: String,
-    /// How many the longest took.
+    /// The largest number of seeds.
     pub worst: String,
-    /// How many searches there were.
+    /// The number of searches.
     pub searches: u64,
     /// A seed that finds it, and the options of all searches.
     pub example: String,
@@ -54,7 +54,7 @@ impl Table {
     /// Reads the page.
     ///
     /// # Errors
-    /// It is not there, or has no place for the table.
+    /// It is missing, or lacks the markers.
     pub fn read() -> io::Result<Self> {
         Self::parse(&std::fs::read_to_string(path())?)
             .ok_or_else(|| io::Error::other(format!("the marks {} and {} are missing", BEGIN.trim(), END.trim())))
@@ -67,17 +67,17 @@ impl Table {
         Some(Self { before: before.to_owned(), rows, after: after.to_owned() })
     }
 
-    /// Writes the page: all of it or nothing, whenever somebody interrupts that.
+    /// Writes the page atomically.
     ///
     /// # Errors
-    /// Why it cannot be written.
+    /// It cannot be written.
     pub fn write(&self) -> io::Result<()> {
         let new = path().with_extension("md.new");
         std::fs::write(&new, self.to_string())?;
         std::fs::rename(new, path())
     }
 
-    /// Puts a row in its place.
+    /// Inserts or replaces a row, in the order of [`Bug::ALL`].
     pub fn set(&mut self, row: Row) {
         self.rows.retain(|known| known.plant != row.plant);
         self.rows.push(row);
@@ -105,7 +105,8 @@ impl Display for Table {
         let missed = self.rows.iter().filter(|row| row.median.starts_with('>')).count();
         let sum = format!("\n{bugs} bugs, of which {missed} are missed by most searches.\n");
         let idle = format!(
-            "\nFault classes that none of these bugs requires: {}.\n\nProperties that none of them violates first: {}.\n",
+            "\nFault classes that none of these bugs requires: {}.\n\n\
+             Properties that none of them violates first: {}.\n",
             self.unnamed(FaultClass::ALL.map(|class| class.to_string()).into(), |row| &row.needs),
             self.unnamed(properties(), |row| &row.properties)
         );
@@ -114,7 +115,7 @@ impl Display for Table {
 }
 
 impl Row {
-    /// Reads a row. Others than those of known bugs are none.
+    /// Parses a row; `None` for any line that is not the row of a known bug.
     fn parse(line: &str) -> Option<Self> {
         let cells: Vec<&str> = line.strip_prefix('|')?.strip_suffix('|')?.split('|').map(str::trim).collect();
         let [bug, properties, needs, median, worst, searches, example] = cells[..] else {

@@ -1,4 +1,4 @@
-//! What the members of a group have committed, and what a look-up may find of it.
+//! A group's offset commits, and the results that an offset fetch may return.
 
 use std::collections::BTreeMap;
 
@@ -19,22 +19,23 @@ pub struct Commit {
     pub place: Place,
     /// The offset.
     pub offset: i64,
-    /// Who commits.
+    /// The committing member.
     pub member_id: String,
     /// In which generation, or at which epoch, if that is certain.
     pub generation: Option<Generation>,
-    /// Commits of generations before this one are refused since this one may be made, if that is certain.
+    /// The generation since which the member has owned the partition, if certain. Commits of earlier generations are
+    /// rejected from then on.
     pub since: Option<Generation>,
-    /// When it was asked for.
+    /// When it was sent.
     pub asked: u64,
-    /// When its fate was sealed: it cannot happen later.
+    /// When its response arrived, after which it cannot take effect.
     answered: Option<u64>,
-    /// When somebody learnt that it has happened.
+    /// When it was first known to have succeeded.
     known: Option<u64>,
     refused: bool,
 }
 
-/// What a member hears of a commit.
+/// The outcome of a commit, as the member sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommitAnswer {
     /// It has happened.
@@ -46,14 +47,15 @@ pub enum CommitAnswer {
 }
 
 impl Commit {
-    /// A commit of a generation by who has owned the partition since another, or the same, asked for now.
+    /// A commit sent now. `since` holds the generation since which the member has owned the partition, and its current
+    /// one.
     pub fn new(place: Place, offset: i64, member_id: &str, since: [Option<Generation>; 2], asked: u64) -> Self {
         let (member_id, [since, generation]) = (member_id.to_owned(), since);
         Self { place, offset, member_id, generation, since, asked, answered: None, known: None, refused: false }
     }
 
-    /// Whether it can only have happened after the other: it was asked for when the other's fate was sealed, or by who owned
-    /// the partition since a generation that refuses the other.
+    /// Whether it must be ordered after the other: it was sent after the other completed, or its member has owned the
+    /// partition since a generation that fences the other.
     fn follows(&self, other: &Self) -> bool {
         let is_newer = other.generation.zip(self.since).is_some_and(|(other, since)| other < since);
         is_newer || other.answered.is_some_and(|answered| answered < self.asked)
@@ -67,7 +69,7 @@ impl Commits {
         self.all.len() - 1
     }
 
-    /// A commit was answered; returns it.
+    /// Records the response to a commit, and returns the commit.
     pub fn answered(&mut self, number: usize, answer: CommitAnswer, now: u64) -> &Commit {
         let commit = &mut self.all[number];
         commit.answered = Some(now);
@@ -88,11 +90,11 @@ impl Commits {
         *newest = number.max(*newest);
     }
 
-    /// A look-up that was asked for at `asked` is answered now: with nothing if the offset is negative. `note` is the number
-    /// of the commit that is found.
+    /// Checks the result of an offset fetch sent at `asked`. A negative offset means none. `note` is the number of the
+    /// returned commit.
     ///
     /// # Errors
-    /// Why the commits do not allow the answer.
+    /// Why the recorded commits do not allow this result.
     pub fn fetched(&mut self, (asked, now): (u64, u64), place: Place, offset: i64, note: &str) -> Result<(), String> {
         let known = |commit: &&Commit| commit.place == place && commit.known.is_some_and(|known| known < asked);
         if offset < 0 {

@@ -1,4 +1,4 @@
-//! Who owns what in a group, as its members know it.
+//! Partition ownership in a group, as its members see it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,20 +9,19 @@ use super::Place;
 pub struct Owners {
     /// How often the group has been removed.
     removals: u64,
-    /// Which life of the group each client has joined, if that is certain.
+    /// The incarnation of the group that each client has joined, if certain.
     incarnations: BTreeMap<usize, u64>,
-    /// Who owns what in each generation, as members of the classic protocol have heard it.
+    /// The assignments of each generation, as classic members have received them.
     generations: BTreeMap<Generation, BTreeMap<String, BTreeSet<Place>>>,
     /// What each client owns.
     holders: BTreeMap<usize, Holder>,
     /// Since when each member has owned what it owns, at the latest.
     since: BTreeMap<String, BTreeMap<Place, Generation>>,
-    /// Members that the coordinator has put out and not let in again.
+    /// Members that the coordinator has removed and not readmitted.
     fenced: BTreeMap<String, Fencing>,
 }
 
-/// A generation or an epoch, and how often the group had been removed before: one number stands for one generation of each
-/// life.
+/// A generation or epoch, with the group's incarnation: generations restart when a group is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Generation {
     /// How often the group had been removed.
@@ -37,7 +36,7 @@ struct Holder {
     is_classic: bool,
     epoch: i32,
     places: BTreeSet<Place>,
-    /// Whether the coordinator that there is now has answered it. The one before may have put it out last, and told nobody.
+    /// Whether the current coordinator has responded to it. The previous one may have removed it just before failing.
     is_confirmed: bool,
 }
 
@@ -48,7 +47,7 @@ struct Fencing {
     is_certain: bool,
 }
 
-/// What a client has heard of its place in the group.
+/// An assignment, as a client has received it.
 #[derive(Clone, Copy, Debug)]
 pub struct Assigned<'a> {
     /// The client's number.
@@ -62,15 +61,15 @@ pub struct Assigned<'a> {
 }
 
 impl Owners {
-    /// The newest generation whose assignment somebody knows.
+    /// The newest generation whose assignment a member has received.
     pub fn generation(&self) -> Generation {
         let newest = self.generations.last_key_value().map(|(generation, _)| *generation);
         let none = Generation { incarnation: self.removals, number: -1 };
         newest.map_or(none, |newest| newest.max(none))
     }
 
-    /// A client was let in by the answer to what it asked in a certain life of the group. Says whether that is still the
-    /// same.
+    /// A client was admitted by a request sent in the given incarnation of the group. Returns whether that is still the
+    /// current one.
     pub fn let_in(&mut self, client: usize, incarnation: u64) -> bool {
         let is_certain = incarnation == self.removals;
         match is_certain {
@@ -80,13 +79,13 @@ impl Owners {
         is_certain
     }
 
-    /// A client's generation, if it is certain in which life of the group it has joined.
+    /// A client's generation, if it is certain which incarnation of the group it has joined.
     pub fn generation_of(&self, client: usize, number: i32) -> Option<Generation> {
         self.incarnations.get(&client).map(|incarnation| Generation { incarnation: *incarnation, number })
     }
 
-    /// A member of the classic protocol knows its assignment. `owner` is its static name, or its id. Returns who else owns
-    /// some of it in that generation.
+    /// A classic member has received its assignment. `owner` is its instance id or member id. Returns another owner of
+    /// one of its partitions in that generation.
     pub fn synced(&mut self, assigned: Assigned<'_>, owner: &str) -> Option<(String, Place)> {
         self.hold(assigned, true);
         let generation = self.generation_of(assigned.client, assigned.epoch)?;
@@ -127,7 +126,7 @@ impl Owners {
         self.holders.insert(client, holder);
     }
 
-    /// A client tells the coordinator that it owns nothing but this.
+    /// A client reports that it owns only these partitions.
     pub fn keeps(&mut self, client: usize, places: &BTreeSet<Place>) {
         if let Some(holder) = self.holders.get_mut(&client) {
             holder.places.retain(|place| places.contains(place));
@@ -155,14 +154,14 @@ impl Owners {
         self.holders.values_mut().for_each(|holder| holder.is_confirmed = false);
     }
 
-    /// The coordinator knows a member, as the answer to something says that was asked at `asked`.
+    /// The response to a request sent at `asked` shows that the coordinator knows the member.
     pub fn is_known(&mut self, member_id: &str, asked: u64) {
         if self.fenced.get(member_id).is_some_and(|fencing| fencing.at < asked) {
             self.fenced.remove(member_id);
         }
     }
 
-    /// Whether the coordinator must refuse what a member asks at this moment.
+    /// Whether the coordinator must reject a member's request sent at `asked`.
     pub fn is_fenced(&self, member_id: &str, asked: u64) -> bool {
         self.fenced.get(member_id).is_some_and(|fencing| fencing.is_certain && fencing.at < asked)
     }
@@ -172,7 +171,7 @@ impl Owners {
         self.since.get(member_id)?.get(&place).copied()
     }
 
-    /// Whether so many clients share an epoch and own all of this between them.
+    /// Whether this many clients share an epoch and own all these partitions between them.
     pub fn are_settled(&self, members: usize, mut places: impl Iterator<Item = Place>) -> bool {
         let epochs: BTreeSet<i32> = self.holders.values().map(|holder| holder.epoch).collect();
         let owned: BTreeSet<Place> = self.holders.values().flat_map(|holder| &holder.places).copied().collect();

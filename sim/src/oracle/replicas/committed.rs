@@ -1,4 +1,4 @@
-//! What was below the high watermark of one partition, and what a copy of it must therefore have.
+//! The committed contents of one partition, which its replicas are checked against.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,24 +19,24 @@ use crate::disk::{SimDisk, as_written};
 pub struct Committed {
     /// Each batch, by its first offset.
     batches: BTreeMap<i64, Batch>,
-    /// What counts instead where copies are compacted, each by itself.
+    /// Replaces `batches` for a compacted log, since each replica compacts on its own.
     compacted: Option<Compacted>,
     /// The first offset that any leader has begun with last: what lies before is gone for good.
     pub start: Offset,
-    /// Up to where somebody has asked to delete.
+    /// The highest offset of any `DeleteRecords` request.
     pub delete_asked: Offset,
     /// The highest high watermark.
     pub end: Offset,
     /// The newest epoch in which that grew.
     epoch: LeaderEpoch,
-    /// What a leader had deleted before anybody looked at it.
+    /// Ranges that a leader deleted before the oracle saw them.
     unseen: Vec<Range<Offset>>,
     /// The first epoch whose leader has this history: what was committed before may be lost, as was allowed.
     since: LeaderEpoch,
-    /// How often another history has begun, with which nobody was compared before.
+    /// The number of legitimate losses. Each starts a history that no replica has been compared with.
     era: u32,
-    /// Who has lost what was only in its page cache, and in which of its epochs. Until it has registered again it may be taken for
-    /// complete.
+    /// Brokers that have lost their page cache, with their broker epochs. The controller may count them as complete
+    /// until they register again.
     pub lossy: BTreeMap<BrokerId, i64>,
 }
 
@@ -61,17 +61,17 @@ impl Committed {
         self.since >= epoch
     }
 
-    /// Whether a copy must have this history: not while it follows somebody who had another one, nor before its leader has found out
-    /// where the two part.
+    /// Whether a replica must match this history: not while it follows a leader of an earlier one, nor before its
+    /// divergence has been resolved.
     pub fn binds(&self, broker: usize, view: &ReplicaView<'_>, row: Option<&Partition>) -> bool {
         let is_member = row.is_some_and(|row| Brokers::of(&row.isr).contains(broker));
         self.since == LeaderEpoch(0) || view.state.leader_epoch >= self.since && (view.leads || is_member)
     }
 
-    /// Looks at a copy that has changed.
+    /// Checks a replica that has changed.
     ///
     /// # Errors
-    /// The first property that does not hold.
+    /// The first violated property.
     pub fn look(
         &mut self,
         latest_ms: i64,
@@ -98,7 +98,7 @@ impl Committed {
             }
         }
         let same = (before.incarnation, before.leads, before.epoch) == (seen.incarnation, seen.leads, seen.epoch);
-        // A follower that was away for longer than tombstones stay copies a compacted log from its beginning.
+        // A follower that was down for longer than the tombstone retention refetches a compacted log from its start.
         let refetches = self.compacted.is_some() && seen.log_end == seen.log_start;
         let begins_anew = !view.leads && (before.high_watermark <= self.start || refetches);
         if same && seen.high_watermark < before.high_watermark && !begins_anew {
@@ -129,12 +129,12 @@ impl Committed {
         Ok(())
     }
 
-    /// Whether a copy may have lost its beginning: to retention, by size or by age, if it is no later than this; because somebody has
-    /// asked for it; or because its leader has.
+    /// Checks that an advance of the log start offset is explained by retention as of `latest_ms`, by `DeleteRecords`,
+    /// or by the leader's start.
     fn check_start(&self, latest_ms: i64, view: &ReplicaView<'_>, before: &Seen, seen: &Seen) -> Result<(), Failure> {
         let (from, to) = (before.log_start, seen.log_start);
-        // What compaction has left of a segment may be older, and less, than what was committed there.
-        // What somebody has asked to delete goes, however young it is, and what is old behind it goes too.
+        // A compacted segment may be older and smaller than what was committed there. `DeleteRecords` removes records
+        // of any age, and retention may then remove old ones after them.
         let from = from.max(self.start).max(self.delete_asked);
         if self.compacted.is_some() || before.incarnation == 0 || to <= from {
             return Ok(());
@@ -187,9 +187,9 @@ impl Committed {
             present.extend_from_slice(&compacted.compare(codecs, (Offset(header.base_offset), &bytes), is_news)?);
             self.batches.entry(header.base_offset).or_insert_with(|| Batch::of(&header, &bytes));
         }
-        // Who has followed a leader that lacked something may have been compacted by that.
+        // A follower of an incomplete leader may have been compacted against that leader's log.
         let is_whole = from == seen.log_start && self.era == 0;
-        // Who catches up copies what his leader has compacted by records that he gets later.
+        // A follower that catches up fetches a log that was compacted against records it has not received yet.
         let compacted_by = seen.log_end.max(self.end);
         if is_whole && !compacted.has_transactions {
             compacted.judge((from, upto), compacted_by, &present)
@@ -198,10 +198,10 @@ impl Committed {
         }
     }
 
-    /// Whether a copy of a broker is what the newest image takes it for.
+    /// Checks a replica against its role in the newest image.
     ///
     /// # Errors
-    /// It is not.
+    /// It lacks committed records, or as leader waits for too few replicas.
     pub fn judge(&self, broker: usize, seen: &Seen, row: &Partition) -> Result<(), Failure> {
         let (isr, elr) = (Brokers::of(&row.isr), Brokers::of(&row.elr));
         let is_known_to_lack = Brokers::of(self.lossy.keys()).contains(broker);
@@ -251,7 +251,7 @@ impl Batch {
     }
 }
 
-/// The whole batches of a copy between two offsets as they were written, whatever is wrong with its disk.
+/// A replica's whole batches between two offsets, as written and regardless of disk faults.
 fn read(view: &ReplicaView<'_>, from: Offset, upto: Offset, disk: &SimDisk) -> Result<Bytes, String> {
     let read = disk.undisturbed(|disk| view.log.read(disk, from, upto, u64::MAX, true));
     let slices = read.map_err(|error| error.to_string())?.slices;

@@ -1,5 +1,5 @@
-//! What the copies of a compacted log must have in common. Each copy is compacted by itself, so that their bytes differ: equal
-//! are the records at equal offsets, and what a reader takes for the latest value of each key.
+//! Checks the replicas of a compacted log. Each compacts on its own, so their bytes differ. They must agree on the
+//! records at equal offsets, and on the latest value of each key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -15,7 +15,7 @@ use crate::oracle::batches;
 /// Every record that was ever committed.
 #[derive(Debug, Default)]
 pub struct Compacted {
-    /// Then the latest value of a key depends on what was aborted, which the [ledger](crate::oracle::ledger) knows and judges.
+    /// If so, the latest value of a key depends on aborts, which the [ledger](crate::oracle::ledger) checks.
     pub has_transactions: bool,
     records: BTreeMap<i64, Entry>,
     /// Which of them a batch was found to hold, by its first offset and a hash of its bytes.
@@ -33,11 +33,11 @@ struct Entry {
 }
 
 impl Compacted {
-    /// Compares the records of a batch with those that were committed at their offsets; `is_news` says where there are none yet.
-    /// Returns the offsets that it holds.
+    /// Compares a batch's records with those committed at their offsets, and returns the offsets. `is_news` marks
+    /// offsets that have no known record yet.
     ///
     /// # Errors
-    /// One of them is another record.
+    /// A record differs.
     pub fn compare(
         &mut self,
         codecs: &mut Codecs,
@@ -66,11 +66,12 @@ impl Compacted {
         Ok(found)
     }
 
-    /// Whether a copy shows the latest value of each key between two offsets, given the records that it has there. A tombstone may
-    /// be gone, if all that it has deleted is gone too. Records up to `end` may have superseded what is gone.
+    /// Checks that a replica with the records `present` has the latest value of each key between two offsets. A
+    /// tombstone may be missing if all that it deleted is missing too. Records up to `end` may have superseded missing
+    /// ones.
     ///
     /// # Errors
-    /// It shows an older value, or none.
+    /// It has an older value, or none.
     pub fn judge(&self, (start, upto): (Offset, Offset), end: Offset, present: &[i64]) -> Result<(), Failure> {
         let newer = self.records.range(upto.0..end.0.max(upto.0));
         let mut superseded: BTreeSet<u64> = newer.map(|(_, entry)| entry.key).collect();

@@ -1,11 +1,14 @@
-//! What leaders and followers may do within one leader epoch, above the high watermark too.
+//! Checks what leaders and followers do within one leader epoch, including above the high watermark.
 //!
 //! Properties:
-//! * **OneLifeLeads**: one life of one broker leads in an epoch. The next life may have lost what followers have of it.
-//! * **LeaderAppendOnly**: a leader's log does not get shorter.
-//! * **CopiesItsLeader**: a follower takes no record of an earlier epoch that lies beyond where its leader's epoch begins.
-//! * **CutByItsLeader**: a log is not cut on the word of a leader whose epoch it knows to be over. The next leader may count on what goes.
-//! * **WatermarkKeepsUp**: a leader that has nobody to wait for shows all that it has synced.
+//! * **OneLifeLeads**: only one incarnation of one broker leads in an epoch. The next incarnation may have lost records
+//!   that followers have.
+//! * **LeaderAppendOnly**: a leader never truncates its log.
+//! * **CopiesItsLeader**: a follower appends no record of an earlier epoch beyond the start offset of its leader's
+//!   epoch.
+//! * **CutByItsLeader**: a replica does not truncate for a leader whose epoch it knows to be over. The next leader may
+//!   rely on those records.
+//! * **WatermarkKeepsUp**: the high watermark of a leader with no follower to wait for reaches its synced offset.
 
 use std::collections::BTreeMap;
 
@@ -21,17 +24,17 @@ pub struct Terms(BTreeMap<(PartitionId, LeaderEpoch), Term>);
 
 #[derive(Clone, Copy, Debug)]
 struct Term {
-    /// The life of its leader.
+    /// The incarnation of its leader.
     incarnation: u64,
     /// No record of an earlier epoch lies beyond.
     start: Offset,
 }
 
 impl Terms {
-    /// Looks at a copy that has changed. `adopted` is the image that its shard works by.
+    /// Checks a replica that has changed. `adopted` is its shard's metadata image.
     ///
     /// # Errors
-    /// The first property that does not hold.
+    /// The first violated property.
     pub fn look(&mut self, view: &ReplicaView<'_>, adopted: &Image, before: &Seen, seen: &Seen) -> Result<(), Failure> {
         let (key, epoch, end) = ((view.partition, seen.epoch), seen.epoch, seen.log_end);
         let goes_on = (before.incarnation, before.epoch) == (seen.incarnation, epoch);

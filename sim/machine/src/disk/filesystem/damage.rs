@@ -1,4 +1,4 @@
-//! What happens to a file system behind its back: bits flip, somebody moves directories away.
+//! Changes made from outside the process: bit flips, and directories that an operator removes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

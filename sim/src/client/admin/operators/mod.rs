@@ -1,5 +1,5 @@
-//! What operators do by way of the admin, beside all clients and faults: one class after the other, as far as the world has
-//! drawn them.
+//! Operator actions, sent through the admin client alongside other clients and faults. The classes that the seed has
+//! drawn take turns.
 
 mod reassignments;
 mod recreations;
@@ -31,7 +31,7 @@ pub struct Operators {
     throttles: Option<Throttles>,
 }
 
-/// Something that an operator has asked for.
+/// An operator's request.
 #[derive(Debug)]
 pub enum Operation {
     /// See [`Reassignments`].
@@ -47,7 +47,7 @@ pub enum Operation {
 }
 
 impl Operators {
-    /// Operators who have done nothing.
+    /// Operators with no request in flight.
     pub fn new(seed: u64, options: &Options) -> Self {
         let stream = |duty: Duty| options.duties.contains(&duty).then(|| duty.stream(seed));
         Self {
@@ -59,7 +59,7 @@ impl Operators {
         }
     }
 
-    /// Asks for something, maybe; returns whether that was done.
+    /// May send a request; returns whether it did.
     pub fn maybe_act(&mut self, link: &mut Link<About>, context: &mut Context<'_>) -> bool {
         self.recreations.as_mut().is_some_and(|recreations| recreations.maybe_act(link, context))
             || self.settings.as_mut().is_some_and(|settings| settings.maybe_act(link, context))
@@ -68,12 +68,12 @@ impl Operators {
             || self.reassignments.as_mut().is_some_and(|reassignments| reassignments.maybe_act(link, context))
     }
 
-    /// Asks again for what must have an end before anything else; returns whether there was something.
+    /// Retries a request that must finish before any other; returns whether there was one.
     pub fn pursue(&self, link: &mut Link<About>, context: &mut Context<'_>) -> bool {
         self.recreations.as_ref().is_some_and(|recreations| recreations.pursue(link, context))
     }
 
-    /// Nobody writes any more.
+    /// Producers have stopped.
     pub fn quiet(&mut self) {
         self.throttles.iter_mut().for_each(Throttles::quiet);
     }
@@ -88,7 +88,7 @@ impl Operators {
         self.throttles.iter_mut().for_each(|throttles| throttles.finish(link, context));
     }
 
-    /// Something was answered.
+    /// Handles a response.
     pub fn answered(&mut self, broker: usize, operation: Operation, response: &AnyResponse, context: &mut Context<'_>) {
         match operation {
             Operation::Reassignment(asked) => reassignments::answered(&asked, response, context),
@@ -107,7 +107,7 @@ impl Operators {
         }
     }
 
-    /// Something was never answered.
+    /// Handles a request that got no response.
     pub fn lost(&mut self, operation: &Operation, context: &mut Context<'_>) {
         match operation {
             Operation::Reassignment(asked) => reassignments::lost(asked, context),

@@ -1,5 +1,5 @@
-//! Moves partitions to other brokers, whatever they hold and whoever is down; calls that off while it runs; and has brokers
-//! get rid of everything.
+//! Reassigns partitions regardless of their contents and of dead brokers, cancels reassignments in progress, and drains
+//! brokers.
 
 use highwater_core::ids::{BrokerId, PartitionId};
 use highwater_core::metadata::{Image, Partition};
@@ -20,7 +20,7 @@ pub struct Reassignments {
     brokers: usize,
 }
 
-/// What was asked for.
+/// The request.
 #[derive(Debug)]
 pub enum Reassignment {
     /// A partition is to live on these brokers.
@@ -31,10 +31,10 @@ pub enum Reassignment {
     Drain,
 }
 
-/// How often something is moved when the admin could do something.
+/// How often an idle admin starts a reassignment.
 const ACTS_PER_MILLE: u32 = 500;
 
-/// How often what moves is called off, when there is something.
+/// How often a reassignment in progress is cancelled.
 const CALLS_OFF_PER_MILLE: u32 = 400;
 const DRAINS_PER_MILLE: u32 = 100;
 
@@ -42,12 +42,12 @@ const DRAINS_PER_MILLE: u32 = 100;
 const REPLICAS_MAX: usize = 3;
 
 impl Reassignments {
-    /// Nothing has moved yet.
+    /// No reassignment has been requested yet.
     pub fn new(rng: Stream, brokers: usize) -> Self {
         Self { rng, brokers }
     }
 
-    /// Asks for a move, maybe; returns whether that was done.
+    /// May request a reassignment; returns whether it did.
     pub fn maybe_act(&mut self, link: &mut Link<About>, context: &mut Context<'_>) -> bool {
         let Some(image) = context.oracle.newest_image().filter(|_| self.rng.chance(ACTS_PER_MILLE)) else {
             return false;
@@ -93,7 +93,7 @@ impl Reassignments {
     }
 }
 
-/// Asks for a partition to be moved, or for its move to be called off.
+/// Requests or cancels the reassignment of a partition.
 fn ask(
     image: &Image,
     id: PartitionId,
@@ -112,7 +112,7 @@ fn ask(
     link.ask(request, 1, About::Operation(Operation::Reassignment(asked)), context);
 }
 
-/// A move was answered.
+/// Handles the response to a reassignment request.
 pub fn answered(asked: &Reassignment, response: &AnyResponse, context: &mut Context<'_>) {
     let code = match response {
         AnyResponse::AlterPartitionReassignments(response) if response.error_code == 0 => {
@@ -128,7 +128,7 @@ pub fn answered(asked: &Reassignment, response: &AnyResponse, context: &mut Cont
         (Reassignment::To(id, target), Some(ErrorCode::None)) => context.oracle.reassignment_begun(*id, target),
         (Reassignment::CallOff(id), Some(ErrorCode::None)) => context.oracle.reassignment_cancelled(*id),
         (Reassignment::Drain, Some(ErrorCode::None | ErrorCode::BrokerIdNotRegistered)) => {}
-        // It is over, or would leave too little, or names somebody who has not joined yet.
+        // It has finished, would leave too few replicas, or names a broker that has not joined yet.
         (Reassignment::CallOff(_), Some(ErrorCode::NoReassignmentInProgress | ErrorCode::InvalidReplicaAssignment)) => {
         }
         (Reassignment::To(..), Some(ErrorCode::InvalidReplicaAssignment)) => {}
@@ -137,7 +137,7 @@ pub fn answered(asked: &Reassignment, response: &AnyResponse, context: &mut Cont
     }
 }
 
-/// A move was never answered, or refused for now: it may happen at any time.
+/// A request got no response or a retriable error, so it may take effect at any time.
 pub fn lost(asked: &Reassignment, context: &mut Context<'_>) {
     match asked {
         Reassignment::To(id, _) | Reassignment::CallOff(id) => context.oracle.reassignment_unclear(*id),

@@ -1,4 +1,4 @@
-//! Deletes topics that are in use; the admin makes them again under their names, because it misses them.
+//! Deletes topics that are in use. The admin finds them missing and recreates them under the same names.
 
 use highwater_core::ids::TopicId;
 use highwater_core::metadata::Image;
@@ -23,7 +23,7 @@ pub struct Recreations {
 /// How often a topic is deleted when the admin could do something.
 const DELETES_PER_MILLE: u32 = 60;
 
-/// The first version of DeleteTopics with ids. One that knows names only might come late, and delete the topic that was made again.
+/// The first version of `DeleteTopics` with topic ids. A late request by name could delete the recreated topic.
 const VERSION: i16 = 6;
 
 impl Recreations {
@@ -32,7 +32,7 @@ impl Recreations {
         Self { rng, doomed: None }
     }
 
-    /// Deletes a topic, maybe; returns whether it has asked for that.
+    /// May request the deletion of a topic; returns whether it did.
     pub fn maybe_act(&mut self, link: &mut Link<About>, context: &mut Context<'_>) -> bool {
         if !self.rng.chance(DELETES_PER_MILLE) {
             return false;
@@ -45,7 +45,7 @@ impl Recreations {
         self.pursue(link, context)
     }
 
-    /// Asks again for what is to go, if anything is; returns whether it has.
+    /// Retries a pending deletion; returns whether there was one.
     pub fn pursue(&self, link: &mut Link<About>, context: &mut Context<'_>) -> bool {
         let Some(topic) = self.doomed else { return false };
         let topic = &context.oracle.topics()[topic];
@@ -59,7 +59,7 @@ impl Recreations {
         true
     }
 
-    /// A deletion was answered by a broker: all of its shards must have heard of it then.
+    /// Handles the response to a deletion, which all shards of that broker must have applied.
     pub fn answered(
         &mut self,
         broker: usize,
@@ -74,7 +74,7 @@ impl Recreations {
         };
         let code = response.responses.first().map(|row| row.error_code);
         match code.and_then(|code| ErrorCode::try_from(code).ok()) {
-            // The second is the answer to who asks again.
+            // A retry gets the second code.
             Some(ErrorCode::None | ErrorCode::UnknownTopicId) => {
                 self.doomed = None;
                 context.oracle.count("topic deleted for recreation");

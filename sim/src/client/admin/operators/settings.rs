@@ -1,5 +1,4 @@
-//! Changes what topics are like while they are in use: how many replicas must be in sync, who may lead, when a record counts, and
-//! how many partitions there are.
+//! Changes topics that are in use: `min.insync.replicas`, unclean leader election, `flush` and the partition count.
 
 use std::collections::BTreeSet;
 
@@ -24,18 +23,18 @@ pub struct Settings {
     rng: Stream,
     /// Whether a disk may be lost: then no topic goes from two replicas in sync to one.
     loses_disks: bool,
-    /// Topics that were asked to count on the page cache, until the metadata say so: that may come late.
+    /// Topics for which `flush=page-cache` was requested and is not in the metadata yet. The change may arrive late.
     cached: BTreeSet<String>,
-    /// Topics in which only who has everything shall lead, if that comes about: nobody has answered, and a broker may pass it on late.
+    /// Topics with an unanswered request to disable unclean leader election, which a broker may forward late.
     maybe_strict: BTreeSet<String>,
 }
 
-/// What was asked for.
+/// The request.
 #[derive(Debug)]
 pub enum Setting {
     /// Other values of these keys.
     Configs(String, Vec<(&'static str, String)>),
-    /// So many partitions of a topic; and when.
+    /// A topic's new partition count, and the time of the request.
     Partitions(String, i32, SimTime),
 }
 
@@ -55,7 +54,7 @@ impl Settings {
         Self { rng, loses_disks, cached: BTreeSet::new(), maybe_strict: BTreeSet::new() }
     }
 
-    /// Changes something, maybe; returns whether it has asked for that.
+    /// May request a change; returns whether it did.
     pub fn maybe_act(&mut self, link: &mut Link<About>, context: &mut Context<'_>) -> bool {
         let Some(image) = context.oracle.newest_image().filter(|_| self.rng.chance(ACTS_PER_MILLE)) else {
             return false;
@@ -94,7 +93,7 @@ impl Settings {
         Some(Setting::Configs(name, configs))
     }
 
-    /// A change was never answered.
+    /// A change got no response.
     pub fn lost(&mut self, setting: &Setting) {
         if let Setting::Configs(name, configs) = setting
             && configs.contains(&(UNCLEAN, "false".to_owned()))
@@ -110,14 +109,14 @@ impl Settings {
     }
 }
 
-/// Whether records of a topic count, or have counted until now, before they are synced. If everybody loses power then, only who may
-/// lack something can lead.
+/// Whether a topic commits, or has until now committed, unsynced records. If all brokers then lose power, only an
+/// unclean election yields a leader.
 fn counts_on_page_cache(topic: &Topic) -> bool {
     topic.config.flush == Flush::PageCache || topic.partitions().any(|(_, row)| row.is_cached)
 }
 
-/// Lets records count when they are written, or only when they are synced. Of a partition that nobody else has, nobody is told
-/// from when on everything is synced: there it stays as it is.
+/// Switches `flush` between page cache and fsync. Topics with a single replica are left alone, because nothing reports
+/// from which point everything is synced.
 fn flush(topic: &Topic) -> Option<Vec<(&'static str, String)>> {
     if topic.config.flush == Flush::Sync {
         return Some(vec![(FLUSH, "page-cache".to_owned()), (UNCLEAN, "true".to_owned())]);
@@ -150,7 +149,7 @@ fn ask(setting: Setting, rng: &mut Stream, link: &mut Link<About>, context: &mut
     }
 }
 
-/// A change was answered by a broker: all of its shards must work by it then.
+/// Handles the response to a change, which all shards of that broker must have applied.
 pub fn answered(broker: usize, setting: &Setting, response: &AnyResponse, context: &mut Context<'_>) {
     let code = match response {
         AnyResponse::IncrementalAlterConfigs(response) => response.responses.first().map(|row| row.error_code),
@@ -165,7 +164,7 @@ pub fn answered(broker: usize, setting: &Setting, response: &AnyResponse, contex
             context.oracle.require_known(broker, *asked_at, has_them, || format!("{setting:?}"));
         }
         (Setting::Configs(..), Some(ErrorCode::None)) => context.oracle.count("topic in use configured"),
-        // An earlier request that was not answered has come before.
+        // An earlier unanswered request has taken effect first.
         (Setting::Partitions(..), Some(ErrorCode::InvalidPartitions)) => {}
         (_, Some(error)) if may_come_right(error.code()) => {}
         (_, error) => context.oracle.require(false, "Answers", || format!("{setting:?} failed with {error:?}")),

@@ -1,5 +1,6 @@
-//! Slows replication down, at random times, and once more when nobody writes and every replica is in sync: who is must get all at
-//! once, so that groups come to rest although others would wait for minutes.
+//! Throttles replication at random times, and once more when producers have stopped and all replicas are in sync. ISR
+//! members are exempt from the throttle, so groups must still reach the end, while throttled replicas would take
+//! minutes.
 
 use highwater_core::metadata::OFFSETS_TOPIC;
 use highwater_wire::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
@@ -31,10 +32,10 @@ enum Last {
     Over,
 }
 
-/// What was asked for.
+/// The request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
-    /// So many bytes a second for throttled replicas.
+    /// The rate for throttled replicas, in bytes per second.
     Slow(u64),
     /// No limit.
     Free,
@@ -58,7 +59,7 @@ impl Throttles {
         Self { rng, is_slow: false, last: Last::Ahead }
     }
 
-    /// Slows replication down, maybe, or lets it go again; returns whether it has asked for that.
+    /// May set or lift the throttle; returns whether it sent a request.
     pub fn maybe_act(&mut self, link: &mut Link<About>, context: &mut Context<'_>) -> bool {
         let acts = self.rng.chance(ACTS_PER_MILLE);
         if acts {
@@ -69,7 +70,7 @@ impl Throttles {
         acts
     }
 
-    /// Nobody writes any more, and everybody is in sync.
+    /// Producers have stopped, and all replicas are in sync.
     pub fn quiet(&mut self) {
         self.last = Last::Due;
     }
@@ -118,7 +119,7 @@ impl Throttles {
         link.ask(request, 1, About::Operation(Operation::Throttle(pace)), context);
     }
 
-    /// Another pace was answered.
+    /// Handles the response to a change of the throttle.
     pub fn answered(&mut self, pace: Pace, response: &AnyResponse, context: &mut Context<'_>) {
         let AnyResponse::IncrementalAlterConfigs(response) = response else {
             return context

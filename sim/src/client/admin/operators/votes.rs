@@ -1,4 +1,4 @@
-//! Gives votes in the quorum and takes them, and forgets brokers that are down.
+//! Adds and removes voters, and unregisters brokers that are down.
 
 use highwater_core::config::Flush;
 use highwater_core::metadata::{Broker, Image};
@@ -18,16 +18,17 @@ use crate::rng::Stream;
 #[derive(Debug)]
 pub struct Votes {
     rng: Stream,
-    /// Whether a disk may be lost: then nobody is forgotten, or loses its vote, who may be the only one left that has something.
+    /// Whether a disk may be lost. If so, a broker that may hold the last replica is neither unregistered nor removed
+    /// as a voter.
     loses_disks: bool,
 }
 
-/// What was asked for, about a broker.
+/// A request about one broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Vote {
-    /// It is to vote.
+    /// Add it as a voter.
     Give(i32),
-    /// It is not to vote.
+    /// Remove it as a voter.
     Take(i32),
     /// It is gone for good.
     Forget(i32),
@@ -37,12 +38,12 @@ pub enum Vote {
 const ACTS_PER_MILLE: u32 = 250;
 
 impl Votes {
-    /// Nobody has asked for anything.
+    /// No request has been sent yet.
     pub fn new(rng: Stream, options: &Options) -> Self {
         Self { rng, loses_disks: options.faults.iter().any(|scheduled| scheduled.class() == FaultClass::Wipe) }
     }
 
-    /// Changes who votes or belongs to the cluster, maybe; returns whether it has asked for that.
+    /// May request a change of the voters or the registered brokers; returns whether it did.
     pub fn maybe_act(&mut self, link: &mut Link<About>, context: &mut Context<'_>) -> bool {
         let Some(image) = context.oracle.newest_image().filter(|_| self.rng.chance(ACTS_PER_MILLE)) else {
             return false;
@@ -111,7 +112,7 @@ fn take(broker: &Broker, link: &mut Link<About>, context: &mut Context<'_>) {
     link.ask(request, 0, About::Operation(Operation::Vote(vote)), context);
 }
 
-/// A wish was answered. Most of the refusals depend on who is heard of and who leads, which nobody outside can know.
+/// Handles a response. Most rejections depend on heartbeats and leadership, which a client cannot know.
 pub fn answered(vote: Vote, response: &AnyResponse, context: &mut Context<'_>) {
     let code = match response {
         AnyResponse::AddRaftVoter(response) => Some(response.error_code),
