@@ -35,283 +35,283 @@ macro_rules! bugs {
 }
 
 bugs! {
-    /// Batches count when they are written: the sync before the answer is skipped.
+    /// Batches are acknowledged when they are written, without waiting for fsync.
     AckBeforeSync = "ack-before-sync",
-    /// Records are written ahead although the name of their segment is not durable.
+    /// Records go to the WAL before their segment's directory entry is durable.
     AheadOfItsSegment = "ahead-of-its-segment",
-    /// Rounds are overwritten although the segments that they speak for were not synced.
+    /// WAL space is reused before the segments that it covers are synced.
     RingFreedBeforeSync = "ring-freed-before-sync",
-    /// A log is cut, or gives its place to another one, while the ring still holds it.
+    /// A log is truncated or replaced while the WAL still holds its records.
     CutWhileHeld = "cut-while-held",
-    /// A start removes the rings without syncing the segments that they speak for.
+    /// Startup removes the WAL without syncing the segments that it covers.
     RingRemovedBeforeSync = "ring-removed-before-sync",
-    /// A start puts back the end of a segment, but not what is torn before that.
+    /// WAL replay restores the end of a segment, but not a torn range before it.
     TornSegmentNotRestored = "torn-segment-not-restored",
-    /// Recovery takes batches whose checksum is wrong.
+    /// Recovery accepts batches with a wrong checksum.
     RecoveryWithoutChecksum = "recovery-without-checksum",
     /// Recovery leaves a torn tail in the file.
     TornTailKept = "torn-tail-kept",
-    /// What recovery has read counts as synced, although it may be page cache only.
+    /// Recovered records count as synced, although they may be in the page cache only.
     RecoveredCountsAsSynced = "recovered-counts-as-synced",
-    /// A group coordinator serves without having read its log.
+    /// A group coordinator serves requests before it has loaded its log.
     ServeBeforeLoaded = "serve-before-loaded",
-    /// What a group coordinator has decided is answered before it is committed.
+    /// A group coordinator responds before its records are committed.
     CommitAnsweredBeforeDurable = "commit-answered-before-durable",
-    /// Compaction takes the newest record of a key for one that a newer record supersedes.
+    /// Compaction treats the newest record of a key as superseded.
     CompactionDropsNewest = "compaction-drops-newest",
-    /// A member of a consumer group gets partitions that others have not given up.
+    /// A member of a consumer group gets partitions that others have not revoked yet.
     TwoOwners = "two-owners",
-    /// A follower cuts its log to its own high watermark instead of to where it diverges (KIP-101).
+    /// A follower truncates its log to its own high watermark instead of to the point of divergence (KIP-101).
     TruncateToHighWatermark = "truncate-to-high-watermark",
-    /// A leader tells where an epoch ends, but not which epoch that is (KIP-279).
+    /// A leader returns the end offset of an epoch without naming the epoch (KIP-279).
     EpochEndWithoutEpoch = "epoch-end-without-epoch",
-    /// A leader serves readers of any leader epoch (KIP-320).
+    /// A leader serves fetches with any leader epoch (KIP-320).
     FetchWithoutFencing = "fetch-without-fencing",
-    /// A follower's fetch in another leader epoch counts towards the high watermark.
+    /// A follower's fetch with another leader epoch counts towards the high watermark.
     FollowerAtOldEpochCounts = "follower-at-old-epoch-counts",
-    /// The late answer of an earlier leader to a follower's fetch is applied.
+    /// A follower applies a late fetch response from an earlier leader.
     LateFetchApplied = "late-fetch-applied",
-    /// The high watermark advances with fewer members than `min.insync.replicas` in the ISR.
+    /// The high watermark advances while the ISR is smaller than `min.insync.replicas`.
     HighWatermarkBelowMinimum = "high-watermark-below-minimum",
-    /// A follower does not look for divergence where its leader is the same broker as before.
+    /// A follower skips the divergence check if its new leader is the same broker as before.
     TruncationSkippedForSameLeader = "truncation-skipped-for-same-leader",
-    /// A cut that was decided in an earlier leader epoch is carried out.
+    /// A truncation decided in an earlier leader epoch is still carried out.
     TruncationAfterUnfollow = "truncation-after-unfollow",
-    /// The high watermark is not looked at again when the ISR has shrunk.
+    /// The high watermark is not recomputed when the ISR shrinks.
     HighWatermarkStuckAfterShrink = "high-watermark-stuck-after-shrink",
-    /// A follower fetches from what it has written, not from what it has synced.
+    /// A follower fetches from its written offset instead of its synced offset.
     FetchBeforeSync = "fetch-before-sync",
-    /// An answer that was parked in an old leader epoch is given in the new one.
+    /// A response that was parked in an old leader epoch is sent in the new one.
     ParkedAcrossEpochs = "parked-across-epochs",
-    /// `acks=all` is answered when the leader has appended.
+    /// A leader acknowledges `acks=all` after its own append, without waiting for the ISR.
     AckOnLocalAppend = "ack-on-local-append",
-    /// Consumers read to the end of the log.
+    /// Consumers read up to the log end offset instead of the high watermark.
     FetchToLogEnd = "fetch-to-log-end",
-    /// The controller takes an ISR that was proposed for an earlier state of the partition.
+    /// The controller accepts an ISR change that was proposed at an earlier partition epoch.
     StalePartitionEpoch = "stale-partition-epoch",
-    /// The controller takes a member into an ISR that has started anew since it caught up (KIP-903).
+    /// The controller adds a replica to the ISR that has restarted since it caught up (KIP-903).
     StaleBrokerEpoch = "stale-broker-epoch",
-    /// A leader that starts anew leads on in its old epoch.
+    /// A restarted leader resumes its old leader epoch.
     EpochResumed = "epoch-resumed",
-    /// The ELR stays when the ISR is no longer below its minimum.
+    /// The ELR is not cleared when the ISR is back at its minimum size.
     ElrKept = "elr-kept",
-    /// A reassignment ends before its new replicas are in sync.
+    /// A reassignment completes before its new replicas are in sync.
     ReassignmentCompletedEarly = "reassignment-completed-early",
-    /// A replica that may lack records is elected where no complete one runs.
+    /// An incomplete replica is elected when no complete one is running.
     UncleanElection = "unclean-election",
-    /// The controller takes the registration of a second process with a living broker's id.
+    /// The controller accepts the registration of a second process with a live broker's id.
     RegistrationUnchecked = "registration-unchecked",
-    /// A replica that may have lost its page cache stays where it was.
+    /// A replica that may have lost its page cache stays in the ISR or ELR.
     UncleanReplicaKept = "unclean-replica-kept",
-    /// A member of the quorum tells that it has something before that is synced.
+    /// A quorum member acknowledges entries before they are synced.
     PersistedBeforeSync = "persisted-before-sync",
-    /// Term and vote are not written down.
+    /// The Raft term and vote are not persisted.
     VoteNotPersisted = "vote-not-persisted",
-    /// A leader sends messages of a term that it may forget.
+    /// A Raft leader sends messages before its term is durable.
     MessagesBeforeTerm = "messages-before-term",
-    /// A leader that nobody answers goes on leading.
+    /// A Raft leader that gets no responses does not step down.
     NoCheckQuorum = "no-check-quorum",
-    /// A log is cut below the entry that contradicts the leader's.
+    /// A Raft follower truncates one entry more than conflicts with the leader.
     CutTooMuch = "cut-too-much",
-    /// What a snapshot covers is let go of before the snapshot is durable.
+    /// Entries covered by a snapshot are deleted before the snapshot is durable.
     SnapshotCountsUnsynced = "snapshot-counts-unsynced",
-    /// A new controller decides without what its predecessors have appended: two decisions at one partition epoch.
+    /// A new controller ignores its predecessors' uncommitted entries, and decides twice at one partition epoch.
     DecideOnCommitted = "decide-on-committed",
-    /// A sync that failed counts as one that succeeded.
+    /// A failed fsync is treated as successful.
     FailedSyncIgnored = "failed-sync-ignored",
-    /// A replica that has lost its log stays where it was.
+    /// A replica that has lost its log stays in the ISR or ELR.
     LostReplicaKept = "lost-replica-kept",
-    /// What is claimed of a log outlives it: a new one begins in its place before it is durable that nothing is claimed.
+    /// A new log replaces an old one before the old recovery point is durably cleared.
     PointOutlivesLog = "point-outlives-log",
-    /// What is left of a partition that has left a broker while that was down stays there.
+    /// The directory of a partition that was reassigned while its broker was down is not removed.
     OldDirectoryKept = "old-directory-kept",
-    /// Producers are forgotten by the time of their records, not by when they wrote.
+    /// Producer state expires by record timestamps instead of by the time of the last write.
     ProducersExpireByTimestamp = "producers-expire-by-timestamp",
-    /// A copy of a log takes leader epochs to begin at the first records that compaction has left of them.
+    /// A replica infers the start of each leader epoch from the first record that compaction has left.
     EpochStartsGuessed = "epoch-starts-guessed",
-    /// Compaction drops tombstones that some replica has not seen, and nobody tells that replica to begin again.
+    /// Compaction drops tombstones that a replica has not seen, and that replica does not start over.
     TombstonesWaitForNobody = "tombstones-wait-for-nobody",
-    /// What is too old is decided by one broker's clock.
+    /// Retention by age trusts a single broker's clock.
     RetentionByOneClock = "retention-by-one-clock",
-    /// A follower joins the ISR without what earlier leaders may have shown.
+    /// A follower joins the ISR before it has reached the start of the current leader epoch.
     JoinsBeforeEpochStart = "joins-before-epoch-start",
-    /// The high watermark does not wait for members whose addition is in flight.
+    /// The high watermark does not wait for replicas whose addition to the ISR is in flight.
     ProposedNotWaitedFor = "proposed-not-waited-for",
-    /// A repeated batch is acknowledged before its original is committed.
+    /// A retried batch is acknowledged before its original is committed.
     DuplicateAnsweredAtOnce = "duplicate-answered-at-once",
-    /// A member of the ISR that does not catch up stays.
+    /// A lagging replica is not removed from the ISR.
     LaggingMemberKept = "lagging-member-kept",
-    /// A deletion of records is answered before the followers have carried it out.
+    /// `DeleteRecords` is acknowledged before the followers have applied it.
     DeletionNotFollowed = "deletion-not-followed",
-    /// A new leader tells where the log ends before it knows what was committed (KIP-207).
+    /// A new leader returns the latest offset before it knows what was committed (KIP-207).
     EndToldTooEarly = "end-told-too-early",
-    /// What a follower had before it started anew counts on.
+    /// A follower's progress from before its restart still counts.
     EarlierLifeCounts = "earlier-life-counts",
-    /// A broker keeps a replica that the partition has elsewhere now.
+    /// A broker keeps a replica that has been reassigned away from it.
     MovedReplicaKept = "moved-replica-kept",
-    /// A leader that steps down remembers an epoch in which it has written nothing.
+    /// A leader that steps down keeps an epoch in which it wrote nothing.
     EpochNotEnded = "epoch-not-ended",
-    /// What is known of how far a log was synced outlives the log.
+    /// A log's recovery point outlives the log.
     RecoveryPointKept = "recovery-point-kept",
-    /// A log that parts from its leader's before its own start is cut, not begun again.
+    /// A log that diverges from the leader's before its own start is truncated instead of started over.
     CutBelowStart = "cut-below-start",
-    /// What members of the ISR get is throttled too.
+    /// The replication throttle also applies to in-sync replicas.
     MembersThrottled = "members-throttled",
-    /// Only the last batch of a producer is known when it is repeated.
+    /// Only a producer's last batch is recognised as a duplicate.
     OneBatchRemembered = "one-batch-remembered",
-    /// A log that was cut remembers the leader epochs of what is gone.
+    /// A truncated log keeps the leader epochs of the removed records.
     EpochsKeptBehindCut = "epochs-kept-behind-cut",
-    /// A log that was cut remembers the producers of what is gone.
+    /// A truncated log keeps the producer state of the removed records.
     ProducersKeptBehindCut = "producers-kept-behind-cut",
-    /// Retention by size takes the segment with which the log would be too small.
+    /// Retention by size deletes one segment too many.
     RetentionTakesOneMore = "retention-takes-one-more",
-    /// Retention takes what is not committed.
+    /// Retention deletes records above the high watermark.
     RetentionPastWatermark = "retention-past-watermark",
-    /// A segment is as old as its first record, not as its newest.
+    /// A segment's age is taken from its first record instead of its newest.
     AgeOfFirstRecord = "age-of-first-record",
-    /// The files of segments that have left the log stay.
+    /// The files of deleted segments are not removed.
     SegmentFilesStay = "segment-files-stay",
-    /// Where a log starts is not written down.
+    /// The log start offset is not persisted.
     StartNotWritten = "start-not-written",
-    /// Compaction goes over what is not committed.
+    /// Compaction processes records above the high watermark.
     CompactionPastWatermark = "compaction-past-watermark",
-    /// Compaction drops a tombstone when it first meets it.
+    /// Compaction drops a tombstone on its first pass.
     TombstonesGoAtOnce = "tombstones-go-at-once",
-    /// Compaction drops the batches that their producers may repeat.
+    /// Compaction drops batches that their producers may still retry.
     ProducersCompactedAway = "producers-compacted-away",
-    /// A checkpoint is written before what it covers is durable.
+    /// A checkpoint is written before the data that it covers is durable.
     CheckpointAheadOfSync = "checkpoint-ahead-of-sync",
-    /// A replica that was eligible before the ISR shrank again is so no more.
+    /// The ELR loses its earlier members when the ISR shrinks again.
     FormerEligibleForgotten = "former-eligible-forgotten",
-    /// A replica that has lost what counted may be elected.
+    /// A replica that has lost committed records is eligible for leadership.
     LostReplicaEligible = "lost-replica-eligible",
-    /// A leader leads on in its epoch when a replica has left the partition.
+    /// The leader epoch is not bumped when a replica leaves the partition.
     SameTermAfterMove = "same-term-after-move",
-    /// While replicas move, those that come and those that go count towards the minimum.
+    /// During a reassignment, both the added and the removed replicas count towards the minimum ISR size.
     MinimumOfAllReplicas = "minimum-of-all-replicas",
-    /// A reassignment that is called off keeps the replicas that it has added.
+    /// A cancelled reassignment keeps the replicas that it added.
     CancelledMoveKeepsAll = "cancelled-move-keeps-all",
-    /// A broker serves before it knows the metadata.
+    /// A broker is unfenced before it has caught up with the metadata.
     UnfencedBeforeCaughtUp = "unfenced-before-caught-up",
-    /// A broker stops before the others have heard who leads instead.
+    /// A broker completes its shutdown before the others know the new leaders.
     GoesBeforeOthersKnow = "goes-before-others-know",
-    /// A broker that was forgotten may be elected.
+    /// An unregistered broker stays eligible for leadership.
     ForgottenBrokerEligible = "forgotten-broker-eligible",
-    /// A new controller does not miss brokers that it has never heard of.
+    /// A new controller does not fence brokers that never sent it a heartbeat.
     SilenceForgotten = "silence-forgotten",
-    /// Two brokers hand out the same producer ids.
+    /// Two brokers allocate the same producer ids.
     ProducerIdsGivenTwice = "producer-ids-given-twice",
-    /// A broker that has ever stopped cleanly is taken to have done so last time.
+    /// Any earlier clean shutdown of a broker is taken for its latest one.
     CleanStopOfAnyStart = "clean-stop-of-any-start",
-    /// Another minimum does not settle the partitions in the same decision.
+    /// A change of `min.insync.replicas` does not update the partitions in the same decision.
     MinimumSettledLater = "minimum-settled-later",
-    /// A change is answered before the broker's shards work by it.
+    /// A metadata change is acknowledged before the broker's shards have applied it.
     AnswersBeforeShardsKnow = "answers-before-shards-know",
     /// A heartbeat does not renew the session of a classic member.
     SessionNotRenewed = "session-not-renewed",
-    /// A consumer group does not notice that a topic has more partitions.
+    /// A consumer group does not notice a topic's new partitions.
     NewPartitionsUnassigned = "new-partitions-unassigned",
-    /// A topic that is made again begins with the offsets of its namesake.
+    /// A recreated topic inherits the committed offsets of the deleted one.
     OffsetsOfNamesake = "offsets-of-namesake",
-    /// Offsets expire although the group reads on.
+    /// Committed offsets expire although the group is still consuming.
     ExpiresWhileUsed = "expires-while-used",
-    /// A member that does not say what it owns is taken to own nothing.
+    /// A heartbeat that omits the owned partitions is taken to release them all.
     SilenceMeansGivenUp = "silence-means-given-up",
-    /// A fetch session goes on with partitions that its reader has given up.
+    /// A fetch session keeps serving partitions that the client has removed from it.
     ForgottenStillFetched = "forgotten-still-fetched",
-    /// A fetch session tells of a failure once.
+    /// A fetch session reports a partition's error only once.
     FailureToldOnce = "failure-told-once",
-    /// A fetch session does not tell a replica again what it has missed (KIP-1166).
+    /// A fetch session does not resend what a replica has missed (KIP-1166).
     LackNotTold = "lack-not-told",
-    /// A member of the quorum writes down a commit index beyond what it has synced.
+    /// A quorum member persists a commit index beyond its synced entries.
     CommitWrittenAhead = "commit-written-ahead",
-    /// A node that wants to join takes the place of a member that it was never told of.
+    /// A late join request replaces a quorum member that the joining node does not know of.
     LateJoinTakesPlace = "late-join-takes-place",
-    /// A broker that was killed counts as one whose machine has lost its page cache.
+    /// A killed broker is treated as if its machine had lost the page cache.
     KillCountsAsPowerLoss = "kill-counts-as-power-loss",
-    /// That records were only in the page cache is forgotten when their topic is to be synced from now on.
+    /// Records that are only in the page cache count as synced once their topic is switched to fsync.
     CachedRecordsForgotten = "cached-records-forgotten",
-    /// A node that has lost its disk founds its cluster a second time, and goes on whoever calls it.
+    /// A first node that has lost its disk bootstraps its cluster again, and ignores the existing one.
     SecondClusterFounded = "second-cluster-founded",
-    /// A voter that is gone keeps its vote.
+    /// A dead voter is not replaced.
     SilentVoterKept = "silent-voter-kept",
-    /// The client's member of a group commits one record more than its user is done with.
+    /// The client's group member commits one record more than the application has processed.
     CommitsOneMore = "commits-one-more",
-    /// A broker whose disk does not answer goes on leading partitions and the quorum.
+    /// A broker with a hung disk keeps leading its partitions and the quorum.
     HungDiskIgnored = "hung-disk-ignored",
-    /// The disk syncs a small file's new contents in the thread of the shard that replaces it.
+    /// Replacing a small file syncs it on the shard's own thread.
     ReplaceSyncsInline = "replace-syncs-inline",
-    /// A time-out covers a whole answer, however steadily its bytes arrive.
+    /// A timeout covers a whole response, even while its bytes keep arriving.
     WholeAnswerTimed = "whole-answer-timed",
-    /// A directory that was put aside is forgotten when its partition leaves, and the next one gets the same name.
+    /// A directory that was set aside is not tracked after its partition leaves, and its name is reused.
     AsideDirectoryForgotten = "aside-directory-forgotten",
-    /// A broker takes a late registration of its earlier start for a successor, and stops.
+    /// A broker mistakes a late registration of its earlier incarnation for a successor, and stops.
     LateRegistrationEvicts = "late-registration-evicts",
-    /// A follower joins the ISR with records that were deleted while it was away.
+    /// A follower joins the ISR with records that were deleted while it was down.
     JoinsWithDeletedRecords = "joins-with-deleted-records",
-    /// A log goes on after a write to it has failed.
+    /// A log accepts appends after a failed write.
     AppendAfterFailedAppend = "append-after-failed-append",
-    /// A topic that is made again takes over the log of its deleted namesake.
+    /// A recreated topic takes over the log of the deleted one.
     NamesakeTakesLog = "namesake-takes-log",
-    /// A new leader knows no batch that a producer may repeat.
+    /// A new leader recognises no retried batch as a duplicate.
     ProducersForgottenByLeader = "producers-forgotten-by-leader",
-    /// A gap in a producer's sequence is accepted.
+    /// A gap in a producer's sequence numbers is accepted.
     SequenceGapAccepted = "sequence-gap-accepted",
-    /// A coordinator goes on answering when another broker leads its partition.
+    /// A coordinator keeps serving after another broker has become its partition's leader.
     DeposedCoordinatorAnswers = "deposed-coordinator-answers",
-    /// A coordinator tells stable offsets without asking its followers whether it still leads.
+    /// A coordinator returns stable offsets without a leadership check with its followers.
     ReadWithoutRollCall = "read-without-roll-call",
-    /// A rebalance waits for ever for a member that is gone.
+    /// A rebalance waits for ever for a dead member.
     JoinNeverCompletes = "join-never-completes",
-    /// A batch begins a transaction in its partition without the word of the coordinator (KIP-890).
+    /// A batch opens a transaction in its partition without verification by the coordinator (KIP-890).
     ProduceUnverified = "produce-unverified",
-    /// The last stable offset lies one beyond the first record of an open transaction.
+    /// The last stable offset is one beyond the first record of an open transaction.
     StableOffsetOffByOne = "stable-offset-off-by-one",
-    /// A marker that comes twice ends the next transaction too.
+    /// A duplicate transaction marker also ends the next transaction.
     CompletedTwice = "completed-twice",
-    /// A transaction coordinator does not know from its log which transactions are open.
+    /// A transaction coordinator does not recover open transactions from its log.
     TransactionsOnlyInMemory = "transactions-only-in-memory",
-    /// An EndTxn that is repeated hears of an abort, although the transaction was committed.
+    /// A retried `EndTxn` reports an abort although the transaction was committed.
     CommitToldAsAbort = "commit-told-as-abort",
-    /// A marker that its partition has not taken is not sent again.
+    /// A transaction marker that its partition rejected is not retried.
     MarkersNotRetried = "markers-not-retried",
-    /// Markers are sent before the decision is committed.
+    /// Transaction markers are sent before the decision is committed.
     MarkersBeforeDecision = "markers-before-decision",
-    /// Offsets of a transaction count before it commits.
+    /// A transaction's offsets are visible before it commits.
     PendingOffsetsVisible = "pending-offsets-visible",
-    /// Stable offsets are told while a transaction may still replace them (KIP-447).
+    /// Offsets are returned as stable while a transaction may still replace them (KIP-447).
     UnstableOffsetsTold = "unstable-offsets-told",
-    /// A checkpoint does not hold the aborted transactions.
+    /// A checkpoint omits the aborted transactions.
     AbortsForgotten = "aborts-forgotten",
-    /// Compaction takes records of aborted transactions for committed ones.
+    /// Compaction treats records of aborted transactions as committed.
     AbortedRecordsCompacted = "aborted-records-compacted",
-    /// A voter that has lost its disk comes back as the same member.
+    /// A voter that has lost its disk rejoins as the same member.
     WipedVoterVotes = "wiped-voter-votes",
-    /// Raft: an append that arrives twice cuts off what came behind it.
+    /// Raft: a duplicate append truncates the entries after it.
     DuplicateAppendTruncates = "duplicate-append-truncates",
-    /// Raft: an entry of an older term is committed by counting its copies.
+    /// Raft: an entry of an older term is committed by counting its replicas.
     OlderTermCounted = "older-term-counted",
-    /// Raft: an entry is committed with one copy too few.
+    /// Raft: an entry is committed with one replica too few.
     QuorumOffByOne = "quorum-off-by-one",
-    /// Raft: a snapshot is installed that is older than the log.
+    /// Raft: a snapshot older than the log is installed.
     OldSnapshotInstalled = "old-snapshot-installed",
-    /// What compaction keeps of an encrypted topic is written as it was read.
+    /// Compaction writes the records of an encrypted topic back in plaintext.
     CompactionUnsealed = "compaction-unsealed",
-    /// Retired keys count as erased when the snapshot has none, while the log's files still have them.
+    /// Retired keys count as erased once the snapshot has none, while the log's files still have them.
     ErasedWithSnapshot = "erased-with-snapshot",
-    /// Harness: the core iterates a `HashMap`.
+    /// Harness: the core iterates over a `HashMap`.
     HashMapIterated = "hash-map-iterated",
     /// Harness: the core reads a real clock.
     ClockRead = "clock-read",
-    /// Harness: one acknowledged record is missing when everything is read back.
+    /// Harness: one acknowledged record is missing in the final audit.
     RecordDroppedAfterRun = "record-dropped-after-run",
-    /// Harness: two batches change places on one replica.
+    /// Harness: two batches are swapped on one replica.
     OffsetsSwapped = "offsets-swapped",
     /// Harness: a committed send is reported as failed.
     SendReportedAsFailed = "send-reported-as-failed",
-    /// Harness: the final heal is left out.
+    /// Harness: the final heal is skipped.
     HealLeftOut = "heal-left-out",
-    /// Harness: one world in a hundred fails for no reason.
+    /// Harness: one run in a hundred fails for no reason.
     Canary = "canary",
 }
 
