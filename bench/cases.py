@@ -27,7 +27,7 @@ class Case:
 
 
 def beside_neighbour(partitions):
-    says = f"1,000 records/s, {partitions:,} partition{'s' * (partitions > 1)}, a neighbour syncs 60 MB/s"
+    says = f"1,000 records/s, {partitions:,} partition{'s' * (partitions > 1)}, a neighbour fsyncs 60 MB/s"
     return Case(says, LATENCY, ("--rate", 1000), partitions, has_neighbour=True)
 
 
@@ -53,10 +53,10 @@ CASES = {
     "neighbour-1": beside_neighbour(1),
     "neighbour-60": beside_neighbour(60),
     "neighbour-1000": beside_neighbour(1000),
-    "half-load": Case("half of the other's peak, 6 partitions", LATENCY, (), is_half_of_peak=True),
+    "half-load": Case("half of the baseline's peak, 6 partitions", LATENCY, (), is_half_of_peak=True),
     "tail-1": read_at_tail(1),
     "tail-10": read_at_tail(10),
-    "catch-up": Case("full load, a group reads 10 GB behind", ("read MB/s", "p99 over p99 alone"), backlog_bytes=10e9),
+    "catch-up": Case("full load, a consumer 10 GB behind", ("read MB/s", "p99 over p99 alone"), backlog_bytes=10e9),
     "10000-partitions": Case("1 kB, 10,000 partitions", BULK, partitions=10_000),
     "java-replicated": Case("3 brokers, Java's producer", BULK, brokers=3, java_records=200_000),
     "replicated": Case("3 brokers, 1 kB, 6 partitions", BULK, brokers=3),

@@ -176,12 +176,12 @@ def limits(directory):
         return load(directory)
 
     loads = {
-        "2 files get 4 MB each and are synced": partial(appends, 2, 4 * MB),
-        "6 files get five batches each, all that a producer has under way, and are synced": partial(appends, 6, 5 * BATCH),
-        "1,000 files get 32 kB each, all that a producer holds, and are synced": partial(appends, 1000, 32_000),
-        "1 MB is written over a full file, past the page cache": overwrites,
-        "6 files get 150 MB/s and are synced": paced_appends,
-        "1,000 durable overwrites of 4 kB a second, beside the neighbour": paced_overwrites,
+        "append 4 MB to each of 2 files, then fsync": partial(appends, 2, 4 * MB),
+        "append five batches (a producer's in-flight limit) to each of 6 files, then fsync": partial(appends, 6, 5 * BATCH),
+        "append 32 kB (a producer's buffer in total) to each of 1,000 files, then fsync": partial(appends, 1000, 32_000),
+        "overwrite 1 MB of a preallocated file with O_DIRECT and O_DSYNC": overwrites,
+        "append 150 MB/s across 6 files, with fsync": paced_appends,
+        "1,000 durable 4 kB overwrites per second, with the neighbour running": paced_overwrites,
         "`sendfile` of batches over loopback": sendfile,
     }
     runs = {says: [run(load) for _ in range(RUNS)] for says, load in loads.items()}
