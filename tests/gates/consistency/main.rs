@@ -6,4 +6,6 @@
 mod differences;
 mod disk;
 mod docs;
+mod manual;
+mod released;
 mod timeline;
