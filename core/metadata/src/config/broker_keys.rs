@@ -11,7 +11,7 @@ use super::TLS_KEYS;
 use super::access_keys::ACCESS_KEYS;
 use super::coordinator_keys::COORDINATOR_KEYS;
 use super::encryption::ENCRYPTION_KEYS;
-use super::kept_keys::KEPT_KEYS;
+use super::ignored_keys::KEPT_KEYS;
 use super::key::{self, Key};
 use super::log_keys::LOG_KEYS;
 

@@ -6,7 +6,7 @@ use highwater_wire::describe_configs::{DescribeConfigsResourceResult, DescribeCo
 use super::Configs;
 use super::broker_keys::{acted_on, broker_key};
 use super::group_keys::GROUP_KEYS;
-use super::kept_keys::KEPT_KEYS;
+use super::ignored_keys::KEPT_KEYS;
 use super::key::{Key, Update, Value};
 use super::layers::{Layers, Setting, Source, effective};
 use super::topic_keys::TOPIC_KEYS;

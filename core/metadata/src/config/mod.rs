@@ -22,7 +22,7 @@ pub mod describe;
 mod encryption;
 mod group;
 mod group_keys;
-mod kept_keys;
+mod ignored_keys;
 mod layers;
 mod listener;
 mod listener_keys;
@@ -44,7 +44,7 @@ pub use highwater_base::config::{
     Synonym, TLS_KEYS, TlsConfig, Update, Value,
 };
 use highwater_base::config::{error, key, reader};
-pub use kept_keys::KEPT_KEYS;
+pub use ignored_keys::KEPT_KEYS;
 pub use layers::{Layers, Setting, Source};
 pub use listener::Listener;
 pub use log_keys::LOG_KEYS;
