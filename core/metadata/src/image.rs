@@ -329,7 +329,7 @@ impl Image {
     pub fn from_snapshot(broker: Arc<BrokerConfig>, offset: Offset, records: &[Record]) -> Self {
         let mut image = Self { offset, ..Self::new(broker) };
         for record in records {
-            image.take_over(record);
+            image.apply_record(record);
         }
         image
     }
@@ -337,7 +337,7 @@ impl Image {
     /// Takes over one record of the log. The records of a decision may lie at one offset.
     pub fn apply(&mut self, offset: Offset, record: &Record) {
         self.advance(offset);
-        self.take_over(record);
+        self.apply_record(record);
     }
 
     /// Takes note that the log was applied up to here: not every entry is a change, and a decision is one entry.
@@ -346,7 +346,7 @@ impl Image {
         self.offset = offset;
     }
 
-    fn take_over(&mut self, record: &Record) {
+    fn apply_record(&mut self, record: &Record) {
         match record {
             Record::Cluster(record) => {
                 self.cluster_id = record.cluster_id.as_str().into();
@@ -381,7 +381,7 @@ impl Image {
             assert_eq!(self.ids.get(&topic.name), Some(&topic.id), "a name leads to its topic");
             assert!(topic.partition_count() > 0, "topic {} has partitions", topic.name);
             let newest = topic.keys.as_ref().map(|keys| keys.newest());
-            assert_eq!(newest, topic.config.key_version, "topic {} has the key that it is said to have", topic.name);
+            assert_eq!(newest, topic.config.key_version, "topic {} has its configured key version", topic.name);
             for (expected, (index, partition)) in topic.partitions().enumerate() {
                 assert_eq!(usize::try_from(index.0), Ok(expected), "partitions of {} have no gap", topic.name);
                 partition.check();
@@ -443,7 +443,7 @@ impl Image {
     }
 
     fn apply_config(&mut self, record: &ConfigRecord) {
-        match record.owner.as_ref().expect("decoding refuses a configuration of nobody") {
+        match record.owner.as_ref().expect("decoding rejects a configuration without an owner") {
             ConfigOwner::Topic(id) => self.apply_topic_config((*id).into(), record),
             ConfigOwner::Broker(id) => self.apply_broker_config(Some(BrokerId(*id)), record),
             ConfigOwner::AllBrokers(_) => self.apply_broker_config(None, record),

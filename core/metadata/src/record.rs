@@ -385,14 +385,14 @@ mod tests {
     }
 
     #[test]
-    fn a_record_of_an_unknown_kind_is_refused_as_newer() {
+    fn a_record_of_an_unknown_kind_is_rejected_as_newer() {
         let unknown_field = Bytes::from_static(&[0xfa, 0x01, 0x00]);
         assert_eq!(Record::from_key_value(None, Some(unknown_field)), Err(RecordError::Newer));
         assert_eq!(Record::from_key_value(None, Some(Bytes::new())), Err(RecordError::Newer));
     }
 
     #[test]
-    fn bytes_that_are_no_record_are_refused() {
+    fn malformed_records_are_rejected() {
         for value in [None, Some(Bytes::from_static(&[0x0a, 0x7f]))] {
             assert!(matches!(Record::from_key_value(None, value), Err(RecordError::Malformed(_))));
         }

@@ -45,14 +45,14 @@ pub(super) fn not_a_number(key: &str, text: &str) -> String {
         return "must be a whole number".to_owned();
     };
     let number = format!("must be a whole number of {}", unit.plural);
-    match unit.meant(text) {
-        Some(meant) => format!("{number}, such as {meant}"),
+    match unit.equivalent(text) {
+        Some(equivalent) => format!("{number}, such as {equivalent}"),
         None => number,
     }
 }
 
 impl Unit {
-    fn meant(&self, text: &str) -> Option<i64> {
+    fn equivalent(&self, text: &str) -> Option<i64> {
         let digits = text.bytes().take_while(u8::is_ascii_digit).count();
         let (amount, name) = text.split_at(digits);
         let name = name.trim().to_ascii_lowercase();
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_amount_with_a_unit_is_answered_with_the_number_that_was_meant() {
+    fn the_error_for_an_amount_with_a_unit_suggests_the_equivalent_number() {
         let check = |key, text, expected: &str| assert_eq!(not_a_number(key, text), expected, "{key}={text}");
         check("retention.ms", "7 days", "must be a whole number of milliseconds, such as 604800000");
         check("retention.ms", "7d", "must be a whole number of milliseconds, such as 604800000");

@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nearest_finds_the_slip_and_not_just_anything() {
+    fn nearest_finds_a_typo_but_no_unrelated_name() {
         let names = ["retention.ms", "retention.bytes", "segment.ms"];
         assert_eq!(nearest("retention.msec", names), Some("retention.ms"));
         assert_eq!(nearest("retension.bytes", names), Some("retention.bytes"));

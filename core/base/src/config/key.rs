@@ -99,7 +99,7 @@ pub struct Key {
     /// Whether DescribeConfigs leaves it out: for tests and experts, as in Kafka.
     pub internal: bool,
     /// Whether Highwater acts on it; if not, the value is only kept.
-    pub acted_on: bool,
+    pub has_effect: bool,
     /// The defaults of a topic's or group's key on the broker, the one that counts most first.
     pub synonyms: &'static [Synonym],
     /// What it is for.
@@ -137,7 +137,7 @@ impl Key {
             check,
             update: Update::Dynamic,
             internal: false,
-            acted_on: true,
+            has_effect: true,
             synonyms: &[],
             doc,
         }
@@ -154,8 +154,8 @@ impl Key {
     }
 
     /// The same key, kept but without effect.
-    pub const fn only_kept(self) -> Self {
-        Self { acted_on: false, ..self }
+    pub const fn ignored(self) -> Self {
+        Self { has_effect: false, ..self }
     }
 
     /// The same key, with its defaults on the broker.
@@ -170,7 +170,7 @@ impl Key {
 
     /// What the key is for, and whether Highwater acts on it.
     pub fn documentation(&self) -> String {
-        if self.acted_on {
+        if self.has_effect {
             self.doc.to_owned()
         } else {
             format!("{} Highwater keeps the value but does not act on it.", self.doc)
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_reads_its_values_and_refuses_others() {
+    fn every_kind_parses_its_values_and_rejects_others() {
         check(Kind::Boolean, Check::Any, " TRUE ", Ok(Value::Boolean(true)));
         check(Kind::Boolean, Check::Any, "yes", Err("must be true or false"));
         check(Kind::Short, Check::Any, "32768", Err("must be between -32768 and 32767"));
@@ -313,13 +313,13 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_no_response_could_carry_is_refused() {
+    fn a_value_that_no_response_could_carry_is_rejected() {
         check(Kind::String, Check::Any, &"x".repeat(32768), Err("must not have more than 32767 bytes"));
         check(Kind::String, Check::Any, &"x".repeat(32767), Ok(Value::Text("x".repeat(32767))));
     }
 
     #[test]
-    fn every_check_refuses_what_lies_outside() {
+    fn every_check_rejects_values_outside_its_range() {
         check(Kind::Int, Check::AtLeast(1), "0", Err("must be at least 1"));
         check(Kind::Int, Check::Between(1, 17), "18", Err("must be between 1 and 17"));
         check(Kind::Int, Check::BetweenOr(1, 9, -1), "-1", Ok(Value::Integer(-1)));

@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused() {
+    fn invalid_client_settings_are_rejected() {
         let check = |lines: &str, expected: &str| {
             let refusal = of_client(&format!("security.protocol=SSL {lines}")).unwrap_err();
             assert!(refusal.contains(expected), "{refusal}");

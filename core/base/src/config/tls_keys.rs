@@ -3,7 +3,7 @@
 use super::key::{Check, Key, Kind};
 
 /// A key without a default that takes any value.
-const fn free(name: &'static str, kind: Kind, doc: &'static str) -> Key {
+const fn optional(name: &'static str, kind: Kind, doc: &'static str) -> Key {
     Key::new(name, kind, None, Check::Any, doc).read_only()
 }
 
@@ -24,7 +24,7 @@ pub const TLS_KEYS: &[Key] = &[
          third of that. Highwater's own key.",
     )
     .read_only(),
-    free(
+    optional(
         "ssl.cipher.suites",
         Kind::List,
         "The cipher suites that may be used, by their standard names. Without it, all that Highwater has.",
@@ -61,32 +61,32 @@ pub const TLS_KEYS: &[Key] = &[
         "How long the handshake of a connection may take. Highwater's own key.",
     )
     .read_only(),
-    free("ssl.key.password", Kind::Password, "The password of an encrypted private key in PEM."),
-    free("ssl.keymanager.algorithm", Kind::String, "How Java chooses a key.").only_kept(),
-    free(
+    optional("ssl.key.password", Kind::Password, "The password of an encrypted private key in PEM."),
+    optional("ssl.keymanager.algorithm", Kind::String, "How Java chooses a key.").ignored(),
+    optional(
         "ssl.keystore.certificate.chain",
         Kind::Password,
         "The certificate and those of its issuers, as PEM in place of a file.",
     ),
-    free("ssl.keystore.key", Kind::Password, "The private key of ssl.keystore.certificate.chain, as PEM."),
-    free(
+    optional("ssl.keystore.key", Kind::Password, "The private key of ssl.keystore.certificate.chain, as PEM."),
+    optional(
         "ssl.keystore.location",
         Kind::String,
         "A file with the private key, its certificate and those of its issuers. It is read again when it changes.",
     ),
-    free("ssl.keystore.password", Kind::Password, "The password of a keystore in PKCS12."),
+    optional("ssl.keystore.password", Kind::Password, "The password of a keystore in PKCS12."),
     store_type("ssl.keystore.type"),
-    free("ssl.protocol", Kind::String, "The version by which Java chooses its implementation of TLS.").only_kept(),
-    free("ssl.provider", Kind::String, "Java's implementation of TLS.").only_kept(),
-    free("ssl.secure.random.implementation", Kind::String, "Java's source of random bytes.").only_kept(),
-    free("ssl.trustmanager.algorithm", Kind::String, "How Java checks a certificate.").only_kept(),
-    free("ssl.truststore.certificates", Kind::Password, "The certificates that are trusted, as PEM in place of a file."),
-    free(
+    optional("ssl.protocol", Kind::String, "The version by which Java chooses its implementation of TLS.").ignored(),
+    optional("ssl.provider", Kind::String, "Java's implementation of TLS.").ignored(),
+    optional("ssl.secure.random.implementation", Kind::String, "Java's source of random bytes.").ignored(),
+    optional("ssl.trustmanager.algorithm", Kind::String, "How Java checks a certificate.").ignored(),
+    optional("ssl.truststore.certificates", Kind::Password, "The certificates that are trusted, as PEM in place of a file."),
+    optional(
         "ssl.truststore.location",
         Kind::String,
         "A file with the certificates that are trusted. It is read again when it changes.",
     ),
-    free("ssl.truststore.password", Kind::Password, "The password of a truststore in PKCS12."),
+    optional("ssl.truststore.password", Kind::Password, "The password of a truststore in PKCS12."),
     store_type("ssl.truststore.type"),
 ];
 

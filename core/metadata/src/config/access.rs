@@ -78,7 +78,7 @@ impl AccessConfig {
         for listener in listeners {
             let mut login = LoginConfig::read(&listener_keys::reader(settings, &listener.name), listener)?;
             if listener.protocol.has_sasl() && listener.name.eq_ignore_ascii_case(internal) {
-                let own = node_login.insert(read_node_login(settings, listener)?);
+                let own = node_login.insert(read_inter_broker_credentials(settings, listener)?);
                 login = LoginConfig { mechanisms: vec![own.mechanism], session_max: None, bearer: None, ..login };
             }
             logins.insert(listener.name.clone(), login);
@@ -145,13 +145,13 @@ impl BearerConfig {
     }
 }
 
-fn read_node_login(settings: &Configs, listener: &Listener) -> Result<Login, Refusal> {
+fn read_inter_broker_credentials(settings: &Configs, listener: &Listener) -> Result<Login, Refusal> {
     const KEY: &str = "sasl.jaas.config";
     let name = listener_keys::reader(settings, &listener.name).text("sasl.mechanism.inter.broker.protocol");
     let mechanism = Mechanism::named(&name).expect("it passed its check");
     // Kafka's files have a line for each mechanism, of which only one needs to name a user.
     let mut lines =
-        listener_keys::own_values(settings, &listener.name, KEY).chain(settings.get(KEY).map(String::as_str));
+        listener_keys::overrides(settings, &listener.name, KEY).chain(settings.get(KEY).map(String::as_str));
     lines.find_map(|line| Login::of_options(mechanism, &jaas_options(line).ok()?)).ok_or_else(|| {
         let reason =
             format!("nodes log in at each other on {}, and need a username and a password for that", listener.name);

@@ -10,7 +10,7 @@ use highwater_base::ids::BrokerId;
 use highwater_security::HIDDEN;
 
 use super::SecurityProtocol;
-use super::broker_keys::{ALIASES, RACK_AWARE_SELECTOR, acted_on, broker_key};
+use super::broker_keys::{ALIASES, RACK_AWARE_SELECTOR, broker_key, supported_keys};
 use super::encryption::EncryptionConfig;
 use super::error::invalid;
 use super::error::{ConfigError, ConfigErrors, Refusal, nearest};
@@ -167,27 +167,28 @@ impl BrokerConfig {
     pub fn from_pairs<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str, &'a str)>) -> Result<Self, ConfigErrors> {
         let mut settings = Configs::new();
         let mut sources = BTreeMap::new();
-        let mut refused = Vec::new();
+        let mut errors = Vec::new();
         for (name, value, source) in pairs {
             let key = canonical(name);
             if let Err(refusal) = check_broker_value(key, value) {
-                refused.push(ConfigError { refusal, sources: vec![source.to_owned()] });
+                errors.push(ConfigError { refusal, sources: vec![source.to_owned()] });
                 continue;
             }
-            let weaker = in_other_units(key).filter(|other| sources.get(other).is_some_and(|known| *known != source));
-            for other in weaker.collect::<Vec<_>>() {
+            let overridden =
+                in_other_units(key).filter(|other| sources.get(other).is_some_and(|known| *known != source));
+            for other in overridden.collect::<Vec<_>>() {
                 settings.remove(other);
                 sources.remove(other);
             }
             settings.insert(key.to_owned(), value.to_owned());
             sources.insert(key, source);
         }
-        if !refused.is_empty() {
-            return Err(ConfigErrors(refused));
+        if !errors.is_empty() {
+            return Err(ConfigErrors(errors));
         }
         Self::from_settings(settings).map_err(|refusal| {
-            let blamed = refusal.keys().into_iter().filter_map(|key| sources.get(key));
-            let mut sources: Vec<_> = blamed.map(|source| (*source).to_owned()).collect();
+            let offending = refusal.keys().into_iter().filter_map(|key| sources.get(key));
+            let mut sources: Vec<_> = offending.map(|source| (*source).to_owned()).collect();
             sources.dedup();
             ConfigErrors(vec![ConfigError { refusal, sources }])
         })
@@ -195,8 +196,8 @@ impl BrokerConfig {
 
     /// The keys that were set and have no effect here.
     pub fn without_effect(&self) -> impl Iterator<Item = &str> {
-        let is_kept = |key: &&String| broker_key(key).is_some_and(|key| !key.acted_on);
-        self.settings.keys().filter(is_kept).map(String::as_str)
+        let is_ignored = |key: &&String| broker_key(key).is_some_and(|key| !key.has_effect);
+        self.settings.keys().filter(is_ignored).map(String::as_str)
     }
 
     /// What counts on this broker for a topic without values of its own.
@@ -312,8 +313,8 @@ impl BrokerConfig {
                 == Some(RACK_AWARE_SELECTOR),
             settings: Configs::new(),
         };
-        let config = Self { settings: without_secrets(settings), ..config };
-        config.refuse_what_cannot_work()?;
+        let config = Self { settings: redact_secrets(settings), ..config };
+        config.validate()?;
         Ok(config)
     }
 
@@ -333,9 +334,9 @@ impl BrokerConfig {
         self.listeners[listener].name.eq_ignore_ascii_case(&self.inter_broker_listener_name)
     }
 
-    fn refuse_what_cannot_work(&self) -> Result<(), Refusal> {
-        self.refuse_roles_that_cannot_work()?;
-        self.refuse_unmet_protocol()?;
+    fn validate(&self) -> Result<(), Refusal> {
+        self.validate_roles()?;
+        self.validate_inter_broker_protocol()?;
         let defaults = self.topic_defaults();
         let topics = defaults.config();
         if topics.max_message_bytes > self.socket_request_max_bytes {
@@ -365,11 +366,11 @@ impl BrokerConfig {
 
 impl BrokerConfig {
     /// Kafka chooses the brokers' listener by `security.inter.broker.protocol`. Here only its name does, so the key must not deceive.
-    fn refuse_unmet_protocol(&self) -> Result<(), Refusal> {
+    fn validate_inter_broker_protocol(&self) -> Result<(), Refusal> {
         const KEY: &str = "security.inter.broker.protocol";
-        let wished = self.settings.get(KEY).and_then(|name| SecurityProtocol::named(name.trim()));
-        match wished.filter(|wished| *wished != SecurityProtocol::Plaintext).zip(self.internal_listener()) {
-            Some((wished, listener)) if wished != listener.protocol => {
+        let requested = self.settings.get(KEY).and_then(|name| SecurityProtocol::named(name.trim()));
+        match requested.filter(|requested| *requested != SecurityProtocol::Plaintext).zip(self.internal_listener()) {
+            Some((requested, listener)) if requested != listener.protocol => {
                 let reason =
                     format!("nodes talk by the listener {}, which speaks {}", listener.name, listener.protocol.name());
                 Err(Refusal::contradiction(KEY, "listener.security.protocol.map", &reason))
@@ -378,8 +379,8 @@ impl BrokerConfig {
         }
     }
 
-    fn refuse_roles_that_cannot_work(&self) -> Result<(), Refusal> {
-        let refuse = |key, reason| Err(Refusal::contradiction("process.roles", key, reason));
+    fn validate_roles(&self) -> Result<(), Refusal> {
+        let reject = |key, reason| Err(Refusal::contradiction("process.roles", key, reason));
         if self.is_broker && self.is_controller {
             return Ok(());
         }
@@ -387,17 +388,17 @@ impl BrokerConfig {
             return Err(invalid("process.roles", "", "must name a role: broker, controller or both".into()));
         }
         if self.internal_listener().is_none() {
-            return refuse("listeners", "a node with one role needs a listener for the cluster's other nodes");
+            return reject("listeners", "a node with one role needs a listener for the cluster's other nodes");
         }
         if !self.is_broker && self.listeners.len() > 1 {
-            return refuse(
+            return reject(
                 "listeners",
                 "a node that is no broker serves no clients: leave it the listener for other nodes",
             );
         }
         if !self.is_controller && self.controller_quorum_bootstrap_servers.is_empty() {
             let reason = "a node that does not vote cannot found a cluster: say where one of the cluster's nodes is";
-            return refuse("controller.quorum.bootstrap.servers", reason);
+            return reject("controller.quorum.bootstrap.servers", reason);
         }
         Ok(())
     }
@@ -444,7 +445,7 @@ pub fn key_of(name: &str) -> Option<&'static Key> {
 }
 
 /// Settings are shown and printed. What needs a secret has its own copy by now, which is not.
-fn without_secrets(mut settings: Configs) -> Configs {
+fn redact_secrets(mut settings: Configs) -> Configs {
     for (_, value) in settings.iter_mut().filter(|(name, _)| key_of(name).is_some_and(Key::is_sensitive)) {
         HIDDEN.clone_into(value);
     }
@@ -454,7 +455,7 @@ fn without_secrets(mut settings: Configs) -> Configs {
 /// A topic's key written by mistake is answered with the broker's key that gives topics their default.
 fn nearest_broker_key(name: &str) -> Option<String> {
     let synonym = topic_key(name).and_then(|key| key.synonyms.first()).map(|synonym| synonym.key);
-    synonym.or_else(|| nearest(name, acted_on().map(|key| key.name))).map(str::to_owned)
+    synonym.or_else(|| nearest(name, supported_keys().map(|key| key.name))).map(str::to_owned)
 }
 
 fn listeners<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> Result<Vec<Listener>, Refusal> {
@@ -549,7 +550,7 @@ fn coordinator_topic<F: Fn(&str) -> Option<Value>>(read: &Reader<F>, prefix: &st
 mod tests {
     use super::*;
 
-    fn refused(pairs: &[(&str, &str, &str)], expected: &str) {
+    fn assert_rejected(pairs: &[(&str, &str, &str)], expected: &str) {
         let error = BrokerConfig::from_pairs(pairs.iter().copied()).expect_err(expected);
         assert_eq!(error.to_string(), expected);
     }
@@ -565,7 +566,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_go_by_their_defaults_where_nothing_is_set() {
+    fn groups_use_their_defaults_if_nothing_is_set() {
         assert_eq!(*BrokerConfig::default().groups, GroupConfig::default());
     }
 
@@ -577,20 +578,20 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_setting_is_refused_with_key_reason_and_source() {
-        refused(
+    fn a_bad_setting_is_rejected_with_key_reason_and_source() {
+        assert_rejected(
             &[("num.partition", "1", "--set")],
             "unknown key num.partition: did you mean num.partitions? (set by --set)",
         );
-        refused(
+        assert_rejected(
             &[("retention.ms", "1", "--set")],
             "unknown key retention.ms: did you mean log.retention.ms? (set by --set)",
         );
-        refused(
+        assert_rejected(
             &[("num.partitions", "0", "highwater.toml")],
             "invalid value \"0\" for num.partitions: it must be at least 1 (set by highwater.toml)",
         );
-        refused(
+        assert_rejected(
             &[("listeners", "PLAINTEXT://h", "--set")],
             "invalid value \"PLAINTEXT://h\" for listeners: \
              it holds \"PLAINTEXT://h\", which is not NAME://HOST:PORT (set by --set)",
@@ -598,8 +599,8 @@ mod tests {
     }
 
     #[test]
-    fn everything_that_is_refused_is_told_at_once() {
-        refused(
+    fn all_invalid_settings_are_reported_at_once() {
+        assert_rejected(
             &[("zookeeper.connect", "h:1", "a file"), ("num.partitions", "0", "a file"), ("node.id", "1", "a file")],
             "2 settings are refused:\n  unknown key zookeeper.connect (set by a file)\n  \
              invalid value \"0\" for num.partitions: it must be at least 1 (set by a file)",
@@ -607,7 +608,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stronger_source_counts_whatever_its_unit_and_within_one_the_finest() {
+    fn precedence_is_by_source_first_and_then_by_the_finest_unit() {
         let retention_ms = |pairs: &[(&str, &str, &str)]| {
             let config = BrokerConfig::from_pairs(pairs.iter().copied()).unwrap();
             config.topic_defaults().config().retention_ms
@@ -619,7 +620,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_that_comes_with_kafka_makes_a_broker_that_founds_its_own_cluster() {
+    fn kafkas_sample_configuration_bootstraps_a_new_cluster() {
         let pairs = [
             ("process.roles", "broker,controller"),
             ("node.id", "1"),
@@ -643,7 +644,7 @@ mod tests {
     }
 
     #[test]
-    fn roles_that_cannot_work_are_refused() {
+    fn roles_that_cannot_work_are_rejected() {
         let check = |pairs: &[(&str, &str)], expected: Option<&str>| {
             let result = BrokerConfig::from_pairs(pairs.iter().map(|(key, value)| (*key, *value, "the test")));
             let refusal = result.as_ref().err().map(ToString::to_string);
@@ -665,13 +666,13 @@ mod tests {
     }
 
     #[test]
-    fn contradictory_settings_are_refused_with_both_sources() {
-        refused(
+    fn contradictory_settings_are_rejected_with_both_sources() {
+        assert_rejected(
             &[("group.consumer.session.timeout.ms", "30000", "--set")],
             "group.consumer.session.timeout.ms and group.consumer.min.session.timeout.ms contradict each other: \
              the default must not be smaller than the minimum (set by --set)",
         );
-        refused(
+        assert_rejected(
             &[("socket.request.max.bytes", "1000", "--set")],
             "message.max.bytes and socket.request.max.bytes contradict each other: a batch of that size would not fit \
              into any request; lower the one or raise the other (set by --set)",

@@ -36,7 +36,7 @@ pub fn broker_key(name: &str) -> Option<&'static Key> {
 }
 
 /// The keys of [`TABLES`], in order.
-pub(super) fn acted_on() -> impl Iterator<Item = &'static Key> {
+pub(super) fn supported_keys() -> impl Iterator<Item = &'static Key> {
     TABLES.into_iter().flatten()
 }
 
@@ -90,7 +90,7 @@ mod tests {
         for keys in TABLES {
             assert!(keys.is_sorted_by(|left, right| left.name < right.name));
         }
-        for key in acted_on() {
+        for key in supported_keys() {
             assert!(key.default.is_none_or(|default| key.parse(default).is_ok()), "{}", key.name);
             assert!(key.documentation().ends_with('.'), "{}", key.name);
         }

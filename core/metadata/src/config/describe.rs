@@ -4,7 +4,7 @@ use highwater_wire::create_topics::CreatableTopicConfigs;
 use highwater_wire::describe_configs::{DescribeConfigsResourceResult, DescribeConfigsSynonym};
 
 use super::Configs;
-use super::broker_keys::{acted_on, broker_key};
+use super::broker_keys::{broker_key, supported_keys};
 use super::group_keys::GROUP_KEYS;
 use super::ignored_keys::KEPT_KEYS;
 use super::key::{Key, Update, Value};
@@ -60,7 +60,7 @@ pub fn broker_rows(broker: &Layers<'_>, detail: Detail<'_>) -> Vec<DescribeConfi
     // What has no effect is of interest only where somebody has set it.
     let is_set =
         |key: &&'static Key| broker.broker_settings(key).iter().any(|setting| setting.source != Source::Default);
-    let keys = acted_on().chain(KEPT_KEYS.iter().filter(is_set)).filter(|key| detail.wants(key));
+    let keys = supported_keys().chain(KEPT_KEYS.iter().filter(is_set)).filter(|key| detail.wants(key));
     keys.map(|key| row(key, &broker.broker_settings(key), detail)).collect()
 }
 
@@ -99,7 +99,7 @@ pub fn created_topic_rows(topic: &Configs, isr_min: usize, broker: &Layers<'_>) 
 
 /// The value that counts, as it was written: so Kafka tells it to who creates a topic.
 fn written(key: &Key, settings: &[Setting<'_>]) -> Option<String> {
-    match counting(key, settings) {
+    match effective_setting(key, settings) {
         Some(setting) if setting.source != Source::Default && !key.is_sensitive() => {
             Some(setting.scaled().into_owned())
         }
@@ -149,10 +149,10 @@ fn row(key: &'static Key, settings: &[Setting<'_>], detail: Detail<'_>) -> Descr
 
 /// Where the value that counts was set.
 fn source_of(key: &Key, settings: &[Setting<'_>]) -> Source {
-    counting(key, settings).map_or(Source::Default, |setting| setting.source)
+    effective_setting(key, settings).map_or(Source::Default, |setting| setting.source)
 }
 
-fn counting<'s, 'a>(key: &Key, settings: &'s [Setting<'a>]) -> Option<&'s Setting<'a>> {
+fn effective_setting<'s, 'a>(key: &Key, settings: &'s [Setting<'a>]) -> Option<&'s Setting<'a>> {
     settings.iter().find(|setting| key.parse(&setting.scaled()).is_ok())
 }
 
@@ -240,7 +240,7 @@ mod tests {
 
     /// The differential test found it: who creates a topic is told what was written, who describes it what was read.
     #[test]
-    fn a_topics_own_values_are_told_as_written_and_as_read() {
+    fn topic_overrides_are_verbatim_when_created_and_normalized_when_described() {
         for (key, value, read) in [
             ("preallocate", "TRUE", "true"),
             ("max.message.bytes", " 2000 ", "2000"),

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_groups_value_counts_before_the_brokers_and_within_its_bounds() {
+    fn a_group_override_takes_precedence_within_the_brokers_bounds() {
         let own = [("consumer.session.timeout.ms", "50000")];
         let broker = [("group.consumer.heartbeat.interval.ms", "7000")];
         assert_eq!(resolve(&[], &[]), (45_000, 5000));
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_group_configs_are_refused_with_a_reason() {
+    fn bad_group_configs_are_rejected_with_a_reason() {
         let check = |group: &[(&str, &str)], fixed: &[(&str, &str)], expected: &str| {
             let (group, fixed, none) = (configs(group), configs(fixed), Configs::new());
             let layers = Layers { dynamic: &none, dynamic_default: &none, fixed: &fixed };

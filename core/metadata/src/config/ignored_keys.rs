@@ -27,7 +27,7 @@ pub const KEPT_KEYS: &[Key] = &[
         Check::Fraction,
         "How full the cleaner's map of keys may get.",
     )
-    .only_kept(),
+    .ignored(),
     dynamic("log.cleaner.threads", "1", "How many threads compact logs."),
     fixed("log.flush.offset.checkpoint.interval.ms", "60000", "How often recovery points are written."),
     long("log.flush.scheduler.interval.ms", MAX_LONG, "How often logs are looked through for something to flush."),
@@ -74,22 +74,22 @@ const fn fixed(name: &'static str, default: &'static str, doc: &'static str) -> 
 
 /// A number that Kafka lets operators change while a broker runs.
 const fn dynamic(name: &'static str, default: &'static str, doc: &'static str) -> Key {
-    Key::new(name, Kind::Int, Some(default), Check::AtLeast(0), doc).only_kept()
+    Key::new(name, Kind::Int, Some(default), Check::AtLeast(0), doc).ignored()
 }
 
 /// A large number.
 const fn long(name: &'static str, default: &'static str, doc: &'static str) -> Key {
-    Key::new(name, Kind::Long, Some(default), Check::Any, doc).only_kept().read_only()
+    Key::new(name, Kind::Long, Some(default), Check::Any, doc).ignored().read_only()
 }
 
 /// A number for which -1 is the operating system's choice.
 const fn signed(name: &'static str, default: &'static str, doc: &'static str) -> Key {
-    Key::new(name, Kind::Int, Some(default), Check::AtLeast(-1), doc).only_kept().read_only()
+    Key::new(name, Kind::Int, Some(default), Check::AtLeast(-1), doc).ignored().read_only()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::broker_keys::acted_on;
+    use super::super::broker_keys::supported_keys;
     use super::*;
 
     #[test]
@@ -97,7 +97,7 @@ mod tests {
         assert!(KEPT_KEYS.is_sorted_by(|left, right| left.name < right.name));
         for key in KEPT_KEYS {
             assert!(key.default.is_some_and(|default| key.parse(default).is_ok()), "{}", key.name);
-            assert!(!key.acted_on && acted_on().all(|other| other.name != key.name), "{}", key.name);
+            assert!(!key.has_effect && supported_keys().all(|other| other.name != key.name), "{}", key.name);
         }
     }
 }

@@ -128,8 +128,8 @@ fn parse_protocols(map: &str) -> Result<Protocols, String> {
         let (name, protocol) =
             pair.split_once(':').ok_or_else(|| format!("holds {pair:?}, which is not NAME:PROTOCOL"))?;
         let unknown = || format!("holds {protocol:?}, which is none of {}", SecurityProtocol::NAMES.join(", "));
-        let spoken = SecurityProtocol::named(protocol).ok_or_else(unknown)?;
-        if protocols.insert(name.to_ascii_uppercase(), spoken).is_some() {
+        let parsed = SecurityProtocol::named(protocol).ok_or_else(unknown)?;
+        if protocols.insert(name.to_ascii_uppercase(), parsed).is_some() {
             return Err(format!("must not name {name} twice"));
         }
     }
@@ -150,11 +150,11 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_advertises_its_own_address_unless_told_otherwise() {
+    fn a_listener_advertises_its_own_address_by_default() {
         let listeners = parse("PLAINTEXT://[::1]:9092,OUTSIDE://:9093", "OUTSIDE://broker.example:443").unwrap();
-        let told: Vec<_> =
+        let addresses: Vec<_> =
             listeners.iter().map(|l| (l.host.as_str(), l.advertised_host.as_str(), l.advertised_port)).collect();
-        assert_eq!(told, [("::1", "::1", 9092), ("", "broker.example", 443)]);
+        assert_eq!(addresses, [("::1", "::1", 9092), ("", "broker.example", 443)]);
         assert_eq!(parse("PLAINTEXT://0.0.0.0:1", "").unwrap()[0].advertised_host, "");
     }
 
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_listeners_are_refused() {
+    fn bad_listeners_are_rejected() {
         let check = |listeners, advertised, key, reason: &str| {
             assert_eq!(parse(listeners, advertised), Err((key, reason.to_owned())), "{listeners} {advertised}");
         };

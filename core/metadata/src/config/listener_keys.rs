@@ -42,7 +42,7 @@ fn is_per_listener(key: &Key) -> bool {
 }
 
 /// What is set for one listener alone, by key.
-pub(super) fn own_values<'a>(settings: &'a Configs, listener: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
+pub(super) fn overrides<'a>(settings: &'a Configs, listener: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
     let is_it =
         move |name: &str| ListenerKey::parse(name).is_some_and(|own| own.is_of(listener) && own.key.name == key);
     settings.iter().filter(move |(name, _)| is_it(name)).map(|(_, value)| value.as_str())
@@ -52,15 +52,15 @@ pub(super) fn own_values<'a>(settings: &'a Configs, listener: &'a str, key: &'a 
 pub(super) fn reader<'a>(settings: &'a Configs, listener: &'a str) -> Reader<impl Fn(&str) -> Option<Value>> {
     Reader(move |name: &str| {
         let key = known(broker_key(name), name);
-        let set = own_values(settings, listener, key.name).next().or(settings.get(name).map(String::as_str));
+        let set = overrides(settings, listener, key.name).next().or(settings.get(name).map(String::as_str));
         set.or(key.default).map(|text| key.parse(text).expect("every setting has passed its check"))
     })
 }
 
 /// Refuses a key of a listener that does not exist: by a slip in its name, a listener would be less safe than its operator believes.
 pub(super) fn check_names(settings: &Configs, listeners: &[Listener]) -> Result<(), Refusal> {
-    let is_stray = |own: ListenerKey<'_>| !listeners.iter().any(|listener| own.is_of(&listener.name));
-    match settings.keys().find(|name| ListenerKey::parse(name).is_some_and(is_stray)) {
+    let has_unknown_listener = |own: ListenerKey<'_>| !listeners.iter().any(|listener| own.is_of(&listener.name));
+    match settings.keys().find(|name| ListenerKey::parse(name).is_some_and(has_unknown_listener)) {
         Some(name) => Err(Refusal::contradiction(name, "listeners", "there is no listener of that name")),
         None => Ok(()),
     }

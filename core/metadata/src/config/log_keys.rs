@@ -20,7 +20,7 @@ pub const LOG_KEYS: &[Key] = &[
         Check::Between(1, 17),
         "The default of the topics' compression.lz4.level.",
     )
-    .only_kept(),
+    .ignored(),
     Key::new(
         "compression.type",
         Kind::String,
@@ -121,9 +121,9 @@ pub const LOG_KEYS: &[Key] = &[
         Check::AtLeast(1),
         "The default of the topics' flush.messages.",
     )
-    .only_kept(),
+    .ignored(),
     Key::new("log.flush.interval.ms", Kind::Long, None, Check::AtLeast(0), "The default of the topics' flush.ms.")
-        .only_kept(),
+        .ignored(),
     Key::new(
         "log.index.interval.bytes",
         Kind::Int,
@@ -138,7 +138,7 @@ pub const LOG_KEYS: &[Key] = &[
         Check::AtLeast(4),
         "The default of the topics' segment.index.bytes.",
     )
-    .only_kept(),
+    .ignored(),
     Key::new(
         "log.message.timestamp.after.max.ms",
         Kind::Long,
@@ -161,7 +161,7 @@ pub const LOG_KEYS: &[Key] = &[
         "The default of the topics' message.timestamp.type.",
     ),
     Key::new("log.preallocate", Kind::Boolean, Some("false"), Check::Any, "The default of the topics' preallocate.")
-        .only_kept(),
+        .ignored(),
     Key::new("log.retention.bytes", Kind::Long, Some("-1"), Check::Any, "The default of the topics' retention.bytes."),
     Key::new(
         "log.retention.check.interval.ms",
@@ -204,7 +204,7 @@ pub const LOG_KEYS: &[Key] = &[
         "The default of the topics' segment.jitter.ms, in hours.",
     )
     .read_only()
-    .only_kept(),
+    .ignored(),
     Key::new(
         "log.roll.jitter.ms",
         Kind::Long,
@@ -212,7 +212,7 @@ pub const LOG_KEYS: &[Key] = &[
         Check::AtLeast(0),
         "The default of the topics' segment.jitter.ms.",
     )
-    .only_kept(),
+    .ignored(),
     Key::new("log.roll.ms", Kind::Long, None, Check::AtLeast(1), "The default of the topics' segment.ms."),
     Key::new(
         "log.segment.bytes",
@@ -228,7 +228,7 @@ pub const LOG_KEYS: &[Key] = &[
         Check::AtLeast(0),
         "The default of the topics' file.delete.delay.ms.",
     )
-    .only_kept(),
+    .ignored(),
     Key::new(
         "log.write.ahead.bytes",
         Kind::Long,

@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn topic_counts_before_dynamic_before_static_before_default() {
+    fn precedence_is_topic_then_dynamic_then_static_then_default() {
         let fixed = [("log.retention.hours", "1")];
         let dynamic = [("log.retention.ms", "2000")];
         let topic = [("retention.ms", "-1")];
@@ -323,14 +323,14 @@ mod tests {
     }
 
     #[test]
-    fn the_finer_unit_counts_before_the_coarser() {
+    fn the_finer_unit_takes_precedence() {
         let fixed = [("log.retention.hours", "1"), ("log.retention.minutes", "1")];
         assert_eq!(resolve(&[], &[], &fixed).retention_ms, Some(60_000));
         assert_eq!(resolve(&[], &[], &[("log.retention.hours", "-1")]).retention_ms, None);
     }
 
     #[test]
-    fn a_stored_value_that_is_no_longer_valid_counts_as_not_set() {
+    fn a_stored_value_that_is_no_longer_valid_is_treated_as_unset() {
         let config = resolve(&[("segment.bytes", "14"), ("compression.type", "lzma")], &[], &[]);
         assert_eq!(config.segment_bytes, 1 << 30);
         assert_eq!(config.compression_type, CompressionType::Producer);
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_topic_configs_are_refused_with_a_reason() {
+    fn bad_topic_configs_are_rejected_with_a_reason() {
         let check = |pairs: &[(&str, &str)], expected: &str| {
             let none = Configs::new();
             let layers = Layers { dynamic: &none, dynamic_default: &none, fixed: &none };

@@ -32,7 +32,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Check::Between(1, 17),
         "The level for compression.type=lz4. Highwater's codec has a single level.",
     )
-    .only_kept()
+    .ignored()
     .from(&[Synonym::same("compression.lz4.level")]),
     Key::new(
         "compression.type",
@@ -79,7 +79,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Check::AtLeast(0),
         "How long a removed segment's file stays. Highwater removes it at once: readers keep what they hold.",
     )
-    .only_kept()
+    .ignored()
     .from(&[Synonym::same("log.segment.delete.delay.ms")]),
     Key::new(
         "flush",
@@ -97,7 +97,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Check::AtLeast(1),
         "After how many records a log is synced under flush=page-cache. Under flush=sync each one is.",
     )
-    .only_kept()
+    .ignored()
     .from(&[Synonym::same("log.flush.interval.messages")]),
     Key::new(
         "flush.ms",
@@ -106,7 +106,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Check::AtLeast(0),
         "After how much time a log is synced under flush=page-cache. Under flush=sync each record is.",
     )
-    .only_kept()
+    .ignored()
     .from(&[Synonym::same("log.flush.interval.ms")]),
     Key::new(
         "follower.replication.throttled.replicas",
@@ -146,7 +146,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Check::AtLeast(-2),
         "Tiered storage: how much stays on the broker.",
     )
-    .only_kept(),
+    .ignored(),
     Key::new(
         "local.retention.ms",
         Kind::Long,
@@ -154,7 +154,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Check::AtLeast(-2),
         "Tiered storage: how long a segment stays on the broker.",
     )
-    .only_kept(),
+    .ignored(),
     Key::new(
         "max.compaction.lag.ms",
         Kind::Long,
@@ -227,7 +227,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Check::Any,
         "Whether a new segment's file gets its whole size at once.",
     )
-    .only_kept()
+    .ignored()
     .from(&[Synonym::same("log.preallocate")]),
     Key::new(
         "remote.log.copy.disable",
@@ -285,7 +285,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Check::AtLeast(4),
         "The largest index of a segment. Highwater's indexes are not allocated ahead, so they need no limit.",
     )
-    .only_kept()
+    .ignored()
     .from(&[Synonym::same("log.index.size.max.bytes")]),
     Key::new(
         "segment.jitter.ms",
@@ -294,7 +294,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Check::AtLeast(0),
         "A random time taken off segment.ms, so that segments do not all roll at once.",
     )
-    .only_kept()
+    .ignored()
     .from(&[Synonym::same("log.roll.jitter.ms"), Synonym::scaled("log.roll.jitter.hours", HOUR_MS)]),
     Key::new(
         "segment.ms",

@@ -9,7 +9,7 @@ use rpds::RedBlackTreeMapSync as Map;
 use crate::quota::{Entity, QuotaKind};
 use crate::record::{AclRecord, CredentialRecord, QuotaRecord, Record, Token, TokenRecord};
 
-const KNOWN: &str = "decoding refuses what this version does not know";
+const KNOWN: &str = "decoding rejects codes that this version does not know";
 
 /// Credentials, rules, delegation tokens and quotas.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -82,14 +82,17 @@ impl Partition {
         assert!(!self.replicas.is_empty(), "a partition has a replica");
         assert!(is_set(&self.replicas), "no broker has two replicas: {self:?}");
         for part in [&self.isr, &self.elr, &self.adding, &self.removing] {
-            assert!(is_set(part) && part.iter().all(|broker| self.replicas.contains(broker)), "of replicas: {self:?}");
+            assert!(
+                is_set(part) && part.iter().all(|broker| self.replicas.contains(broker)),
+                "each list is a subset of the replicas: {self:?}"
+            );
         }
         assert!(self.leader.is_none_or(|leader| self.isr.contains(&leader)), "the leader is in the ISR: {self:?}");
-        assert_eq!(self.leader.is_none(), self.isr.is_empty(), "who is in sync can lead: {self:?}");
+        assert_eq!(self.leader.is_none(), self.isr.is_empty(), "a non-empty ISR has a leader: {self:?}");
         assert!(are_disjoint(&self.isr, &self.elr), "the ELR is outside of the ISR: {self:?}");
         assert!(are_disjoint(&self.adding, &self.removing), "what is added is not removed: {self:?}");
-        assert!(self.isr_min >= 1, "somebody must have a record");
-        assert!(self.elr.is_empty() || self.isr.len() < self.isr_min, "an ELR goes with too small an ISR: {self:?}");
+        assert!(self.isr_min >= 1, "the minimum ISR size is at least 1");
+        assert!(self.elr.is_empty() || self.isr.len() < self.isr_min, "the ELR is empty at the minimum ISR: {self:?}");
     }
 }
 

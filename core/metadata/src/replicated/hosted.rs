@@ -210,10 +210,13 @@ impl<M: StateMachine> Hosted<M> {
             machine(&self.machine);
         }
         assert!(self.views.iter().is_sorted_by_key(|(end, _)| *end), "views wait in order");
-        assert!(self.parked.iter().is_sorted_by_key(|parked| (parked.end, parked.since)), "answers wait in order");
+        assert!(self.parked.iter().is_sorted_by_key(|parked| (parked.end, parked.since)), "responses wait in order");
         let next = self.views.front().map(|(end, _)| *end);
-        assert!(next.is_none_or(|end| end > self.committed), "what is committed is seen");
-        assert!(self.parked.front().is_none_or(|parked| parked.end > self.committed), "what is committed is released");
+        assert!(next.is_none_or(|end| end > self.committed), "committed views are published");
+        assert!(
+            self.parked.front().is_none_or(|parked| parked.end > self.committed),
+            "committed responses are released"
+        );
     }
 
     fn decide(&mut self, log: &mut impl MachineLog, now: Now, request: &M::Request) -> Result<(), Unwritten> {
