@@ -1,23 +1,23 @@
-//! Which partition's leader coordinates a group or a transactional id.
+//! Maps a group id or a transactional id to the partition whose leader is its coordinator.
 
 use highwater_base::ids::{PartitionId, PartitionIndex};
 
 use super::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::config::{BrokerConfig, CoordinatorTopicConfig};
 
-/// The topics that coordinators keep their state in, and how they are made.
+/// The coordinators' internal topics, and the settings with which they are created.
 pub fn coordinator_topics(config: &BrokerConfig) -> [(&'static str, CoordinatorTopicConfig); 2] {
     [(OFFSETS_TOPIC, config.offsets_topic), (TRANSACTIONS_TOPIC, config.transactions_topic)]
 }
 
-/// The partition of such a topic that a key belongs to; none before the topic is there.
+/// The partition of such a topic that a key belongs to; `None` until the topic exists.
 pub fn coordinator_partition(image: &Image, topic: &str, key: &str) -> Option<PartitionId> {
     let topic = image.topic(topic)?;
     let partitions = i32::try_from(topic.partition_count()).ok().filter(|count| *count > 0)?;
     Some(PartitionId { topic: topic.id, index: coordinator_index(key, partitions) })
 }
 
-/// Which of so many partitions a key belongs to.
+/// The partition that a key hashes to.
 pub fn coordinator_index(key: &str, partitions: i32) -> PartitionIndex {
     PartitionIndex((java_hash(key) % partitions.unsigned_abs()).cast_signed())
 }
@@ -34,7 +34,7 @@ mod tests {
 
     #[test]
     fn groups_hash_as_in_java() {
-        // What Java says of each: Utils.abs("…".hashCode()).
+        // The expected values are Java's Utils.abs("…".hashCode()).
         for (text, hash) in [
             ("", 0),
             ("a", 97),

@@ -1,4 +1,4 @@
-//! What a cluster can do, by the names and levels that Kafka's clients look for (KIP-584).
+//! The cluster's feature levels, under the names that Kafka clients look for (KIP-584).
 
 use std::ops::RangeInclusive;
 
@@ -6,7 +6,7 @@ pub use highwater_base::features::{TRANSACTION_VERSION, TRANSACTIONS_BUMP_EPOCHS
 
 use super::Image;
 
-/// Every feature, with the levels that this version runs at.
+/// Every feature, with the levels that this version supports.
 pub const SUPPORTED: [(&str, RangeInclusive<i16>); 4] = [
     ("eligible.leader.replicas.version", 1..=1),
     ("group.version", 1..=1),
@@ -14,19 +14,19 @@ pub const SUPPORTED: [(&str, RangeInclusive<i16>); 4] = [
     (TRANSACTION_VERSION, 0..=TRANSACTIONS_BUMP_EPOCHS),
 ];
 
-/// What a broker's version knows. Each step knows all that those before it do.
+/// The capabilities of a broker's version. Each level includes all earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Knowledge {
-    /// What the first release does.
+    /// The capabilities of the first release.
     Basics = 0,
-    /// Transactions: an older broker would show aborted records, and take no markers.
+    /// Transactions: an older broker would return aborted records and reject transaction markers.
     Transactions = 1,
-    /// Users, rules and quotas: an older broker stops at their records.
+    /// Users, ACLs and quotas: an older broker stops when it reads their records.
     Security = 2,
 }
 
 impl Knowledge {
-    /// What this version knows.
+    /// The level of this version.
     pub const OWN: Self = Self::Security;
 
     /// Its number on the wire and in the metadata.
@@ -34,7 +34,7 @@ impl Knowledge {
         self as i8
     }
 
-    /// What a number says. A newer broker knows at least what this one does.
+    /// The level with this code. A newer broker supports at least what this version does.
     pub fn from_code(code: i32) -> Self {
         match code {
             ..=0 => Self::Basics,
@@ -49,12 +49,12 @@ pub fn has_transactions(image: &Image) -> bool {
     image.brokers().all(|broker| broker.knowledge >= Knowledge::Transactions)
 }
 
-/// Whether the metadata may hold users, rules and quotas.
+/// Whether the metadata may contain users, ACLs and quotas.
 pub fn has_security(image: &Image) -> bool {
     image.brokers().all(|broker| broker.knowledge >= Knowledge::Security)
 }
 
-/// The level that the cluster runs a feature at: the highest that all brokers know, unless an operator has set one.
+/// The cluster's level of a feature: the highest that all brokers support, unless an operator has set one.
 pub fn level(image: &Image, (name, levels): &(&str, RangeInclusive<i16>)) -> i16 {
     if *name == TRANSACTION_VERSION && !has_transactions(image) {
         return 0;

@@ -1,14 +1,14 @@
-//! The cluster's metadata at one offset of its log.
+//! The cluster metadata at one offset of the metadata log.
 //!
-//! An image is immutable once it is shared, and a new one shares everything that has not changed with the one before:
-//! the newest appended image, on which decisions are made, and the newest committed one, which everyone else sees,
-//! cost little more than one.
+//! An image is immutable once it is shared, and shares all unchanged data with its predecessor. So the latest appended
+//! image, which the controller decides on, and the latest committed image, which everything else reads, together cost
+//! little more than one.
 //!
 //! Invariants, asserted by [`Image::check`]:
 //! * A topic has a name, an id, and partitions numbered from 0 without a gap.
 //! * An encrypted topic has the data key that its configuration names, and no newer one.
 //! * No two topics have names that differ in `.` and `_` only.
-//! * What [`Partition`] says of each partition.
+//! * Each partition satisfies the invariants of [`Partition`].
 //! * Every member of an ISR is registered and not fenced.
 
 mod access;
@@ -35,7 +35,7 @@ use crate::config::{
     topic_key,
 };
 
-/// Brokers, topics, partitions, configuration: what the log says up to one offset.
+/// Brokers, topics, partitions and configuration as of one offset of the metadata log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Image {
     offset: Offset,
@@ -46,7 +46,7 @@ pub struct Image {
     ids: Map<Arc<str>, TopicId>,
     collision_keys: Map<Arc<str>, TopicId>,
     broker_configs: Map<Option<BrokerId>, Arc<Configs>>,
-    /// Only the groups on which something was set.
+    /// Only the groups with overrides.
     group_configs: Map<Arc<str>, Arc<ConfiguredGroup>>,
     features: Map<Arc<str>, i32>,
     next_producer_id: i64,
@@ -61,13 +61,13 @@ pub struct Image {
 /// A topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Topic {
-    /// Its id, unique for ever.
+    /// Its id, which is never reused.
     pub id: TopicId,
     /// Its name.
     pub name: Arc<str>,
-    /// What was set on it.
+    /// Its configuration overrides.
     pub configs: Arc<Configs>,
-    /// What therefore counts for it on this broker.
+    /// Its effective configuration on this broker.
     pub config: Arc<TopicConfig>,
     /// Its data keys, if it is encrypted.
     pub keys: Option<Arc<TopicKeys>>,
@@ -111,17 +111,17 @@ impl Image {
         self.offset
     }
 
-    /// The cluster's id, empty before it was founded.
+    /// The cluster id; empty before the cluster is bootstrapped.
     pub fn cluster_id(&self) -> &str {
         &self.cluster_id
     }
 
-    /// The member of the quorum that has founded the cluster, if that is known. It tells apart clusters that have one id.
+    /// The Raft id of the cluster's first node, if known. It distinguishes clusters with the same cluster id.
     pub fn founder(&self) -> Option<RaftId> {
         self.founder
     }
 
-    /// The keys of the nodes, and the open invitations.
+    /// The nodes' keys and the pending invitations.
     pub fn roster(&self) -> &Arc<Roster> {
         &self.roster
     }
@@ -131,12 +131,12 @@ impl Image {
         self.data_key_count
     }
 
-    /// Where wrapped keys last left the metadata, if any ever did.
+    /// The offset at which wrapped keys were last removed from the metadata, if ever.
     pub fn keys_retired_at(&self) -> Option<Offset> {
         self.keys_retired_at
     }
 
-    /// How this broker was started.
+    /// This broker's static configuration.
     pub fn broker_config(&self) -> &Arc<BrokerConfig> {
         &self.broker
     }
@@ -156,7 +156,7 @@ impl Image {
         self.broker(id).is_some_and(|broker| !broker.is_fenced)
     }
 
-    /// Whether a broker may be given partitions to lead: it is not fenced and does not want to stop.
+    /// Whether a broker can become a leader: it is neither fenced nor in controlled shutdown.
     pub fn is_active(&self, id: BrokerId) -> bool {
         self.broker(id).is_some_and(|broker| !broker.is_fenced && broker.stopping_since.is_none())
     }
@@ -166,7 +166,7 @@ impl Image {
         self.ids.values().map(|id| self.known_topic(*id))
     }
 
-    /// The topics whose names are not before this one, by name.
+    /// The topics from this name on, by name.
     pub fn topics_from(&self, name: &str) -> impl Iterator<Item = &Topic> {
         self.ids.range(Arc::<str>::from(name)..).map(|(_, id)| self.known_topic(*id))
     }
@@ -201,7 +201,7 @@ impl Image {
         self.topics.values().map(|topic| topic.partitions.size()).sum()
     }
 
-    /// What counts for a topic where it has no value of its own.
+    /// This broker's defaults for topic keys.
     pub fn topic_defaults(&self) -> &TopicDefaults {
         &self.topic_defaults
     }
@@ -215,7 +215,7 @@ impl Image {
         }
     }
 
-    /// How many bytes a second throttled replicas get from leaders on this broker, and take as followers on it.
+    /// This broker's replication throttles for leaders and for followers, in bytes per second.
     pub fn replication_rates(&self) -> (u64, u64) {
         let rate = |name| {
             let rate = self.with_layers(|layers| layers.integer(name));
@@ -224,27 +224,27 @@ impl Image {
         (rate("leader.replication.throttled.rate"), rate("follower.replication.throttled.rate"))
     }
 
-    /// After how long a partition on this broker forgets a producer that has fallen silent, in milliseconds.
+    /// The effective `producer.id.expiration.ms` on this broker.
     pub fn producer_id_expiration_ms(&self) -> i64 {
         self.with_layers(|layers| layers.integer("producer.id.expiration.ms"))
     }
 
-    /// How each of `shards` of this broker compacts.
+    /// The log cleaner settings for each of this broker's `shards`.
     pub fn cleaner(&self, shards: u16) -> CleanerConfig {
         self.with_layers(|layers| layers.cleaner(shards))
     }
 
-    /// What was set on one broker, or with `None` on all, while they ran.
+    /// The dynamic configuration of one broker, or with `None` the cluster-wide defaults.
     pub fn dynamic_configs(&self, broker: Option<BrokerId>) -> Arc<Configs> {
         self.broker_configs.get(&broker).cloned().unwrap_or_default()
     }
 
-    /// What was set on a group, whether it exists or not.
+    /// A group's overrides, whether or not the group exists.
     pub fn group_configs(&self, group: &str) -> Arc<Configs> {
         self.group_configs.get(group).map(|group| Arc::clone(&group.configs)).unwrap_or_default()
     }
 
-    /// What members of a consumer group must keep to on this broker; none if nothing was set on the group.
+    /// A consumer group's effective timeouts on this broker; `None` if the group has no overrides.
     pub fn member_times(&self, group: &str) -> Option<MemberTimes> {
         self.group_configs.get(group).map(|group| group.times)
     }
@@ -260,30 +260,30 @@ impl Image {
         Some((PartitionId { topic: topic.id, index }, topic.partition(index)?))
     }
 
-    /// The first producer id that no broker has got.
+    /// The first producer id that is not allocated to a broker.
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
     }
 
-    /// Users, their rights and their quotas.
+    /// Users, ACLs and quotas.
     pub fn access(&self) -> &Access {
         &self.access
     }
 
-    /// What says who may do what on this broker, whichever way they ask; none where everybody may do everything.
+    /// The authorizer for all requests to this broker; `None` if authorization is disabled.
     pub fn authorizer(&self) -> Option<Authorizer<'_>> {
         let policy = self.broker.access.policy.as_ref()?;
         Some(Authorizer { policy, administrator: self.access.administrator(), acls: self.access.acls() })
     }
 
-    /// Calls `f` with the places where this broker's keys are set.
+    /// Calls `f` with this broker's configuration layers.
     pub fn with_layers<T>(&self, f: impl FnOnce(&Layers<'_>) -> T) -> T {
         let dynamic = self.dynamic_configs(Some(self.broker.node_id));
         let dynamic_default = self.dynamic_configs(None);
         f(&Layers { dynamic: &dynamic, dynamic_default: &dynamic_default, fixed: &self.broker.settings })
     }
 
-    /// The records that make this image from an empty one, its offset aside.
+    /// The records that rebuild this image from an empty one, except for its offset.
     pub fn to_records(&self) -> Vec<Record> {
         let mut records = Vec::new();
         if !self.cluster_id.is_empty() {
@@ -325,7 +325,7 @@ impl Image {
         records
     }
 
-    /// The image at `offset` that was written down as [`Image::to_records`].
+    /// Restores the image at `offset` from the output of [`Image::to_records`].
     pub fn from_snapshot(broker: Arc<BrokerConfig>, offset: Offset, records: &[Record]) -> Self {
         let mut image = Self { offset, ..Self::new(broker) };
         for record in records {
@@ -334,13 +334,13 @@ impl Image {
         image
     }
 
-    /// Takes over one record of the log. The records of a decision may lie at one offset.
+    /// Applies one record of the log. The records of one decision may share an offset.
     pub fn apply(&mut self, offset: Offset, record: &Record) {
         self.advance(offset);
         self.apply_record(record);
     }
 
-    /// Takes note that the log was applied up to here: not every entry is a change, and a decision is one entry.
+    /// Advances the applied offset. Some log entries contain no records, and a decision is a single entry.
     pub fn advance(&mut self, offset: Offset) {
         assert!(offset >= self.offset, "entries are applied in order");
         self.offset = offset;
@@ -373,7 +373,7 @@ impl Image {
         }
     }
 
-    /// Asserts the invariants of the module's head.
+    /// Asserts the invariants in the module documentation.
     pub fn check(&self) {
         assert_eq!(self.ids.size(), self.topics.size(), "every topic has one name");
         assert_eq!(self.collision_keys.size(), self.topics.size(), "no two topics collide");
@@ -476,12 +476,12 @@ impl Image {
             self.group_configs.remove_mut(group);
             return;
         }
-        // The broker's keys that count here change only at a start.
+        // The broker keys that affect this are read-only, so the result stays valid.
         let times = self.with_layers(|layers| resolve_group(&configs, layers));
         self.group_configs.insert_mut(group.into(), Arc::new(ConfiguredGroup { configs, times }));
     }
 
-    /// Takes a change of the broker's own keys over into every topic that they may concern.
+    /// Recomputes every topic's effective configuration after a broker key has changed.
     fn resolve_all(&mut self) {
         self.topic_defaults = Arc::new(self.with_layers(TopicDefaults::new));
         let topics: Vec<_> = self.topics.values().cloned().collect();
@@ -517,7 +517,7 @@ impl Topic {
         self.partitions.get(&index).map(AsRef::as_ref)
     }
 
-    /// What counts as `min.insync.replicas`, for its first partition at least.
+    /// The effective `min.insync.replicas` of its first partition.
     pub fn isr_min(&self) -> usize {
         self.partition(PartitionIndex(0)).map_or(1, |partition| partition.isr_min)
     }
@@ -528,7 +528,7 @@ impl Topic {
     }
 }
 
-/// What two names share that would collide where `.` and `_` are the same, as in the names of metrics.
+/// Normalizes a name for collision checks: `.` and `_` are equivalent, as in metric names.
 fn collision_key(name: &str) -> String {
     name.replace('.', "_")
 }

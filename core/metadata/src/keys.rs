@@ -1,4 +1,4 @@
-//! The data keys of encrypted topics: wrapped, as the metadata hold them, and unwrapped, as far as this node can.
+//! The data keys of encrypted topics: wrapped as in the metadata, and unwrapped if this node has the master key.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,38 +10,39 @@ use highwater_storage::encryption::{DataKeys, PartitionKeys};
 
 use super::record::Id;
 
-/// A topic has this data key, wrapped in this way from now on.
+/// Adds a data key to a topic, or replaces its wrapping.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct DataKeyRecord {
     /// The topic.
     #[prost(message, required, tag = "1")]
     pub topic_id: Id,
-    /// Which of its keys.
+    /// The version of the data key.
     #[prost(uint32, tag = "2")]
     pub version: u32,
-    /// The master key that has wrapped it.
+    /// The id of the master key that wraps it.
     #[prost(fixed64, tag = "3")]
     pub master_key_id: u64,
-    /// The key, of no use without that one.
+    /// The wrapped data key.
     #[prost(bytes = "bytes", tag = "4")]
     pub wrapped: Bytes,
 }
 
-/// The log holds wrapped keys before an offset that are not part of the metadata any more. Every node is to erase them.
+/// Instructs every node to erase the log before an offset, because it contains wrapped keys that are no longer in the
+/// metadata.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct KeysRetiredRecord {
-    /// Where this was decided.
+    /// The offset of this decision.
     #[prost(int64, tag = "1")]
     pub offset: i64,
 }
 
 impl DataKeyRecord {
-    /// What a key is known by.
+    /// The identifier of a data key, to which its wrapping is bound.
     pub fn name(topic: TopicId, version: KeyVersion) -> Vec<u8> {
         [&topic.0.to_be_bytes()[..], &version.0.to_be_bytes()].concat()
     }
 
-    /// The record of a key under a master key.
+    /// Wraps a data key with a master key.
     pub fn wrap(master: &MasterKey, topic: TopicId, version: KeyVersion, key: &DataKey) -> Self {
         let wrapped = master.wrap(&Self::name(topic, version), key).into();
         Self { topic_id: topic.into(), version: version.0, master_key_id: master.id().0, wrapped }
@@ -61,7 +62,7 @@ pub struct TopicKeys {
 }
 
 impl TopicKeys {
-    /// Takes over a key. True if it is a new one.
+    /// Applies a record. Returns whether the key is new.
     pub fn apply(&mut self, record: &DataKeyRecord, masters: &MasterKeys) -> bool {
         let (version, unwrapped) = (KeyVersion(record.version), Arc::make_mut(&mut self.unwrapped));
         match record.unwrap(masters) {
@@ -71,7 +72,7 @@ impl TopicKeys {
         self.wrapped.insert(version, record.clone()).is_none()
     }
 
-    /// The version that seals.
+    /// The version that encrypts new batches.
     pub fn newest(&self) -> KeyVersion {
         self.wrapped.keys().next_back().copied().unwrap_or_default()
     }
@@ -81,7 +82,7 @@ impl TopicKeys {
         self.wrapped.iter().map(|(version, record)| (record, self.unwrapped.get(version)))
     }
 
-    /// A master key that this node would need and has not.
+    /// A master key that this node needs but lacks.
     pub fn missing_master_key(&self) -> Option<MasterKeyId> {
         if self.unwrapped.len() == self.wrapped.len() {
             return None;
@@ -89,7 +90,7 @@ impl TopicKeys {
         self.iter().find(|(_, key)| key.is_none()).map(|(record, _)| MasterKeyId(record.master_key_id))
     }
 
-    /// What one partition needs of them.
+    /// The keys for one partition.
     pub fn of_partition(&self, index: PartitionIndex) -> PartitionKeys {
         PartitionKeys { keys: Arc::clone(&self.unwrapped), index }
     }

@@ -1,9 +1,10 @@
-//! The cluster's metadata: brokers, topics, partitions, configuration, producer ids, users and their rights.
+//! The cluster metadata: brokers, topics, partitions, configuration, producer ids, users and ACLs.
 //!
-//! Every shard of every broker reads them as an [`Image`], which is what the [records](record) of the metadata log say up to some
-//! offset. What they should say next, only the controller decides.
+//! Every shard of every broker reads the metadata as an [`Image`]: the result of applying the [records](record) of the
+//! metadata log up to some offset. Only the controller decides which records are appended.
 //!
-//! This crate also has what the controller and the coordinators both build on: the [`config`] keys, and [`replicated`] state machines.
+//! This crate also contains what the controller and the coordinators both build on: the [`config`] keys and
+//! [`replicated`] state machines.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -24,7 +25,7 @@ pub use keys::{DataKeyRecord, KeysRetiredRecord, TopicKeys};
 pub use record::Endpoint;
 pub use roster::{Invitation, NodeKey, Roster};
 
-/// The name by which tools ask for the metadata log.
+/// The topic name under which tools request the metadata log.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// The metadata log, by the id that Kafka gives to the topic `__cluster_metadata`.
@@ -36,7 +37,7 @@ pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The topic that coordinators of transactions keep their state in.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
-/// Whether a topic of this name is the broker's own.
+/// Whether a topic with this name is internal.
 pub fn is_internal(name: &str) -> bool {
     matches!(name, OFFSETS_TOPIC | TRANSACTIONS_TOPIC | METADATA_TOPIC)
 }

@@ -1,4 +1,4 @@
-//! Quotas: who may use how much of a broker in a second.
+//! Quotas: rate limits for users, client ids and IP addresses, enforced per broker.
 //!
 //! Sources: KIP-13 (bytes), KIP-55 (users), KIP-124 (time), KIP-599 (partitions), KIP-612 (connections).
 
@@ -12,11 +12,11 @@ use highwater_security::sasl::USER_BYTES_MAX;
 pub enum QuotaKind {
     /// Bytes of produce requests.
     ProducedBytes,
-    /// Bytes of answers to fetches.
+    /// Bytes of fetch responses.
     FetchedBytes,
-    /// Hundredths of a second of a core.
+    /// Request handling time, in percent of one core.
     RequestTime,
-    /// Partitions that are made or deleted.
+    /// Partitions that are created or deleted.
     Mutations,
     /// New connections. Only addresses have this quota, and they have no other.
     Connections,
@@ -44,41 +44,41 @@ impl QuotaKind {
     }
 }
 
-/// One name, or the default for each of those that have no quota of their own.
+/// One name, or the default for every name without a quota of its own.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Whom<T> {
-    /// Each by itself.
+    /// The default, enforced separately for each name.
     Default,
-    /// This one.
+    /// This name.
     Named(T),
 }
 
-/// Whom a quota is for.
+/// The entity that a quota applies to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Entity {
-    /// Requests by their user, their client id, or both; never neither. All that agree in what is named here share the quota.
+    /// Requests by user, client id or both; never neither. All requests that match share the quota.
     Client {
         /// The user.
         user: Option<Whom<Arc<str>>>,
         /// The client id.
         client_id: Option<Whom<Arc<str>>>,
     },
-    /// Connections by where they come from.
+    /// Connections by source address.
     Address(Whom<IpAddr>),
 }
 
 impl Entity {
-    /// Kafka's name of the part that is a user.
+    /// Kafka's entity type for a user.
     pub const USER: &str = "user";
-    /// The same for a client id.
+    /// Kafka's entity type for a client id.
     pub const CLIENT_ID: &str = "client-id";
-    /// The same for an address.
+    /// Kafka's entity type for an IP address.
     pub const ADDRESS: &str = "ip";
 
-    /// The entity of some parts as Kafka has them: a kind, and a name or none for the default.
+    /// Builds an entity from Kafka's components: an entity type, and a name or `None` for the default.
     ///
     /// # Errors
-    /// Why they make no entity.
+    /// Why the components are not a valid entity.
     pub fn from_parts<'a>(parts: impl Iterator<Item = (&'a str, Option<&'a str>)>) -> Result<Self, &'static str> {
         let (mut user, mut client_id, mut address) = (None, None, None);
         for (kind, name) in parts {
@@ -107,7 +107,7 @@ impl Entity {
         }
     }
 
-    /// What [`from_parts`](Self::from_parts) takes.
+    /// The inverse of [`from_parts`](Self::from_parts).
     pub fn parts(&self) -> impl Iterator<Item = (&'static str, Option<String>)> {
         let parts = match self {
             Self::Client { user, client_id } => [

@@ -1,8 +1,7 @@
-//! What the metadata log holds.
+//! The records of the metadata log.
 //!
-//! A record says what is so from now on, never how it came about: whoever applies it needs to decide nothing. Fields
-//! and numbers are only ever added (protobuf); a record of an unknown kind stops an older broker instead of being
-//! skipped.
+//! A record describes the resulting state, not the request that caused it, so applying it needs no decision. Protobuf
+//! fields and tags are only ever added. An older broker stops at a record of an unknown kind instead of skipping it.
 
 mod access;
 
@@ -18,67 +17,67 @@ use crate::replicated::{LogRecord, RecordError};
 /// One change of the cluster's metadata.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum Record {
-    /// The cluster was founded. The first record of every log.
+    /// The cluster was bootstrapped. The first record of every log.
     #[prost(message, tag = "1")]
     Cluster(ClusterRecord),
-    /// A broker has started.
+    /// A broker has registered.
     #[prost(message, tag = "2")]
     Broker(BrokerRecord),
-    /// A topic exists; its partitions follow in the same batch.
+    /// A topic was created; its partitions follow in the same batch.
     #[prost(message, tag = "3")]
     Topic(TopicRecord),
-    /// A partition is in this state, whether it is new or not.
+    /// The full state of a new or changed partition.
     #[prost(message, tag = "4")]
     Partition(PartitionRecord),
-    /// A topic, its partitions and its configuration are gone.
+    /// A topic was deleted, with its partitions and configuration.
     #[prost(message, tag = "5")]
     RemoveTopic(RemoveTopicRecord),
-    /// A key of a topic, group or broker has a value, or none any more.
+    /// A key of a topic, group or broker was set or deleted.
     #[prost(message, tag = "6")]
     Config(ConfigRecord),
-    /// Producer ids below this one are taken.
+    /// A block of producer ids was allocated.
     #[prost(message, tag = "7")]
     ProducerIds(ProducerIdsRecord),
-    /// A feature is at this level.
+    /// A feature level was set.
     #[prost(message, tag = "8")]
     Feature(FeatureRecord),
-    /// A broker may be used in another way than before.
+    /// The state of a registered broker has changed.
     #[prost(message, tag = "9")]
     BrokerChange(BrokerChangeRecord),
-    /// A broker is gone for good.
+    /// A broker was unregistered.
     #[prost(message, tag = "10")]
     RemoveBroker(RemoveBrokerRecord),
-    /// A user has a password, or none any more.
+    /// A user's credential was set or deleted.
     #[prost(message, tag = "11")]
     Credential(CredentialRecord),
-    /// A rule holds, or does not any more.
+    /// An ACL was created or deleted.
     #[prost(message, tag = "12")]
     Acl(AclRecord),
-    /// A delegation token is in this state, or gone.
+    /// A delegation token was created, updated or deleted.
     #[prost(message, tag = "13")]
     Token(TokenRecord),
-    /// A quota has a value, or none any more.
+    /// A quota was set or deleted.
     #[prost(message, tag = "14")]
     Quota(QuotaRecord),
-    /// An encrypted topic has a data key, new or wrapped anew.
+    /// A data key of an encrypted topic was created or rewrapped.
     #[prost(message, tag = "15")]
     DataKey(DataKeyRecord),
-    /// Wrapped keys are to be erased.
+    /// Retired wrapped keys must be erased.
     #[prost(message, tag = "16")]
     KeysRetired(KeysRetiredRecord),
-    /// The keys of the nodes and the open invitations are these.
+    /// The full set of node keys and pending invitations.
     #[prost(message, tag = "20")]
     Roster(Roster),
 }
 
-/// The founding of the cluster.
+/// The bootstrap of the cluster.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ClusterRecord {
     /// 22 characters of base64url.
     #[prost(string, tag = "1")]
     pub cluster_id: String,
-    /// The raft id of the node that has founded it: two clusters may have one id, but not one founder. 0, from before that was
-    /// recorded, is not known.
+    /// The Raft id of the first node, which distinguishes clusters with the same cluster id. 0 means unknown: the
+    /// record predates this field.
     #[prost(uint64, tag = "2")]
     pub founder: u64,
 }
@@ -89,42 +88,42 @@ pub struct BrokerRecord {
     /// Its `node.id`.
     #[prost(int32, tag = "1")]
     pub broker_id: i32,
-    /// The start of the process that registered.
+    /// The incarnation of the process that registered.
     #[prost(message, required, tag = "2")]
     pub incarnation: Id,
-    /// The data directory, by the random id it was given when it was made.
+    /// The random id that the data directory was given when it was created.
     #[prost(message, required, tag = "3")]
     pub directory_id: Id,
     /// `broker.rack`.
     #[prost(string, optional, tag = "4")]
     pub rack: Option<String>,
-    /// Where clients reach it: one for each listener's name.
+    /// Its advertised endpoints, one per listener name.
     #[prost(message, repeated, tag = "5")]
     pub endpoints: Vec<Endpoint>,
-    /// The broker's epoch, where it is not the record's own offset: it was decided before the record was appended.
+    /// The broker epoch, if it differs from the record's offset: it is chosen before the record is appended.
     #[prost(int64, optional, tag = "6")]
     pub epoch: Option<i64>,
     /// Whether it leads nothing and is in no ISR.
     #[prost(bool, tag = "7")]
     pub is_fenced: bool,
-    /// Since which offset it wants to stop.
+    /// The offset at which its controlled shutdown began.
     #[prost(int64, optional, tag = "8")]
     pub stopping_since: Option<i64>,
-    /// Whether it is to get rid of its replicas.
+    /// Whether it is being drained of its replicas.
     #[prost(bool, tag = "9")]
     pub is_drained: bool,
-    /// The time in which its page cache has lost nothing, if that is known.
+    /// Identifies the period in which its page cache has lost nothing, if known.
     #[prost(message, optional, tag = "10")]
     pub page_cache_id: Option<Id>,
-    /// What its version [knows](super::features::Knowledge).
+    /// The [capabilities](super::features::Knowledge) of its version.
     #[prost(int32, tag = "11")]
     pub knowledge: i32,
-    /// The ids of its master keys, the one that it prefers first.
+    /// The ids of its master keys, the preferred one first.
     #[prost(fixed64, repeated, tag = "12")]
     pub master_keys: Vec<u64>,
 }
 
-/// What has changed about a broker; what is absent has not.
+/// A change to a registered broker. Absent fields are unchanged.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct BrokerChangeRecord {
     /// Its `node.id`.
@@ -133,18 +132,18 @@ pub struct BrokerChangeRecord {
     /// Whether it leads nothing and is in no ISR.
     #[prost(bool, optional, tag = "2")]
     pub is_fenced: Option<bool>,
-    /// Whether it wants to stop.
+    /// Whether it is in controlled shutdown.
     #[prost(bool, optional, tag = "3")]
     pub is_stopping: Option<bool>,
-    /// Whether it is to get rid of its replicas.
+    /// Whether it is being drained of its replicas.
     #[prost(bool, optional, tag = "4")]
     pub is_drained: Option<bool>,
-    /// What its version [knows](super::features::Knowledge).
+    /// The [capabilities](super::features::Knowledge) of its version.
     #[prost(int32, optional, tag = "5")]
     pub knowledge: Option<i32>,
 }
 
-/// A broker that is gone for good.
+/// Unregisters a broker.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RemoveBrokerRecord {
     /// Its `node.id`.
@@ -170,7 +169,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Where to connect to; none if that is no TCP port.
+    /// The address to connect to; `None` if the port is not a valid TCP port.
     pub fn address(&self) -> Option<Address> {
         Some(Address { host: self.host.clone(), port: u16::try_from(self.port).ok()? })
     }
@@ -196,53 +195,53 @@ pub struct PartitionRecord {
     /// Its number in the topic.
     #[prost(int32, tag = "2")]
     pub index: i32,
-    /// Who holds a copy; the first is the preferred leader.
+    /// The brokers with a replica; the first is the preferred leader.
     #[prost(int32, repeated, tag = "3")]
     pub replicas: Vec<i32>,
-    /// Which of them are in sync.
+    /// The in-sync replicas.
     #[prost(int32, repeated, tag = "4")]
     pub isr: Vec<i32>,
-    /// Who leads, or -1.
+    /// The leader, or -1.
     #[prost(int32, tag = "5")]
     pub leader: i32,
-    /// The leader's term.
+    /// The leader epoch.
     #[prost(int32, tag = "6")]
     pub leader_epoch: i32,
-    /// How often this state has changed.
+    /// Incremented by every change of this state.
     #[prost(int32, tag = "7")]
     pub partition_epoch: i32,
-    /// Who is not in sync, but has all that was ever acknowledged.
+    /// The eligible leader replicas: outside the ISR, but with every acknowledged record.
     #[prost(int32, repeated, tag = "8")]
     pub elr: Vec<i32>,
-    /// Who led last, where nobody does.
+    /// The last leader, while there is none.
     #[prost(int32, optional, tag = "9")]
     pub last_known_leader: Option<i32>,
-    /// Which replicas a reassignment adds.
+    /// The replicas that a reassignment adds.
     #[prost(int32, repeated, tag = "10")]
     pub adding: Vec<i32>,
-    /// Which replicas a reassignment takes away.
+    /// The replicas that a reassignment removes.
     #[prost(int32, repeated, tag = "11")]
     pub removing: Vec<i32>,
-    /// How many replicas must have a record before it counts; 0, from before that was recorded, means 1.
+    /// The minimum ISR size. 0 means 1: the record predates this field.
     #[prost(uint32, tag = "12")]
     pub isr_min: u32,
-    /// Whether the leader was elected although it may lack what was acknowledged, and has not yet said that it serves.
+    /// Whether the leader was elected uncleanly and has not yet reported that it has recovered.
     #[prost(bool, tag = "13")]
     pub is_recovering: bool,
-    /// Whether records count that may be in the page cache only, although the topic is synced by now.
+    /// Whether acknowledged records may still be only in the page cache, although the topic now has `flush=sync`.
     #[prost(bool, tag = "14")]
     pub is_cached: bool,
 }
 
-/// A topic that is gone.
+/// Deletes a topic.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RemoveTopicRecord {
-    /// Which.
+    /// Its id.
     #[prost(message, required, tag = "1")]
     pub topic_id: Id,
 }
 
-/// What a [`ConfigRecord`] is about.
+/// The resource that a [`ConfigRecord`] configures.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum ConfigOwner {
     /// A topic, by its id.
@@ -262,21 +261,21 @@ pub enum ConfigOwner {
 /// One key's value.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ConfigRecord {
-    /// Whose.
+    /// The configured resource.
     #[prost(oneof = "ConfigOwner", tags = "1, 2, 3, 6")]
     pub owner: Option<ConfigOwner>,
     /// Which key.
     #[prost(string, tag = "4")]
     pub key: String,
-    /// As it was written; absent once it is reset.
+    /// The unparsed value; absent if the key is deleted.
     #[prost(string, optional, tag = "5")]
     pub value: Option<String>,
 }
 
-/// A block of producer ids went to a broker.
+/// Allocates a block of producer ids to a broker.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ProducerIdsRecord {
-    /// Who got it.
+    /// The broker that received the block.
     #[prost(int32, tag = "1")]
     pub broker_id: i32,
     /// The first id that is still free.
@@ -342,7 +341,7 @@ impl From<Id> for Incarnation {
     }
 }
 
-/// A record on its way to the log or back.
+/// The protobuf message that wraps a record in the log.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Envelope {
     #[prost(oneof = "Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20")]

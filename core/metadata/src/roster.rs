@@ -1,20 +1,21 @@
-//! The keys by which the nodes of a cluster know each other, and the invitations that are open.
+//! The public keys with which the nodes of a cluster authenticate each other, and the pending invitations.
 //!
-//! The roster is small and seldom changes, so one record holds all of it. It has hashes only: nothing in it lets anybody in.
+//! The roster is small and rarely changes, so one record holds all of it. It contains only hashes, so reading it does
+//! not give access to the cluster.
 
 use bytes::Bytes;
 use highwater_base::ids::BrokerId;
 
-/// The roster. Empty in a cluster whose nodes have an operator's certificates, or none.
+/// The roster. Empty if the nodes use operator-provided certificates, or none.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Roster {
-    /// Rises with every change of `nodes`; 0 before the first.
+    /// Incremented by every change of `nodes`; 0 before the first.
     #[prost(int64, tag = "1")]
     pub version: i64,
     /// At most one for each node.
     #[prost(message, repeated, tag = "2")]
     pub nodes: Vec<NodeKey>,
-    /// Not used yet; some may be over.
+    /// The unused invitations, some of which may have expired.
     #[prost(message, repeated, tag = "3")]
     pub invitations: Vec<Invitation>,
     /// The highest id that was ever on the roster.
@@ -31,21 +32,21 @@ pub struct NodeKey {
     /// SHA-256 of its public key.
     #[prost(bytes = "bytes", tag = "2")]
     pub key_hash: Bytes,
-    /// That of the invitation which it has used; empty for the first node.
+    /// SHA-256 of the invitation secret that it joined with; empty for the first node.
     #[prost(bytes = "bytes", tag = "3")]
     pub secret_hash: Bytes,
 }
 
-/// The right of one machine to become a node.
+/// Permission for one machine to join as a node.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Invitation {
     /// The `node.id` that it will have.
     #[prost(int32, tag = "1")]
     pub node_id: i32,
-    /// SHA-256 of the secret that it must show.
+    /// SHA-256 of the secret that it must present.
     #[prost(bytes = "bytes", tag = "2")]
     pub secret_hash: Bytes,
-    /// When the right ends, in milliseconds since 1970.
+    /// The expiry time, in milliseconds since 1970.
     #[prost(int64, tag = "3")]
     pub end_ms: i64,
 }

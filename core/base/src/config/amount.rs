@@ -1,10 +1,10 @@
-//! Amounts as people write them, `7 days` or `1GB`, for keys that take plain numbers: what the number would be.
+//! Error hints for values with a unit, such as `7 days` or `1GB`, in keys that take plain numbers.
 //!
-//! They are not taken: Kafka's tools show and copy values as they were written, and a megabyte has two sizes.
+//! Such values are not accepted: Kafka's tools display and copy values verbatim, and "megabyte" is ambiguous.
 
-/// The unit that a key counts in, as its name says, with its length in milliseconds or bytes.
+/// The unit of a key, derived from its name, with its size in milliseconds or bytes.
 struct Unit {
-    /// How keys in this unit end.
+    /// The name suffixes of keys in this unit.
     suffixes: &'static [&'static str],
     plural: &'static str,
     size: i64,
@@ -16,7 +16,7 @@ const MINUTE: i64 = 60 * SECOND;
 const HOUR: i64 = 60 * MINUTE;
 const DAY: i64 = 24 * HOUR;
 
-/// Durations by the beginning of their names, the longer beginnings first.
+/// Duration units by name prefix, longer prefixes first.
 const DURATIONS: &[(&str, i64)] =
     &[("ms", 1), ("mil", 1), ("m", MINUTE), ("s", SECOND), ("h", HOUR), ("d", DAY), ("w", 7 * DAY)];
 
@@ -39,7 +39,8 @@ const UNITS: &[Unit] = &[
     Unit { suffixes: &[".bytes", ".size"], plural: "bytes", size: 1, amounts: SIZES },
 ];
 
-/// What is wrong with a text that is no number, as the end of a sentence: with the number that was meant, where that is plain.
+/// The reason why a text is not a valid number, as the end of a sentence. Suggests the equivalent number if there is
+/// one.
 pub(super) fn not_a_number(key: &str, text: &str) -> String {
     let Some(unit) = UNITS.iter().find(|unit| unit.suffixes.iter().any(|suffix| key.ends_with(suffix))) else {
         return "must be a whole number".to_owned();

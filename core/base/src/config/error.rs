@@ -1,6 +1,6 @@
-//! Why a configuration is refused, in words for the person who wrote it.
+//! Configuration errors, worded for the person who wrote the configuration.
 
-/// Why one key and value of a topic, group or broker is refused.
+/// Why a key and value of a topic, group or broker is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// There is no such key.
@@ -8,10 +8,10 @@ pub enum Refusal {
     UnknownKey {
         /// As it was written.
         key: String,
-        /// What may have been meant.
+        /// The most similar known key.
         nearest: Option<String>,
     },
-    /// The key does not take this value.
+    /// The value is invalid for the key.
     #[error("invalid value {value:?} for {key}: it {reason}")]
     InvalidValue {
         /// Which key.
@@ -21,7 +21,7 @@ pub enum Refusal {
         /// The end of a sentence that starts with "it".
         reason: String,
     },
-    /// Two keys do not go together.
+    /// Two keys conflict.
     #[error("{first} and {second} contradict each other: {reason}")]
     Contradiction {
         /// One key.
@@ -34,7 +34,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// The keys that are to blame.
+    /// The keys that caused the error.
     pub fn keys(&self) -> Vec<&str> {
         match self {
             Self::UnknownKey { key, .. } | Self::InvalidValue { key, .. } => vec![key],
@@ -52,17 +52,17 @@ fn did_you_mean(nearest: Option<&str>) -> String {
     nearest.map_or_else(String::new, |nearest| format!(": did you mean {nearest}?"))
 }
 
-/// Why a broker's configuration is refused.
+/// One error in a broker's configuration, with its sources.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{refusal} (set by {})", sources.join(" and "))]
 pub struct ConfigError {
     /// What is wrong.
     pub refusal: Refusal,
-    /// Who set it: as given to [`BrokerConfig::from_pairs`](super::BrokerConfig::from_pairs).
+    /// The sources that set the keys, as passed to `BrokerConfig::from_pairs`.
     pub sources: Vec<String>,
 }
 
-/// Everything that is wrong with a broker's configuration: never empty.
+/// All errors in a broker's configuration; never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigErrors(pub Vec<ConfigError>);
 
@@ -78,7 +78,7 @@ impl std::fmt::Display for ConfigErrors {
     }
 }
 
-/// The candidate that looks most like `written`, if any looks like it at all.
+/// The candidate that is most similar to `written`, if any is similar enough.
 pub fn nearest<'a>(written: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let written: Vec<char> = written.chars().take(NAME_CHARS_MAX).collect();
     let distance_max = (written.len() / 3).max(2);
@@ -94,7 +94,7 @@ pub fn nearest<'a>(written: &str, candidates: impl IntoIterator<Item = &'a str>)
 /// Characters of an unknown name that are compared: bounds the work that a client can cause.
 const NAME_CHARS_MAX: usize = 80;
 
-/// How many characters must be added, removed or changed to make one of the other (Levenshtein).
+/// The Levenshtein distance.
 fn edit_distance(left: &[char], right: &[char]) -> usize {
     let mut row: Vec<usize> = (0..=right.len()).collect();
     for (at, l) in left.iter().enumerate() {

@@ -32,12 +32,12 @@ pub enum Kind {
     Password = 9,
 }
 
-/// Which values of its type a key takes.
+/// The constraint on a key's values.
 #[derive(Clone, Copy, Debug)]
 pub enum Check {
-    /// All of them.
+    /// Any value of the key's type.
     Any,
-    /// Numbers from this one on.
+    /// Numbers of at least this value.
     AtLeast(i64),
     /// Numbers between these two, both included.
     Between(i64, i64),
@@ -47,27 +47,27 @@ pub enum Check {
     Fraction,
     /// One of these texts; for a list: each of its elements.
     OneOf(&'static [&'static str]),
-    /// Only this: other values would ask for something that Highwater does not do.
+    /// Only this value: any other would enable a feature that Highwater lacks.
     Only(&'static str),
-    /// Whatever this function does not refuse with a reason.
+    /// Any value that this function accepts. Its error is the reason for the rejection.
     With(fn(&str) -> Result<(), String>),
 }
 
 /// When a key may change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Update {
-    /// Only at the next start.
+    /// Only with a restart.
     ReadOnly,
-    /// While the broker runs, by AlterConfigs.
+    /// At run time, with AlterConfigs.
     Dynamic,
 }
 
-/// A broker's key that gives a key of a topic or group its default.
+/// A broker key that provides the default for a topic or group key.
 #[derive(Clone, Copy, Debug)]
 pub struct Synonym {
     /// The broker's key.
     pub key: &'static str,
-    /// How much larger its unit is: a value in hours stands for 3,600,000 times as many milliseconds.
+    /// The factor between the units: 3,600,000 for a synonym in hours of a key in milliseconds.
     pub scale: i64,
 }
 
@@ -90,7 +90,7 @@ pub struct Key {
     pub name: &'static str,
     /// Its type.
     pub kind: Kind,
-    /// The value that counts where nothing is set; `None` is Kafka's null.
+    /// The default value; `None` is Kafka's null.
     pub default: Option<&'static str>,
     /// Which values are valid.
     pub check: Check,
@@ -98,11 +98,11 @@ pub struct Key {
     pub update: Update,
     /// Whether DescribeConfigs leaves it out: for tests and experts, as in Kafka.
     pub internal: bool,
-    /// Whether Highwater acts on it; if not, the value is only kept.
+    /// Whether the key has an effect; if not, its value is only stored.
     pub has_effect: bool,
-    /// The defaults of a topic's or group's key on the broker, the one that counts most first.
+    /// The broker keys that provide the default for a topic or group key, highest precedence first.
     pub synonyms: &'static [Synonym],
-    /// What it is for.
+    /// Its documentation.
     doc: &'static str,
 }
 
@@ -122,7 +122,7 @@ pub enum Value {
 }
 
 impl Key {
-    /// A topic's or group's key, or with [`Key::read_only`] and friends any other.
+    /// A dynamic key. [`Key::read_only`] and the other modifiers change its attributes.
     pub const fn new(
         name: &'static str,
         kind: Kind,
@@ -143,7 +143,7 @@ impl Key {
         }
     }
 
-    /// The same key, changeable only at a start.
+    /// The same key, changeable only with a restart.
     pub const fn read_only(self) -> Self {
         Self { update: Update::ReadOnly, ..self }
     }
@@ -153,12 +153,12 @@ impl Key {
         Self { internal: true, ..self }
     }
 
-    /// The same key, kept but without effect.
+    /// The same key, accepted but ignored.
     pub const fn ignored(self) -> Self {
         Self { has_effect: false, ..self }
     }
 
-    /// The same key, with its defaults on the broker.
+    /// The same key, with the broker keys that provide its default.
     pub const fn from(self, synonyms: &'static [Synonym]) -> Self {
         Self { synonyms, ..self }
     }
@@ -168,7 +168,7 @@ impl Key {
         self.kind == Kind::Password
     }
 
-    /// What the key is for, and whether Highwater acts on it.
+    /// The key's documentation, with a note if the key is ignored.
     pub fn documentation(&self) -> String {
         if self.has_effect {
             self.doc.to_owned()
@@ -177,7 +177,7 @@ impl Key {
         }
     }
 
-    /// Reads a value, or says what is wrong with it.
+    /// Parses and validates a value.
     ///
     /// # Errors
     /// The reason, as the end of a sentence that starts with the value.
@@ -255,10 +255,10 @@ pub fn find(keys: &'static [Key], name: &str) -> Option<&'static Key> {
     Some(&keys[at])
 }
 
-/// Reads a value of the key of a sorted table with this name.
+/// Looks up a key in a sorted table and parses a value for it.
 ///
 /// # Errors
-/// If there is no such key or it does not take the value.
+/// If the key is unknown or the value is invalid.
 pub fn parse_in(keys: &'static [Key], name: &str, value: &str) -> Result<Value, Refusal> {
     let Some(key) = find(keys, name) else {
         let nearest = nearest(name, keys.iter().map(|key| key.name)).map(str::to_owned);

@@ -1,4 +1,4 @@
-//! What a table of configuration keys is made of, and the keys that brokers and clients share: those of TLS.
+//! The types that tables of configuration keys are built from, and the TLS keys, which brokers and clients share.
 //!
 //! The broker's own tables are in `highwater-metadata`.
 
@@ -16,5 +16,5 @@ pub use protocol::SecurityProtocol;
 pub use tls::{ClientAuth, Keystore, Store, TlsConfig};
 pub use tls_keys::TLS_KEYS;
 
-/// Keys and values of one topic, group, broker or client, as they were given.
+/// The unparsed keys and values of one topic, group, broker or client.
 pub type Configs = std::collections::BTreeMap<String, String>;

@@ -1,11 +1,11 @@
 //! Kafka's four security protocols.
 
-/// What is spoken on a listener, with the code that broker registrations carry.
+/// A listener's security protocol, with the code that broker registrations carry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SecurityProtocol {
     /// Neither encryption nor authentication.
     Plaintext = 0,
-    /// TLS. A client is who its certificate says, if it shows one.
+    /// TLS. A client that presents a certificate is authenticated by it.
     Ssl = 1,
     /// SASL without encryption.
     SaslPlaintext = 2,
@@ -17,7 +17,7 @@ impl SecurityProtocol {
     /// Kafka's names, in the order of the codes.
     pub const NAMES: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 
-    /// The protocol of this name, in any case.
+    /// The protocol with this name, ignoring case.
     pub fn named(name: &str) -> Option<Self> {
         let all = [Self::Plaintext, Self::Ssl, Self::SaslPlaintext, Self::SaslSsl];
         all.into_iter().find(|protocol| protocol.name().eq_ignore_ascii_case(name))
@@ -38,7 +38,7 @@ impl SecurityProtocol {
         matches!(self, Self::Ssl | Self::SaslSsl)
     }
 
-    /// Whether a connection logs in by SASL before anything else.
+    /// Whether a connection must authenticate with SASL first.
     pub fn has_sasl(self) -> bool {
         matches!(self, Self::SaslPlaintext | Self::SaslSsl)
     }

@@ -1,6 +1,6 @@
-//! Valid values by key, as the types that the rest of the broker works with.
+//! Typed access to validated values.
 //!
-//! A key that is missing from its table, or of another type there, is a bug: it panics, and a test reads every key.
+//! A key that is missing from its table, or has another type there, is a bug and panics. A test reads every key.
 
 use super::key::{Key, Value};
 
@@ -68,7 +68,7 @@ impl<F: Fn(&str) -> Option<Value>> Reader<F> {
     }
 }
 
-/// The key that a typed structure asks for.
+/// Unwraps the lookup of a key that a typed configuration reads.
 pub fn known(key: Option<&'static Key>, name: &str) -> &'static Key {
     key.unwrap_or_else(|| panic!("{name} is in no table"))
 }

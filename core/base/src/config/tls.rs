@@ -1,4 +1,4 @@
-//! What TLS goes by, on one listener or in a client. Paths are only text here: whoever has sockets reads the files.
+//! Typed TLS configuration of a listener or a client. Paths are only strings here: the driver reads the files.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use super::key::{self, Value};
 use super::reader::{Reader, known};
 use super::tls_keys::TLS_KEYS;
 
-/// The `ssl.*` keys as they count on one listener, or for a client.
+/// The effective `ssl.*` keys of one listener, or of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsConfig {
-    /// What this end shows.
+    /// The identity that this end presents.
     pub keystore: Option<Keystore>,
     /// The certificates that this end trusts.
     pub truststore: Option<Store>,
@@ -36,9 +36,9 @@ pub struct TlsConfig {
 /// A private key with its certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keystore {
-    /// The certificates, and the key unless that lies apart.
+    /// The certificate chain, and the private key unless it is stored separately.
     pub chain: Store,
-    /// The key, if it lies apart.
+    /// The private key, if it is stored separately.
     pub key: Option<Store>,
     /// `ssl.key.password`.
     pub key_password: Option<Secret>,
@@ -51,7 +51,7 @@ pub enum Store {
     File {
         /// The file's path.
         path: String,
-        /// What opens it, if it is in PKCS#12.
+        /// The password, if the file is in PKCS#12 format.
         password: Option<Secret>,
     },
     /// In the configuration itself.
@@ -63,18 +63,18 @@ pub enum Store {
     },
 }
 
-/// Whether clients show certificates.
+/// Whether clients present certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// They must.
+    /// A certificate is required.
     Required,
-    /// They may.
+    /// A certificate is optional.
     Requested,
-    /// They are not asked.
+    /// No certificate is requested.
     None,
 }
 
-/// librdkafka's keys, with Java's for the same.
+/// librdkafka's keys and their Java equivalents.
 const LIBRDKAFKA_KEYS: [(&str, &str); 5] = [
     ("ssl.ca.location", "ssl.truststore.location"),
     ("ssl.ca.pem", "ssl.truststore.certificates"),
@@ -87,10 +87,11 @@ const LIBRDKAFKA_KEYS: [(&str, &str); 5] = [
 const KEY_LOCATION: &str = "ssl.key.location";
 
 impl TlsConfig {
-    /// What the properties of a client say, by the keys of Java or of librdkafka; none if `security.protocol` is one without TLS.
+    /// Parses a client's properties, with Java's or librdkafka's key names; `None` if `security.protocol` does not use
+    /// TLS.
     ///
     /// # Errors
-    /// A key that begins with `ssl.` is unknown, a value is invalid, or two contradict each other.
+    /// A key that begins with `ssl.` is unknown, a value is invalid, or two keys conflict.
     pub fn of_client(properties: &Configs) -> Result<Option<Self>, Refusal> {
         if !client_protocol(properties)?.is_encrypted() {
             return Ok(None);
@@ -142,7 +143,7 @@ impl TlsConfig {
 }
 
 impl Store {
-    /// What people know it by.
+    /// The path or key that identifies it in messages.
     pub fn name(&self) -> &str {
         match self {
             Self::File { path, .. } => path,
@@ -158,7 +159,8 @@ fn client_protocol(properties: &Configs) -> Result<SecurityProtocol, Refusal> {
     SecurityProtocol::named(name).ok_or_else(unknown)
 }
 
-/// The `ssl.*` keys among a client's properties, by Java's names. An unknown one is refused: it may ask for a check that is not made.
+/// The `ssl.*` keys among a client's properties, under Java's names. An unknown key is rejected, because it may request
+/// a check that would not be performed.
 fn client_settings(properties: &Configs) -> Result<Configs, Refusal> {
     let mut settings = Configs::new();
     for (name, value) in properties.iter().filter(|(name, _)| name.starts_with("ssl.") && *name != KEY_LOCATION) {
@@ -188,7 +190,7 @@ fn keystore<F: Fn(&str) -> Option<Value>>(
     }
 }
 
-/// The file that the keys below `prefix` name, or what the key `inline_key` holds.
+/// The file that the keys under `prefix` name, or the value of `inline_key`.
 fn store<F: Fn(&str) -> Option<Value>>(
     read: &Reader<F>,
     prefix: &str,
@@ -207,7 +209,7 @@ fn inline<F: Fn(&str) -> Option<Value>>(read: &Reader<F>, key: &'static str) -> 
     text(read, key).map(|pem| Store::Inline { key, pem: pem.into() })
 }
 
-/// An empty value counts as none, so that one listener can do without what is set for all.
+/// An empty value means unset, so that one listener can disable a value that is set for all.
 fn text<F: Fn(&str) -> Option<Value>>(read: &Reader<F>, name: &str) -> Option<String> {
     read.maybe_text(name).filter(|text| !text.is_empty())
 }

@@ -1,4 +1,4 @@
-//! The keys of TLS. Each may be set for one listener too.
+//! The TLS keys. Each can also be set per listener.
 
 use super::key::{Check, Key, Kind};
 
@@ -13,7 +13,7 @@ const fn store_type(name: &'static str) -> Key {
     Key::new(name, Kind::String, None, Check::With(is_store_type), doc).read_only()
 }
 
-/// All of them, sorted by name.
+/// The keys, sorted by name.
 pub const TLS_KEYS: &[Key] = &[
     Key::new(
         "ssl.certificate.lifetime.ms",

@@ -1,4 +1,4 @@
-//! Who gets in, and what they may do.
+//! Typed configuration of authentication and authorization.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,44 +15,46 @@ use super::listener::Listener;
 use super::reader::Reader;
 use super::{Configs, listener_keys};
 
-/// The keys of logins and rights.
+/// The authentication and authorization settings of a broker.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AccessConfig {
-    /// How clients prove who they are, by the name of the listener.
+    /// The authentication settings of each listener, by listener name.
     pub logins: BTreeMap<String, LoginConfig>,
-    /// What nodes log in with at each other, if their listener has SASL. It is not in the metadata, which they need it to read.
+    /// The SASL credentials for authentication between nodes, if their listener uses SASL. They cannot be stored in the
+    /// metadata, because a node needs them to fetch the metadata.
     pub node_login: Option<Login>,
     /// `connection.failed.authentication.delay.ms`.
     pub failure_delay: Duration,
-    /// None without an authorizer: everybody may do everything.
+    /// `None` if no authorizer is configured: every request is allowed.
     pub policy: Option<Policy>,
-    /// None without delegation tokens.
+    /// `None` if delegation tokens are disabled.
     pub tokens: Option<TokenConfig>,
-    /// The user that this node founds its cluster with, if it founds one. The driver fills it in, having written the password down.
+    /// The first administrator, created if this node bootstraps the cluster. The driver sets it after it has saved the
+    /// password.
     pub administrator: Option<(String, Vec<Credential>)>,
 }
 
-/// How the clients of one listener prove who they are.
+/// The authentication settings of one listener.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LoginConfig {
-    /// `sasl.enabled.mechanisms`; none on a listener without SASL.
+    /// `sasl.enabled.mechanisms`; empty on a listener without SASL.
     pub mechanisms: Vec<Mechanism>,
     /// `connections.max.reauth.ms`.
     pub session_max: Option<Duration>,
     /// `ssl.principal.mapping.rules`.
     pub mapping_rules: MappingRules,
-    /// There if the mechanisms have OAUTHBEARER.
+    /// Present if OAUTHBEARER is enabled.
     pub bearer: Option<BearerConfig>,
 }
 
 /// The keys that begin with `sasl.oauthbearer.`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BearerConfig {
-    /// What a token must say.
+    /// The claims that a token must have.
     pub rules: Arc<BearerRules>,
-    /// Where the driver reads the issuer's keys.
+    /// The URL from which the driver loads the issuer's signing keys.
     pub keys_url: String,
-    /// How often.
+    /// The interval at which the driver reloads them.
     pub keys_refresh: Duration,
 }
 
@@ -124,7 +126,7 @@ impl LoginConfig {
 }
 
 impl BearerConfig {
-    /// Issuer and audience must be named: one key often signs the tokens of many tenants, for many services.
+    /// Issuer and audience are required, because one key often signs tokens for many tenants and services.
     fn read<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> Result<Self, Refusal> {
         const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
         let missing = |key: &str| {
@@ -149,7 +151,7 @@ fn read_inter_broker_credentials(settings: &Configs, listener: &Listener) -> Res
     const KEY: &str = "sasl.jaas.config";
     let name = listener_keys::reader(settings, &listener.name).text("sasl.mechanism.inter.broker.protocol");
     let mechanism = Mechanism::named(&name).expect("it passed its check");
-    // Kafka's files have a line for each mechanism, of which only one needs to name a user.
+    // Kafka's files have one JAAS entry per mechanism, and only one of them needs to name a user.
     let mut lines =
         listener_keys::overrides(settings, &listener.name, KEY).chain(settings.get(KEY).map(String::as_str));
     lines.find_map(|line| Login::of_options(mechanism, &jaas_options(line).ok()?)).ok_or_else(|| {

@@ -1,11 +1,11 @@
-//! The keys of logins and rights. Those that begin with `sasl.` or `ssl.` may be set for one listener too.
+//! The keys for authentication and authorization. Those that begin with `sasl.` or `ssl.` can also be set per listener.
 
 use highwater_security::sasl::{Mechanism, jaas_options};
 use highwater_security::{MappingRules, Principal};
 
 use super::key::{Check, Key, Kind};
 
-/// The `authorizer.class.name` by which brokers go by rules.
+/// The `authorizer.class.name` that enables ACLs.
 pub const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 const VALIDATORS: &[&str] = &[
@@ -13,7 +13,7 @@ const VALIDATORS: &[&str] = &[
     "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
 ];
 
-/// All of them, sorted by name.
+/// The keys, sorted by name.
 pub const ACCESS_KEYS: &[Key] = &[
     key(
         "allow.everyone.if.no.acl.found",
@@ -123,7 +123,7 @@ pub const ACCESS_KEYS: &[Key] = &[
     ),
 ];
 
-/// None of them changes while a broker runs: whoever may change a configuration would become a super user by it.
+/// These keys are read-only: otherwise permission to alter configurations would be enough to become a super user.
 const fn key(
     name: &'static str,
     (kind, default, check): (Kind, Option<&'static str>, Check),
@@ -132,7 +132,7 @@ const fn key(
     Key::new(name, kind, default, check, doc).read_only()
 }
 
-/// Reads `super.users`.
+/// Parses `super.users`.
 pub(super) fn super_users(text: &str) -> Result<Vec<Principal>, String> {
     let named = text.split(';').map(str::trim).filter(|name| !name.is_empty());
     named.map(|name| Principal::parse(name).ok_or_else(|| format!("holds {name:?}, which is not User:NAME"))).collect()

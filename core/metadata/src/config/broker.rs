@@ -1,4 +1,4 @@
-//! A broker's own configuration, as it was started.
+//! A broker's static configuration: the typed values that it was started with.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -25,31 +25,31 @@ use super::topic_keys::topic_key;
 use super::{AccessConfig, Configs, CoordinatorTopicConfig, TlsConfig, TransactionConfig};
 use crate::config::{CleanerConfig, ConsumerGroupConfig, FetcherConfig, GroupConfig, MemberTimes, MigrationPolicy};
 
-/// How the process writes its own log.
+/// The format of the process's log output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
-    /// For people.
+    /// Plain text.
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// How much the process writes to its own log.
+/// The verbosity of the process's log output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LogLevel {
-    /// Only what needs somebody's help.
+    /// Problems that need an operator.
     Error,
-    /// And what may need it.
+    /// Also problems that may need an operator.
     Warn,
-    /// And what happens now and then.
+    /// Also infrequent events.
     Info,
-    /// And what happens often.
+    /// Also frequent events.
     Debug,
     /// Everything.
     Trace,
 }
 
-/// What a broker was started with. Fields carry the names of their keys.
+/// A broker's static configuration. Fields are named after their keys.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BrokerConfig {
     /// `node.id`.
@@ -58,21 +58,21 @@ pub struct BrokerConfig {
     pub rack: Option<String>,
     /// `cluster.id`.
     pub cluster_id: Option<String>,
-    /// `listeners`, with what `advertised.listeners` says about each; never empty.
+    /// `listeners`, merged with `advertised.listeners`; never empty.
     pub listeners: Vec<Listener>,
-    /// The `ssl.*` keys of each listener that is encrypted, by its name.
+    /// The `ssl.*` keys of each TLS listener, by listener name.
     pub tls: BTreeMap<String, TlsConfig>,
-    /// Who gets in, and what they may do.
+    /// Authentication and authorization.
     pub access: AccessConfig,
-    /// What encrypted topics need.
+    /// Encryption at rest.
     pub encryption: EncryptionConfig,
     /// Whether `process.roles` has `broker`: the node holds partitions and serves clients.
     pub is_broker: bool,
-    /// Whether `process.roles` has `controller`: the node may vote.
+    /// Whether `process.roles` has `controller`: the node can be a voter.
     pub is_controller: bool,
     /// `controller.quorum.bootstrap.servers`, without this node itself.
     pub controller_quorum_bootstrap_servers: Vec<Address>,
-    /// The listener for the cluster's other nodes: `controller.listener.names`, or else `inter.broker.listener.name`.
+    /// The name of the inter-broker listener: `controller.listener.names`, or else `inter.broker.listener.name`.
     pub inter_broker_listener_name: String,
     /// `unsafe.allow.unauthenticated.nodes`.
     pub allows_unauthenticated_nodes: bool,
@@ -84,17 +84,17 @@ pub struct BrokerConfig {
     pub controller_quorum_founding_delay: Duration,
     /// `controller.quorum.election.timeout.ms`.
     pub controller_quorum_election_timeout: Duration,
-    /// `log.dirs`: a path as the operating system knows it, which the core only shows.
+    /// `log.dirs`: an operating system path, which the core only displays.
     pub log_dir: String,
     /// `log.format`.
     pub log_format: LogFormat,
     /// `log.level`.
     pub log_level: LogLevel,
-    /// `num.shards`; 0 is one for each core.
+    /// `num.shards`; 0 means one per CPU core.
     pub num_shards: u16,
     /// `num.partitions`.
     pub num_partitions: i32,
-    /// `default.replication.factor`; `None` is what suits the cluster's size.
+    /// `default.replication.factor`; with `None`, it depends on the size of the cluster.
     pub default_replication_factor: Option<i16>,
     /// `broker.heartbeat.interval.ms`.
     pub broker_heartbeat_interval: Duration,
@@ -114,7 +114,7 @@ pub struct BrokerConfig {
     pub max_connections: u32,
     /// `max.connections.per.ip`.
     pub max_connections_per_ip: u32,
-    /// `connections.max.idle.ms`; `None` is never.
+    /// `connections.max.idle.ms`; `None` disables the timeout.
     pub connections_max_idle: Option<Duration>,
     /// `fetch.backlog.disk.percent`.
     pub fetch_backlog_disk_percent: u32,
@@ -128,17 +128,17 @@ pub struct BrokerConfig {
     pub log_retention_check_interval: Duration,
     /// `log.write.ahead.bytes`.
     pub log_write_ahead_bytes: u64,
-    /// `metrics.listener`; none if there is to be none.
+    /// `metrics.listener`; `None` if it is disabled.
     pub metrics_listener: Option<SocketAddr>,
     /// `request.slow.ms`.
     pub request_slow: Duration,
     /// The keys that begin with `offsets.topic`.
     pub offsets_topic: CoordinatorTopicConfig,
-    /// Those that begin with `transaction.state.log`.
+    /// The keys that begin with `transaction.state.log`.
     pub transactions_topic: CoordinatorTopicConfig,
-    /// What transactions go by.
+    /// The settings of transaction coordinators.
     pub transactions: TransactionConfig,
-    /// What group coordinators go by.
+    /// The settings of group coordinators.
     pub groups: Arc<GroupConfig>,
     /// `replica.fetch.backoff.ms`.
     pub replica_fetch_backoff: Duration,
@@ -152,18 +152,18 @@ pub struct BrokerConfig {
     pub replica_fetch_wait_max: Duration,
     /// `replica.lag.time.max.ms`.
     pub replica_lag_time_max: Duration,
-    /// Whether `replica.selector.class` is the one that goes by racks.
+    /// Whether `replica.selector.class` is the rack-aware selector.
     pub replica_selector_is_rack_aware: bool,
-    /// What was set, by key, as it was written; a secret is there without its value.
+    /// The unparsed value of every key that was set. Secrets are redacted.
     pub settings: Configs,
 }
 
 impl BrokerConfig {
-    /// The configuration that these keys and values make; each comes with its source, for error messages. A later pair
-    /// replaces an earlier one of the same key, so they come in ascending precedence.
+    /// Parses keys and values, each with its source for error messages. A later pair replaces an earlier one with the
+    /// same key, so pairs come in ascending precedence.
     ///
     /// # Errors
-    /// Every key that is unknown or has an invalid value, or else the first one that contradicts another.
+    /// Every key that is unknown or has an invalid value, or else the first conflict between two keys.
     pub fn from_pairs<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str, &'a str)>) -> Result<Self, ConfigErrors> {
         let mut settings = Configs::new();
         let mut sources = BTreeMap::new();
@@ -194,18 +194,18 @@ impl BrokerConfig {
         })
     }
 
-    /// The keys that were set and have no effect here.
+    /// The keys that were set but are ignored.
     pub fn without_effect(&self) -> impl Iterator<Item = &str> {
         let is_ignored = |key: &&String| broker_key(key).is_some_and(|key| !key.has_effect);
         self.settings.keys().filter(is_ignored).map(String::as_str)
     }
 
-    /// What counts on this broker for a topic without values of its own.
+    /// This broker's defaults for topics.
     pub fn topic_defaults(&self) -> TopicDefaults {
         self.with_layers(TopicDefaults::new)
     }
 
-    /// How each of `shards` compacts, until the metadata say otherwise.
+    /// The log cleaner settings for each of `shards`, before dynamic overrides.
     pub fn cleaner(&self, shards: u16) -> CleanerConfig {
         self.with_layers(|layers| layers.cleaner(shards))
     }
@@ -215,14 +215,14 @@ impl BrokerConfig {
         f(&Layers { dynamic: &none, dynamic_default: &none, fixed: &self.settings })
     }
 
-    /// How a shard's followers fetch.
+    /// The settings of a shard's replica fetchers.
     pub fn fetcher(&self) -> FetcherConfig {
         FetcherConfig {
             wait_max: self.replica_fetch_wait_max,
             min_bytes: self.replica_fetch_min_bytes,
             partition_bytes_max: self.replica_fetch_max_bytes,
             response_bytes_max: self.replica_fetch_response_max_bytes,
-            // Without any pause a broker that is down would be tried without end.
+            // Without a backoff, a broker that is down would be retried in a busy loop.
             backoff: self.replica_fetch_backoff.max(Duration::from_millis(1)),
         }
     }
@@ -318,18 +318,19 @@ impl BrokerConfig {
         Ok(config)
     }
 
-    /// The listener for the cluster's other brokers, if there is one.
+    /// The inter-broker listener, if there is one.
     pub fn internal_listener(&self) -> Option<&Listener> {
         self.listeners.iter().find(|listener| listener.name.eq_ignore_ascii_case(&self.inter_broker_listener_name))
     }
 
-    /// Whether the cluster's nodes know each other by keys of their own: their listener speaks SSL, and has no keystore.
+    /// Whether nodes authenticate with cluster-managed certificates: the inter-broker listener uses SSL and has no
+    /// keystore.
     pub fn has_own_certificates(&self) -> bool {
         let is_own = |it: &Listener| it.protocol == SecurityProtocol::Ssl && self.tls[&it.name].keystore.is_none();
         self.internal_listener().is_some_and(is_own)
     }
 
-    /// Whether what comes in on a listener comes from a broker of the cluster.
+    /// Whether a listener is the inter-broker listener.
     pub fn is_internal(&self, listener: usize) -> bool {
         self.listeners[listener].name.eq_ignore_ascii_case(&self.inter_broker_listener_name)
     }
@@ -365,7 +366,8 @@ impl BrokerConfig {
 }
 
 impl BrokerConfig {
-    /// Kafka chooses the brokers' listener by `security.inter.broker.protocol`. Here only its name does, so the key must not deceive.
+    /// Kafka selects the inter-broker listener by `security.inter.broker.protocol`. Highwater selects it by name only,
+    /// so a value that the listener does not satisfy would be misleading.
     fn validate_inter_broker_protocol(&self) -> Result<(), Refusal> {
         const KEY: &str = "security.inter.broker.protocol";
         let requested = self.settings.get(KEY).and_then(|name| SecurityProtocol::named(name.trim()));
@@ -410,14 +412,15 @@ impl Default for BrokerConfig {
     }
 }
 
-/// Keys that say the same in different units. Of those that one source sets, the first counts, as in Kafka.
+/// Keys that configure the same value in different units. Among those that one source sets, the first takes precedence,
+/// as in Kafka.
 const UNITS: &[&[&str]] = &[
     &["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
     &["log.roll.ms", "log.roll.hours"],
     &["log.roll.jitter.ms", "log.roll.jitter.hours"],
 ];
 
-/// The keys that say the same as this one.
+/// The keys that configure the same value in another unit.
 fn in_other_units(key: &str) -> impl Iterator<Item = &'static str> {
     let row = UNITS.iter().find(|row| row.contains(&key)).copied().unwrap_or_default();
     row.iter().copied().filter(move |other| *other != key)
@@ -430,7 +433,7 @@ fn canonical(name: &str) -> &str {
 /// Checks one key and value.
 ///
 /// # Errors
-/// If there is no such key or it does not take the value.
+/// If the key is unknown or the value is invalid.
 pub fn check_broker_value(name: &str, value: &str) -> Result<(), Refusal> {
     let Some(key) = key_of(name) else {
         return Err(Refusal::UnknownKey { key: name.to_owned(), nearest: nearest_broker_key(name) });
@@ -439,12 +442,12 @@ pub fn check_broker_value(name: &str, value: &str) -> Result<(), Refusal> {
     key.parse(value).map(drop).map_err(|reason| invalid(name, shown, reason))
 }
 
-/// The key that a name sets, for all listeners or for one.
+/// The key that a name refers to, with or without a listener prefix.
 pub fn key_of(name: &str) -> Option<&'static Key> {
     broker_key(name).or_else(|| Some(ListenerKey::parse(name)?.key))
 }
 
-/// Settings are shown and printed. What needs a secret has its own copy by now, which is not.
+/// Redacts secrets, because settings are displayed and logged. The typed configurations already hold their own copies.
 fn redact_secrets(mut settings: Configs) -> Configs {
     for (_, value) in settings.iter_mut().filter(|(name, _)| key_of(name).is_some_and(Key::is_sensitive)) {
         HIDDEN.clone_into(value);
@@ -452,7 +455,7 @@ fn redact_secrets(mut settings: Configs) -> Configs {
     settings
 }
 
-/// A topic's key written by mistake is answered with the broker's key that gives topics their default.
+/// Suggests a similar key. For a topic key, it suggests the broker key that provides its default.
 fn nearest_broker_key(name: &str) -> Option<String> {
     let synonym = topic_key(name).and_then(|key| key.synonyms.first()).map(|synonym| synonym.key);
     synonym.or_else(|| nearest(name, supported_keys().map(|key| key.name))).map(str::to_owned)
@@ -471,8 +474,9 @@ fn listeners<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> Result<Vec<Liste
     })
 }
 
-/// The listener for the cluster's other nodes. Kafka has one for controllers and one for brokers, and its own configuration
-/// file lets brokers use the clients'; here both are one, which clients must not reach.
+/// The name of the inter-broker listener. Kafka has separate listeners for controllers and brokers, and its sample
+/// configuration lets brokers share the client listener. Highwater uses one listener for both, and clients must not
+/// reach it.
 fn inter_broker_listener_name<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> Result<String, Refusal> {
     const KEY: &str = "controller.listener.names";
     let of_controllers = read.list(KEY);

@@ -1,4 +1,4 @@
-//! The keys of a broker for its coordinators of groups and of transactions.
+//! The broker keys for group and transaction coordinators.
 
 use super::key::{Check, Key, Kind};
 

@@ -1,4 +1,4 @@
-//! What DescribeConfigs and CreateTopics say about configuration.
+//! The configuration entries in DescribeConfigs and CreateTopics responses.
 
 use highwater_wire::create_topics::CreatableTopicConfigs;
 use highwater_wire::describe_configs::{DescribeConfigsResourceResult, DescribeConfigsSynonym};
@@ -11,14 +11,14 @@ use super::key::{Key, Update, Value};
 use super::layers::{Layers, Setting, Source, effective};
 use super::topic_keys::TOPIC_KEYS;
 
-/// What a description holds besides keys and values.
+/// Which keys to describe, and in how much detail.
 #[derive(Clone, Copy, Debug)]
 pub struct Detail<'a> {
     /// The only keys to describe; `None` is all.
     pub keys: Option<&'a [String]>,
-    /// Whether to list every place where a value is set.
+    /// Whether to list every source that sets a value.
     pub synonyms: bool,
-    /// Whether to say what a key is for.
+    /// Whether to include each key's documentation.
     pub documentation: bool,
 }
 
@@ -31,10 +31,10 @@ impl Detail<'_> {
     }
 }
 
-/// The key whose default depends on how many replicas there are.
+/// The key whose default depends on the replication factor.
 const MINIMUM: &str = "min.insync.replicas";
 
-/// The rows of a topic with these values of its own and so many replicas that must be in sync.
+/// The rows of a topic with these overrides and this minimum ISR size.
 pub fn topic_rows(
     topic: &Configs,
     isr_min: usize,
@@ -49,7 +49,7 @@ pub fn topic_rows(
     rows
 }
 
-/// The rows of a group with these values of its own.
+/// The rows of a group with these overrides.
 pub fn group_rows(group: &Configs, broker: &Layers<'_>, detail: Detail<'_>) -> Vec<DescribeConfigsResourceResult> {
     let keys = GROUP_KEYS.iter().filter(|key| detail.wants(key));
     keys.map(|key| row(key, &broker.group_settings(group, key), detail)).collect()
@@ -57,19 +57,19 @@ pub fn group_rows(group: &Configs, broker: &Layers<'_>, detail: Detail<'_>) -> V
 
 /// The rows of a broker.
 pub fn broker_rows(broker: &Layers<'_>, detail: Detail<'_>) -> Vec<DescribeConfigsResourceResult> {
-    // What has no effect is of interest only where somebody has set it.
+    // Ignored keys are listed only if they are set.
     let is_set =
         |key: &&'static Key| broker.broker_settings(key).iter().any(|setting| setting.source != Source::Default);
     let keys = supported_keys().chain(KEPT_KEYS.iter().filter(is_set)).filter(|key| detail.wants(key));
     keys.map(|key| row(key, &broker.broker_settings(key), detail)).collect()
 }
 
-/// The rows of all brokers: only what was set for all of them while they ran.
+/// The rows of the cluster-wide broker resource: only the dynamic defaults.
 pub fn all_brokers_rows(configs: &Configs, detail: Detail<'_>) -> Vec<DescribeConfigsResourceResult> {
     let none = Configs::new();
     let layers = Layers { dynamic: &none, dynamic_default: configs, fixed: &none };
     let keys = configs.keys().filter_map(|name| broker_key(name)).filter(|key| detail.wants(key));
-    // A default is each broker's own.
+    // Built-in defaults belong to individual brokers.
     let without_default = |key| {
         let mut settings = layers.broker_settings(key);
         settings.retain(|setting| setting.source != Source::Default);
@@ -78,7 +78,7 @@ pub fn all_brokers_rows(configs: &Configs, detail: Detail<'_>) -> Vec<DescribeCo
     keys.map(|key| row(key, &without_default(key), detail)).collect()
 }
 
-/// What the creator of a topic is told about its configuration.
+/// The rows of a CreateTopics response.
 pub fn created_topic_rows(topic: &Configs, isr_min: usize, broker: &Layers<'_>) -> Vec<CreatableTopicConfigs> {
     let rows = TOPIC_KEYS.iter().filter(|key| !key.internal).map(|key| {
         let settings = broker.topic_settings(topic, key);
@@ -97,7 +97,7 @@ pub fn created_topic_rows(topic: &Configs, isr_min: usize, broker: &Layers<'_>) 
     rows
 }
 
-/// The value that counts, as it was written: so Kafka tells it to who creates a topic.
+/// The effective value verbatim, as Kafka returns it in a CreateTopics response.
 fn written(key: &Key, settings: &[Setting<'_>]) -> Option<String> {
     match effective_setting(key, settings) {
         Some(setting) if setting.source != Source::Default && !key.is_sensitive() => {
@@ -107,7 +107,7 @@ fn written(key: &Key, settings: &[Setting<'_>]) -> Option<String> {
     }
 }
 
-/// The value that counts, as it is shown; `None` if there is none or it is a secret.
+/// The effective value in normalized form; `None` if there is none or it is a secret.
 pub fn shown(key: &Key, settings: &[Setting<'_>]) -> Option<String> {
     effective(key, settings).filter(|_| !key.is_sensitive()).map(text)
 }
@@ -122,7 +122,7 @@ fn text(value: Value) -> String {
     }
 }
 
-/// A number as Java writes it, which clients may compare with what they set.
+/// Formats a number as Java does, because clients may compare it with the value that they set.
 fn java_double(value: f64) -> String {
     if value == 0.0 || (1e-3..1e7).contains(&value.abs()) {
         return format!("{value:?}");
@@ -147,7 +147,7 @@ fn row(key: &'static Key, settings: &[Setting<'_>], detail: Detail<'_>) -> Descr
     }
 }
 
-/// Where the value that counts was set.
+/// The source of the effective value.
 fn source_of(key: &Key, settings: &[Setting<'_>]) -> Source {
     effective_setting(key, settings).map_or(Source::Default, |setting| setting.source)
 }
@@ -156,8 +156,8 @@ fn effective_setting<'s, 'a>(key: &Key, settings: &'s [Setting<'a>]) -> Option<&
     settings.iter().find(|setting| key.parse(&setting.scaled()).is_ok())
 }
 
-/// Every place where the value is set. Defaults in a coarser unit are listed only behind a value in the finest, as Kafka
-/// does it.
+/// Every source that sets the value. As in Kafka, defaults in a coarser unit are listed only after a value in the
+/// finest unit.
 fn synonyms(key: &Key, settings: &[Setting<'_>]) -> Vec<DescribeConfigsSynonym> {
     let is_finest = |setting: &Setting<'_>| key.synonyms.first().is_none_or(|finest| finest.key == setting.name);
     let mut has_finest = false;
@@ -168,7 +168,7 @@ fn synonyms(key: &Key, settings: &[Setting<'_>]) -> Vec<DescribeConfigsSynonym> 
     listed.map(|setting| synonym(key, setting)).collect()
 }
 
-/// A topic's own value is told as it was read, a broker's as it was written.
+/// A topic override is reported in normalized form, a broker's value verbatim.
 fn synonym(key: &Key, setting: &Setting<'_>) -> DescribeConfigsSynonym {
     let read =
         Some(setting).filter(|setting| setting.source == Source::Topic).and_then(|own| key.parse(own.value).ok());
@@ -189,7 +189,7 @@ mod tests {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
-    /// What is said of a key of a topic or group.
+    /// Describes one key of a topic or group.
     fn describe(own: &[(&str, &str)], default: &[(&str, &str)], fixed: &[(&str, &str)], key: &str) -> String {
         let (own, default, fixed, none) = (configs(own), configs(default), configs(fixed), Configs::new());
         let layers = Layers { dynamic: &none, dynamic_default: &default, fixed: &fixed };
@@ -238,7 +238,7 @@ mod tests {
         );
     }
 
-    /// The differential test found it: who creates a topic is told what was written, who describes it what was read.
+    /// As in Kafka, CreateTopics returns values verbatim and DescribeConfigs returns them normalized.
     #[test]
     fn topic_overrides_are_verbatim_when_created_and_normalized_when_described() {
         for (key, value, read) in [
@@ -282,7 +282,7 @@ mod tests {
         assert!(rows.iter().all(|row| row.name != "internal.segment.bytes"));
     }
 
-    /// The differential test found it: Kafka does not list a default among the synonyms here.
+    /// Kafka does not list a built-in default among the synonyms of the cluster-wide resource.
     #[test]
     fn all_brokers_have_only_what_was_set_for_all() {
         let detail = Detail { keys: None, synonyms: true, documentation: false };

@@ -1,4 +1,4 @@
-//! The keys of encryption on disk.
+//! The keys for encryption at rest.
 
 use highwater_security::Secret;
 use highwater_security::encryption::MasterKeys;
@@ -7,10 +7,10 @@ use super::error::Refusal;
 use super::key::{Check, Key, Kind, Value};
 use super::reader::Reader;
 
-/// The topic's key that says whether it is encrypted.
+/// The topic key that enables encryption.
 pub const ENCRYPTION: &str = "encryption";
 
-/// The topic's key that says which data key encrypts what is written.
+/// The topic key that selects the data key for new records.
 pub const KEY_VERSION: &str = "encryption.key.version";
 
 const KEYS: &str = "encryption.master.keys";
@@ -18,7 +18,7 @@ const COMMAND: &str = "encryption.master.keys.command";
 const FILE: &str = "encryption.master.keys.file";
 const DEFAULT: &str = "encryption.new.topics";
 
-/// A broker's, sorted by name.
+/// The broker keys, sorted by name.
 pub const ENCRYPTION_KEYS: &[Key] = &[
     Key::new(
         KEYS,
@@ -45,20 +45,20 @@ pub const ENCRYPTION_KEYS: &[Key] = &[
 /// The keys that begin with `encryption.`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct EncryptionConfig {
-    /// The master keys. Where there is a `source`, the driver fills them in.
+    /// The master keys. If there is a `source`, the driver loads them from it.
     pub master_keys: MasterKeys,
-    /// Where the driver gets them.
+    /// The external source of the master keys.
     pub source: Option<KeySource>,
     /// `encryption.new.topics`.
     pub is_default: bool,
 }
 
-/// Where master keys are kept.
+/// An external source of master keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeySource {
-    /// In this file.
+    /// The path of a file that contains them.
     File(String),
-    /// Wherever this command gets them from.
+    /// A shell command that prints them.
     Command(Secret),
 }
 

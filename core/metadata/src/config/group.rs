@@ -10,7 +10,7 @@ use super::reader::{Reader, known};
 use super::{Configs, broker_key};
 use crate::config::MemberTimes;
 
-/// What counts for a group with these values of its own. One that lies beyond the bounds of today counts as the bound.
+/// The effective settings of a group with these overrides. A value outside the broker's current bounds is clamped.
 pub fn resolve_group(group: &Configs, broker: &Layers<'_>) -> MemberTimes {
     let millis = |bounds: &Bounds| {
         let key = known(group_key(bounds.key), bounds.key);
@@ -24,7 +24,7 @@ pub fn resolve_group(group: &Configs, broker: &Layers<'_>) -> MemberTimes {
 /// Checks one key and value.
 ///
 /// # Errors
-/// If there is no such key, it does not take the value, or the value lies beyond the broker's bounds.
+/// If the key is unknown, or the value is invalid or outside the broker's bounds.
 pub fn check_group_value(name: &str, value: &str, broker: &Layers<'_>) -> Result<(), Refusal> {
     let Value::Integer(number) = parse_in(GROUP_KEYS, name, value)? else { return Ok(()) };
     let bounds = BOUNDS.iter().find(|bounds| bounds.key == name).expect("a test finds bounds for every key");
@@ -36,19 +36,19 @@ pub fn check_group_value(name: &str, value: &str, broker: &Layers<'_>) -> Result
     Err(Refusal::InvalidValue { key: name.to_owned(), value: value.to_owned(), reason })
 }
 
-/// Checks that a group's values go together, with what counts on this broker where it has none.
+/// Checks that a group's overrides are consistent with each other and with the broker's defaults.
 ///
 /// # Errors
-/// The two keys that contradict each other.
+/// The two keys that conflict.
 pub fn check_group_configs(group: &Configs, broker: &Layers<'_>) -> Result<(), Refusal> {
     let times = resolve_group(group, broker);
     check_times(times, HEARTBEAT_INTERVAL.key, SESSION_TIMEOUT.key)
 }
 
-/// Checks that the broker's defaults for groups lie between its bounds and go together.
+/// Checks that the broker's defaults for groups are within its bounds and consistent with each other.
 ///
 /// # Errors
-/// The two keys that contradict each other.
+/// The two keys that conflict.
 pub(super) fn check_group_defaults<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> Result<(), Refusal> {
     for Bounds { default, min, max, .. } in BOUNDS {
         let millis = |name| read.integer::<u64>(name);
@@ -92,7 +92,7 @@ mod tests {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
-    /// The milliseconds of a session and between heartbeats.
+    /// The session timeout and the heartbeat interval, in milliseconds.
     fn resolve(group: &[(&str, &str)], fixed: &[(&str, &str)]) -> (u128, u128) {
         let (group, fixed, none) = (configs(group), configs(fixed), Configs::new());
         let times = resolve_group(&group, &Layers { dynamic: &none, dynamic_default: &none, fixed: &fixed });

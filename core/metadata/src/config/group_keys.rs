@@ -25,7 +25,7 @@ pub const GROUP_KEYS: &[Key] = &[
     .from(&[Synonym::same("group.consumer.session.timeout.ms")]),
 ];
 
-/// Keys of the broker between whose values that of a group's key, and its default, must lie.
+/// A group key, and the broker keys for its default, its minimum and its maximum.
 pub(super) struct Bounds {
     pub key: &'static str,
     pub default: &'static str,

@@ -1,12 +1,12 @@
-//! Keys of a Kafka broker that mean nothing here: people bring them in their `server.properties`. They are checked, kept and
-//! shown, and Highwater does not act on them.
+//! Kafka broker keys that have no meaning in Highwater but are common in a `server.properties`. They are validated,
+//! stored and described, and otherwise ignored.
 //!
-//! Only such keys stand here as nobody relies on: how many threads, how large a buffer, how often something is looked at.
-//! What would give a false sense of safety if it were ignored, security above all, is refused like any unknown key.
+//! Only tuning keys belong here: thread counts, buffer sizes, check intervals. A key that would give a false sense of
+//! safety if it were ignored, above all a security key, is rejected like any unknown key.
 
 use super::key::{Check, Key, Kind, MAX_LONG};
 
-/// All of them, sorted by name.
+/// The keys, sorted by name.
 pub const KEPT_KEYS: &[Key] = &[
     dynamic("background.threads", "10", "How many threads do what is not urgent."),
     fixed("controller.quorum.append.linger.ms", "25", "How long the controller gathers records."),
@@ -67,22 +67,22 @@ pub const KEPT_KEYS: &[Key] = &[
     fixed("transaction.state.log.min.isr", "2", "What the topic of transactions needs in sync."),
 ];
 
-/// A number that counts from a start on.
+/// A read-only `int`.
 const fn fixed(name: &'static str, default: &'static str, doc: &'static str) -> Key {
     dynamic(name, default, doc).read_only()
 }
 
-/// A number that Kafka lets operators change while a broker runs.
+/// An `int` that Kafka lets operators update dynamically.
 const fn dynamic(name: &'static str, default: &'static str, doc: &'static str) -> Key {
     Key::new(name, Kind::Int, Some(default), Check::AtLeast(0), doc).ignored()
 }
 
-/// A large number.
+/// A read-only `long`.
 const fn long(name: &'static str, default: &'static str, doc: &'static str) -> Key {
     Key::new(name, Kind::Long, Some(default), Check::Any, doc).ignored().read_only()
 }
 
-/// A number for which -1 is the operating system's choice.
+/// A read-only `int` for which -1 selects the operating system's default.
 const fn signed(name: &'static str, default: &'static str, doc: &'static str) -> Key {
     Key::new(name, Kind::Int, Some(default), Check::AtLeast(-1), doc).ignored().read_only()
 }

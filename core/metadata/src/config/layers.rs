@@ -1,4 +1,4 @@
-//! Which of several places a value comes from.
+//! The sources of configuration values and their precedence (KIP-226).
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -13,11 +13,11 @@ use crate::config::CleanerConfig;
 pub enum Source {
     /// On the topic.
     Topic = 1,
-    /// On this broker, while it ran.
+    /// Dynamically, on this broker.
     DynamicBroker = 2,
-    /// On all brokers, while they ran.
+    /// Dynamically, as the default for all brokers.
     DynamicDefaultBroker = 3,
-    /// In the broker's file, environment or arguments.
+    /// Statically: in the broker's file, environment or arguments.
     StaticBroker = 4,
     /// Nowhere: the key's default.
     Default = 5,
@@ -34,35 +34,35 @@ pub struct Setting<'a> {
     pub value: &'a str,
     /// Where it was set.
     pub source: Source,
-    /// What it must be multiplied with to be a value of the key that was asked for.
+    /// The factor that converts it to the unit of the requested key.
     scale: i64,
 }
 
-/// The places where a broker's keys are set, the one that counts most first.
+/// The sources that set a broker's keys, highest precedence first.
 #[derive(Clone, Copy, Debug)]
 pub struct Layers<'a> {
-    /// On this broker, while it ran.
+    /// Dynamically, on this broker.
     pub dynamic: &'a Configs,
-    /// On all brokers, while they ran.
+    /// Dynamically, as the default for all brokers.
     pub dynamic_default: &'a Configs,
-    /// In this broker's file, environment or arguments.
+    /// Statically: in this broker's file, environment or arguments.
     pub fixed: &'a Configs,
 }
 
 impl<'a> Layers<'a> {
-    /// Every place where a broker's key has a value, the one that counts first.
+    /// Every value of a broker key, highest precedence first.
     pub fn broker_settings(&self, key: &'static Key) -> Vec<Setting<'a>> {
         let mut settings: Vec<_> = self.set(key, 1).collect();
         settings.extend(default_of(key, 1));
         settings
     }
 
-    /// The value that counts for a broker's key; `None` is null.
+    /// The effective value of a broker key; `None` is null.
     pub fn broker_value(&self, key: &'static Key) -> Option<Value> {
         effective(key, &self.broker_settings(key))
     }
 
-    /// What counts for a broker's number that has a default.
+    /// The effective value of an integer broker key that has a default.
     pub fn integer(&self, name: &str) -> i64 {
         match self.value(name) {
             Value::Integer(value) => value,
@@ -70,7 +70,7 @@ impl<'a> Layers<'a> {
         }
     }
 
-    /// How each of a broker's shards compacts.
+    /// The log cleaner settings for each of a broker's shards.
     pub fn cleaner(&self, shards: u16) -> CleanerConfig {
         let integer = |name| u64::try_from(self.integer(name)).expect("it passed its check");
         let bytes_per_second = match self.value("log.cleaner.io.max.bytes.per.second") {
@@ -90,20 +90,19 @@ impl<'a> Layers<'a> {
         self.broker_value(key).expect("the key has a default")
     }
 
-    /// Every place where a topic's key has a value, the one that counts first. Empty where only the topic key's own
-    /// default counts.
+    /// Every value of a topic key, highest precedence first. Empty if only the topic key's built-in default applies.
     pub fn topic_settings(&self, topic: &'a Configs, key: &'static Key) -> Vec<Setting<'a>> {
         self.own_settings(topic, Source::Topic, key)
     }
 
-    /// The value that counts for a topic's key, if it was set anywhere.
+    /// The effective value of a topic key, unless it is the built-in default.
     pub fn set_for_topic(&self, topic: &'a Configs, key: &'static Key) -> Option<Value> {
         let settings = self.own_settings(topic, Source::Topic, key);
         let mut set = settings.iter().filter(|setting| setting.source != Source::Default);
         set.find_map(|setting| key.parse(&setting.scaled()).ok())
     }
 
-    /// Every place where a group's key has a value, the one that counts first.
+    /// Every value of a group key, highest precedence first.
     pub fn group_settings(&self, group: &'a Configs, key: &'static Key) -> Vec<Setting<'a>> {
         self.own_settings(group, Source::Group, key)
     }
@@ -131,7 +130,7 @@ impl<'a> Layers<'a> {
 }
 
 impl Setting<'_> {
-    /// The value in the unit of the key that was asked for.
+    /// The value in the unit of the requested key.
     pub fn scaled(&self) -> Cow<'_, str> {
         if self.scale == 1 {
             return Cow::Borrowed(self.value);
@@ -144,7 +143,7 @@ impl Setting<'_> {
     }
 }
 
-/// The value that counts: the first of `settings` that is valid, else the key's default; `None` is null.
+/// The effective value: the first of `settings` that is valid, or else the key's default; `None` is null.
 pub(super) fn effective(key: &Key, settings: &[Setting<'_>]) -> Option<Value> {
     let set = settings.iter().find_map(|setting| key.parse(&setting.scaled()).ok());
     set.or_else(|| key.default.map(|default| key.parse(default).expect("a test parses every default")))

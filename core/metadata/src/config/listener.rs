@@ -1,4 +1,4 @@
-//! Where a broker listens and what it tells clients about it.
+//! Listeners: the addresses that a broker binds and advertises, and their security protocols.
 
 use std::collections::BTreeMap;
 
@@ -7,22 +7,22 @@ use super::SecurityProtocol;
 /// One address to listen on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listener {
-    /// Its name; listeners of one name share what they advertise.
+    /// Its name. Listeners with the same name share their advertised address.
     pub name: String,
-    /// A host name or address without brackets; empty for every address of the machine.
+    /// A host name or address without brackets; empty for all interfaces.
     pub host: String,
     /// 0 for any free port: the driver puts the real one here before it opens the controller.
     pub port: u16,
-    /// What clients are told. Empty where the host is a wildcard and nothing is advertised: the driver decides.
+    /// The advertised host. Empty if the host is a wildcard and nothing is advertised: the driver chooses one.
     pub advertised_host: String,
-    /// What clients are told; 0 as for `port`.
+    /// The advertised port; 0 as for `port`.
     pub advertised_port: u16,
-    /// What is spoken.
+    /// Its security protocol.
     pub protocol: SecurityProtocol,
 }
 
 impl Listener {
-    /// Whether whoever connects to this address comes here, as far as its text tells.
+    /// Whether this address refers to this listener, judged without name resolution.
     pub(super) fn is_at(&self, address: &highwater_base::Address) -> bool {
         let is_loopback = |host: &str| matches!(host, "localhost" | "127.0.0.1" | "::1");
         let is_own_host = |own: &str| own == address.host || is_loopback(own) && is_loopback(&address.host);
@@ -40,10 +40,10 @@ struct Address {
     port: u16,
 }
 
-/// Reads `listeners`, `advertised.listeners` and the protocols of their names.
+/// Parses `listeners`, `advertised.listeners` and `listener.security.protocol.map`.
 ///
 /// # Errors
-/// The key that is to blame and the end of a sentence that starts with its value.
+/// The invalid key, and the reason as the end of a sentence that starts with its value.
 pub(super) fn parse_listeners(
     listeners: &[String],
     advertised: &[String],
@@ -100,7 +100,7 @@ fn parse_advertised(elements: &[String]) -> Result<BTreeMap<String, Address>, St
     Ok(advertised)
 }
 
-/// Reads `NAME://HOST:PORT`; an IPv6 address stands in brackets.
+/// Parses `NAME://HOST:PORT`; an IPv6 address is in brackets.
 fn parse_address(element: &str) -> Result<Address, String> {
     let malformed = || format!("holds {element:?}, which is not NAME://HOST:PORT");
     let (name, rest) = element.split_once("://").ok_or_else(malformed)?;
@@ -119,7 +119,7 @@ fn parse_address(element: &str) -> Result<Address, String> {
     Ok(Address { name: name.to_ascii_uppercase(), host: host.to_owned(), port })
 }
 
-/// What is spoken on the listeners of each name.
+/// The security protocol for each listener name.
 type Protocols = BTreeMap<String, SecurityProtocol>;
 
 fn parse_protocols(map: &str) -> Result<Protocols, String> {

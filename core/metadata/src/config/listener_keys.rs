@@ -1,5 +1,5 @@
-//! Keys that one listener may have for itself, in Kafka's way: `listener.name.outside.ssl.client.auth` is stronger than
-//! `ssl.client.auth` on the listener OUTSIDE. A key of SASL may name its mechanism too, as in
+//! Per-listener overrides, as in Kafka: on the listener OUTSIDE, `listener.name.outside.ssl.client.auth` takes
+//! precedence over `ssl.client.auth`. A SASL key can also name its mechanism, as in
 //! `listener.name.outside.oauthbearer.sasl.oauthbearer.expected.issuer`.
 
 use super::Configs;
@@ -14,15 +14,15 @@ use super::reader::{Reader, known};
 const PREFIX: &str = "listener.name.";
 const MECHANISMS: [&str; 4] = [".plain", ".scram-sha-256", ".scram-sha-512", ".oauthbearer"];
 
-/// The name of a setting for one listener, taken apart.
+/// The parsed name of a per-listener override.
 pub(super) struct ListenerKey<'a> {
     listener: &'a str,
-    /// What is set.
+    /// The overridden key.
     pub key: &'static Key,
 }
 
 impl<'a> ListenerKey<'a> {
-    /// None for any other name. A listener's name may have dots, so the key is sought from the end.
+    /// `None` for any other name. A listener name can contain dots, so the key is matched as a suffix.
     pub fn parse(name: &'a str) -> Option<Self> {
         let rest = name.strip_prefix(PREFIX)?;
         TLS_KEYS.iter().chain(ACCESS_KEYS).filter(|key| is_per_listener(key)).find_map(|key| {
@@ -41,14 +41,14 @@ fn is_per_listener(key: &Key) -> bool {
     key.name.starts_with("ssl.") || key.name.starts_with("sasl.") || key.name == "connections.max.reauth.ms"
 }
 
-/// What is set for one listener alone, by key.
+/// One listener's overrides of a key.
 pub(super) fn overrides<'a>(settings: &'a Configs, listener: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
     let is_it =
         move |name: &str| ListenerKey::parse(name).is_some_and(|own| own.is_of(listener) && own.key.name == key);
     settings.iter().filter(move |(name, _)| is_it(name)).map(|(_, value)| value.as_str())
 }
 
-/// Reads what counts on one listener.
+/// Reads the effective values for one listener.
 pub(super) fn reader<'a>(settings: &'a Configs, listener: &'a str) -> Reader<impl Fn(&str) -> Option<Value>> {
     Reader(move |name: &str| {
         let key = known(broker_key(name), name);
@@ -57,7 +57,8 @@ pub(super) fn reader<'a>(settings: &'a Configs, listener: &'a str) -> Reader<imp
     })
 }
 
-/// Refuses a key of a listener that does not exist: by a slip in its name, a listener would be less safe than its operator believes.
+/// Rejects an override for a listener that does not exist: a typo in the name would leave a listener less secure than
+/// its operator believes.
 pub(super) fn check_names(settings: &Configs, listeners: &[Listener]) -> Result<(), Refusal> {
     let has_unknown_listener = |own: ListenerKey<'_>| !listeners.iter().any(|listener| own.is_of(&listener.name));
     match settings.keys().find(|name| ListenerKey::parse(name).is_some_and(has_unknown_listener)) {

@@ -1,10 +1,10 @@
-//! The keys of a broker that say how its logs are written, kept and compacted.
+//! The broker keys for log storage, retention and compaction.
 
 use highwater_base::limits;
 
 use super::key::{Check, Key, Kind, MAX_LONG};
 
-/// Sorted by name. Most are the defaults of a topic's keys.
+/// The keys, sorted by name. Most are defaults for topic keys.
 pub const LOG_KEYS: &[Key] = &[
     Key::new(
         "compression.gzip.level",

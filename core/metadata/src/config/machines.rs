@@ -1,8 +1,8 @@
-//! What single machines of the core are told by the broker's configuration.
+//! The parts of the broker configuration that individual state machines receive.
 
 use std::time::Duration;
 
-/// How a shard compacts.
+/// The settings of a shard's log cleaner.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CleanerConfig {
     /// How long to wait when there was nothing to compact (`log.cleaner.backoff.ms`).
@@ -16,28 +16,28 @@ pub struct CleanerConfig {
 }
 
 impl CleanerConfig {
-    /// How long to wait after so many bytes.
+    /// The pause that keeps the cleaner within its rate after it has processed `bytes`.
     pub fn pause(&self, bytes: u64) -> Duration {
         Duration::try_from_secs_f64(bytes as f64 / self.io_bytes_per_second_max).unwrap_or(Duration::MAX)
     }
 }
 
-/// How followers fetch.
+/// The settings of replica fetchers.
 #[derive(Clone, Copy, Debug)]
 pub struct FetcherConfig {
     /// How long a leader may wait for bytes (`replica.fetch.wait.max.ms`).
     pub wait_max: Duration,
     /// How many bytes it waits for (`replica.fetch.min.bytes`).
     pub min_bytes: i32,
-    /// How many bytes of one partition are worth an answer (`replica.fetch.max.bytes`).
+    /// The maximum bytes per partition in a response (`replica.fetch.max.bytes`).
     pub partition_bytes_max: i32,
-    /// How many bytes an answer may have (`replica.fetch.response.max.bytes`).
+    /// The maximum bytes in a response (`replica.fetch.response.max.bytes`).
     pub response_bytes_max: i32,
-    /// How long to leave alone what has failed (`replica.fetch.backoff.ms`).
+    /// The delay before a failed fetch is retried (`replica.fetch.backoff.ms`).
     pub backoff: Duration,
 }
 
-/// The keys of the broker that groups go by. Fields carry the names of their keys.
+/// The settings of group coordinators. Fields are named after their keys.
 #[derive(Clone, Debug, PartialEq)]
 pub struct GroupConfig {
     /// `group.min.session.timeout.ms`.
@@ -50,7 +50,7 @@ pub struct GroupConfig {
     pub max_size: usize,
     /// `offset.metadata.max.bytes`.
     pub offset_metadata_max_bytes: usize,
-    /// `offsets.commit.timeout.ms`: how long any answer waits for its commit.
+    /// `offsets.commit.timeout.ms`: how long any response waits for its commit.
     pub offsets_commit_timeout: Duration,
     /// `offsets.retention.minutes`.
     pub offsets_retention: Duration,
@@ -60,10 +60,10 @@ pub struct GroupConfig {
     pub consumer: ConsumerGroupConfig,
 }
 
-/// The keys that groups of the consumer protocol go by. Fields carry the names of their keys, behind `group.consumer`.
+/// The settings of groups that use the consumer protocol. Fields are named after their keys, without `group.consumer`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConsumerGroupConfig {
-    /// What counts for a group without values of its own.
+    /// The defaults for a group without overrides.
     pub times: MemberTimes,
     /// `max.size`.
     pub max_size: usize,
@@ -71,7 +71,7 @@ pub struct ConsumerGroupConfig {
     pub migration: MigrationPolicy,
 }
 
-/// What members of a group of the consumer protocol must keep to.
+/// The session timeout and heartbeat interval of a group that uses the consumer protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberTimes {
     /// `session.timeout.ms`.
@@ -117,7 +117,7 @@ impl Default for ConsumerGroupConfig {
 }
 
 impl Default for GroupConfig {
-    /// Kafka's defaults, but for the delay before the first rebalance: a single node need not wait for others to start.
+    /// Kafka's defaults, except for the initial rebalance delay: a single node need not wait for others to start.
     fn default() -> Self {
         Self {
             min_session_timeout: Duration::from_secs(6),
@@ -133,7 +133,7 @@ impl Default for GroupConfig {
     }
 }
 
-/// The keys of the broker that transactions go by.
+/// The settings of transaction coordinators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionConfig {
     /// `transaction.max.timeout.ms`.
@@ -142,7 +142,7 @@ pub struct TransactionConfig {
     pub id_expiration_ms: i32,
 }
 
-/// How a topic is made that coordinators keep their state in.
+/// The settings with which a coordinator's internal topic is created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CoordinatorTopicConfig {
     /// The key that ends in `num.partitions`.

@@ -1,17 +1,17 @@
-//! What can be configured: the tables of topic, group and broker keys, and the typed values that come of them.
+//! Configuration: the tables of topic, group and broker keys, and the typed values that are parsed from them.
 //!
-//! Keys carry Kafka's names and mean what they mean there; a key of our own says so in its documentation. One table
-//! serves everybody: the node's command line, files and environment, CreateTopics, AlterConfigs and DescribeConfigs.
+//! Keys have Kafka's names and meanings; the documentation of a key that Kafka lacks says "Highwater's own". The same
+//! tables serve the command line, configuration files, the environment, CreateTopics, AlterConfigs and DescribeConfigs.
 //!
 //! Invariants:
-//! * A [`BrokerConfig`] exists only if every key was known, every value valid and no two of them contradictory.
-//! * [`TopicDefaults::resolve`] and [`resolve_group`] never fail: a stored value that today's table refuses (an older or
-//!   newer version wrote it) counts as not set.
+//! * A [`BrokerConfig`] exists only if every key is known, every value is valid and no two values conflict.
+//! * [`TopicDefaults::resolve`] and [`resolve_group`] never fail: a stored value that is invalid in this version (an
+//!   older or newer version wrote it) is treated as unset.
 //!
-//! Sources: Kafka 4.3's own answers to DescribeConfigs for names, types, defaults and ranges; KIP-226 (the order in
-//! which a topic's value, a broker's dynamic value and its static one count).
-//! Deliberately absent: keys of what Highwater does not do. They are refused, so that nobody relies on them in vain;
-//! the few topic keys that are kept although they have no effect say so.
+//! Sources: Kafka 4.3's DescribeConfigs responses for names, types, defaults and ranges; KIP-226 (the precedence of a
+//! topic's value, a broker's dynamic value and its static value).
+//! Deliberately absent: keys for features that Highwater lacks. They are rejected, so that nobody relies on them by
+//! mistake. Keys that are accepted but ignored say so in their documentation.
 
 mod access;
 mod access_keys;

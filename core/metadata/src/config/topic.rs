@@ -15,17 +15,17 @@ use super::layers::{Layers, effective};
 use super::reader::{Reader, known};
 use super::topic_keys::{TOPIC_KEYS, topic_key};
 
-/// When bytes count towards the high watermark.
+/// The fsync policy: when bytes count towards the high watermark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Flush {
     /// When they are durable.
     #[default]
     Sync,
-    /// When the operating system has them, as in Apache Kafka.
+    /// When they are in the page cache, as in Apache Kafka.
     PageCache,
 }
 
-/// What becomes of old segments. Neither means that they stay for ever.
+/// The retention policy. If neither flag is set, segments are retained forever.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CleanupPolicy {
     /// Only the newest record of each key is kept.
@@ -37,7 +37,7 @@ pub struct CleanupPolicy {
 /// How batches are compressed on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CompressionType {
-    /// As they arrive.
+    /// With the producer's codec.
     Producer,
     /// Not at all.
     Uncompressed,
@@ -51,7 +51,7 @@ pub enum CompressionType {
     Zstd,
 }
 
-/// Replicas of a topic that catch up no faster than their broker's throttle allows.
+/// The replicas of a topic to which their broker's replication throttle applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ThrottledReplicas {
     /// All of them.
@@ -81,7 +81,7 @@ impl ThrottledReplicas {
     }
 }
 
-/// Everything that is configured for one topic: its own values, else the broker's, else the defaults.
+/// The effective configuration of one topic: its overrides, then the broker's values, then the built-in defaults.
 ///
 /// Times are milliseconds; `None` is "no limit".
 #[derive(Clone, Debug, PartialEq)]
@@ -134,7 +134,7 @@ pub struct TopicConfig {
     pub unclean_leader_election_enable: bool,
 }
 
-/// What counts for a topic where it has no value of its own.
+/// A broker's defaults for topic keys.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicDefaults {
     values: BTreeMap<&'static str, Option<Value>>,
@@ -142,7 +142,7 @@ pub struct TopicDefaults {
 }
 
 impl TopicDefaults {
-    /// What counts with these values of the broker's keys.
+    /// The defaults that result from these broker values.
     pub fn new(broker: &Layers<'_>) -> Self {
         let none = Configs::new();
         let value = |key: &'static Key| (key.name, effective(key, &broker.topic_settings(&none, key)));
@@ -151,12 +151,12 @@ impl TopicDefaults {
         Self { values, config }
     }
 
-    /// What counts for a topic without values of its own.
+    /// The effective configuration of a topic without overrides.
     pub fn config(&self) -> &Arc<TopicConfig> {
         &self.config
     }
 
-    /// What counts for a topic with these values of its own.
+    /// The effective configuration of a topic with these overrides.
     pub fn resolve(&self, topic: &Configs) -> Arc<TopicConfig> {
         if topic.is_empty() {
             return Arc::clone(&self.config);
@@ -209,7 +209,7 @@ impl TopicConfig {
         }
     }
 
-    /// What this means to the topic's logs on a broker that forgets silent producers after so many milliseconds.
+    /// The configuration of the topic's logs on a broker with this `producer.id.expiration.ms`.
     pub fn log(&self, producer_id_expiration_ms: i64) -> LogConfig {
         let fixed = |codec, level| CompressionPolicy::Fixed { codec, level };
         LogConfig {
@@ -251,15 +251,15 @@ fn millis(value: u64) -> i64 {
 /// Checks one key and value.
 ///
 /// # Errors
-/// If there is no such key or it does not take the value.
+/// If the key is unknown or the value is invalid.
 pub fn check_topic_value(name: &str, value: &str) -> Result<(), Refusal> {
     parse_in(TOPIC_KEYS, name, value).map(drop)
 }
 
-/// Checks that a topic's values go together, with `defaults` where it has none.
+/// Checks that a topic's overrides are consistent with each other and with `defaults`.
 ///
 /// # Errors
-/// The two keys that contradict each other.
+/// The two keys that conflict.
 pub fn check_topic_configs(topic: &Configs, defaults: &TopicDefaults) -> Result<(), Refusal> {
     let resolved = defaults.resolve(topic);
     if resolved.min_compaction_lag_ms > resolved.max_compaction_lag_ms {

@@ -1,4 +1,4 @@
-//! Users, their rights and their quotas, as the metadata have them.
+//! The users, ACLs and quotas of a metadata image.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::record::{AclRecord, CredentialRecord, QuotaRecord, Record, Token, Tok
 
 const KNOWN: &str = "decoding rejects codes that this version does not know";
 
-/// Credentials, rules, delegation tokens and quotas.
+/// Credentials, ACLs, delegation tokens and quotas.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Access {
     credentials: Map<(Arc<str>, Hash), Credential>,
@@ -32,12 +32,12 @@ impl Access {
         self.credentials.iter().map(|((user, _), credential)| (&**user, credential))
     }
 
-    /// The user that the cluster was founded with, while it has a password.
+    /// The administrator that was created with the cluster, as long as it has a password.
     pub fn administrator(&self) -> Option<&str> {
         self.administrator.as_deref()
     }
 
-    /// Who may do what.
+    /// The ACLs.
     pub fn acls(&self) -> &AclSet {
         &self.acls
     }
@@ -57,12 +57,12 @@ impl Access {
         self.quotas.get(&(entity, kind)).copied()
     }
 
-    /// Whether anybody has a quota.
+    /// Whether any quota is set.
     pub fn has_quotas(&self) -> bool {
         !self.quotas.is_empty()
     }
 
-    /// Whether no quota has changed between the two.
+    /// Whether both have the same quotas.
     pub fn has_quotas_of(&self, other: &Self) -> bool {
         self.quotas.ptr_eq(&other.quotas) || self.quotas == other.quotas
     }
@@ -72,7 +72,7 @@ impl Access {
         self.quotas.iter().map(|((entity, kind), rate)| (entity, *kind, *rate))
     }
 
-    /// The records that make all of this from nothing.
+    /// The records that rebuild this state from an empty one.
     pub fn to_records(&self) -> impl Iterator<Item = Record> {
         let credentials = self.credentials().map(|(user, credential)| {
             Record::Credential(CredentialRecord::new(user, credential, self.administrator() == Some(user)))

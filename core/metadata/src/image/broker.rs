@@ -1,4 +1,4 @@
-//! A broker as the controller knows it.
+//! A broker's registration in the metadata image.
 
 use highwater_base::ids::{BrokerId, Incarnation, Offset};
 use highwater_security::encryption::MasterKeyId;
@@ -11,9 +11,10 @@ use crate::record::{BrokerChangeRecord, BrokerRecord, Endpoint, Id, Record};
 pub struct Broker {
     /// Its `node.id`.
     pub id: BrokerId,
-    /// A later registration has a higher epoch. It is about where the registration lies in the log, never above.
+    /// The broker epoch, which increases with each registration. It is at most the offset of the registration record,
+    /// and close to it.
     pub epoch: i64,
-    /// The start of the process that registered.
+    /// The incarnation of the process that registered.
     pub incarnation: Incarnation,
     /// Its data directory.
     pub directory_id: u128,
@@ -21,22 +22,24 @@ pub struct Broker {
     pub rack: Option<String>,
     /// Where it can be reached.
     pub endpoints: Vec<Endpoint>,
-    /// Whether it leads nothing and is in no ISR: it has not caught up since it started, or was not heard of.
+    /// Whether it is fenced, and so leads nothing and is in no ISR: it has not caught up since it started, or its
+    /// session has timed out.
     pub is_fenced: bool,
-    /// Since which offset it wants to stop: it leads only what nobody else can.
+    /// The offset at which its controlled shutdown began. From then on it leads only partitions that no other broker
+    /// can lead.
     pub stopping_since: Option<Offset>,
-    /// Whether it is to get rid of its replicas.
+    /// Whether it is being drained of its replicas.
     pub is_drained: bool,
-    /// The time in which its page cache has lost nothing, if that is known.
+    /// Identifies the period in which its page cache has lost nothing, if known.
     pub page_cache_id: Option<u128>,
-    /// What its version knows.
+    /// The capabilities of its version.
     pub knowledge: Knowledge,
-    /// Its master keys, the one that it prefers first.
+    /// Its master keys, the preferred one first.
     pub master_keys: Vec<MasterKeyId>,
 }
 
 impl Broker {
-    /// The broker of a registration that lies at `offset`.
+    /// The broker that a registration record at `offset` describes.
     pub(super) fn new(record: &BrokerRecord, offset: Offset) -> Self {
         Self {
             id: BrokerId(record.broker_id),
@@ -54,7 +57,7 @@ impl Broker {
         }
     }
 
-    /// The broker after a change that lies at `offset`.
+    /// The broker after a change record at `offset`.
     pub(super) fn changed(&self, record: &BrokerChangeRecord, offset: Offset) -> Self {
         Self {
             is_fenced: record.is_fenced.unwrap_or(self.is_fenced),
@@ -68,7 +71,7 @@ impl Broker {
         }
     }
 
-    /// Where it can be reached by who came in on this listener.
+    /// Its advertised endpoint for clients of this listener.
     pub fn endpoint(&self, listener: &str) -> Option<&Endpoint> {
         self.endpoints.iter().find(|endpoint| endpoint.listener == listener)
     }

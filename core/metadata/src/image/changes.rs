@@ -1,4 +1,4 @@
-//! What differs between two images, found without looking into what they share.
+//! The differences between two images, computed without visiting the data that they share.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,8 +8,8 @@ use highwater_base::ids::PartitionId;
 use super::{Image, Topic};
 
 impl Image {
-    /// The partitions that are new, gone or changed since `before`, or whose logs are configured differently. Images that share
-    /// nothing differ in all.
+    /// The partitions that are new, gone or changed since `before`, or whose logs are configured differently. Images
+    /// that share nothing differ in all.
     pub fn partitions_changed_since(&self, before: &Self) -> BTreeSet<PartitionId> {
         // The one setting of a log that no topic's configuration holds.
         let is_comparable = self.producer_id_expiration_ms() == before.producer_id_expiration_ms();
@@ -73,7 +73,7 @@ mod tests {
         Record::Config(ConfigRecord { owner: Some(owner), key: key.to_owned(), value: Some("60000".to_owned()) })
     }
 
-    /// What `records` change where topic 1 has two partitions, and topic 2 has one.
+    /// Checks which partitions `records` change, if topic 1 has two partitions and topic 2 has one.
     fn check(records: &[Record], expected: &[(u128, i32)]) {
         let mut image = Image::new(Arc::default());
         let first = [topic(1), partition(1, 0, 0), partition(1, 1, 0), topic(2), partition(2, 0, 0)];

@@ -1,10 +1,10 @@
-//! A partition as the controller knows it.
+//! A partition's state in the metadata image.
 //!
 //! Invariants, asserted by [`Partition::check`]:
 //! * There is a leader if and only if the ISR is not empty, and it is in the ISR.
-//! * ISR, ELR and what a reassignment adds and removes are parts of the replicas, without repetition.
-//! * Nobody is in both the ISR and the ELR, or added and removed at once.
-//! * There is an ELR only while the ISR is smaller than its minimum: otherwise the high watermark moves on without it.
+//! * The ISR, the ELR and the adding and removing replicas are subsets of the replicas, without duplicates.
+//! * No replica is in both the ISR and the ELR, or both added and removed.
+//! * The ELR is empty unless the ISR is below its minimum: otherwise the high watermark advances without the ELR.
 
 use highwater_base::ids::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, TopicId};
 
@@ -13,51 +13,52 @@ use crate::record::PartitionRecord;
 /// The whole state of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// Who holds a copy; the first is the preferred leader.
+    /// The brokers with a replica; the first is the preferred leader.
     pub replicas: Vec<BrokerId>,
-    /// Which of them are in sync.
+    /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
-    /// Which others have all that was ever below the high watermark, so that they may be elected (KIP-966).
+    /// The eligible leader replicas (KIP-966): outside the ISR, but with every record that was ever below the high
+    /// watermark.
     pub elr: Vec<BrokerId>,
-    /// Who leads.
+    /// The leader.
     pub leader: Option<BrokerId>,
-    /// Who led last, where nobody does: for people, and the first choice of an unclean election.
+    /// The last leader, while there is none: for operators, and the first choice in an unclean election.
     pub last_known_leader: Option<BrokerId>,
-    /// The leader's term.
+    /// The leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// How often this state has changed.
+    /// Incremented by every change of this state.
     pub partition_epoch: PartitionEpoch,
-    /// Which replicas a reassignment adds.
+    /// The replicas that a reassignment adds.
     pub adding: Vec<BrokerId>,
-    /// Which replicas a reassignment takes away once those that it adds are in sync.
+    /// The replicas that a reassignment removes once the added ones are in sync.
     pub removing: Vec<BrokerId>,
-    /// How many replicas must be in sync for the high watermark to move and for `acks=all` to be accepted: part of the
-    /// state, so that controller and leader change it at the same point of the log.
+    /// The minimum ISR size for the high watermark to advance and for `acks=all` to be accepted. It is part of the
+    /// state so that the controller and the leader change it at the same offset of the metadata log.
     pub isr_min: usize,
-    /// Whether the leader was elected although it may lack what was acknowledged, and has not yet said that it serves.
+    /// Whether the leader was elected uncleanly and has not yet reported that it has recovered.
     pub is_recovering: bool,
-    /// Whether records count that may be in the page cache only, although the topic is synced by now: until its leader has told
-    /// that all members of the ISR have synced them.
+    /// Whether acknowledged records may still be only in the page cache, although the topic now has `flush=sync`.
+    /// Cleared when the leader reports that every ISR member has fsynced them.
     pub is_cached: bool,
 }
 
 impl Partition {
-    /// Whether replicas are being moved.
+    /// Whether a reassignment is in progress.
     pub fn is_reassigning(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    /// The replicas that there were before the reassignment.
+    /// The replicas before the reassignment.
     pub fn replicas_before(&self) -> impl Iterator<Item = BrokerId> {
         self.replicas.iter().copied().filter(|replica| !self.adding.contains(replica))
     }
 
-    /// The replicas that there are to be after the reassignment.
+    /// The target replicas of the reassignment.
     pub fn replicas_after(&self) -> impl Iterator<Item = BrokerId> {
         self.replicas.iter().copied().filter(|replica| !self.removing.contains(replica))
     }
 
-    /// The record that says so.
+    /// The record with this state.
     pub fn to_record(&self, topic: TopicId, index: PartitionIndex) -> PartitionRecord {
         PartitionRecord {
             topic_id: topic.into(),
@@ -77,7 +78,7 @@ impl Partition {
         }
     }
 
-    /// Asserts the invariants of the module's head.
+    /// Asserts the invariants in the module documentation.
     pub(super) fn check(&self) {
         assert!(!self.replicas.is_empty(), "a partition has a replica");
         assert!(is_set(&self.replicas), "no broker has two replicas: {self:?}");

@@ -1,31 +1,31 @@
-//! The records about users, their rights and their quotas.
+//! The records for users, ACLs and quotas.
 //!
-//! A code that this version does not know makes the whole record [newer](crate::replicated::RecordError::Newer): a broker that
-//! skipped a rule which denies would allow too much.
+//! A record with a code that this version does not know is rejected as [newer](crate::replicated::RecordError::Newer):
+//! a broker that skipped a deny ACL would allow too much.
 
 use highwater_security::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use highwater_security::sasl::{Credential, Hash};
 
 use crate::quota::{Entity, QuotaKind};
 
-/// A user has this password for one mechanism, or none any more.
+/// Sets or deletes a user's credential for one mechanism.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct CredentialRecord {
-    /// Who.
+    /// The user name.
     #[prost(string, tag = "1")]
     pub user: String,
     /// Kafka's code of the mechanism.
     #[prost(int32, tag = "2")]
     pub mechanism: i32,
-    /// What is kept of the password; absent once it is taken away.
+    /// The keys derived from the password; absent if the credential is deleted.
     #[prost(message, optional, tag = "3")]
     pub keys: Option<CredentialKeys>,
-    /// Whether the cluster was founded with this user, who is a super user for as long as it has a password.
+    /// Whether this user was created with the cluster. Such a user is a super user as long as it has a password.
     #[prost(bool, tag = "4")]
     pub is_administrator: bool,
 }
 
-/// A [`Credential`] as it is written down.
+/// The stored form of a [`Credential`].
 #[derive(Clone, PartialEq, prost::Message)]
 #[prost(skip_debug)]
 pub struct CredentialKeys {
@@ -47,12 +47,12 @@ impl CredentialRecord {
         Self { user: user.to_owned(), mechanism: hash.code().into(), keys, is_administrator }
     }
 
-    /// The record that takes one away.
+    /// The record that deletes a credential.
     pub fn removal(user: &str, hash: Hash) -> Self {
         Self { user: user.to_owned(), mechanism: hash.code().into(), ..Self::default() }
     }
 
-    /// What it says; none if this version cannot tell.
+    /// The mechanism and the credential; `None` if this version cannot interpret the record.
     pub fn read(&self) -> Option<(Hash, Option<Credential>)> {
         let hash = coded(self.mechanism, Hash::from_code)?;
         let credential = self.keys.clone().map(|CredentialKeys { salt, iterations, stored_key, server_key }| {
@@ -68,7 +68,7 @@ impl std::fmt::Debug for CredentialKeys {
     }
 }
 
-/// A rule holds, or does not any more. The numbers are Kafka's codes.
+/// Creates or deletes an ACL. The numbers are Kafka's codes.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct AclRecord {
     #[prost(int32, tag = "1")]
@@ -85,13 +85,13 @@ pub struct AclRecord {
     operation: i32,
     #[prost(int32, tag = "7")]
     permission: i32,
-    /// Whether it holds.
+    /// True to create the ACL, false to delete it.
     #[prost(bool, tag = "8")]
     pub holds: bool,
 }
 
 impl AclRecord {
-    /// The record about a rule.
+    /// The record that creates or deletes an ACL.
     pub fn new(acl: &Acl, holds: bool) -> Self {
         Self {
             resource_type: acl.resource_type.code().into(),
@@ -105,7 +105,7 @@ impl AclRecord {
         }
     }
 
-    /// The rule; none if this version cannot tell.
+    /// The ACL; `None` if this version cannot interpret the record.
     pub fn read(&self) -> Option<Acl> {
         Some(Acl {
             resource_type: coded(self.resource_type, ResourceType::from_code)?,
@@ -119,30 +119,30 @@ impl AclRecord {
     }
 }
 
-/// A delegation token is in this state, or gone.
+/// Creates, updates or deletes a delegation token.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct TokenRecord {
     /// Its id.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Absent once it is gone.
+    /// Absent if the token is deleted.
     #[prost(message, optional, tag = "2")]
     pub token: Option<Token>,
 }
 
-/// A delegation token, without its secret: that follows from its id.
+/// A delegation token without its secret, which is derived from its id.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Token {
-    /// The user in whose name it acts.
+    /// The user that it authenticates as.
     #[prost(string, tag = "1")]
     pub owner: String,
-    /// The user who has asked for it.
+    /// The user who requested it.
     #[prost(string, tag = "2")]
     pub requester: String,
-    /// Other users who may renew and end it.
+    /// Other users who may renew and expire it.
     #[prost(string, repeated, tag = "3")]
     pub renewers: Vec<String>,
-    /// When it was made, in milliseconds since 1970.
+    /// When it was issued, in milliseconds since 1970.
     #[prost(int64, tag = "4")]
     pub issued_ms: i64,
     /// When it expires unless it is renewed.
@@ -154,20 +154,20 @@ pub struct Token {
 }
 
 impl Token {
-    /// Whether a user may see, renew and end it.
+    /// Whether a user may describe, renew and expire it.
     pub fn is_in_care_of(&self, user: &str) -> bool {
         [&self.owner, &self.requester].into_iter().chain(&self.renewers).any(|known| known == user)
     }
 }
 
-/// A quota has a value, or none any more.
+/// Sets or deletes a quota.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct QuotaRecord {
     #[prost(message, repeated, tag = "1")]
     entity: Vec<EntityPart>,
     #[prost(string, tag = "2")]
     kind: String,
-    /// So much a second; absent once it is removed.
+    /// The rate per second; absent if the quota is deleted.
     #[prost(double, optional, tag = "3")]
     pub rate: Option<f64>,
 }
@@ -182,13 +182,13 @@ struct EntityPart {
 }
 
 impl QuotaRecord {
-    /// The record about a quota.
+    /// The record that sets or deletes a quota.
     pub fn new(entity: &Entity, kind: QuotaKind, rate: Option<f64>) -> Self {
         let parts = entity.parts().map(|(kind, name)| EntityPart { kind: kind.to_owned(), name });
         Self { entity: parts.collect(), kind: kind.name().to_owned(), rate }
     }
 
-    /// Which quota it is about; none if this version cannot tell.
+    /// The quota's entity and kind; `None` if this version cannot interpret the record.
     pub fn read(&self) -> Option<(Entity, QuotaKind)> {
         let entity = Entity::from_parts(self.entity.iter().map(|part| (part.kind.as_str(), part.name.as_deref())));
         Some((entity.ok()?, QuotaKind::named(&self.kind)?))

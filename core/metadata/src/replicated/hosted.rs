@@ -1,14 +1,14 @@
-//! A machine at the end of a log, and the answers that wait for that log's commit.
+//! Runs a state machine at the end of a log, and holds its responses until the log is committed.
 //!
-//! The machine decides on everything that has been appended. What others see is what is committed, and so are the
-//! answers: an answer waits for the end of the log as it was when the machine decided, whether the decision changed
-//! something or only looked. Who only wants to look need not ask the machine: there is the view of what is committed.
+//! The machine decides on everything that has been appended, but only committed state is visible outside. A response
+//! therefore waits until the log is committed up to its end at the time of the decision, even if the decision produced
+//! no records. A read-only request can bypass the machine and use the committed view.
 //!
 //! Invariants, asserted by [`Hosted::check`]:
-//! * `committed` never goes back.
-//! * Views and answers wait in the order of their ends, all above `committed`.
+//! * `committed` never decreases.
+//! * Pending views and responses are ordered by their end offsets, which are all above `committed`.
 //!
-//! Deliberately absent: the log. Who owns it says what is appended and what is committed.
+//! Deliberately absent: the log. Its owner reports what is appended and what is committed.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -26,14 +26,14 @@ use highwater_wire::records::{
 
 use super::{Decision, LogRecord, Origin, RecordError, Refusal, StateMachine};
 
-/// A machine, and what waits for a commit.
+/// A state machine with the views and responses that wait for a commit.
 pub struct Hosted<M: StateMachine> {
     machine: M,
-    /// The end of what is committed.
+    /// The end offset of the committed part of the log.
     committed: Offset,
-    /// What others see; none before everything that was there at first is committed.
+    /// The committed view; `None` until the initial contents of the log are committed.
     view: Option<M::View>,
-    /// What others will see, and up to where the log must be committed for that.
+    /// The pending views, each with the offset up to which the log must be committed.
     views: VecDeque<(Offset, M::View)>,
     parked: VecDeque<Parked<M::Response>>,
     released: Vec<(Origin, M::Response)>,
@@ -41,7 +41,7 @@ pub struct Hosted<M: StateMachine> {
     is_checked: Cell<bool>,
 }
 
-/// An answer that waits for the commit of what was decided before it.
+/// A response that waits for the commit of everything decided before it.
 struct Parked<R> {
     end: Offset,
     since: Instant,
@@ -49,7 +49,7 @@ struct Parked<R> {
     response: R,
 }
 
-/// The log that a machine decides about, as far as the machine's host must know it.
+/// The operations that the host needs from a machine's log.
 pub trait MachineLog {
     /// The end of the log.
     fn end_offset(&self) -> Offset;
@@ -61,25 +61,25 @@ pub trait MachineLog {
     fn append(&mut self, batch: &Bytes, now: Now) -> Result<Offset, Unwritten>;
 }
 
-/// Why a decision is not in the log.
+/// Why a decision was not appended.
 #[derive(Debug)]
 pub enum Unwritten {
-    /// It cannot be written now, or not at all.
+    /// It was rejected, temporarily or permanently.
     Refused(Refusal),
-    /// The log cannot be written, so that its tail is unknown.
+    /// A write failed, so the tail of the log is unknown.
     Io(io::Error),
 }
 
-/// Why bytes of a log are not records of a machine.
+/// Why a log cannot be replayed into a machine.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
-    /// They cannot be read.
+    /// The bytes cannot be read.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// They are not batches.
+    /// The bytes are not valid batches.
     #[error(transparent)]
     Batch(#[from] BatchError),
-    /// A record is not one of the machine's.
+    /// A record cannot be decoded.
     #[error("the record at offset {offset}: {error}")]
     Record {
         /// The record's offset.
@@ -89,10 +89,10 @@ pub enum ReplayError {
     },
 }
 
-/// What a machine's log has at one offset.
+/// The entry at one offset of a machine's log.
 #[derive(Debug)]
 pub enum Entry<R> {
-    /// A record, and the producer in whose transaction it is.
+    /// A record, and its producer if it is transactional.
     Record(R, Option<ProducerId>),
     /// The end of a transaction.
     Marker(ProducerId, ControlType),
@@ -103,14 +103,14 @@ pub enum Entry<R> {
 pub struct Replay<R> {
     /// The records, in order.
     pub records: Vec<(Offset, Entry<R>)>,
-    /// How many more there were, which mean nothing to the machine.
+    /// The number of records that were skipped as irrelevant to the machine.
     pub skipped: u64,
     /// Where the run ends.
     pub end: Offset,
 }
 
 impl<M: StateMachine> Hosted<M> {
-    /// A machine of whose log nothing has been applied; below `committed` the log is committed.
+    /// Hosts a machine to which nothing has been applied yet. The log is committed below `committed`.
     pub fn new(machine: M, committed: Offset) -> Self {
         Self {
             machine,
@@ -128,22 +128,22 @@ impl<M: StateMachine> Hosted<M> {
         &self.machine
     }
 
-    /// The machine, for who takes something out of it that is no part of its state.
+    /// The machine, for callers that take output from it that is not part of its state.
     pub fn machine_mut(&mut self) -> &mut M {
         &mut self.machine
     }
 
-    /// What is committed; none before everything that was there at first is.
+    /// The committed view; `None` until the initial contents of the log are committed.
     pub fn view(&self) -> Option<&M::View> {
         self.view.as_ref()
     }
 
-    /// The end of what is committed.
+    /// The end offset of the committed part of the log.
     pub fn committed(&self) -> Offset {
         self.committed
     }
 
-    /// Applies a part of the log that the machine has not decided: it was there before, or is a marker.
+    /// Applies entries that this machine did not decide: the existing contents of the log, or transaction markers.
     pub fn replay(&mut self, entries: &[(Offset, Entry<M::Record>)]) {
         self.is_checked.set(false);
         for (offset, entry) in entries {
@@ -154,16 +154,16 @@ impl<M: StateMachine> Hosted<M> {
         }
     }
 
-    /// Takes note that the whole log has been applied: what it says is shown once it is committed.
+    /// Marks the log as applied up to its end. The resulting view is published once `end` is committed.
     pub fn reach(&mut self, end: Offset) {
         self.views.push_back((end, self.machine.view()));
         self.release();
     }
 
-    /// Decides a request and appends the decision. The answers come out of [`Self::take_released`] once it is committed.
+    /// Decides a request and appends the decision. [`Self::take_released`] returns the responses once it is committed.
     ///
     /// # Errors
-    /// The decision is not in the log. A refusal has been answered.
+    /// The decision was not appended. For a rejection, the error response has already been released.
     pub fn handle(&mut self, log: &mut impl MachineLog, now: Now, request: &M::Request) -> Result<(), Unwritten> {
         let decided = self.decide(log, now, request);
         if let Err(Unwritten::Refused(refusal)) = decided {
@@ -172,7 +172,7 @@ impl<M: StateMachine> Hosted<M> {
         decided
     }
 
-    /// Answers a request that is not to be decided.
+    /// Rejects a request without deciding it.
     pub fn refuse(&mut self, request: &M::Request, refusal: Refusal) {
         self.released.extend(self.machine.refuse(request, refusal));
     }
@@ -183,28 +183,28 @@ impl<M: StateMachine> Hosted<M> {
         self.release();
     }
 
-    /// The answers that may leave, in order.
+    /// The responses that are ready to be sent, in order.
     pub fn take_released(&mut self) -> Vec<(Origin, M::Response)> {
         std::mem::take(&mut self.released)
     }
 
-    /// Whose answers wait for a commit.
+    /// The origins of the responses that wait for a commit.
     pub fn parked_origins(&self) -> impl Iterator<Item = Origin> {
         self.parked.iter().map(|parked| parked.origin)
     }
 
-    /// Since when the answer waits that has waited longest for its commit.
+    /// The time at which the oldest parked response began to wait.
     pub fn waiting_since(&self) -> Option<Instant> {
         self.parked.front().map(|parked| parked.since)
     }
 
-    /// Gives up that answer, and says whose it was. What was decided may be committed yet.
+    /// Drops the oldest parked response and returns its origin. Its decision may still be committed.
     pub fn give_up(&mut self) -> Option<Origin> {
         self.parked.pop_front().map(|parked| parked.origin)
     }
 
-    /// Asserts the invariants of the module's head, and with `machine` the machine's own if it has changed since they
-    /// last were.
+    /// Asserts the invariants in the module documentation, and calls `machine` if the machine has changed since the
+    /// last check.
     pub fn check(&self, machine: impl FnOnce(&M)) {
         if !self.is_checked.replace(true) {
             machine(&self.machine);
@@ -230,7 +230,7 @@ impl<M: StateMachine> Hosted<M> {
         }
         soft.into_iter().for_each(|soft| self.machine.absorb(soft));
         let end = log.end_offset();
-        // Nobody has seen what it says of the same log already.
+        // A pending view with the same end offset was never published, so this one replaces it.
         self.views.pop_back_if(|(known, _)| *known == end);
         self.views.push_back((end, self.machine.view()));
         let parked = |(origin, response)| Parked { end, since: now.mono, origin, response };
@@ -283,10 +283,10 @@ impl<M: StateMachine> Hosted<M> {
 }
 
 impl<R: LogRecord> Replay<R> {
-    /// Reads what a log says in `slices`, which follow one another.
+    /// Decodes the records in consecutive `slices` of a log.
     ///
     /// # Errors
-    /// They cannot be read, or are not what a machine has written.
+    /// The slices cannot be read, or were not written by this kind of machine.
     pub fn read(slices: &[FileSlice]) -> Result<Self, ReplayError> {
         let mut replay = Self { records: Vec::new(), skipped: 0, end: Offset(0) };
         for slice in slices {

@@ -1,8 +1,8 @@
-//! Machines whose state is a log: the controller, and the coordinators of groups and transactions.
+//! Replicated state machines: the controller, and the group and transaction coordinators.
 //!
-//! A machine *decides* what a request should change without changing anything, the host appends the decision as one
-//! batch, the machine *applies* it, and the answer leaves once the decision is committed. What is in the log is true:
-//! applying cannot fail, and a decision of several records is either in the log as a whole or not at all.
+//! A machine *decides* which records a request produces, without mutating its state. The host appends those records as
+//! one batch, the machine *applies* them, and the response is sent once the batch is committed. The log is the source
+//! of truth: applying a record cannot fail, and a decision with several records is appended atomically.
 
 mod group_record;
 mod hosted;
@@ -14,79 +14,79 @@ use highwater_base::time::{Instant, Reason};
 use highwater_wire::records::ControlType;
 pub use hosted::{Entry, Hosted, MachineLog, Replay, ReplayError, Unwritten};
 
-/// A deterministic state whose changes are records of a log.
+/// A deterministic state machine whose changes are records in a log.
 pub trait StateMachine {
-    /// What it can be asked.
+    /// Its request type.
     type Request;
-    /// What it answers.
+    /// Its response type.
     type Response;
-    /// What its log holds.
+    /// The record type of its log.
     type Record: LogRecord;
-    /// A change that a failover may lose.
+    /// A change of soft state, which is not logged and which a failover may lose.
     type Soft;
-    /// What others may see of it once it is committed; cheap to clone.
+    /// A read-only view of its state, published once it is committed; cheap to clone.
     type View: Clone;
 
-    /// What `request` should change and be answered with, given everything that has been appended.
+    /// The records and responses for `request`, based on everything that has been appended.
     fn decide(&self, now: Now, request: &Self::Request) -> Decision<Self>;
 
-    /// The answers to a request that could not be decided.
+    /// The error responses to a request that could not be decided.
     fn refuse(&self, request: &Self::Request, refusal: Refusal) -> Vec<(Origin, Self::Response)>;
 
-    /// Takes over a record.
+    /// Applies a record.
     fn apply(&mut self, offset: Offset, record: &Self::Record);
 
-    /// The producer in whose transaction the records of a request are written, if in any.
+    /// The producer whose transaction contains the records of this request, if any.
     fn transaction_of(_: &Self::Request) -> Option<Producer> {
         None
     }
 
-    /// Takes over such a record, which counts if the transaction commits.
+    /// Applies a transactional record, which takes effect if its transaction commits.
     fn apply_pending(&mut self, _: Offset, _: ProducerId, _: &Self::Record) {}
 
-    /// Takes over the end of a producer's transaction.
+    /// Applies the commit or abort marker of a producer's transaction.
     fn apply_marker(&mut self, _: ProducerId, _: ControlType) {}
 
-    /// Takes over a change that is not in the log.
+    /// Applies a change of soft state.
     fn absorb(&mut self, soft: Self::Soft);
 
-    /// When time alone next changes something, if ever, and what.
+    /// The next deadline and its reason, if there is one.
     fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         None
     }
 
-    /// What others may see once everything applied so far is committed.
+    /// The view to publish once everything applied so far is committed.
     fn view(&self) -> Self::View;
 }
 
-/// What a request should change and be answered with.
+/// The outcome of a request: records, responses and changes of soft state.
 #[derive(Debug)]
 pub struct Decision<M: StateMachine + ?Sized> {
     /// Changes, appended as one batch.
     pub records: Vec<M::Record>,
-    /// Answers, to be sent once the changes, and all that the decision saw, are committed.
+    /// Responses, sent once these records and all earlier ones are committed.
     pub replies: Vec<(Origin, M::Response)>,
-    /// Changes that need no log.
+    /// Changes of soft state, which are not logged.
     pub soft: Vec<M::Soft>,
 }
 
-/// Who asked: where an answer goes.
+/// The sender of a request, to which the response is routed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Origin {
-    /// The asking shard.
+    /// The sending shard.
     pub shard: ShardId,
-    /// What of it asks.
+    /// The sending component of that shard.
     pub asker: Asker,
 }
 
-/// A part of a shard that asks others, with its name for the request.
+/// A component of a shard that sends requests, with its ticket for the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Asker {
-    /// The gateway, for whoever is at the other end of a connection.
+    /// The gateway, on behalf of a connection.
     Gateway(Ticket),
     /// The partitions.
     Partitions(Ticket),
-    /// The node itself, which asks one thing at a time. It is part of the controller's shard.
+    /// The node itself, which has one request in flight at a time. It is part of the controller's shard.
     Node,
 }
 
@@ -97,7 +97,7 @@ impl Origin {
     }
 }
 
-/// Why a request is not decided.
+/// Why a request is rejected without a decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// Too many requests wait for their decisions to be committed.
@@ -112,20 +112,20 @@ pub enum Refusal {
     /// Too few replicas are in sync.
     #[error("too few replicas are in sync")]
     TooFewReplicas,
-    /// Another broker decides from now on, or this one in a new term.
+    /// This broker has lost the leadership, or leads in a new term.
     #[error("this broker no longer decides")]
     Deposed,
-    /// The broker stops.
+    /// The broker is shutting down.
     #[error("the broker is shutting down")]
     Stopping,
 }
 
-/// How a record becomes a key and a value in the log, and back.
+/// Encodes a record as a key and a value in the log, and decodes it.
 pub trait LogRecord: Sized {
     /// The record's key and value.
     fn to_key_value(&self) -> (Option<Bytes>, Option<Bytes>);
 
-    /// Reads a record back; none if it is of a kind that may be in the log and means nothing to the machine.
+    /// Decodes a record; `None` for a kind of record that is valid in the log but irrelevant to the machine.
     ///
     /// # Errors
     /// If it was not written by this version or an older one.
@@ -135,7 +135,7 @@ pub trait LogRecord: Sized {
 /// Why a record of the log cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// It is damaged, although its checksum is right, or was never one of ours.
+    /// It is corrupt despite a valid checksum, or was not written by Highwater.
     #[error("it is malformed: {0}")]
     Malformed(String),
     /// It is of a kind that this version does not know.
