@@ -2,7 +2,7 @@
 //!
 //! Two implementations export the same names, so that the rest of the crate does not know where it runs. Normal builds
 //! use the operating system. A build with `--cfg madsim` uses a simulated host without threads or descriptors, on which
-//! `tests/madsim` runs whole brokers and their clients in one thread.
+//! `tests/faults/madsim` runs whole brokers and their clients in one thread.
 
 use std::io;
 

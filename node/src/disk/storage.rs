@@ -1,4 +1,4 @@
-//! The storage interface of a broker, which the real disk and `tests/madsim` implement.
+//! The storage interface of a broker, which the real disk and `tests/faults/madsim` implement.
 
 use std::collections::BTreeSet;
 use std::io;
