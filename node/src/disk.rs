@@ -650,7 +650,7 @@ mod tests {
         for (file, pin) in files.iter().zip(&pins) {
             let mut bytes = [0; 8];
             pin.read_exact_at(0, &mut bytes).unwrap();
-            assert_eq!(bytes, file.0.to_be_bytes(), "whoever has a share in a file reads it, also when it was removed");
+            assert_eq!(bytes, file.0.to_be_bytes(), "a pinned file is readable even after its removal");
         }
     }
 

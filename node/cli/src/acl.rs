@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use clap::Subcommand;
-use highwater_core::client::Target;
+use highwater_client_machine::Target;
 use highwater_security::Principal;
 use highwater_security::acl::{
     AclFilter, NameMatch, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD,

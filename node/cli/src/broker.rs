@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use highwater_client::Session;
-use highwater_core::client::Target;
+use highwater_client_machine::Target;
 use highwater_wire::metadata::MetadataRequest;
 use highwater_wire::{DrainBrokerRequest, UnregisterBrokerRequest};
 use serde::Serialize;

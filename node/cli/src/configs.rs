@@ -5,7 +5,7 @@ use std::fmt;
 
 use clap::Args;
 use highwater_client::Session;
-use highwater_core::client::Target;
+use highwater_client_machine::Target;
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use highwater_wire::incremental_alter_configs::{

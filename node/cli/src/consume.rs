@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, Stdout, Write};
 
+use highwater_base::ids::{Offset, PartitionIndex};
+use highwater_base::time::WallMs;
 use highwater_client::Session;
-use highwater_core::client::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
-use highwater_core::ids::{Offset, PartitionIndex};
-use highwater_core::time::WallMs;
+use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
 use highwater_environment::signals::Signals;
 use highwater_wire::records::Record;
 

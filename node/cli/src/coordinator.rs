@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use highwater_base::ids::BrokerId;
 use highwater_client::Session;
-use highwater_core::client::Target;
-use highwater_core::ids::BrokerId;
+use highwater_client_machine::Target;
 use highwater_wire::{AnyRequest, ErrorCode, FindCoordinatorRequest, RequestMessage};
 
 use super::error::{CliError, error_of};

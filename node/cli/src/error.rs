@@ -3,7 +3,7 @@
 use std::io;
 
 use highwater_client::{HUNG_UP, SessionError};
-use highwater_core::client::{CallError, ConsumeError, MemberError, ProduceError, ProduceErrorReason};
+use highwater_client_machine::{CallError, ConsumeError, MemberError, ProduceError, ProduceErrorReason};
 use highwater_environment::exit::Exit;
 use highwater_wire::ErrorCode;
 

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use highwater_core::client::TopicPartition;
+use highwater_client_machine::TopicPartition;
 use highwater_wire::records::Record;
 
 use super::options::parse_escapes;
@@ -105,7 +105,7 @@ fn write_headers(out: &mut impl Write, record: &Record) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use highwater_core::ids::PartitionIndex;
+    use highwater_base::ids::PartitionIndex;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use bytes::Bytes;
-use highwater_core::client::TopicPartition;
+use highwater_client_machine::TopicPartition;
 use highwater_wire::records::Record;
 use serde::{Serialize, Serializer};
 

@@ -1,7 +1,7 @@
 //! The subcommands of `highwater` that are clients of a cluster.
 //!
-//! This crate does not depend on the broker, and is compiled at a low `opt-level`. The load generator, which must be
-//! fast, is `highwater-cli-bench`.
+//! This crate does not depend on `highwater-core` or the node, and is compiled at a low `opt-level`. The load
+//! generator, which must be fast, is `highwater-cli-bench`.
 //!
 //! Results go to standard output, as text or with `--json` as one object per line; everything else goes to standard
 //! error. Output that a command printed before failing is still valid.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use highwater_core::config::{Configs, SecurityProtocol};
+use highwater_base::config::{Configs, SecurityProtocol};
 use highwater_environment::http;
 use highwater_security::Secret;
 use highwater_security::sasl::{Login, Mechanism, jaas_options};

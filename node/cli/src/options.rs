@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use highwater_client::Session;
-use highwater_core::client::{Address, ClientConfig};
+use highwater_client_machine::{Address, ClientConfig};
 
 use super::error::CliError;
 use super::properties::PropertiesOption;

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use clap::ValueEnum;
+use highwater_base::ids::PartitionIndex;
+use highwater_base::limits::REQUEST_BYTES_MAX;
 use highwater_client::Session;
-use highwater_core::client::{Acks, Command, Completion, NewRecord, ProduceError, Produced, ProducerConfig};
-use highwater_core::ids::PartitionIndex;
-use highwater_core::limits::REQUEST_BYTES_MAX;
+use highwater_client_machine::{Acks, Command, Completion, NewRecord, ProduceError, Produced, ProducerConfig};
 use highwater_environment::text;
 use highwater_wire::records::Compression;
 use serde::Serialize;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use highwater_core::client::Address;
+use highwater_client_machine::Address;
 
 /// Between two updates.
 const INTERVAL: Duration = Duration::from_millis(200);

@@ -6,9 +6,9 @@ use std::ffi::OsString;
 use std::fmt;
 use std::path::Path;
 
+use highwater_base::config::{Configs, TlsConfig};
 use highwater_client::Connector;
-use highwater_core::client::{Address, ClientConfig, Login};
-use highwater_core::config::{Configs, TlsConfig};
+use highwater_client_machine::{Address, ClientConfig, Login};
 use highwater_environment::properties;
 use highwater_environment::{entropy, text};
 

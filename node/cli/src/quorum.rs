@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use highwater_client::Session;
-use highwater_core::client::Target;
-use highwater_core::metadata::METADATA_TOPIC;
+use highwater_client_machine::Target;
+use highwater_metadata::METADATA_TOPIC;
 use highwater_wire::add_raft_voter::{self, AddRaftVoterRequest};
 use highwater_wire::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, PartitionRequest, ReplicaState, TopicRequest,

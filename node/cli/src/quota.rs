@@ -1,8 +1,8 @@
 //! `quota set|list|delete`.
 
 use clap::Subcommand;
-use highwater_core::client::Target;
-use highwater_core::metadata::quota::{Entity, QuotaKind};
+use highwater_client_machine::Target;
+use highwater_metadata::quota::{Entity, QuotaKind};
 use highwater_wire::alter_client_quotas::{OpData, QuotaChange};
 use highwater_wire::describe_client_quotas::EntityData;
 use highwater_wire::{AlterClientQuotasRequest, DescribeClientQuotasRequest};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use highwater_client::{Session, SessionError};
-use highwater_core::client::{Address, CallError, ClientConfig, Target};
+use highwater_client_machine::{Address, CallError, ClientConfig, Target};
 use highwater_environment::exit::Exit;
 use highwater_wire::ErrorCode;
 use highwater_wire::metadata::{MetadataRequest, MetadataResponse};

@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 use highwater_client::Session;
-use highwater_core::client::Target;
+use highwater_client_machine::Target;
 use highwater_security::Principal;
 use highwater_security::sasl::token_password;
 use highwater_wire::create_delegation_token::TokenPrincipal;

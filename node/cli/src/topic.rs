@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
+use highwater_base::ids::BrokerId;
 use highwater_client::Session;
-use highwater_core::client::Target;
-use highwater_core::ids::BrokerId;
+use highwater_client_machine::Target;
 use highwater_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use highwater_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};

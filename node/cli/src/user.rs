@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use highwater_core::client::Target;
+use highwater_client_machine::Target;
 use highwater_environment::{entropy, text};
 use highwater_security::Secret;
 use highwater_security::sasl::{Credential, Hash, Mechanism, Nonces};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use highwater_core::measure::Parts;
+use highwater_base::latency::Parts;
 
 /// The stage timings of one or more requests.
 #[derive(Default)]

@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use clap::value_parser;
 use hdrhistogram::Histogram;
+use highwater_base::ids::{CommandId, PartitionIndex};
 use highwater_cli::error::CliError;
 use highwater_cli::options::ClientOptions;
 use highwater_cli::produce::Delivery;
 use highwater_cli::table::print_line;
 use highwater_cli::{json, topic_metadata};
 use highwater_client::Session;
-use highwater_core::client::{Command, Completion, NewRecord};
-use highwater_core::ids::{CommandId, PartitionIndex};
+use highwater_client_machine::{Command, Completion, NewRecord};
 use highwater_environment::entropy;
 use tokio::task::JoinSet;
 

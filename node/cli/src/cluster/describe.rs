@@ -1,6 +1,6 @@
 //! `cluster describe`.
 
-use highwater_core::client::Target;
+use highwater_client_machine::Target;
 use highwater_wire::describe_cluster::{DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse};
 use serde::Serialize;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_core::client::Target;
+use highwater_client_machine::Target;
 use highwater_environment::join_token::{Token, TokenSecret};
 use highwater_wire::{ErrorCode, InviteNodeRequest, InviteNodeResponse};
 use serde::Serialize;

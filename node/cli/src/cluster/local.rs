@@ -8,7 +8,7 @@ use std::io;
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 
-use highwater_core::client::Address;
+use highwater_client_machine::Address;
 use highwater_wire::Uuid;
 use rustix::rand::GetRandomFlags;
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use highwater_client::Session;
-use highwater_core::client::{ClientConfig, Target};
+use highwater_client_machine::{ClientConfig, Target};
 use highwater_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use rustix::process::Pid;
 use serde::Serialize;

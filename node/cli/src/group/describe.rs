@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client::{Session, SessionError};
-use highwater_core::client::{CallError, Target};
+use highwater_client_machine::{CallError, Target};
 use highwater_wire::consumer_group_describe::{ConsumerGroupDescribeRequest, Member};
 use highwater_wire::describe_groups::{DescribeGroupsRequest, DescribedGroupMember, LastRebalance};
 use highwater_wire::{ConsumerProtocolAssignment, ErrorCode};

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Subcommand;
+use highwater_base::ids::BrokerId;
 use highwater_client::Session;
-use highwater_core::client::{Position, Target};
-use highwater_core::ids::BrokerId;
+use highwater_client_machine::{Position, Target};
 use highwater_wire::delete_groups::DeleteGroupsRequest;
 use highwater_wire::describe_cluster::DescribeClusterRequest;
 use highwater_wire::find_coordinator::FindCoordinatorRequest;

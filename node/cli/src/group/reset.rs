@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client::Session;
-use highwater_core::client::{Position, Target};
+use highwater_client_machine::{Position, Target};
 use highwater_wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use highwater_wire::{ErrorCode, Uuid};
 use serde::Serialize;

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use highwater_base::ids::BrokerId;
 use highwater_client::{Session, SessionError};
-use highwater_core::client::{CallError, Target};
-use highwater_core::ids::BrokerId;
-use highwater_core::metadata::TRANSACTIONS_TOPIC;
+use highwater_client_machine::{CallError, Target};
+use highwater_metadata::TRANSACTIONS_TOPIC;
 use highwater_wire::describe_producers::TopicRequest;
 use highwater_wire::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 use highwater_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};

@@ -5,10 +5,9 @@ mod hanging;
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
+use highwater_base::ids::BrokerId;
 use highwater_client::Session;
-use highwater_core::client::Target;
-use highwater_core::ids::BrokerId;
-use highwater_core::txn::Status;
+use highwater_client_machine::Target;
 use highwater_wire::describe_transactions::TransactionState;
 use highwater_wire::{
     DescribeClusterRequest, DescribeTransactionsRequest, ErrorCode, FindCoordinatorRequest, InitProducerIdRequest,
@@ -23,6 +22,11 @@ use super::options::{ClientOptions, usage};
 use super::table::{self, Table, print_line};
 use super::timestamp::format_timestamp;
 pub use hanging::{OpenTransaction, open_transactions};
+
+/// The names of transaction states in the protocol. They are repeated here so that an edit in the coordinator does not
+/// rebuild the command line.
+const STATES: [&str; 6] = ["Empty", ONGOING, "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort"];
+const ONGOING: &str = "Ongoing";
 
 /// List, describe and abort transactions, and find hanging ones.
 #[derive(Debug, Subcommand)]
@@ -111,10 +115,7 @@ async fn listed(
             call_with_retries(session, options, target, request.clone(), |response| Some(response.error_code)).await?;
         require("list transactions", response.error_code)?;
         if let Some(unknown) = response.unknown_state_filters.first() {
-            return Err(usage(format!(
-                "unknown state {unknown}; valid states: {}",
-                Status::ALL.map(Status::name).join(", ")
-            )));
+            return Err(usage(format!("unknown state {unknown}; valid states: {}", STATES.join(", "))));
         }
         rows.extend(response.transaction_states.into_iter().map(|row| ListRow {
             transactional_id: row.transactional_id,
@@ -196,7 +197,7 @@ struct FencedRow<'a> {
 async fn abort(options: &ClientOptions, id: &str) -> Result<(), CliError> {
     let mut session = options.session();
     let (coordinator, state) = described(&mut session, options, id).await?;
-    let fenced = state.transaction_state == Status::Ongoing.name();
+    let fenced = state.transaction_state == ONGOING;
     if fenced {
         let request = InitProducerIdRequest {
             transactional_id: Some(id.to_owned()),
@@ -217,4 +218,14 @@ async fn abort(options: &ClientOptions, id: &str) -> Result<(), CliError> {
 
 fn require(what: &str, code: i16) -> Result<(), CliError> {
     error_of(code).map_or(Ok(()), |code| Err(CliError::rejected(what, code, None)))
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_coordinator::txn::Status;
+
+    #[test]
+    fn the_states_are_those_of_the_coordinator() {
+        assert_eq!(super::STATES, Status::ALL.map(Status::name));
+    }
 }
