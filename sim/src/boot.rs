@@ -80,7 +80,7 @@ fn config_of_incarnation(broker: &Broker) -> Arc<BrokerConfig> {
     config
 }
 
-/// What a data shard draws from, which is not what the controller or another shard draws from.
+/// The seed of a data shard, distinct from those of the controller and other shards.
 fn seed_of(mut seed: [u8; 32], id: ShardId) -> [u8; 32] {
     seed[..2].iter_mut().zip(id.0.to_le_bytes()).for_each(|(byte, id)| *byte ^= id);
     seed

@@ -50,17 +50,17 @@ pub struct Broker {
     pub shards: u16,
     /// Its file system.
     pub disk: SimDisk,
-    /// What is wrong with the file system now.
+    /// The current faults of the file system.
     pub disk_faults: DiskFaults,
     /// Its clocks.
     pub clock: BrokerClock,
-    /// What runs on it.
+    /// The running process, if any.
     pub process: Option<Process>,
     /// The time since when the machine has not lost power.
     pub boot: BootId,
     /// The number of process starts. Events of an earlier incarnation are dropped.
     pub incarnation: u64,
-    /// When the last of them was.
+    /// When the last process started.
     pub started_at: SimTime,
     /// When its last controlled shutdown began.
     pub leaves_since: SimTime,
@@ -74,15 +74,15 @@ pub struct Broker {
     pub votes: bool,
     /// The voters by index, as last known to its process; empty during a joint configuration.
     pub voters: BTreeSet<usize>,
-    /// Nothing runs before this.
+    /// The end of the current pause.
     pub stalled_until: SimTime,
     /// How long the machine stays down when its process ends.
     pub down: Duration,
     /// Whether the whole machine goes down with the process, so that no connection is reset.
     pub goes_silently: bool,
-    /// Whether the machine is there: if not, what is sent to it is lost.
+    /// Whether the machine is up. If not, bytes sent to it are lost.
     pub is_there: bool,
-    /// A directory that is older than what is known of it.
+    /// A directory that was restored from an old copy.
     pub outdated: Option<LogPath>,
     /// How often a request to the controller is followed by one from an earlier incarnation.
     pub echo_per_mille: u32,
@@ -98,7 +98,7 @@ pub struct Broker {
     pub is_complained_of: bool,
     /// Deaths that follow soon after the next starts.
     pub dies_again: (u8, Option<Death>),
-    /// What cores are seeded with.
+    /// The source of seeds for the core.
     pub seeds: Stream,
 }
 
@@ -106,7 +106,7 @@ pub struct Broker {
 pub struct Process {
     /// The controller's shard, then those that own partitions.
     hosted: Vec<Hosted>,
-    /// When the last message from one shard reaches another: nothing overtakes it.
+    /// When the last message from one shard reaches another, which keeps them in order.
     arrivals: BTreeMap<(ShardId, ShardId), SimTime>,
     /// The number of shards that have reported ready.
     pub ready: usize,
@@ -126,13 +126,13 @@ pub struct Process {
 pub struct Hosted {
     /// The core's half.
     pub machine: Box<dyn BrokerMachine>,
-    /// What has arrived.
+    /// Pending inputs.
     pub inbox: VecDeque<Input>,
     /// Where the machine's effects are collected.
     pub outbox: Outbox,
     /// When the shard runs next.
     pub next_run: SimTime,
-    /// For when events that let it run are scheduled: that of `next_run`, and some that came to nothing.
+    /// The times of scheduled run events: that of `next_run`, and superseded ones.
     runs_scheduled: Vec<SimTime>,
     /// How often it has run since its invariants were asserted.
     pub runs_unchecked: u32,
@@ -140,9 +140,9 @@ pub struct Hosted {
     pub image_seen: Option<Offset>,
     /// Syncs in progress, in order; the first is being carried out.
     pub lane: VecDeque<(SyncToken, SyncScope)>,
-    /// What it is writing ahead, beside those.
+    /// The WAL write in flight.
     pub wal_write: Option<SyncScope>,
-    /// What it wants as soon as its calls to the disk return, and when that is: it stands still until then.
+    /// Its outbox, held back until its blocking disk calls return, and when they do.
     pub held: Option<(SimTime, Outbox)>,
 }
 
@@ -194,7 +194,7 @@ impl Broker {
         }
     }
 
-    /// What its clocks show.
+    /// The current readings of its clocks.
     pub fn now(&self, at: SimTime) -> Now {
         self.clock.now(at)
     }
@@ -204,14 +204,14 @@ impl Broker {
         self.process.as_ref().is_some_and(|process| process.ready >= usize::from(self.shards))
     }
 
-    /// Whether nothing is wrong with the machine.
+    /// Whether the machine has no active fault.
     pub fn is_sound(&self, now: SimTime) -> bool {
         let is_slow =
             self.sync_slowness > 1 || self.record_bytes_per_s.is_some() || self.pace.hangs_until(now).is_some();
         self.stalled_until <= now && !is_slow && self.disk_faults == DiskFaults::default()
     }
 
-    /// Where something is that its process cannot use.
+    /// The directories with corrupt or outdated contents.
     pub fn damaged_directories(&self) -> Vec<LogPath> {
         let outdated = self.outdated.iter().filter(|dir| self.disk.has(dir)).cloned();
         let mut found: Vec<_> = self.disk.rotten().iter().filter_map(LogPath::parent).chain(outdated).collect();
@@ -224,7 +224,7 @@ impl Broker {
         self.boot = BootId(self.boot.0 + 1);
     }
 
-    /// Sets what is wrong with the file system.
+    /// Sets the faults of the file system.
     pub fn set_disk_faults(&mut self, faults: DiskFaults) {
         self.disk_faults = faults;
         self.disk.set_faults(faults);
@@ -352,8 +352,8 @@ impl Hosted {
         self.lane.len() == 1
     }
 
-    /// Handles up to `inputs_max` inputs, then all that is due, and nothing more after a halt; returns how many calls
-    /// that took, and when more is due; or `None` if it would never end.
+    /// Handles up to `inputs_max` inputs, then all due timeouts, and stops at a halt. Returns the number of calls and
+    /// the next timeout, or `None` if it would never finish.
     pub fn run(&mut self, now: Now, inputs_max: usize) -> Option<(usize, Option<Instant>)> {
         let mut inputs = 0;
         while inputs < inputs_max

@@ -26,7 +26,7 @@ pub enum Death {
     Kill,
     /// Power is lost: what was not synced may be gone.
     PowerLoss,
-    /// SIGTERM: the broker finishes what it has accepted.
+    /// SIGTERM: a controlled shutdown.
     Stop,
     /// The machine is lost, and another with an empty disk takes its place.
     Wipe,
@@ -56,7 +56,7 @@ pub enum Target {
     Everybody,
 }
 
-/// One thing that goes wrong.
+/// A fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// The broker ends, and comes back after `down`. Then it dies `again` times more, soon after each start: during
@@ -71,9 +71,9 @@ pub enum Fault {
         /// Whether the whole machine goes down: connections are not closed, and new ones are not reset.
         is_silent: bool,
     },
-    /// Nothing of the broker runs.
+    /// The broker's process is paused.
     Stall(Duration),
-    /// Something goes on, but so much worse than it should.
+    /// A degradation, with its amount and duration.
     Degraded(Degradation, u64, Duration),
     /// All connections to the broker break.
     Resets,
@@ -100,11 +100,11 @@ pub enum Fault {
     ClockLeap(i64, Duration),
     /// The disk hangs, while the process and the network keep running.
     HungDisk(Hang, Duration),
-    /// A bit flips in something that was synced.
+    /// A bit flips in synced data.
     Rot(Rot),
     /// A directory is gone when the broker comes back.
     LostDirectory(Directory),
-    /// So long after this, the broker comes back with what it has now, or with one directory as it is now.
+    /// After this delay, the broker's disk or one directory is restored to its current state.
     OldCopy(Copied, Duration),
 }
 
@@ -113,9 +113,9 @@ pub enum Fault {
 pub enum Directory {
     /// A partition's.
     Partition,
-    /// That of the metadata's log.
+    /// The metadata log's.
     Metadata,
-    /// That of the recovery points.
+    /// The recovery points'.
     RecoveryPoints,
 }
 
@@ -135,14 +135,14 @@ pub enum Rot {
     Batches,
     /// In files that can be rebuilt from them: indexes, leader epochs and producer snapshots.
     Derived,
-    /// In what else a log has: where it starts, and where recovery may begin.
+    /// In a log's other files: its start offset and its checkpoint.
     Marks,
-    /// In the log of the metadata, or in what lies beside it.
+    /// In the metadata log or the files beside it.
     Metadata,
 }
 
 impl Fault {
-    /// How long something is broken, if that does not end by itself or at once.
+    /// The duration of a fault that lasts.
     pub(crate) fn lasting(mut self) -> Option<Duration> {
         match self {
             Self::Death { .. } | Self::OldCopy(..) => None,

@@ -26,7 +26,7 @@ pub enum Dialler {
         incarnation: u64,
         /// Which shard.
         shard: ShardId,
-        /// What the shard calls the connection.
+        /// The shard's id for the connection.
         name: ConnectionId,
     },
 }
@@ -52,7 +52,7 @@ pub struct Connection {
     pub client_listens: bool,
     /// Until when a response arrives piece by piece.
     pub trickles_until: SimTime,
-    /// When the last bytes arrive at the broker: nothing overtakes them.
+    /// When the last bytes arrive at the broker, which keeps them in order.
     to_broker: SimTime,
     /// When the last bytes arrive at the client.
     to_client: SimTime,
@@ -66,7 +66,7 @@ pub struct Network {
     made: BTreeMap<Dialler, ConnectionId>,
     latency: Range,
     split_per_mille: u32,
-    /// How many times longer everything takes now.
+    /// The current factor on all latencies.
     pub slowness: u32,
     /// How many of a thousand messages lose a packet now.
     pub lost_per_mille: u32,
@@ -206,23 +206,23 @@ impl Network {
         self.disturbances.push(Disturbance { links, until, slowness: Some(slowness) });
     }
 
-    /// Whether something is wrong between two nodes, in any direction.
+    /// Whether a fault affects either direction between two nodes.
     pub fn is_disturbed(&self, one: Node, other: Node, now: SimTime) -> bool {
         let crosses = |links: &LinkSet| links.is_between(one, other) || links.is_between(other, one);
         self.disturbances.iter().any(|disturbance| disturbance.until > now && crosses(&disturbance.links))
     }
 
-    /// Whether nothing is wrong with the whole network.
+    /// Whether no fault affects the network as a whole.
     pub fn is_steady(&self) -> bool {
         self.slowness == 1 && self.lost_per_mille == 0
     }
 
-    /// Whether nothing is wrong with the network, or any part of it.
+    /// Whether no fault affects any part of the network.
     pub fn is_undisturbed(&self, now: SimTime) -> bool {
         self.is_steady() && self.disturbances.iter().all(|disturbance| disturbance.until <= now)
     }
 
-    /// Nothing is wrong with the network from now on.
+    /// Ends all network faults.
     pub fn heal(&mut self) {
         (self.slowness, self.lost_per_mille) = (1, 0);
         self.disturbances.clear();

@@ -14,7 +14,7 @@ use highwater_wire::{AnyRequest, decode_request};
 
 use crate::rng::Stream;
 
-/// What comes before a frame.
+/// The length prefix of a frame.
 const PREFIX_LEN: usize = 4;
 
 /// Flips a bit in a frame sent to a broker; `None` if it has no part that may be corrupted.

@@ -49,7 +49,7 @@ impl Notes {
         }
     }
 
-    /// It was not done, and never will be.
+    /// Records a definite failure.
     pub fn is_refused(&mut self, now: SimTime, noted: Noted) {
         self.ends(now, noted, Outcome::Fail);
     }
@@ -77,12 +77,12 @@ impl Notes {
         Some(book.asks(now, &process, &records(place, ids, None)))
     }
 
-    /// A batch was acknowledged, and stands at this offset.
+    /// Records the acknowledgement of a batch at this offset.
     pub fn are_sent(&mut self, now: SimTime, noted: Noted, place: Place, ids: &[RecordId], base_offset: i64) {
         self.is_done(now, noted, || records(place, ids, Some(base_offset)));
     }
 
-    /// Gives out everything that was written down.
+    /// Takes the recorded history.
     pub fn take(&mut self) -> Option<History> {
         self.0.take().map(|book| book.history)
     }

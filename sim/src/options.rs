@@ -58,19 +58,19 @@ pub struct Options {
     pub transactions: Option<TransactionOptions>,
     /// Whether the admin keeps creating, altering and deleting topics.
     pub admin: bool,
-    /// How long that one thinks in between.
+    /// The admin's think time.
     pub admin_think: Range,
-    /// What operators do besides.
+    /// The operator actions.
     pub duties: BTreeSet<Duty>,
     /// The think time of the client that sends malformed requests, if there is one.
     pub garbage_think: Option<Range>,
     /// The clients that a case leaves out, by number.
     pub left_out: BTreeSet<usize>,
-    /// How long bytes are under way.
+    /// The network latency.
     pub latency: Range,
     /// How often bytes arrive in several pieces.
     pub split_per_mille: u32,
-    /// How long a shard takes to begin with what has arrived.
+    /// The delay before a shard handles its inputs.
     pub scheduling: Range,
     /// How long a sync takes.
     pub sync: Range,
@@ -78,7 +78,7 @@ pub struct Options {
     pub job: Range,
     /// How its faults were drawn.
     pub kind: Kind,
-    /// What is broken when.
+    /// The fault schedule.
     pub faults: Vec<ScheduledFault>,
     /// When everything is healed.
     pub heal_at: SimTime,
@@ -92,13 +92,13 @@ pub struct Options {
     pub rests: bool,
     /// Whether a probe checks that healthy brokers stay available.
     pub has_witness: bool,
-    /// Whether a client goes on speaking after it was replaced.
+    /// Whether there is a zombie client.
     pub has_zombie: bool,
     /// Whether the seed runs a second time, which must give the same trace.
     pub runs_twice: bool,
     /// A shard's own invariants are asserted each time that it has run so often.
     pub runs_per_check: u32,
-    /// How each broker ends between the two readings that judge it, after the heal.
+    /// How the brokers are restarted between the two audits.
     pub last_death: Death,
     /// Which checkers judge the run.
     pub judge: Judge,
@@ -128,7 +128,7 @@ pub struct BrokerOptions {
     pub disk_call: Duration,
     /// Its configuration, beside what every broker needs.
     pub configs: Vec<(&'static str, String)>,
-    /// Where it finds the others, if there are any.
+    /// The addresses of the other brokers, if any.
     pub others: String,
 }
 
@@ -141,7 +141,7 @@ pub struct TopicOptions {
     pub partitions: i32,
     /// Its configuration.
     pub configs: Vec<(&'static str, String)>,
-    /// Whether records count when they are written (`flush=page-cache`), not when they are synced.
+    /// Whether records are committed without an fsync (`flush=page-cache`).
     pub page_cache: bool,
     /// Whether retention may remove records.
     pub retention: bool,
@@ -151,20 +151,20 @@ pub struct TopicOptions {
     pub log_append_time: bool,
     /// Whether only the newest record of each key stays.
     pub compact: bool,
-    /// How many brokers have each partition.
+    /// The replication factor.
     pub replicas: i16,
     /// Its `min.insync.replicas`.
     pub insync_min: i16,
 }
 
-/// One client that writes.
+/// A producer.
 #[derive(Clone, Debug)]
 pub struct ProducerOptions {
-    /// Whether it has a producer id, and retries until it knows.
+    /// Whether it has a producer id, and retries until it knows the outcome.
     pub idempotent: bool,
     /// Its `acks`.
     pub acks: i16,
-    /// The version of Produce that it speaks.
+    /// Its version of Produce.
     pub version: i16,
     /// How it compresses.
     pub compression: Compression,
@@ -180,7 +180,7 @@ pub struct ProducerOptions {
     pub think: Range,
     /// Its request timeout.
     pub timeout: Duration,
-    /// Whether it leaves a connection open when it loses patience, so that what is under way may still arrive.
+    /// Whether it leaves a timed-out connection open, so that requests in flight may still arrive.
     pub abandons: bool,
     /// How often a batch is invalid.
     pub bad_per_mille: u32,
@@ -190,24 +190,24 @@ pub struct ProducerOptions {
     pub deletes_keys: bool,
 }
 
-/// One client that reads.
+/// A consumer.
 #[derive(Clone, Debug)]
 pub struct ConsumerOptions {
-    /// The version of Fetch that it speaks.
+    /// Its version of Fetch.
     pub version: i16,
     /// Whether it uses a fetch session.
     pub session: bool,
     /// How long the broker may wait.
     pub wait_ms_max: i32,
-    /// What the broker waits for.
+    /// The minimum number of bytes to wait for.
     pub bytes_min: i32,
     /// The maximum size of a response.
     pub bytes_max: i32,
-    /// What one partition may add to it.
+    /// The maximum number of bytes per partition.
     pub partition_bytes_max: i32,
     /// How long it thinks between two requests.
     pub think: Range,
-    /// How often it looks for a timestamp, or begins again somewhere, instead of reading on.
+    /// How often it looks up a timestamp or seeks, instead of reading on.
     pub seek_per_mille: u32,
 }
 
@@ -324,7 +324,7 @@ impl Options {
         self
     }
 
-    /// Gives all brokers these numbers, in place of what was drawn for their keys.
+    /// Overrides these configuration keys on all brokers.
     fn configure_brokers(&mut self, configs: &[(&'static str, u64)]) {
         for broker in &mut self.brokers {
             broker.configs.retain(|(key, _)| configs.iter().all(|(known, _)| known != key));

@@ -57,15 +57,15 @@ use crate::clock::SimTime;
 use crate::options::{Judge, Options};
 use crate::records::Writer;
 
-/// That everything comes to an end.
+/// The property that every phase finishes.
 const LIVENESS: &str = "Liveness";
 
-/// A property that does not hold, and what shows it.
+/// A violated property, and the evidence.
 #[derive(Clone, Debug)]
 pub struct Violation {
     /// The property's name.
     pub property: &'static str,
-    /// What shows it.
+    /// The evidence.
     pub witness: String,
 }
 
@@ -98,9 +98,9 @@ pub struct Topic {
     log_append_time: bool,
     /// Whether only the newest record of each key stays.
     pub compact: bool,
-    /// How many brokers have each partition at first.
+    /// The initial replication factor.
     replicas: i16,
-    /// How many of them must have a record, then, before it counts.
+    /// The initial minimum ISR size.
     insync_min: i16,
 }
 
@@ -128,7 +128,7 @@ pub struct Oracle {
     /// Until when the clock of each broker was hours late, if it ever was.
     clocks_late: BTreeMap<usize, SimTime>,
     availability: Availability,
-    /// How long a cluster may take to find out what is broken.
+    /// The time that the cluster is allowed for failure detection.
     patience: Duration,
     /// Whether the response being read is corrupt.
     is_answer_damaged: bool,
@@ -221,12 +221,12 @@ impl Oracle {
         Some(PartitionId { topic, index: PartitionIndex(place.partition) })
     }
 
-    /// Something happened between clients and brokers that is worth counting.
+    /// Counts a rare event.
     pub fn count(&mut self, what: &'static str) {
         *self.counts.entry(what).or_default() += 1;
     }
 
-    /// How often each thing happened that was counted.
+    /// Takes the counts of rare events.
     pub fn take_counts(&mut self) -> BTreeMap<&'static str, u64> {
         std::mem::take(&mut self.counts)
     }
@@ -238,14 +238,14 @@ impl Oracle {
         }
     }
 
-    /// Notes what was found, if it is a violation.
+    /// Records a violation, if the result is one.
     pub fn note(&mut self, result: Result<(), Violation>) {
         if let Err(violation) = result {
             self.violate(violation);
         }
     }
 
-    /// Notes a violation; the first counts.
+    /// Records a violation; only the first is kept.
     pub fn violate(&mut self, violation: Violation) {
         if !self.is_blind || violation.property == LIVENESS {
             self.violation.get_or_insert(violation);

@@ -2,7 +2,7 @@
 
 pub use highwater_core::planted::Bug;
 
-/// Runs something while a bug is planted, if there is one and this build can.
+/// Runs a closure with a bug planted, if one is given.
 #[cfg(planted)]
 pub fn while_planted<T>(plant: Option<Bug>, run: impl FnOnce() -> T) -> T {
     let Some(plant) = plant else { return run() };
@@ -12,7 +12,7 @@ pub fn while_planted<T>(plant: Option<Bug>, run: impl FnOnce() -> T) -> T {
     result
 }
 
-/// Runs something: this build plants nothing.
+/// Runs a closure. This build has no planted bugs.
 #[cfg(not(planted))]
 pub fn while_planted<T>(_: Option<Bug>, run: impl FnOnce() -> T) -> T {
     run()

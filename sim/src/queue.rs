@@ -35,7 +35,7 @@ impl<E> EventQueue<E> {
         self.now
     }
 
-    /// Lets an event happen at a time, or now if that has passed.
+    /// Schedules an event at a time, or now if that has passed.
     pub fn schedule(&mut self, at: SimTime, event: E) {
         self.scheduled += 1;
         let place = self.vacant.pop().unwrap_or(self.events.len());

@@ -42,7 +42,7 @@ pub struct Writer {
     sent: Vec<Sent>,
 }
 
-/// What a value begins with; a record without a value has it in its key.
+/// The prefix of a value, or of the key if there is no value.
 const MAGIC: [u8; 4] = *b"hwm!";
 
 impl Writer {
@@ -52,7 +52,7 @@ impl Writer {
         Self { idempotent, value_bytes_max, deletes_keys, sent: Vec::new() }
     }
 
-    /// The one whose records only show that something can be written.
+    /// The availability probe's writer.
     pub fn witness() -> Self {
         Self { idempotent: false, value_bytes_max: 16, deletes_keys: false, sent: Vec::new() }
     }

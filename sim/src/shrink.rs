@@ -23,7 +23,7 @@ use crate::oracle::Violation;
 const ATTEMPTS_WITHOUT: usize = 8;
 const ATTEMPTS_SIMPLER: usize = 3;
 
-/// How many times as many events as the smallest case so far needs a smaller one may take, and how many it always may.
+/// The event limit of a candidate, as a multiple of the smallest case's events, and its lower bound.
 const EVENTS_TIMES: u64 = 2;
 const EVENTS_MIN: u64 = 5_000;
 
@@ -40,10 +40,10 @@ pub fn shrink(case: &Case, progress: impl FnMut(&Progress<'_>)) -> Option<Case> 
     Some(Shrinker { smallest, fails, events: outcome.events, runs: 1, reported: None, progress }.run())
 }
 
-/// How far it has got.
+/// The progress of shrinking.
 #[derive(Debug)]
 pub struct Progress<'a> {
-    /// What was tried last.
+    /// The last step.
     pub step: &'static str,
     /// The smallest case so far.
     pub smallest: &'a Case,
@@ -101,7 +101,7 @@ impl<F: Fn(&Case, u64) -> Option<u64> + Sync, P: FnMut(&Progress<'_>)> Shrinker<
         let mut begin = 0;
         while count > 0 {
             let mut starts: Vec<usize> = (0..things.len()).step_by(count).collect();
-            // What lies behind the last that went has not been tried for longest.
+            // The items after the last removal have gone untested the longest.
             let behind = starts.partition_point(|start| *start < begin) % starts.len();
             starts.rotate_left(behind);
             let without = |start: &usize| [&things[..*start], &things[things.len().min(start + count)..]].concat();

@@ -27,7 +27,7 @@ pub struct LinkSet {
     pub from: Nodes,
     /// The receivers.
     pub to: Nodes,
-    /// Whether nothing comes back either.
+    /// Whether the reverse direction is included.
     pub both_ways: bool,
 }
 

@@ -4,7 +4,7 @@ use std::fmt;
 
 use xxhash_rust::xxh3::Xxh3;
 
-/// A hash over everything that was fed to it, in order.
+/// An order-sensitive hash of its input.
 #[derive(Clone, Default)]
 pub struct Digest(Xxh3);
 

@@ -10,7 +10,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 pub enum Concern {
     /// The options of the run.
     Options,
-    /// What and when to break.
+    /// The fault schedule.
     Faults,
     /// Delays and splits of bytes in flight.
     Network,
@@ -26,11 +26,11 @@ pub enum Concern {
     Groups,
     /// The brokers that clients contact; the client's number is added.
     Leaders,
-    /// How many brokers there are, and what only several can have.
+    /// The number of brokers, and the options of clusters.
     Cluster,
-    /// What breaks of machines for longer, or for good: disks that hang, clocks that are days off.
+    /// Long machine faults: hung disks, and clocks that are days off.
     Machines,
-    /// What operators do, each class with streams of its own.
+    /// Operator actions; each class has its own streams.
     Operators,
     /// Silent corruption, and its repair.
     Damage,

@@ -24,7 +24,7 @@ pub struct Auditor {
     /// The broker that it assumes to be the group coordinator.
     coordinator: usize,
     reader: Reader,
-    /// Where each partition's log begins and ends, as far as that was learnt.
+    /// Each partition's start and end offset, once known.
     bounds: BTreeMap<Place, (Option<i64>, Option<i64>)>,
     /// The number of groups whose offsets it has fetched.
     groups_seen: usize,
@@ -139,7 +139,7 @@ impl Auditor {
         self.ask(self.coordinator, request, version, About::Group(asked), context);
     }
 
-    /// Takes what a group has committed; returns whether that is known.
+    /// Handles a group's committed offsets; returns whether they are known.
     fn group(&mut self, asked: u64, response: &OffsetFetchResponse, context: &mut Context<'_>) -> bool {
         match fetched_offsets(response, context.oracle) {
             Ok(found) => {

@@ -26,11 +26,11 @@ pub struct Consumer {
     healed: bool,
 }
 
-/// What a request was about.
+/// The context of a request.
 #[derive(Debug)]
 enum About {
     Fetch(Question),
-    /// A look-up of an offset by timestamp, and whether to go there.
+    /// A lookup by timestamp, and whether to seek to its result.
     Lookup(Lookup),
 }
 
@@ -128,7 +128,7 @@ impl Consumer {
         self.links.to(broker).ask(request, self.reader.version(), About::Fetch(question), context);
     }
 
-    /// Goes somewhere else, or looks for a timestamp.
+    /// Seeks to another offset, or looks up a timestamp.
     fn seek(&mut self, broker: usize, context: &mut Context<'_>) {
         let mut places: Vec<Place> = self.reader.positions.keys().copied().collect();
         places.retain(|place| self.leaders.of(*place) == broker);

@@ -32,7 +32,7 @@ pub struct Reader {
 struct Session {
     id: i32,
     epoch: i32,
-    /// What the broker believes that the reader's positions are.
+    /// The reader's positions as the broker's session holds them.
     told: BTreeMap<Place, i64>,
     /// Partitions that failed in the last response, for which the reader relies on the session to resume.
     refused: BTreeSet<Place>,
@@ -76,11 +76,11 @@ pub type Question = BTreeMap<Place, Asked>;
 pub struct Limits {
     /// How long the broker may wait.
     pub wait_ms_max: i32,
-    /// What it waits for.
+    /// The minimum number of bytes to wait for.
     pub bytes_min: i32,
     /// The maximum size of a response.
     pub bytes_max: i32,
-    /// What one partition may add to it.
+    /// The maximum number of bytes per partition.
     pub partition_bytes_max: i32,
 }
 
@@ -108,7 +108,7 @@ impl Reader {
         Self { name, version, positions: BTreeMap::new(), sessions, polls: BTreeMap::new() }
     }
 
-    /// The version of Fetch that it speaks.
+    /// Its version of Fetch.
     pub fn version(&self) -> i16 {
         self.version
     }
@@ -130,7 +130,7 @@ impl Reader {
     ) -> (FetchRequest, Question) {
         let asked = |(place, offset): (&Place, &i64)| {
             let tells_epoch = self.version >= EPOCHS_FROM && leaders.epoch(*place) >= 0;
-            // A follower has not everything, and does not know what it lacks.
+            // A follower may lack records without knowing it.
             let may_be_stale = leaders.are_several() && !(tells_epoch && leaders.knows(*place));
             let log_start = if leaders.are_several() { 0 } else { context.oracle.log_start_at_least(*place) };
             let (era, end, epoch) =

@@ -93,7 +93,7 @@ impl Leaders {
         brokers
     }
 
-    /// Something it believes seems to be wrong. Where there is one broker, nothing can be.
+    /// Invalidates the cache. With a single broker it cannot be wrong.
     pub fn doubt(&mut self, context: &mut Context<'_>) {
         if !self.are_several() || self.looks_at.is_some() {
             return;
@@ -125,7 +125,7 @@ impl Leaders {
         self.link.ask(request, VERSION, (), context);
     }
 
-    /// Takes what happens on its own connection; returns whether this did.
+    /// Handles an event if it belongs to its own connection; returns whether it did.
     pub fn handle(&mut self, event: &ClientEvent, context: &mut Context<'_>) -> bool {
         match event {
             ClientEvent::Connected(id) if self.link.connected(*id) => self.tend(context),

@@ -19,7 +19,7 @@ use crate::rng::{Concern, Stream};
 /// The group that such members are in.
 const GROUP: &str = "library";
 
-/// What they draw from begins here, behind what other clients draw from.
+/// Their first random stream, after those of other clients.
 const FIRST_STREAM: u64 = 1000;
 
 /// How soon a process starts again that has died or given up.
@@ -107,7 +107,7 @@ impl LibraryMember {
         self.give(Input::Command(join), context);
     }
 
-    /// Its process is gone, and with it what it had in hand.
+    /// Ends its process, which loses the records in progress.
     fn end(&mut self, how: &str, context: &mut Context<'_>) {
         context.trace.log(context.now, &self.name, || how.to_owned());
         if let Some(process) = self.process.take() {
@@ -142,7 +142,7 @@ impl LibraryMember {
         }
     }
 
-    /// Gives the library something, and does what it wants then.
+    /// Passes an input to the library and carries out its effects.
     fn give(&mut self, input: Input, context: &mut Context<'_>) {
         let Some(process) = &mut self.process else { return };
         for completion in process.library.give(input, |_, _| false, context) {

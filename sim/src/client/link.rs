@@ -36,7 +36,7 @@ struct Pending<T> {
 /// The backoff after a failed connection attempt.
 pub const REDIAL_AFTER: Duration = Duration::from_millis(25);
 
-/// How long a client rests that has failed so often in a row: twice as long each time, up to a bound.
+/// The backoff after this many consecutive failures, which doubles up to a bound.
 pub fn rest_after(failures: u32) -> Duration {
     const DOUBLINGS_MAX: u32 = 5;
     REDIAL_AFTER * (1 << failures.min(DOUBLINGS_MAX))

@@ -47,17 +47,17 @@ use crate::trace::Trace;
 
 /// A simulated client.
 pub trait Client: Debug {
-    /// Takes note of something that happened.
+    /// Handles an event.
     fn handle(&mut self, event: ClientEvent, context: &mut Context<'_>);
 
-    /// Whether it waits for nothing, now that everything is healed.
+    /// Whether it has nothing pending after the heal.
     fn is_done(&self) -> bool;
 
-    /// What it waits for, in a few words.
+    /// A short description of what it waits for.
     fn describe(&self) -> String;
 }
 
-/// What can happen to a client.
+/// An input of a client.
 #[derive(Debug)]
 pub enum ClientEvent {
     /// Its timer has fired.
@@ -68,13 +68,13 @@ pub enum ClientEvent {
     Frame(ConnectionId, Bytes),
     /// A connection is gone, or could not be opened.
     Closed(ConnectionId),
-    /// Nothing breaks from now on: begin nothing new, finish what was begun.
+    /// All faults are healed: finish pending work and start nothing new.
     Healed,
     /// Producers have stopped: groups read to the end.
     Quiet,
 }
 
-/// What a client wants.
+/// An effect that a client requests.
 #[derive(Debug)]
 pub enum Action {
     /// Connect to a broker.
@@ -83,7 +83,7 @@ pub enum Action {
     Send(ConnectionId, Bytes),
     /// Close a connection.
     Close(ConnectionId),
-    /// Listen no more, but let what is under way arrive: the connection closes after a while.
+    /// Stop reading, but let bytes in flight arrive: the connection closes after a while.
     Abandon(ConnectionId, Duration),
     /// Be woken.
     Wake(SimTime),
@@ -91,7 +91,7 @@ pub enum Action {
 
 /// A client's view of the simulation.
 pub struct Context<'a> {
-    /// What time it is.
+    /// The current time.
     pub now: SimTime,
     /// The oracle, to which clients report every result.
     pub oracle: &'a mut Oracle,
@@ -101,7 +101,7 @@ pub struct Context<'a> {
     pub trace: &'a mut Trace,
     /// The counter for connection ids.
     pub connections_made: &'a mut u64,
-    /// What the client wants.
+    /// The client's effects.
     pub actions: &'a mut Vec<Action>,
 }
 

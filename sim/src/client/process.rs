@@ -22,7 +22,7 @@ pub struct Process {
 }
 
 impl Process {
-    /// What such clients have in common.
+    /// The configuration that these clients share.
     pub fn config(name: &str, brokers: usize, rng: &mut Stream) -> ClientConfig {
         let address = |broker| Address { host: format!("broker-{}", broker + 1), port: 9092 };
         ClientConfig {
@@ -45,7 +45,7 @@ impl Process {
         context.actions.extend(self.connections.into_values().map(|(id, _)| Action::Close(id)));
     }
 
-    /// What happens on a connection, in the library's words; none if that is not one of this process.
+    /// Translates a connection event for the library; `None` if the connection is not this process's.
     pub fn input_of(&mut self, event: ClientEvent) -> Option<Input> {
         let own = |id| self.connections.iter().find(|(_, (known, _))| *known == id).map(|(own, _)| *own);
         match event {

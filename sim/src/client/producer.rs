@@ -40,7 +40,7 @@ pub struct Producer {
     healed: bool,
 }
 
-/// What a request was about.
+/// The context of a request.
 #[derive(Debug)]
 enum About {
     Identity,
@@ -56,7 +56,7 @@ struct Queue {
     next_sequence: i32,
     /// The partition's era when the first of them was created.
     era: u32,
-    /// Where those begin that were acknowledged, by their numbers.
+    /// The base offsets of acknowledged batches, by batch number.
     acked_at: BTreeMap<u64, i64>,
     /// How many are on their way.
     in_flight: usize,
@@ -345,7 +345,8 @@ impl Producer {
                 self.retry(place, number);
             }
             Ok(ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId) if self.options.idempotent => {
-                // A log lets a producer of which it knows nothing begin with any batch, be it the second (KIP-360).
+                // A log accepts any first sequence number from an unknown producer, even that of its second batch
+                // (KIP-360).
                 let was_too_late = number == FIRST && queue.overtaken;
                 // A replica that began at the current log start offset knows nothing of deleted batches; old versions
                 // do not return that offset.

@@ -22,7 +22,7 @@ pub struct Witness {
     healed: bool,
 }
 
-/// How often it looks whether there is something to write.
+/// How often it checks whether a write is due.
 const LOOKS_EVERY: Duration = Duration::from_millis(50);
 
 /// Its request timeout.

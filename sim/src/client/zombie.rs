@@ -50,7 +50,7 @@ enum Step {
     Write,
 }
 
-/// How a client is replaced, and what its earlier self tries then.
+/// The steps that replace a client, and those that its zombie then tries.
 #[derive(Debug)]
 struct Script {
     alive: &'static [Step],
@@ -137,7 +137,7 @@ impl Zombie {
         })
     }
 
-    /// A replacement that may not have happened proves nothing; an earlier self just tries again.
+    /// An unconfirmed replacement proves nothing; a zombie simply retries.
     fn lose_answer(&mut self) {
         self.play.take_if(|play| !play.is_undead());
     }

@@ -18,7 +18,7 @@ pub(super) enum Measure {
     Rate,
 }
 
-/// What holds for each of them.
+/// The properties of one degradation.
 pub(super) struct Row {
     class: FaultClass,
     pub measure: Measure,

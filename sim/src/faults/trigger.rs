@@ -4,7 +4,7 @@
 use highwater_core::controller::quorum::{QuorumEvent, Role};
 use highwater_core::event::Event;
 
-/// What a broker has just done.
+/// A broker event that triggers a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trigger {
     /// It begins to lead a partition.

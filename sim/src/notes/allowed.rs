@@ -5,13 +5,13 @@ use highwater_jepsen::report::Anomaly;
 use super::{Notes, key};
 use crate::oracle::{Oracle, Place};
 
-/// What a partition may show whose records go.
+/// The anomalies permitted where records are deleted.
 const OF_DELETION: &[Anomaly] = &[Anomaly::LostWrite, Anomaly::Unseen];
 
-/// What a partition may show in which records go while older ones stay.
+/// The anomalies permitted where records are compacted.
 const OF_COMPACTION: &[Anomaly] = &[Anomaly::LostWrite, Anomaly::Unseen, Anomaly::IntPollSkip, Anomaly::PollSkip];
 
-/// What a partition may show whose log has begun again before what was acknowledged.
+/// The anomalies permitted where acknowledged records may be lost.
 const OF_LOSS: &[Anomaly] = &[
     Anomaly::InconsistentOffsets,
     Anomaly::Duplicate,

@@ -65,7 +65,7 @@ impl Notes {
         self.asks(now, who, || ownership(group, assigned))
     }
 
-    /// It is a member, and owns this from now on.
+    /// Records a member's assignment.
     pub fn owns(&mut self, now: SimTime, noted: Noted, group: &str, assigned: Assigned<'_>) {
         self.is_done(now, noted, || ownership(group, assigned));
     }

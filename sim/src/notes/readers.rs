@@ -22,7 +22,7 @@ pub(super) struct Readers {
 
 #[derive(Debug, Default)]
 struct Reader {
-    /// How often it has gone somewhere else, and its first poll since then.
+    /// The number of its seeks, and its first poll since the last one.
     turns: u32,
     first_poll: Noted,
     /// Its positions; `None` while it waits for a response.

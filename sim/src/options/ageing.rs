@@ -23,7 +23,7 @@ const STEPS_PER_SESSION: u32 = 8;
 /// In a long run, checking a shard's invariants this often is enough.
 const RUNS_PER_CHECK: u32 = 32;
 
-/// How long brokers wait for each other, and how often they look for something to do.
+/// The brokers' timeouts and polling intervals.
 const PATIENCE: [(&str, u64); 11] = [
     ("broker.heartbeat.interval.ms", 60_000),
     ("broker.session.timeout.ms", 240_000),

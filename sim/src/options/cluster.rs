@@ -111,7 +111,7 @@ impl TopicOptions {
     }
 }
 
-/// How brokers watch each other, the same on all of them.
+/// The failure detection settings, which all brokers share.
 fn common_configs(count: usize, rng: &mut Stream) -> Vec<(&'static str, String)> {
     let session = rng.between(500, 3000);
     let replicas = rng.between(1, count.min(REPLICAS_MAX) as u64);
@@ -132,7 +132,7 @@ impl BrokerOptions {
         Self { configs: self.configs.clone(), ..Self::machine(rng) }
     }
 
-    /// What it must know to find the others.
+    /// The settings with which it finds the other brokers.
     fn among(mut self, index: usize, count: usize, common: &[(&'static str, String)], rack: u64) -> Self {
         let number = index + 1;
         let listeners = format!("PLAINTEXT://broker-{number}:9092,INTERNAL://broker-{number}:9093");

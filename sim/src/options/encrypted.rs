@@ -6,10 +6,10 @@ use crate::rng::{Concern, Stream};
 /// Runs per mille.
 const PER_MILLE: u32 = 150;
 
-/// What brokers are first started with.
+/// The initial master key.
 const MASTER_KEY: &str = "1111111111111111111111111111111111111111111111111111111111111111";
 
-/// What they are given when an operator changes the master key.
+/// The master keys after a rotation.
 pub const MASTER_KEYS_LATER: &str = "2222222222222222222222222222222222222222222222222222222222222222, \
                                      1111111111111111111111111111111111111111111111111111111111111111";
 

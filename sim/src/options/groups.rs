@@ -10,7 +10,7 @@ use crate::rng::Stream;
 pub struct GroupOptions {
     /// Its name.
     pub name: String,
-    /// Which protocol its members speak.
+    /// Its members' protocol.
     pub protocol: GroupProtocol,
     /// Whether members of the classic protocol keep what they own while they join again (KIP-429).
     pub is_cooperative: bool,
@@ -26,7 +26,7 @@ pub struct GroupOptions {
     pub members: Vec<MemberOptions>,
 }
 
-/// Which protocol the members of a group speak.
+/// The protocol of a group's members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupProtocol {
     /// JoinGroup and SyncGroup.
@@ -42,9 +42,9 @@ pub enum GroupProtocol {
 pub struct MemberOptions {
     /// Whether it takes part; a case may leave it out.
     pub is_there: bool,
-    /// Whether it speaks the consumer protocol at first.
+    /// Whether it starts with the consumer protocol.
     pub speaks_consumer: bool,
-    /// The version of ConsumerGroupHeartbeat that it speaks.
+    /// Its version of `ConsumerGroupHeartbeat`.
     pub heartbeat_version: i16,
     /// Whether it subscribes by regular expression, where the protocol allows that.
     pub uses_regex: bool,
@@ -54,11 +54,11 @@ pub struct MemberOptions {
     pub is_static: bool,
     /// How it reads.
     pub reading: ConsumerOptions,
-    /// How long it leaves what it has processed without a commit.
+    /// Its commit interval.
     pub commit: Range,
-    /// How often, when it could do something, it stands still for a while instead.
+    /// How often it pauses instead of taking a step.
     pub stall_per_mille: u32,
-    /// How often it vanishes.
+    /// How often it crashes.
     pub crash_per_mille: u32,
     /// How often it leaves.
     pub leave_per_mille: u32,
@@ -133,7 +133,7 @@ impl MemberOptions {
 }
 
 impl Options {
-    /// Lets some groups speak the consumer protocol.
+    /// Switches some groups to the consumer protocol.
     pub(super) fn with_consumer_groups(mut self, rng: &mut Stream) -> Self {
         for group in &mut self.groups {
             group.draw_protocol(rng);

@@ -18,7 +18,7 @@ const NARROW_PER_MILLE: u32 = 35;
 const ONE_OF: usize = 3;
 const TWO_OF: usize = 5;
 
-/// When it breaks, and when everything is healed: the cluster has the time between to notice, and to go on.
+/// The times of the fault and the heal. In between, the cluster must detect the fault and recover.
 const BREAKS_FROM_MS: u64 = 1500;
 const BREAKS_UNTIL_MS: u64 = 3000;
 const HEALED_AT: Duration = Duration::from_secs(14);

@@ -13,7 +13,7 @@ pub struct LibraryOptions {
     pub members: BTreeSet<usize>,
     /// How long each takes to process what it has fetched.
     pub think: Range,
-    /// How often, when it could do something, its process dies instead.
+    /// How often its process crashes instead of taking a step.
     pub crash_per_mille: u32,
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{Options, TOPIC_IDS_VERSION};
 use crate::rng::{Concern, Stream};
 
-/// One class of what operators do, each with draws of its own.
+/// A class of operator actions, with its own random streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Duty {
     /// Partitions are reassigned to other brokers, and back.

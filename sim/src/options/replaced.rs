@@ -12,13 +12,13 @@ use crate::rng::{Concern, Stream};
 /// Runs per mille.
 const PER_MILLE: u32 = 60;
 
-/// A disk may be lost only while this many brokers have everything.
+/// A disk may be lost only while this many replicas are complete.
 const COPIES: usize = 3;
 
 /// When it begins.
 const BEGINS_MS: (u64, u64) = (1_000, 2_000);
 
-/// How long it takes until the first new one stands there: long enough to be missed, mostly.
+/// The delay until the first replacement starts, usually long enough for the broker to be fenced.
 const DOWN_MS: (u64, u64) = (500, 3_500);
 
 /// For how long a machine runs at most, and how soon the next one does.

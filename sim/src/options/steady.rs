@@ -27,7 +27,7 @@ const RUNS_PER_CHECK: u32 = 16;
 /// The think time of all other clients.
 const IDLE_THINK: Range = Range::of_millis(500, 3000);
 
-/// How long brokers wait for each other: three times the defaults.
+/// The brokers' timeouts: three times the defaults.
 const PATIENCE: [(&str, &str); 4] = [
     ("broker.heartbeat.interval.ms", "1500"),
     ("broker.session.timeout.ms", "6000"),

@@ -32,7 +32,7 @@ pub struct TransactionOptions {
     pub late_per_mille: u32,
 }
 
-/// What one of them does.
+/// The role of a transactional client.
 #[derive(Clone, Copy, Debug)]
 pub enum Transactor {
     /// It commits and aborts entries of a ledger.

@@ -56,7 +56,7 @@ impl Options {
         ]);
         let loses_disks = rng.chance(LOSES_DISKS_PER_MILLE);
         for topic in &mut self.topics {
-            // The fault budget lets a disk go only while every record counts on two.
+            // The fault budget allows a lost disk only while every committed record is on two.
             let insync_min = if loses_disks { 2 } else { rng.between(1, 2) };
             topic.replicate(rng.between(2, 3) as i16, insync_min as i16);
             topic.delete_records |= rng.chance(300);

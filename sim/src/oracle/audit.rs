@@ -9,16 +9,16 @@ use super::{Oracle, Place};
 use crate::records::RecordId;
 
 impl Oracle {
-    /// A reader begins to read everything there is.
+    /// An auditor starts reading a partition.
     pub fn audit_begins(&mut self, place: Place) {
         let partition = self.partitions.entry(place).or_default();
         partition.slots.iter_mut().for_each(|slot| slot.audited = false);
     }
 
-    /// A reader has read everything from `log_start` to the end of a partition, which is `end`.
+    /// Checks a partition that an auditor has read from `log_start` to `end`.
     pub fn judge(&mut self, place: Place, log_start: i64, end: i64) {
         let start = self.start_of(place);
-        // For how long a tombstone stays, brokers know from their clocks only.
+        // Brokers expire tombstones by their clocks alone.
         let tombstones_may_go = self.forgets || !self.clocks_late.is_empty();
         let deleted =
             if self.forgets && self.topics[place.topic].compact { self.maybe_deleted(place) } else { BTreeSet::new() };

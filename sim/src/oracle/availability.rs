@@ -53,7 +53,7 @@ impl Availability {
         due.map(|(place, _)| *place).collect()
     }
 
-    /// What was sent to a partition at a time was acknowledged.
+    /// A batch sent to a partition at `sent_at` was acknowledged.
     pub fn written(&mut self, place: Place, sent_at: SimTime) {
         if let Some(promise) = self.promised.get_mut(&place) {
             promise.written_at = promise.written_at.max(Some(sent_at));
@@ -102,7 +102,7 @@ impl Oracle {
         self.availability.places_to_write(now, self.patience)
     }
 
-    /// What was sent there at a time was acknowledged.
+    /// A batch sent to a partition at `sent_at` was acknowledged.
     pub fn written(&mut self, place: Place, sent_at: SimTime) {
         self.availability.written(place, sent_at);
     }

@@ -16,7 +16,7 @@ use crate::records::RecordId;
 pub struct Found {
     /// Which.
     pub id: RecordId,
-    /// Where it stands.
+    /// Its offset.
     pub offset: i64,
     /// Its timestamp there.
     pub timestamp: i64,
@@ -32,13 +32,13 @@ type Known = (u64, Rc<[Found]>);
 const DECOMPRESSED_BYTES_MAX: u64 = 1 << 24;
 
 impl Batches {
-    /// What these bytes were found to hold, if they stood there before.
+    /// The records of these bytes, if the same batch was decoded before.
     pub fn known(&self, place: Place, base_offset: i64, batch: &Bytes) -> Option<Rc<[Found]>> {
         let (hash, found) = self.0.get(&(place, base_offset))?;
         (*hash == xxh3_64(batch)).then(|| Rc::clone(found))
     }
 
-    /// Remembers what was found.
+    /// Caches a batch's records.
     pub fn learn(&mut self, place: Place, base_offset: i64, batch: &Bytes, found: Vec<Found>) -> Rc<[Found]> {
         let found: Rc<[Found]> = found.into();
         self.0.insert((place, base_offset), (xxh3_64(batch), Rc::clone(&found)));

@@ -74,7 +74,7 @@ impl Oracle {
         self.note(result);
     }
 
-    /// Everything that was compared is compared again.
+    /// Repeats the comparison of all replicas.
     pub fn compare_again(&mut self) {
         self.replicas.compare_again();
     }
@@ -115,7 +115,7 @@ impl Oracle {
         self.images.can_spare_replica(broker, partition)
     }
 
-    /// Whether everything that a broker has counts on others too, or on it alone.
+    /// Whether each partition of a broker either has another complete replica or has no other replica at all.
     pub fn can_doubt(&self, broker: usize, brokers: usize) -> bool {
         self.images.can_doubt(broker, brokers)
     }
@@ -185,7 +185,7 @@ impl Oracle {
         self.partition_id(place).and_then(|id| self.replicas.epoch_at(broker, id)) > Some(LeaderEpoch(epoch))
     }
 
-    /// The end of what is committed in a partition.
+    /// The committed end offset of a partition.
     pub fn committed_end(&self, name: (&str, i32)) -> i64 {
         self.images
             .newest()

@@ -52,7 +52,7 @@ impl Oracle {
         broker.is_some() && broker == self.coordinator(&self.groups[group].name)
     }
 
-    /// What coordinators had decided last may be lost.
+    /// Coordinators may have lost their latest decisions.
     pub fn coordinators_died(&mut self) {
         self.groups.iter_mut().for_each(GroupHistory::coordinator_died);
     }
@@ -99,13 +99,13 @@ impl Oracle {
         places
     }
 
-    /// Whether a group is stable and has got to the end of everything.
+    /// Whether a group is stable and has committed the end of all its partitions.
     pub fn group_is_settled(&mut self, group: usize) -> bool {
         let ends = self.group_ends(group);
         self.groups[group].is_settled(&ends)
     }
 
-    /// What a group still lacks, in a few words.
+    /// A short description of a group's state and lag.
     pub fn describe_group(&self, group: usize) -> String {
         self.groups[group].describe(&self.group_ends(group))
     }

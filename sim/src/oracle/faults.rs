@@ -8,7 +8,7 @@ use super::{Oracle, Place};
 use crate::clock::SimTime;
 
 impl Oracle {
-    /// Which era a partition is in: what was learnt in an earlier one counts no more.
+    /// A partition's era, which grows with each legitimate loss. Observations of earlier eras do not apply.
     pub fn era(&self, place: Place) -> u32 {
         self.partitions.get(&place).map_or(0, |partition| partition.era)
     }
@@ -22,7 +22,7 @@ impl Oracle {
         }
     }
 
-    /// Whether a broker may have taken what was sent at a time for records from the future.
+    /// Whether a broker's late clock may have rejected a timestamp from `sent_at` as being in the future.
     pub fn was_late(&self, broker: usize, sent_at: SimTime) -> bool {
         self.clocks_late.get(&broker).is_some_and(|until| sent_at <= *until)
     }
@@ -72,7 +72,7 @@ impl Oracle {
         self.noisy_at = Some(now);
     }
 
-    /// Whether what was sent at a time may have arrived damaged.
+    /// Whether a message sent at `sent_at` may have arrived corrupt.
     pub fn may_be_damaged(&self, sent_at: SimTime) -> bool {
         self.noisy_at.is_some_and(|at| at >= sent_at)
     }

@@ -40,11 +40,11 @@ pub struct GroupHistory {
     members_wished: usize,
     /// A logical clock that orders the reported events.
     ticks: u64,
-    /// Which protocol its members speak.
+    /// Its members' protocol.
     pub protocol: GroupProtocol,
     owners: Owners,
     commits: Commits,
-    /// What was processed, or was gone before that: by partition and offset.
+    /// The offsets that were processed or deleted, by partition.
     delivered: BTreeMap<Place, Vec<bool>>,
     is_settled: bool,
     /// When each member sent its last successful heartbeat.
@@ -127,7 +127,7 @@ impl GroupHistory {
         self.owners.fence(member_id, now);
     }
 
-    /// The group's coordinator is gone, and with it, maybe, what it had decided last.
+    /// The group's coordinator has failed, possibly losing its latest decisions.
     pub fn coordinator_died(&mut self) {
         self.owners.coordinators_died();
         self.heard.clear();
@@ -190,7 +190,7 @@ impl GroupHistory {
         self.owners.keeps(client, places);
     }
 
-    /// A client owns nothing any more, and knows.
+    /// A client has released all its partitions.
     pub fn gave_up(&mut self, client: usize) {
         self.owners.gave_up(client);
     }
@@ -268,7 +268,7 @@ impl GroupHistory {
         Err(Violation { property: "AtLeastOnce", witness })
     }
 
-    /// What the group still lacks, in a few words.
+    /// A short description of the group's state and lag.
     pub fn describe(&self, ends: &BTreeMap<Place, i64>) -> String {
         let lag: BTreeMap<_, _> = ends.iter().map(|(place, end)| (place, (self.committed(*place), end))).collect();
         format!("{:?}, committed and end offsets {lag:?}", self.owners)

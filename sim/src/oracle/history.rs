@@ -26,15 +26,15 @@ pub(super) struct Slot {
 #[derive(Debug, Default)]
 pub(super) struct Partition {
     pub slots: Vec<Slot>,
-    /// Where each record of an idempotent producer stands.
+    /// The offset of each record of an idempotent producer.
     pub places: BTreeMap<RecordId, i64>,
     /// The highest offset of any `DeleteRecords` request, acknowledged or not.
     pub delete_asked: i64,
     /// The highest offset of an acknowledged one.
     pub delete_acked: i64,
-    /// How often it may have lost what counted.
+    /// How often it may legitimately have lost committed records.
     pub era: u32,
-    /// The newest epoch whose leader may lack what counts.
+    /// The newest epoch of an uncleanly elected leader.
     pub unclean_epoch: Option<LeaderEpoch>,
     pub lookups: Vec<Lookup>,
 }
@@ -46,12 +46,12 @@ pub(super) struct Lookup {
     pub found: Option<(i64, i64)>,
     /// The known end offset when the request was sent.
     pub end_at_asking: i64,
-    /// What lies before may have been gone then, and come back since.
+    /// Records before this offset may have been deleted then, and restored since.
     pub start_at_most: i64,
 }
 
 impl Partition {
-    /// Whatever counted may be gone.
+    /// Starts a new era: committed records may have been lost.
     pub fn begin_era(&mut self) {
         let Self { era, delete_asked, unclean_epoch, .. } = *self;
         *self = Self { era: era + 1, delete_asked, unclean_epoch, ..Self::default() };

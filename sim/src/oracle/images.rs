@@ -32,7 +32,7 @@ pub struct Images {
     epochs: BTreeMap<PartitionId, Epochs>,
     /// Partitions that other brokers have, or are to have, than at first.
     moved: BTreeSet<PartitionId>,
-    /// What has become of partitions, to be counted.
+    /// Partition transitions that have not been counted yet.
     turns: Vec<&'static str>,
     /// Whether any broker has lost its disk.
     has_lost_disk: bool,
@@ -154,7 +154,7 @@ impl Images {
         self.moved.contains(&partition)
     }
 
-    /// Whether these brokers have as many replicas of a partition as must be in sync, and one of them everything.
+    /// Whether these brokers hold a minimum ISR's worth of a partition's replicas, including a complete one.
     pub fn has_enough(&self, partition: Option<PartitionId>, brokers: &BTreeSet<usize>) -> bool {
         let row = partition.and_then(|id| self.newest()?.partition(id));
         let are_there = |replicas: &[BrokerId]| {
@@ -230,7 +230,7 @@ fn id_of(broker: usize) -> BrokerId {
     BrokerId(broker as i32 + 1)
 }
 
-/// Whether a broker is to get rid of its replica of a partition, and another could take it.
+/// Whether a partition has a replica on a drained broker that another broker could take.
 fn is_to_leave(image: &Image, row: &Partition) -> bool {
     let is_free = |broker: &Broker| !broker.is_drained && !row.replicas.contains(&broker.id);
     let is_drained = |replica: &BrokerId| image.broker(*replica).is_some_and(|broker| broker.is_drained);

@@ -44,12 +44,12 @@ struct Transaction {
     balance: Option<(u8, i64)>,
 }
 
-/// What is known of a transaction's end.
+/// The known outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     /// Its commit has not been requested.
     Open,
-    /// It was.
+    /// Its commit has been requested.
     Undecided,
     /// The commit was acknowledged, or a reader has seen one of its entries.
     Committed,
@@ -57,7 +57,7 @@ pub enum Fate {
     Aborted,
 }
 
-/// What a record stands for.
+/// The identity of a ledger record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Entry {
     /// The number of its transaction.
@@ -89,10 +89,10 @@ impl Ledger {
         self.transactions[transaction].balance = Some((key, offset));
     }
 
-    /// More is known of its end.
+    /// Updates its known outcome.
     ///
     /// # Errors
-    /// That contradicts what was known.
+    /// The new outcome contradicts the old one.
     pub fn learn(&mut self, transaction: usize, fate: Fate) -> Result<(), Violation> {
         match (std::mem::replace(&mut self.transactions[transaction].fate, fate), fate) {
             (before @ (Fate::Open | Fate::Aborted), Fate::Committed) | (before @ Fate::Committed, Fate::Aborted) => {

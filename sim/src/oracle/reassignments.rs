@@ -19,7 +19,7 @@ pub struct Reassignments {
     /// Partitions, by topic name, with an unanswered reassignment. It may take effect at any time, even on a recreated
     /// topic.
     unclear: BTreeSet<(Arc<str>, PartitionIndex)>,
-    /// Brokers that were ever to get rid of everything.
+    /// Brokers that were ever drained.
     drained: BTreeSet<BrokerId>,
 }
 
@@ -28,7 +28,7 @@ pub struct Reassignments {
 struct Requested {
     /// Its possible assignments before the last reassignment.
     before: BTreeSet<Vec<BrokerId>>,
-    /// Where it is to live.
+    /// Its requested assignment.
     after: BTreeSet<Vec<BrokerId>>,
     /// Whether the outcome is unknown.
     is_unclear: bool,

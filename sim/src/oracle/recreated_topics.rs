@@ -62,7 +62,7 @@ impl RecreatedTopics {
         }
     }
 
-    /// Whether something holds of the images that all shards of a broker work by, unless it has started since a time.
+    /// Whether a predicate holds for the images of all of a broker's shards, unless it restarted after `at`.
     fn all_have(&self, broker: usize, at: SimTime, holds: impl Fn(&Image) -> bool) -> bool {
         self.of(broker).all(|adopted| adopted.born > at || adopted.newest.as_ref().is_none_or(|image| holds(image)))
     }

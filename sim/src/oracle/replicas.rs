@@ -74,7 +74,7 @@ struct Seen {
     truncation_asked_in: Option<LeaderEpoch>,
     /// The replicas that its high watermark waits for, if it leads.
     maximal_isr: Brokers,
-    /// What may be taken off its front.
+    /// Its retention settings.
     retention: Retention,
     /// Up to where its batches were compared, and in which era of the partition's history.
     compared: Offset,
@@ -98,7 +98,7 @@ struct Retention {
 struct Clocks(BTreeMap<usize, i64>);
 
 impl Clocks {
-    /// A broker's clock shows `now`: how late it may be by what brokers agree on.
+    /// Records a broker's clock, and returns the latest time that brokers may agree on.
     fn latest_ms(&mut self, broker: usize, at: SimTime, now: Now, is_alone: bool) -> i64 {
         /// Before this time, a broker may not know of the others.
         const ALONE_UNTIL: SimTime = SimTime(2_000_000_000);
@@ -187,7 +187,7 @@ impl Replicas {
         Ok(())
     }
 
-    /// Whether a leader may propose a member for the ISR. `adopted` is the image that it works by.
+    /// Checks that a leader may propose a member for the ISR. `adopted` is the leader's metadata image.
     fn judge_joining(
         &self,
         (leader, member): (usize, usize),
@@ -314,7 +314,7 @@ impl Replicas {
         self.seen.get(&(broker, partition)).is_some_and(|seen| !seen.leads && seen.role_since < at)
     }
 
-    /// Lets everything be compared again, as soon as it is looked at.
+    /// Marks all replicas to be compared again at their next check.
     pub fn compare_again(&mut self) {
         self.seen.values_mut().for_each(|seen| (seen.compared, seen.is_due) = (Offset(0), true));
     }

@@ -16,7 +16,7 @@ impl Oracle {
     /// be lost with it.
     pub fn is_sole(&self, place: Place) -> bool {
         let Some(id) = self.partition_id(place) else { return self.topics[place.topic].replicas == 1 };
-        // One that was added has as many replicas as the first one had by then.
+        // An added partition has as many replicas as the first one had at that time.
         let row = self.images.newest().and_then(|newest| newest.partition(id));
         row.is_some_and(|row| row.replicas.len() == 1) && !self.images.has_moved(id)
     }

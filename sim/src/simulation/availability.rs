@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{Event, Phase, Simulation};
 use crate::topology::Node;
 
-/// How often that is looked at.
+/// The interval of the availability check.
 const LOOKED_AT_EVERY: Duration = Duration::from_millis(100);
 
 /// The elections that a quorum may need to agree on a controller, and the sessions until it fences a dead broker: a new
@@ -30,7 +30,7 @@ impl Simulation {
         self.oracle.health(now, healthy, self.patience());
     }
 
-    /// How long the cluster may take to find out what is broken.
+    /// The time that the cluster is allowed for failure detection.
     pub(super) fn patience(&self) -> Duration {
         let config = &self.brokers[0].config;
         config.controller_quorum_election_timeout * ELECTIONS_MAX

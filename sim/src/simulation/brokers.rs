@@ -102,7 +102,7 @@ impl Simulation {
         }
     }
 
-    /// Puts something into a shard's inbox.
+    /// Puts an input into a shard's inbox.
     pub(super) fn push_input(&mut self, broker: usize, shard: ShardId, input: Input) {
         let Some(process) = &mut self.brokers[broker].process else { return };
         process.shard(shard).inbox.push_back(input);
@@ -129,7 +129,7 @@ impl Simulation {
 
     /// One turn of a shard's loop: a batch of inputs, everything that is due, then the outbox once.
     fn run_shard(&mut self, index: usize, shard: ShardId) {
-        // It may be time for both.
+        // The blocked calls may return at this same instant.
         self.calls_return(index, shard);
         let at = self.queue.now();
         let broker = &mut self.brokers[index];
@@ -146,7 +146,7 @@ impl Simulation {
             return self.violate(Violation { property: "Progress", witness });
         };
         hosted.runs_unchecked += 1;
-        // What halts has stopped in the middle of something.
+        // A halted shard may have stopped halfway through a change.
         if hosted.outbox.halt.is_none() && hosted.runs_unchecked >= self.options.runs_per_check {
             hosted.runs_unchecked = 0;
             hosted.machine.check();
@@ -197,7 +197,7 @@ impl Simulation {
         for (trigger, broker) in self.oracle.take_triggers() {
             self.maybe_trigger_fault(trigger, broker);
         }
-        // Before the events: a broker may go by what this very step has committed.
+        // Before the events, since a shutdown may rely on what this same step has committed.
         if let Some(image) = &image {
             self.oracle.image_shown(index, self.brokers[index].incarnation, image);
         }
@@ -209,7 +209,7 @@ impl Simulation {
         }
     }
 
-    /// A shard that has stood still in calls to its disk goes on, if they have returned and its machine does not stall.
+    /// Resumes a shard that was blocked in disk calls, if they have returned and its machine is not paused.
     fn calls_return(&mut self, index: usize, shard: ShardId) {
         let (now, broker) = (self.queue.now(), &mut self.brokers[index]);
         let stalled_until = broker.stalled_until;
@@ -225,7 +225,7 @@ impl Simulation {
         }
     }
 
-    /// Carries out what a shard wants, and gives the outbox back.
+    /// Carries out a shard's effects, and returns the outbox to it.
     fn deliver(&mut self, index: usize, shard: ShardId, mut outbox: Outbox) {
         for event in outbox.events.drain(..) {
             self.core_event(index, shard, &event);
@@ -442,13 +442,13 @@ impl Simulation {
         self.end_process(index, death);
     }
 
-    /// Others have taken over what the broker led: its shards finish.
+    /// The broker's leaderships have been handed over, so its shards stop.
     fn stop_process(&mut self, index: usize) {
         let Some(process) = &self.brokers[index].process else { return };
         process.shard_ids().for_each(|shard| self.push_input(index, shard, Input::Stop));
     }
 
-    /// The process is gone, and with it its connections and what it had open. It comes back after a while.
+    /// Ends a process with its connections and open files, and schedules its restart.
     pub(super) fn end_process(&mut self, index: usize, death: Death) {
         let now = self.queue.now();
         self.oracle.process_ended();
@@ -518,7 +518,7 @@ impl Simulation {
         is_quiet
     }
 
-    /// A machine that stalls runs nothing: what was about to run runs later.
+    /// Postpones the scheduled runs of a paused machine's shards.
     pub(super) fn put_off(&mut self, index: usize) {
         let until = self.brokers[index].stalled_until;
         let Some(process) = &mut self.brokers[index].process else { return };

@@ -25,7 +25,7 @@ const VOTERS_MIN: usize = 3;
 pub(super) enum Loss {
     /// Its disk, with a directory of this id.
     Disk(Option<u128>),
-    /// What is damaged, and still there.
+    /// Corrupt data that is still on its disk.
     Damage,
     /// A directory, lost at this broker epoch. `was_voter` is set if it was a voter's metadata log.
     Directory { epoch: Option<i64>, was_voter: bool },

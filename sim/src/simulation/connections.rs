@@ -70,7 +70,7 @@ impl Simulation {
         }
     }
 
-    /// What arrives of a message to or from a broker.
+    /// A frame to or from a broker, possibly corrupted in transit.
     fn with_noise(&mut self, broker: usize, frame: Bytes, damage: fn(&Bytes, &mut Stream) -> Option<Bytes>) -> Bytes {
         let per_mille = self.brokers[broker].noise_per_mille;
         if per_mille == 0 || !self.damage_rng.chance(per_mille) {
@@ -97,7 +97,7 @@ impl Simulation {
         let Some(connection) = self.network.find(id) else { return };
         let (Some((incarnation, shard)), broker) = (connection.accepted, connection.broker) else { return };
         if !self.is_running(broker, incarnation) {
-            // A machine that has come back knows nothing of connections from before it was gone.
+            // A restarted machine knows nothing of earlier connections.
             if self.brokers[broker].is_there {
                 self.reset(id);
             }
@@ -221,7 +221,7 @@ impl Simulation {
         self.network.forget(id);
     }
 
-    /// What the core wants with a connection.
+    /// Applies the core's flow control to a connection.
     pub(super) fn flow(&mut self, id: ConnectionId, flow: &Flow) {
         let Some(connection) = self.network.find(id) else { return };
         match flow {

@@ -12,14 +12,14 @@ use highwater_core::ids::ShardId;
 use super::{Event, Simulation};
 use crate::clock::SimTime;
 
-/// How often it is looked while a disk hangs.
+/// The watchdog's interval while a disk hangs.
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long one turn of a shard may take: two thousand calls to the slowest disk that is drawn.
 const TURN_MAX: Duration = Duration::from_secs(1);
 
 impl Simulation {
-    /// A shard stands still until its calls to the disk return.
+    /// Checks a shard that blocks until its disk calls return.
     pub(super) fn judge_turn(&mut self, index: usize, shard: ShardId, returns: SimTime) {
         let now = self.queue.now();
         let takes = returns.since(now);

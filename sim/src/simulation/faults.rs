@@ -36,7 +36,7 @@ impl Simulation {
             Fault::Death { death: Death::Wipe, .. } if !self.may_wipe(targets) => return,
             // Deaths are counted when they happen, which one death in a row may do several times.
             Fault::Death { .. } if scheduled.class() != FaultClass::Blackout => {}
-            // And damage is, when there is something that may be damaged.
+            // Corruption is counted only if it finds a target.
             Fault::Rot(_) | Fault::LostDirectory(_) | Fault::OldCopy(..) => {}
             _ => self.outcome.fault(scheduled.class()),
         }
@@ -167,7 +167,7 @@ impl Simulation {
         }
     }
 
-    /// Nothing is broken from now on.
+    /// Ends all faults.
     pub(super) fn heal_everything(&mut self) {
         if planted::is(Bug::HealLeftOut) {
             return;

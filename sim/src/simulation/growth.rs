@@ -30,7 +30,7 @@ impl Simulation {
     }
 }
 
-/// What a log's directory has too much of.
+/// The surplus files in a log's directory.
 fn left_over(disk: &SimDisk, log: &Log) -> Option<String> {
     let entries = disk.list(log.dir()).ok().filter(|_| !log.is_compacting())?;
     let count = |ending: &str| entries.iter().filter(|entry| entry.name.ends_with(ending)).count();

@@ -35,7 +35,7 @@ impl Simulation {
     }
 }
 
-/// The partitions on a disk of which the broker has written down that something of them was durable.
+/// The partitions on a disk that have a recovery point above zero.
 fn known_partitions(disk: &mut SimDisk) -> BTreeSet<PartitionId> {
     let entries = disk.list(&LogPath::root().join(directory::PARTITIONS)).unwrap_or_default();
     let kept = entries.iter().filter(|entry| !directory::is_deleted(&entry.name));

@@ -27,7 +27,7 @@ use crate::faults::{Copied, Death, Directory, FaultClass};
 /// The directory of the recovery points.
 const RECOVERY_POINTS: &str = "recovery-points";
 
-/// A disk as it was, and what of it is put back: everything, if no directory is named.
+/// A copy of a disk, and the directory to restore from it; the whole disk if none is named.
 #[derive(Clone, Debug)]
 pub(super) struct SavedCopy {
     disk: SimDisk,

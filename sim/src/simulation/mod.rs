@@ -57,7 +57,7 @@ use losses::SavedCopy;
 pub(crate) use peers::api_of;
 pub use phases::Phase;
 
-/// Everything that exists in one run.
+/// The whole state of one run.
 pub struct Simulation {
     seed: u64,
     options: Options,
@@ -74,7 +74,7 @@ pub struct Simulation {
     process_rng: Stream,
     fault_rng: Stream,
     damage_rng: Stream,
-    /// Brokers that have lost something, and have not everything again.
+    /// Brokers that have lost data and not recovered it yet.
     recovering: BTreeMap<usize, Loss>,
     /// Where in the metadata log encrypted topics were deleted.
     retired_keys: BTreeMap<TopicId, Offset>,
@@ -83,7 +83,7 @@ pub struct Simulation {
     /// How many of a thousand requests among brokers arrive once more.
     repeats_per_mille: u32,
     triggered_faults: triggered_faults::TriggeredFaults,
-    /// Nothing new goes wrong before.
+    /// No new fault is injected before this time.
     quiet_until: SimTime,
     /// When the newest controller was elected.
     controller_since: SimTime,
@@ -93,22 +93,22 @@ pub struct Simulation {
     outcome: Outcome,
 }
 
-/// Events after which everything that was compared is compared again.
+/// The number of events after which all replicas are compared again.
 const COMPARED_EVERY: u64 = 50_000;
 
 /// The simulation's own stream for corruption, after those of the schedule.
 const DAMAGE_STREAM: u64 = u16::MAX as u64;
 
-/// What can happen.
+/// An event of the simulation.
 #[derive(Debug)]
 enum Event {
     /// A process starts, if none runs.
     Start { broker: usize },
     /// A process dies, if it is still the same.
     Die { broker: usize, incarnation: u64, death: Death },
-    /// Something happens inside a process, if it is still the same.
+    /// An event inside a process, unless the process has ended.
     Inside { broker: usize, incarnation: u64, shard: ShardId, what: Inside },
-    /// Something happens on a connection.
+    /// An event on a connection.
     Connection { id: ConnectionId, what: OnConnection },
     /// A client wakes.
     Wake { client: usize },
@@ -136,24 +136,24 @@ enum Event {
     Deadline { phase: Phase },
 }
 
-/// What can happen inside a process.
+/// An event inside a process.
 #[derive(Debug)]
 enum Inside {
     /// The shard runs.
     Run,
     /// A message of another shard arrives.
     Message { from: ShardId, message: ShardMessage },
-    /// The calls to the disk return in which the shard stands still.
+    /// The shard's blocking disk calls return.
     CallsReturn,
     /// The first sync of the lane ends.
     SyncEnds,
-    /// What is written ahead is durable.
+    /// A WAL write completes.
     WalWriteEnds,
     /// A job ends.
     JobEnds { job: JobId, work: Box<Job> },
 }
 
-/// What can happen on a connection.
+/// An event on a connection.
 #[derive(Debug)]
 enum OnConnection {
     /// The connection attempt reaches the broker.
@@ -359,7 +359,7 @@ impl Simulation {
         self.take_outcome()
     }
 
-    /// What has come of it so far: all that there is if it ends with a panic.
+    /// The outcome so far, which is all there is after a panic.
     pub fn take_outcome(&mut self) -> Outcome {
         self.outcome.acked_records = self.oracle.acked_records();
         self.outcome.events = self.trace.events();

@@ -13,7 +13,7 @@ use crate::client::ClientEvent;
 use crate::network::Dialler;
 
 impl Simulation {
-    /// What a shard wants with its connections to other brokers.
+    /// Carries out a shard's effect on its inter-broker connections.
     pub(super) fn peer_effect(&mut self, index: usize, shard: ShardId, effect: Effect) {
         let incarnation = self.brokers[index].incarnation;
         let named = |name| Dialler::Shard { broker: index, incarnation, shard, name };

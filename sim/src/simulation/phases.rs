@@ -7,18 +7,18 @@ use super::{Event, Simulation};
 use crate::client::{Auditor, ClientEvent, ledger_auditor};
 use crate::faults::Death;
 
-/// What a run is doing.
+/// The phase of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// Everything may break.
+    /// Faults are injected.
     Chaos,
-    /// Nothing breaks any more: every client must get what it still waits for.
+    /// All faults are healed: every pending request must complete.
     Settle,
     /// Producers have stopped: every group must read to the end.
     CatchUp,
-    /// Everything is read back.
+    /// Every record is read back.
     Audit,
-    /// All brokers have ended once more, and everything is read back again.
+    /// All brokers have restarted, and every record is read back again.
     LastAudit,
     /// The cluster is idle.
     Rest,
@@ -52,7 +52,7 @@ const REST_LASTS: Duration = Duration::from_secs(5 * 60);
 /// The factor on that limit in ageing runs.
 const AGEING_TIMES: u32 = 60;
 
-/// Heartbeats after which every member has given up what it must, and got what others have given up.
+/// The heartbeats within which every member must have reached its target assignment.
 const HEARTBEATS_TO_RECONCILE: u32 = 3;
 
 impl Simulation {

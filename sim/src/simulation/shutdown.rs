@@ -21,7 +21,7 @@ const WAITS_AT_LEAST: Duration = Duration::from_secs(9);
 const GOES_WITHIN: Duration = Duration::from_secs(5);
 
 impl Simulation {
-    /// A broker goes now.
+    /// Checks a broker that is completing its shutdown.
     pub(super) fn judge_leaving(&mut self, index: usize) {
         let Some(newest) = self.oracle.newest_image() else { return };
         let (now, leaves_since) = (self.queue.now(), self.brokers[index].leaves_since);

@@ -52,7 +52,7 @@ impl Simulation {
         self.wait_for_medium(index, shard, Inside::WalWriteEnds);
     }
 
-    /// That ends, unless the disk hangs.
+    /// A WAL write completes, unless the disk hangs.
     pub(super) fn wal_write_ends(&mut self, index: usize, shard: ShardId) {
         if self.maybe_hang(index, shard, Inside::WalWriteEnds) {
             return;

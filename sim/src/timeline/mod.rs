@@ -43,7 +43,7 @@ pub struct Recorder {
     requests: Requests,
 }
 
-/// What lasts on a broker's lane.
+/// The open spans of a broker's lane.
 #[derive(Debug)]
 struct Broker {
     lane: LaneId,
@@ -82,7 +82,7 @@ impl Recorder {
         self.phase(SimTime(0), "faults are injected");
     }
 
-    /// What the run does from now on.
+    /// Starts a phase.
     pub(crate) fn phase(&mut self, at: SimTime, what: &str) {
         let begun = self.timeline.add(Event::lasting_from(at.0, self.simulation, Kind::Phase, what));
         end(&mut self.timeline, self.phase.replace(begun), at);
@@ -121,14 +121,14 @@ impl Recorder {
         }
     }
 
-    /// A shard wants something synced.
+    /// A shard starts a sync.
     pub(crate) fn sync_begins(&mut self, at: SimTime, broker: usize, sync: (ShardId, SyncToken)) {
         let broker = &mut self.brokers[broker];
         let begun = self.timeline.add(Event::lasting_from(at.0, broker.lane, Kind::Sync, "fsync"));
         broker.syncs.insert(sync, begun);
     }
 
-    /// That is done, or has failed.
+    /// A sync completes or fails.
     pub(crate) fn sync_ends(&mut self, at: SimTime, broker: usize, sync: (ShardId, SyncToken), is_ok: bool) {
         let Some(begun) = self.brokers[broker].syncs.remove(&sync) else { return };
         if let Some(event) = self.timeline.end(begun, at.0).filter(|_| !is_ok) {
@@ -136,7 +136,7 @@ impl Recorder {
         }
     }
 
-    /// A broker reports something.
+    /// Records a broker event.
     pub(crate) fn core_event(&mut self, at: SimTime, broker: usize, event: &CoreEvent) {
         self.names.learn(event);
         let broker = &mut self.brokers[broker];
@@ -169,7 +169,7 @@ impl Recorder {
         }
     }
 
-    /// Something is worth knowing of a broker.
+    /// Adds a note to a broker's lane.
     pub(crate) fn note_of_broker(&mut self, at: SimTime, broker: usize, what: String) {
         self.timeline.add(Event::moment(at.0, self.brokers[broker].lane, Kind::Note, what));
     }
@@ -218,7 +218,7 @@ impl Recorder {
     }
 }
 
-/// Ends what has begun, if anything has.
+/// Ends a span, if there is one.
 fn end(timeline: &mut Timeline, begun: Option<Begun>, at: SimTime) {
     if let Some(begun) = begun {
         timeline.end(begun, at.0);

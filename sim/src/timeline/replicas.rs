@@ -22,7 +22,7 @@ struct Replica {
     begun: Begun,
 }
 
-/// What a broker is to a partition.
+/// A broker's role in a partition.
 #[derive(Debug, PartialEq, Eq)]
 struct Role {
     /// `None` for a leader; otherwise the leader that it follows, if there is one.

@@ -71,7 +71,7 @@ impl Recorder {
         self.requests.asked.insert((id, header.correlation_id), asked);
     }
 
-    /// What was sent last arrives at a time, or a piece of it.
+    /// The last request, or a piece of it, arrives at `at`.
     pub(crate) fn request_arrives(&mut self, at: SimTime) {
         end(&mut self.timeline, self.requests.sent, at);
     }
@@ -89,7 +89,7 @@ impl Recorder {
         }
     }
 
-    /// It arrives: these are all of its bytes.
+    /// A complete response arrives.
     pub(crate) fn answer_arrives(&mut self, at: SimTime, id: ConnectionId, bytes: &Bytes) {
         let frame = bytes.slice(PREFIX.min(bytes.len())..);
         let asked = correlation_id(&frame).ok().and_then(|number| self.requests.asked.remove(&(id, number)));
@@ -132,7 +132,7 @@ fn is_chatter(api: ApiKey) -> bool {
     )
 }
 
-/// What a request wants, and the partitions that it is about.
+/// A request's label, and its partitions.
 fn describe(request: &AnyRequest, names: &Names) -> (String, Vec<String>) {
     match request {
         AnyRequest::Produce(request) => {
@@ -234,7 +234,7 @@ fn is_read(response: &AnyResponse) -> bool {
     matches!(response, AnyResponse::Fetch(_) | AnyResponse::ListOffsets(_) | AnyResponse::OffsetFetch(_))
 }
 
-/// Whether something may have been done all the same.
+/// Whether a request may have taken effect despite this error.
 fn may_have_happened(error: ErrorCode) -> bool {
     matches!(
         error,

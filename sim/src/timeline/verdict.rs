@@ -5,7 +5,7 @@ use highwater_jepsen::timeline::{Lane, LaneId, Timeline, Violation as Verdict, W
 use super::names::Names;
 use crate::oracle::Violation;
 
-/// What each property means when it is broken.
+/// The meaning of each property's violation.
 const PROPERTIES: &str = include_str!("properties.txt");
 
 /// Explains a violation that ended a run.

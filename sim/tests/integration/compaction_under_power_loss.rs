@@ -186,7 +186,7 @@ impl Harness {
         found
     }
 
-    /// What is read is what was written, and of every key the newest record is there.
+    /// Checks that reads return what was written, and that every key has its newest record.
     fn check(&self) {
         let found = self.read();
         let mut last = BTreeMap::new();
@@ -239,7 +239,7 @@ impl Harness {
         self.durable = self.log.synced_offset().0;
     }
 
-    /// Beyond what was synced a loss of power may leave anything that was ever written there.
+    /// Beyond the synced offset, a power loss may leave anything ever written there.
     fn adopt(&mut self) {
         self.held.split_off(&self.durable);
         for record in self.read().into_iter().filter(|record| record.offset >= self.durable) {

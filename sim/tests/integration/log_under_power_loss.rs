@@ -323,7 +323,7 @@ impl Harness {
         assert!(found == held(&self.model.batches, start, end), "what is there is what was written");
         self.model.start = start;
         self.resume_producer();
-        // What survived may be lost to the next crash, unless it counts as synced already.
+        // The surviving records may be lost in the next crash, unless they count as synced already.
         self.model.durable = self.log.synced_offset().0;
         self.model.durable_start = self.model.durable_start.min(end);
     }

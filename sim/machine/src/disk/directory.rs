@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::InodeId;
 
-/// What was done to a directory's names since its last sync.
+/// A change to a directory's entries since its last sync.
 #[derive(Debug)]
 struct NameOp {
     seq: u64,
-    /// The names that it changed, and what they lead to since.
+    /// The changed names, and their new inodes.
     changes: Vec<(String, Option<InodeId>)>,
     /// The other directory of a rename that left this one: both halves survive, or neither.
     partner: Option<InodeId>,
@@ -38,7 +38,7 @@ impl DirectoryImage {
         true
     }
 
-    /// Whether something has a name in here.
+    /// Whether the directory has an entry of this name.
     pub(super) fn has(&self, inode: InodeId) -> bool {
         self.live.values().any(|there| *there == inode)
     }
@@ -49,7 +49,8 @@ impl DirectoryImage {
         self.unsynced.push_back(NameOp { seq, changes, partner });
     }
 
-    /// Everything up to an operation is durable now; returns the other directories that this concerns, and up to where.
+    /// Marks all changes up to an operation as durable; returns the other directories that this affects, and up to
+    /// which operation.
     pub(super) fn make_durable(&mut self, upto: u64) -> Vec<(InodeId, u64)> {
         let mut partners = Vec::new();
         while let Some(op) = self.unsynced.pop_front_if(|op| op.seq <= upto) {

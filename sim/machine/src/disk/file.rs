@@ -18,7 +18,7 @@ use highwater_storage::disk::{FileBytes, Pin};
 use super::InodeId;
 use crate::rng::Stream;
 
-/// The unit in which a disk writes: what lies in one survives together, unless it tears.
+/// The disk's unit of writing: a sector survives as a whole, unless it tears.
 const SECTOR: usize = 512;
 
 /// A file's bytes, shared with the pins that were given out.
@@ -36,7 +36,7 @@ struct State {
     retired_by: Option<u64>,
 }
 
-/// The bits of a file that are not what they were written as, by position.
+/// The flipped bits of a file, by position.
 pub(super) type Flipped = BTreeMap<usize, u8>;
 
 impl State {
@@ -69,7 +69,7 @@ impl Content {
     }
 }
 
-/// What was written to a file, whatever has become of it.
+/// A file's bytes as written, without bit flips.
 #[derive(Debug)]
 pub(super) struct AsWritten(pub Pin);
 
@@ -100,7 +100,7 @@ impl FileBytes for Content {
     }
 }
 
-/// What was done to a file since its last sync.
+/// A change to a file since its last sync.
 #[derive(Debug)]
 enum FileOp {
     /// The file grew by `len` bytes.
@@ -143,7 +143,7 @@ impl FileImage {
         self.content.lock().flipped.clone()
     }
 
-    /// The bytes that no loss of power takes.
+    /// The bytes that survive any power loss.
     pub(super) fn durable(&self) -> Vec<u8> {
         self.past(self.content.lock().bytes.clone()).state(0).to_vec()
     }
@@ -181,7 +181,7 @@ impl FileImage {
         self.unsynced.push_back((seq, FileOp::Overwrite { at, old }));
     }
 
-    /// Reads as a process does, or what was written there.
+    /// Reads the bytes as a process sees them, or as they were written.
     pub(super) fn read_at(&self, pos: u64, out: &mut [u8], as_written: bool) -> usize {
         let state = self.content.lock();
         let start = usize::try_from(pos).unwrap_or(usize::MAX).min(state.bytes.len());
@@ -215,7 +215,7 @@ impl FileImage {
         self.unsynced.push_back((seq, FileOp::Truncate { cut }));
     }
 
-    /// Everything up to an operation is durable now.
+    /// Marks all changes up to an operation as durable.
     pub(super) fn make_durable(&mut self, upto: u64) {
         while self.unsynced.front().is_some_and(|(seq, _)| *seq <= upto) {
             self.unsynced.pop_front();

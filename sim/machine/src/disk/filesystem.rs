@@ -23,19 +23,19 @@ const CAPACITY: u64 = 1 << 40;
 /// The unit of allocation: a full disk has no space for a small file either.
 const BLOCK: u64 = 4096;
 
-/// What every I/O error begins with that is drawn.
+/// The prefix of every injected I/O error.
 pub const INJECTED: &str = "injected";
 
-/// What goes wrong on a file system; the default is nothing.
+/// The faults of a file system; none by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskFaults {
-    /// How often a verb fails with an I/O error.
+    /// How often an operation fails with an I/O error.
     pub error_per_mille: u32,
     /// How often a sync fails.
     pub sync_error_per_mille: u32,
     /// How often an operation that needs space fails with `ENOSPC`.
     pub full_per_mille: u32,
-    /// How many more bytes fit, counted from now.
+    /// The free space in bytes, counted from now.
     pub room: Option<u64>,
 }
 
@@ -75,7 +75,7 @@ pub(super) struct FileSystem {
     faults: DiskFaults,
     /// Files that have replaced others. A kill may undo the replacement.
     replaced: BTreeMap<InodeId, Replaced>,
-    /// Whether nothing goes wrong all the same.
+    /// Whether faults are suspended.
     pub(super) is_undisturbed: bool,
     errors_fired: u64,
     refusals_fired: u64,
@@ -470,7 +470,7 @@ impl FileSystem {
         Ok(())
     }
 
-    /// Draws nothing where nothing can happen, so that a disk without faults costs nothing.
+    /// Draws no random number at a probability of zero, so that a disk without faults costs nothing.
     fn rng_chance(&mut self, per_mille: u32) -> bool {
         per_mille > 0 && self.rng.chance(per_mille)
     }
@@ -507,7 +507,7 @@ impl FileSystem {
         }
     }
 
-    /// Lets the last name of a path lead to an inode, or nowhere.
+    /// Points the last component of a path at an inode, or removes it.
     fn link(&mut self, parent: InodeId, path: &LogPath, inode: Option<InodeId>) {
         self.seq += 1;
         self.change_names(parent, vec![(path.name().to_owned(), inode)], None);

@@ -41,7 +41,7 @@ pub fn is_flipped(slice: &FileSlice) -> bool {
     content.is_some_and(|content| content.is_flipped_within(slice.pos, slice.stored(u64::MAX).len))
 }
 
-/// The same slice, as it reads where nothing has happened to what was written.
+/// The same slice without bit flips.
 pub fn as_written(slice: &FileSlice) -> FileSlice {
     FileSlice { bytes: Arc::new(AsWritten(Pin::clone(&slice.bytes))), ..slice.clone() }
 }
@@ -85,17 +85,17 @@ impl SimDisk {
         self.lock().kill()
     }
 
-    /// Power was lost: of what was not synced, anything may be gone.
+    /// Loses power: any unsynced data may be gone.
     pub fn lose_power(&self) {
         self.lock().lose_power();
     }
 
-    /// Everything is gone: the file system is a new one.
+    /// Replaces the file system with an empty one.
     pub fn wipe(&self) {
         self.lock().wipe();
     }
 
-    /// Another disk with what this one has for certain when power is lost now.
+    /// A copy of the disk with the data that is certain to survive a power loss now.
     pub fn durable(&self, rng: Stream) -> Self {
         Self(Arc::new(Mutex::new(self.lock().durable(rng))))
     }
@@ -116,7 +116,7 @@ impl SimDisk {
         self.lock().put_back(directory, copied);
     }
 
-    /// Whether there is something of this name.
+    /// Whether a path exists.
     pub fn has(&self, path: &LogPath) -> bool {
         self.lock().has(path)
     }
@@ -126,12 +126,12 @@ impl SimDisk {
         self.lock().take_away(directory);
     }
 
-    /// What goes wrong from now on.
+    /// Sets the faults from now on.
     pub fn set_faults(&self, faults: DiskFaults) {
         self.lock().set_faults(faults);
     }
 
-    /// Looks at something while nothing goes wrong, and without a trace.
+    /// Inspects the disk without faults and without affecting the trace.
     pub fn undisturbed<T>(&self, look: impl FnOnce(&Self) -> T) -> T {
         self.lock().is_undisturbed = true;
         let seen = look(self);
@@ -159,17 +159,17 @@ impl SimDisk {
         self.lock().unsynced_bytes()
     }
 
-    /// A hash of everything that was ever done to this file system, in order.
+    /// A hash of all operations on this file system, in order.
     pub fn digest(&self) -> u64 {
         self.lock().digest()
     }
 
     fn lock(&self) -> MutexGuard<'_, FileSystem> {
-        // A panic in the middle of a verb ends the run, but what it drops may still close its files.
+        // A panic during an operation ends the run, but destructors may still close files.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// For a call that only looks.
+    /// For a read-only call.
     fn read(&self) -> MutexGuard<'_, FileSystem> {
         let mut files = self.lock();
         files.calls.reads += 1;

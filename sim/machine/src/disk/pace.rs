@@ -7,11 +7,11 @@ use crate::clock::SimTime;
 /// Counts of disk calls.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Calls {
-    /// Those that only look.
+    /// Read-only calls.
     pub reads: u64,
-    /// Those that change files or names.
+    /// Calls that change files or directories.
     pub changes: u64,
-    /// Those that wait for the medium, as a sync does. The contract of a disk has none.
+    /// Calls that wait for the device, as a sync does. The `Disk` contract allows none.
     pub syncs: u64,
 }
 
@@ -20,13 +20,13 @@ pub struct Calls {
 pub enum Hang {
     /// Syncs.
     Syncs,
-    /// Whatever changes something, too.
+    /// Syncs, and all calls that change something.
     Changes,
-    /// Everything.
+    /// All calls.
     All,
 }
 
-/// What its verbs take now, and for how long it hangs.
+/// A disk's current latency, and how long it hangs.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
     /// The latency of a call that changes something. If it is zero, all calls return at once.
@@ -65,7 +65,7 @@ impl Pace {
         (self.hang, self.hangs_until) = (hang, until);
     }
 
-    /// When a sync ends that would end now: some time later, if the disk hangs.
+    /// When a sync due now completes, if the disk hangs.
     pub fn hangs_until(&self, now: SimTime) -> Option<SimTime> {
         Some(self.hangs_until).filter(|until| *until > now)
     }
@@ -75,7 +75,7 @@ impl Pace {
         self.hang != Hang::Syncs && self.hangs_until(now).is_some()
     }
 
-    /// When what only reads ends that would end now.
+    /// When a read due now completes, if reads hang.
     pub fn reads_hang_until(&self, now: SimTime) -> Option<SimTime> {
         self.hangs_until(now).filter(|_| self.hang == Hang::All)
     }

@@ -19,7 +19,7 @@ use super::{About, TOPIC_RESOURCE, config, may_come_right, set_config};
 use crate::notes::Noted;
 use crate::rng::Stream;
 
-/// What is known of the extra topics.
+/// The model of the extra topics.
 #[derive(Debug, Default)]
 pub struct Extras {
     present: BTreeMap<String, Extra>,
@@ -28,7 +28,7 @@ pub struct Extras {
     noted: Noted,
 }
 
-/// What a topic must look like.
+/// The expected state of a topic.
 #[derive(Debug)]
 struct Extra {
     partitions: i32,
@@ -46,7 +46,7 @@ pub enum Operation {
     Grow(String, i32),
     /// Another largest message.
     Configure(String, String),
-    /// What its largest message is.
+    /// A query of its maximum message size.
     Describe(String),
 }
 
@@ -144,10 +144,10 @@ impl Extras {
         }
     }
 
-    /// Compares the whole metadata with what is known.
+    /// Compares the whole metadata with the model.
     ///
     /// # Errors
-    /// What differs.
+    /// The first difference.
     pub fn compare(&self, response: &MetadataResponse) -> Result<(), String> {
         let partitions: BTreeMap<&str, i32> = response
             .topics

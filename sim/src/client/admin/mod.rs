@@ -49,11 +49,11 @@ pub struct Admin {
     operators: Operators,
     think: Range,
     healed: bool,
-    /// Whether the metadata was looked at after everything was healed.
+    /// Whether the metadata was checked after the heal.
     looked: bool,
 }
 
-/// What a request was about.
+/// The context of a request.
 #[derive(Debug)]
 enum About {
     Create,
@@ -168,7 +168,7 @@ impl Admin {
         self.links.to(self.home).ask(request, version, About::Identify, context);
     }
 
-    /// Compares the metadata with what is known.
+    /// Compares the metadata with the model.
     fn look(&mut self, context: &mut Context<'_>) {
         let request = MetadataRequest { topics: None, ..MetadataRequest::default() };
         let version = self.rng.between(10, 13) as i16;
@@ -197,7 +197,7 @@ impl Admin {
         self.links.to(leader).ask(request, version, About::DeleteRecords(place, offset, context.now), context);
     }
 
-    /// Changes something about a topic that its readers and writers must not notice.
+    /// Changes a topic setting that must not affect its consumers and producers.
     fn alter(&mut self, context: &mut Context<'_>) {
         let topic = self.rng.index(self.topics.len());
         let (key, value) = match self.rng.below(if self.key_version.is_some() { 6 } else { 3 }) {
@@ -290,7 +290,7 @@ impl Admin {
         }
     }
 
-    /// Every topic of the run that was ever seen is seen by every later look.
+    /// A topic that was seen once must appear in every later response.
     fn identified(&mut self, response: &MetadataResponse, context: &mut Context<'_>) -> Result<(), String> {
         let rows = response.topics.iter().filter(|row| !context.oracle.is_of_former(TopicId(row.topic_id.0)));
         let ids: BTreeMap<_, _> = rows.filter_map(|row| Some((row.name.as_deref()?, row.topic_id))).collect();

@@ -8,9 +8,9 @@ use crate::oracle::Place;
 /// The partitions that a member claims to own, and since which generation.
 #[derive(Debug, Default)]
 pub struct Claim {
-    /// The generation; a claim of an older one counts for nothing where another contradicts it.
+    /// The generation. In a conflict, the claim of the older generation loses.
     pub generation: i32,
-    /// What it owns.
+    /// The owned partitions.
     pub places: BTreeSet<Place>,
 }
 

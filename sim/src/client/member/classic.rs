@@ -18,7 +18,7 @@ use crate::client::Context;
 use crate::options::GroupOptions;
 use crate::oracle::{Assigned, Generation, Place};
 
-/// What a member remembers between two generations.
+/// A member's state between generations.
 #[derive(Debug, Default)]
 pub struct Classic {
     /// The partitions that existed when it sent its subscription.
@@ -156,7 +156,7 @@ impl Member {
         self.ask_coordinator(context);
     }
 
-    /// What a member does while nothing changes.
+    /// The member's work in a stable group.
     pub(super) fn keep(&mut self, context: &mut Context<'_>) {
         match self.give_up_surplus(context) {
             Surplus::None => {}

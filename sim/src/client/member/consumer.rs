@@ -15,7 +15,7 @@ use crate::client::Context;
 use crate::notes::Noted;
 use crate::oracle::{Assigned, Place};
 
-/// What a member remembers between two heartbeats.
+/// A member's state between heartbeats.
 #[derive(Debug, Default)]
 pub struct Beating {
     /// Whether its target assignment includes topics that it has no metadata for.
@@ -142,7 +142,7 @@ impl Member {
         Assigned { client, member_id, epoch, places: self.holding.owned() }
     }
 
-    /// What a member does while nothing changes, or until it has given up what it must.
+    /// The member's work in a stable group, or during a revocation.
     pub(super) fn keep_beating(&mut self, context: &mut Context<'_>) {
         if self.give_up_surplus(context) == Surplus::Committing {
             return;

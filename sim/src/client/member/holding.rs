@@ -8,22 +8,22 @@ use crate::oracle::{GroupHistory, Place};
 #[derive(Debug, Default)]
 pub struct Holding {
     owned: BTreeSet<Place>,
-    /// Where the group has got to is not known yet.
+    /// Partitions whose committed offset has not been fetched yet.
     pub unknown: BTreeSet<Place>,
-    /// The group has not begun here, or has got to an offset that is gone: reading begins at the start.
+    /// Partitions without a valid committed offset, which are read from the start.
     pub lost: BTreeSet<Place>,
     processed: BTreeMap<Place, i64>,
-    /// What is known to be committed.
+    /// The offsets known to be committed.
     pub committed: BTreeMap<Place, i64>,
 }
 
 impl Holding {
-    /// What the member owns.
+    /// The owned partitions.
     pub fn owned(&self) -> &BTreeSet<Place> {
         &self.owned
     }
 
-    /// Lets a place go.
+    /// Releases a partition.
     pub fn let_go(&mut self, place: Place) {
         self.owned.remove(&place);
         self.unknown.remove(&place);
@@ -32,7 +32,7 @@ impl Holding {
         self.committed.remove(&place);
     }
 
-    /// Takes over places, of which nothing is known yet.
+    /// Takes over partitions whose offsets are not known yet.
     pub fn take_over(&mut self, places: &BTreeSet<Place>) {
         self.owned.extend(places);
         self.unknown.extend(places);
@@ -44,7 +44,7 @@ impl Holding {
         self.processed.insert(place, offset).unwrap_or(0)
     }
 
-    /// Everything up to these positions is processed now.
+    /// Marks all records up to these positions as processed.
     pub fn process(&mut self, positions: &BTreeMap<Place, i64>, group: &mut GroupHistory) {
         for (place, position) in positions {
             let processed = self.processed.get_mut(place).expect("a partition is initialised before it is read");
@@ -53,7 +53,7 @@ impl Holding {
         }
     }
 
-    /// What was processed and is not known to be committed.
+    /// The processed positions that are not known to be committed.
     pub fn uncommitted(&self) -> Vec<(Place, i64)> {
         let processed = self.processed.iter().map(|(place, offset)| (*place, *offset));
         processed.filter(|(place, offset)| self.committed.get(place) != Some(offset)).collect()

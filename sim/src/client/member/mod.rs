@@ -58,25 +58,25 @@ pub struct Member {
     member_id: String,
     /// Its generation, or its epoch.
     epoch: i32,
-    /// Whether it speaks the consumer protocol.
+    /// Whether it uses the consumer protocol.
     speaks_consumer: bool,
     classic: Classic,
     beating: Beating,
     phase: Phase,
     holding: Holding,
-    /// What it shall own.
+    /// Its target assignment.
     target: BTreeSet<Place>,
     /// Counts changes of its assignment: a fetch response is valid only for the assignment that requested it.
     stint: u64,
     /// Whether it has paused, and may have been removed meanwhile.
     stood_still: bool,
-    /// Whether to look what it has committed up again: the broker may have died since.
+    /// Whether to refetch its committed offsets, since the coordinator may have crashed.
     doubts: bool,
     /// When the next heartbeat is due.
     heartbeat_at: SimTime,
     /// When to commit again.
     commit_at: SimTime,
-    /// Nothing runs before this; what happens meanwhile is noticed then.
+    /// The end of its pause. Events in the meantime are handled then.
     stalled_until: SimTime,
     unnoticed: Vec<ClientEvent>,
     healed: bool,
@@ -91,9 +91,9 @@ enum Phase {
     /// It is in no group before this.
     Away(SimTime),
     Joining,
-    /// It has a generation, and hands this out if it leads.
+    /// It has a generation, and sends these assignments if it is the leader.
     Syncing(Vec<SyncGroupRequestAssignment>),
-    /// It owns something, or nothing, and keeps its place in the group.
+    /// It has an assignment, possibly empty, and sends heartbeats.
     Owning,
     Leaving,
 }
@@ -193,7 +193,7 @@ impl Member {
         }
     }
 
-    /// Sometimes stands still, vanishes or leaves; returns whether it does nothing else now.
+    /// Sometimes pauses, crashes or leaves; returns whether that replaces this step.
     fn misbehaves(&mut self, context: &mut Context<'_>) -> bool {
         let session = self.group_options.session_timeout_ms as u64;
         let a_while = Duration::from_millis(self.rng.skewed(10, 3 * session));
@@ -228,7 +228,7 @@ impl Member {
         }
     }
 
-    /// What it was given is not its own any more.
+    /// Releases all partitions.
     fn give_up(&mut self, phase: Phase, context: &mut Context<'_>) {
         self.phase = phase;
         self.take_over(BTreeSet::new());
@@ -236,7 +236,7 @@ impl Member {
         context.oracle.group(self.group).gave_up(self.number);
     }
 
-    /// It owns this now, and nothing else.
+    /// Replaces its assignment.
     fn take_over(&mut self, places: BTreeSet<Place>) {
         self.stint += 1;
         self.reader.positions.clear();
@@ -246,7 +246,7 @@ impl Member {
         (self.heartbeat_at, self.commit_at) = (SimTime::default(), SimTime::default());
     }
 
-    /// Whether it goes on with what it owns, if it owns anything.
+    /// Whether it keeps reading its partitions.
     fn is_reading(&self) -> bool {
         match self.phase {
             Phase::Joining | Phase::Syncing(_) | Phase::Owning => true,

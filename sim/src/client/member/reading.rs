@@ -106,10 +106,10 @@ impl Member {
         }
     }
 
-    /// The partition begins here; what the group has not read before that is gone.
+    /// The partition's log start offset; unread records before it are gone.
     fn found_start(&mut self, place: Place, response: &ListOffsetsResponse, context: &mut Context<'_>) {
         match listed_offset(response) {
-            // What it shall give up, it does not begin to read.
+            // It does not start reading a partition that is being revoked.
             Ok(Some(_)) if !self.target.contains(&place) => {}
             Ok(Some((_, offset))) => {
                 let from = self.holding.begin(place, offset);

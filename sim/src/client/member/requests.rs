@@ -163,14 +163,14 @@ pub fn claimed(metadata: &Bytes, oracle: &Oracle) -> Option<Claim> {
     Some(Claim { generation: subscription.generation_id, places })
 }
 
-/// What a leader gives to one member.
+/// The assignment that a leader sends for one member.
 pub fn assignment(places: impl Iterator<Item = Place>, oracle: &Oracle) -> Bytes {
     let assigned_partitions = named_partitions(places, oracle);
     let assignment = ConsumerProtocolAssignment { assigned_partitions, user_data: None };
     assignment.to_bytes(0).expect("names of topics are short")
 }
 
-/// What a member is given: nothing, if its leader has not thought of it.
+/// A member's assignment; empty if the leader sent none for it.
 pub fn assigned(assignment: &Bytes, oracle: &Oracle) -> Option<BTreeSet<Place>> {
     if assignment.is_empty() {
         return Some(BTreeSet::new());
@@ -196,7 +196,7 @@ fn places_of(named: Vec<TopicPartition>, oracle: &Oracle) -> Option<BTreeSet<Pla
     Some(places)
 }
 
-/// What a member of the consumer protocol owns.
+/// The owned partitions, as the consumer protocol encodes them.
 pub fn owned_topics(places: &BTreeSet<Place>, oracle: &Oracle) -> Vec<TopicPartitions> {
     let by_topic = by_topic(places.iter().map(|place| (*place, place.partition)));
     let topics = by_topic.into_iter().map(|(topic, partitions)| {
@@ -206,7 +206,7 @@ pub fn owned_topics(places: &BTreeSet<Place>, oracle: &Oracle) -> Vec<TopicParti
     topics.collect()
 }
 
-/// What it shall own, as far as the topics are known.
+/// The target assignment, as far as its topics are known.
 pub fn given(assignment: &Assignment, oracle: &Oracle) -> BTreeSet<Place> {
     let find = |id: Uuid| oracle.topics().iter().position(|known| known.id == Some(id));
     let places = assignment.topic_partitions.iter().filter_map(|row| {

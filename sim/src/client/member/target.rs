@@ -6,19 +6,19 @@ use super::Member;
 use crate::client::Context;
 use crate::oracle::Place;
 
-/// How far a member has come with what it must give up.
+/// The state of a revocation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Surplus {
     /// There is none.
     None,
     /// It is being committed.
     Committing,
-    /// It has just been given up; the coordinator does not know yet.
+    /// The partitions are released, and the coordinator does not know yet.
     GivenUp,
 }
 
 impl Member {
-    /// Stops reading what it shall not own, takes over what it shall.
+    /// Stops reading revoked partitions, and takes over new ones.
     pub(super) fn turn_to(&mut self, target: BTreeSet<Place>, context: &mut Context<'_>) {
         let has_no_surplus = self.holding.owned().is_subset(&self.target);
         assert!(has_no_surplus, "a member gets no new partition before it has revoked the old ones");
@@ -42,7 +42,7 @@ impl Member {
         self.holding.take_over(&gained);
     }
 
-    /// Commits, mostly, what it shall not own, then lets it go.
+    /// Usually commits the revoked partitions, then releases them.
     pub(super) fn give_up_surplus(&mut self, context: &mut Context<'_>) -> Surplus {
         let surplus = self.surplus();
         if surplus.is_empty() {
@@ -59,7 +59,7 @@ impl Member {
         Surplus::GivenUp
     }
 
-    /// Lets what it shall not own go as it is. Returns whether there was any.
+    /// Releases the revoked partitions without a commit. Returns whether there were any.
     pub(super) fn lose_surplus(&mut self) -> bool {
         let surplus = self.surplus();
         surplus.iter().for_each(|place| self.holding.let_go(*place));

@@ -23,7 +23,7 @@ pub struct Copier {
     number: usize,
     membership: Membership,
     next: Next,
-    /// What it reads. Empty while it does not know where the group stands.
+    /// Its partitions; empty while it does not know the committed offsets.
     reading: BTreeMap<i32, Reading>,
 }
 

@@ -44,7 +44,7 @@ trait Program: Clone + Debug {
     /// The id that its transactions have, if the library is to write any.
     fn transactional_id(&self) -> Option<String>;
 
-    /// What the library is to do next.
+    /// The next command for the library.
     fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Command>;
 
     /// Handles a completion from the library.
@@ -57,7 +57,7 @@ trait Program: Clone + Debug {
     fn is_over(&self, scene: &Scene<'_>) -> bool;
 }
 
-/// What a program sees.
+/// A program's view of the simulation.
 struct Scene<'a> {
     now: SimTime,
     stage: Stage,
@@ -83,7 +83,7 @@ struct Runner<P> {
     options: TransactionOptions,
     rng: Stream,
     late: LateRequests,
-    /// What each process begins with.
+    /// The initial state of each process.
     fresh: P,
     program: P,
     process: Option<Process>,
@@ -247,7 +247,7 @@ impl<P: Program> Runner<P> {
         act(program, &mut Scene { now: context.now, stage: *stage, options, oracle: context.oracle, rng, late })
     }
 
-    /// Every record counts on two disks where there are two, as the fault budget needs it.
+    /// With two or more brokers every committed record is on two disks, as the fault budget requires.
     fn create_topics(&self) -> Command {
         let topics = TOPICS.map(|name| {
             let configs = [

@@ -38,11 +38,11 @@ pub struct Commit {
 /// The outcome of a commit, as the member sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommitAnswer {
-    /// It has happened.
+    /// It succeeded.
     Acknowledged,
-    /// It has not, and never will.
+    /// It definitely failed.
     Refused,
-    /// It may have.
+    /// Its outcome is unknown.
     Unclear,
 }
 
@@ -117,7 +117,7 @@ impl Commits {
         Ok(())
     }
 
-    /// How far a group is known to have got.
+    /// The group's last known committed offset.
     pub fn committed(&self, place: Place) -> i64 {
         self.newest.get(&place).map_or(0, |number| self.all[*number].offset)
     }

@@ -13,7 +13,7 @@ pub struct Owners {
     incarnations: BTreeMap<usize, u64>,
     /// The assignments of each generation, as classic members have received them.
     generations: BTreeMap<Generation, BTreeMap<String, BTreeSet<Place>>>,
-    /// What each client owns.
+    /// Each client's partitions.
     holders: BTreeMap<usize, Holder>,
     /// Since when each member has owned what it owns, at the latest.
     since: BTreeMap<String, BTreeMap<Place, Generation>>,
@@ -56,7 +56,7 @@ pub struct Assigned<'a> {
     pub member_id: &'a str,
     /// Its generation, or its epoch.
     pub epoch: i32,
-    /// What it owns.
+    /// Its partitions.
     pub places: &'a BTreeSet<Place>,
 }
 
@@ -95,8 +95,8 @@ impl Owners {
         others.filter_map(|(other, theirs)| Some((other.clone(), shared(theirs, assigned.places)?))).next()
     }
 
-    /// A member of the consumer protocol knows what it owns, what it has still to give up included. Returns which other
-    /// current member owns some of it, at whatever epoch.
+    /// A member of the consumer protocol knows its partitions, including those being revoked. Returns another current
+    /// member that owns one of them, at any epoch.
     pub fn holds(&mut self, assigned: Assigned<'_>) -> Option<(String, Place)> {
         self.hold(assigned, false);
         if self.fenced.contains_key(assigned.member_id) {
@@ -133,7 +133,7 @@ impl Owners {
         }
     }
 
-    /// A client owns nothing any more, and knows.
+    /// A client has released all its partitions.
     pub fn gave_up(&mut self, client: usize) {
         self.holders.remove(&client);
     }
@@ -148,7 +148,7 @@ impl Owners {
         self.fenced.insert(member_id.to_owned(), Fencing { at, is_certain: true });
     }
 
-    /// What coordinators have decided last may be lost.
+    /// Coordinators may have lost their latest decisions.
     pub fn coordinators_died(&mut self) {
         self.fenced.values_mut().for_each(|fencing| fencing.is_certain = false);
         self.holders.values_mut().for_each(|holder| holder.is_confirmed = false);

@@ -21,7 +21,7 @@ pub struct Committed {
     batches: BTreeMap<i64, Batch>,
     /// Replaces `batches` for a compacted log, since each replica compacts on its own.
     compacted: Option<Compacted>,
-    /// The first offset that any leader has begun with last: what lies before is gone for good.
+    /// The highest log start offset of any leader. Earlier records are gone for good.
     pub start: Offset,
     /// The highest offset of any `DeleteRecords` request.
     pub delete_asked: Offset,
@@ -31,7 +31,7 @@ pub struct Committed {
     epoch: LeaderEpoch,
     /// Ranges that a leader deleted before the oracle saw them.
     unseen: Vec<Range<Offset>>,
-    /// The first epoch whose leader has this history: what was committed before may be lost, as was allowed.
+    /// The first epoch of this history. Records committed earlier may legitimately be lost.
     since: LeaderEpoch,
     /// The number of legitimate losses. Each starts a history that no replica has been compared with.
     era: u32,
@@ -49,7 +49,7 @@ struct Batch {
 }
 
 impl Committed {
-    /// Everything may be lost that was committed in earlier epochs.
+    /// Starts a new history: records committed in earlier epochs may be lost.
     pub fn forget_before(&mut self, since: LeaderEpoch) {
         let compacted = self.compacted.as_ref().map(|_| Compacted::default());
         let Self { start, delete_asked, era, .. } = *self;
@@ -82,7 +82,7 @@ impl Committed {
     ) -> Result<(), Failure> {
         self.check_start(latest_ms, view, before, seen)?;
         if view.log.config().compact && self.compacted.is_none() {
-            // What was compared byte for byte so far is not from now on.
+            // The log has become compacted, so the comparison of bytes ends.
             if !self.batches.is_empty() {
                 self.forget_before(self.since);
             }
@@ -176,7 +176,7 @@ impl Committed {
         seen: &Seen,
     ) -> Result<(), Failure> {
         let (end, unseen) = (self.end, &self.unseen);
-        // Whose history the others have now may have compacted away what they still have.
+        // The new leader may have compacted away records that other replicas still have.
         let may_lack = self.era > 0;
         let is_news = |offset| may_lack || offset >= end || unseen.iter().any(|range| range.contains(&offset));
         let compacted = self.compacted.as_mut().expect("the caller has checked it");

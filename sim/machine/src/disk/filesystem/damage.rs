@@ -47,7 +47,7 @@ impl FileSystem {
         self.make_durable(parent, self.seq);
     }
 
-    /// What is in a directory, and in those below it, by path: bytes of files, nothing of directories.
+    /// A directory's contents by path, recursively: bytes for files, nothing for directories.
     pub(in crate::disk) fn contents(&self, directory: &LogPath) -> Vec<(LogPath, Option<Vec<u8>>)> {
         let bytes = |inode: InodeId| match &self.inodes[&inode] {
             Inode::File(file) => Some(file.durable()),
@@ -57,7 +57,7 @@ impl FileSystem {
         found.map(|(path, inode)| (path, bytes(inode))).collect()
     }
 
-    /// Replaces what is in a directory, for good.
+    /// Durably replaces a directory's contents.
     pub(in crate::disk) fn put_back(&mut self, directory: &LogPath, contents: Vec<(LogPath, Option<Vec<u8>>)>) {
         let there = self.find(directory).map(|inode| self.inodes[&inode].names()).unwrap_or_default();
         there.iter().for_each(|name| self.take_away(&directory.join(name)));
@@ -74,7 +74,7 @@ impl FileSystem {
         self.note(b"put back", directory.as_str().as_bytes());
     }
 
-    /// Everything that has a name, by its path, directories before what is in them.
+    /// All paths, with directories before their contents.
     fn walk(&self) -> BTreeMap<LogPath, InodeId> {
         let mut found = BTreeMap::new();
         let mut pending = vec![(LogPath::root(), ROOT)];

@@ -78,7 +78,7 @@ impl Operators {
         self.throttles.iter_mut().for_each(Throttles::quiet);
     }
 
-    /// Whether something is still to be done, or to be waited for, although everything is healed.
+    /// Whether an operation is still pending after the heal.
     pub fn are_busy(&self) -> bool {
         self.throttles.as_ref().is_some_and(Throttles::is_busy)
     }

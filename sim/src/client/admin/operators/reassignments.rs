@@ -83,7 +83,7 @@ impl Reassignments {
         (0..count).map(|_| brokers.swap_remove(self.rng.index(brokers.len()))).collect()
     }
 
-    /// Has a broker get rid of everything, or lets the one be that is about to.
+    /// Starts draining a broker, or cancels a drain.
     fn drain(&mut self, image: &Image, link: &mut Link<About>, context: &mut Context<'_>) {
         let drained = image.brokers().find(|broker| broker.is_drained).map(|broker| broker.id);
         let broker = drained.unwrap_or_else(|| BrokerId(self.rng.between(1, self.brokers as u64) as i32));

@@ -20,7 +20,7 @@ pub struct Recreations {
     doomed: Option<usize>,
 }
 
-/// How often a topic is deleted when the admin could do something.
+/// How often an idle admin deletes a topic.
 const DELETES_PER_MILLE: u32 = 60;
 
 /// The first version of `DeleteTopics` with topic ids. A late request by name could delete the recreated topic.

@@ -21,7 +21,7 @@ use crate::rng::Stream;
 #[derive(Debug)]
 pub struct Settings {
     rng: Stream,
-    /// Whether a disk may be lost: then no topic goes from two replicas in sync to one.
+    /// Whether a disk may be lost. If so, no topic's minimum ISR goes from two to one.
     loses_disks: bool,
     /// Topics for which `flush=page-cache` was requested and is not in the metadata yet. The change may arrive late.
     cached: BTreeSet<String>,
@@ -38,7 +38,7 @@ pub enum Setting {
     Partitions(String, i32, SimTime),
 }
 
-/// How often something is changed when the admin could do something.
+/// How often an idle admin changes a setting.
 const ACTS_PER_MILLE: u32 = 300;
 
 const PARTITIONS_MAX: usize = 5;
@@ -102,7 +102,7 @@ impl Settings {
         }
     }
 
-    /// One or two, but not one any more where a disk may be lost that has what no other has.
+    /// One or two, but never down to one if a disk with the only complete replica may be lost.
     fn insync_min(&mut self, topic: &Topic) -> String {
         let is_safe = self.loses_disks && topic.partitions().any(|(_, row)| row.isr_min > 1);
         self.rng.between(if is_safe { 2 } else { 1 }, 2).to_string()

@@ -21,7 +21,7 @@ pub struct Throttles {
     last: Last,
 }
 
-/// How far the last slowness has got.
+/// The state of the final throttle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Last {
     /// It is not time for it yet.
@@ -41,7 +41,7 @@ pub enum Pace {
     Free,
 }
 
-/// How often replication is slowed down when the admin could do something.
+/// How often an idle admin sets a throttle.
 const ACTS_PER_MILLE: u32 = 100;
 
 /// A commit takes many seconds at this rate.
@@ -54,7 +54,7 @@ const REPLICAS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 
 impl Throttles {
-    /// Nothing is slow.
+    /// No throttle is set.
     pub fn new(rng: Stream) -> Self {
         Self { rng, is_slow: false, last: Last::Ahead }
     }
@@ -75,7 +75,7 @@ impl Throttles {
         self.last = Last::Due;
     }
 
-    /// Whether something must be done, or waited for, once everything is healed.
+    /// Whether an operation is still pending after the heal.
     pub fn is_busy(&self) -> bool {
         self.is_slow || matches!(self.last, Last::Due | Last::Now)
     }

@@ -30,11 +30,11 @@ pub enum Vote {
     Give(i32),
     /// Remove it as a voter.
     Take(i32),
-    /// It is gone for good.
+    /// Unregister it.
     Forget(i32),
 }
 
-/// How often something is done when the admin could do something.
+/// How often an idle admin changes the voters.
 const ACTS_PER_MILLE: u32 = 250;
 
 impl Votes {
@@ -66,7 +66,7 @@ impl Votes {
     }
 }
 
-/// Whether others have everything that a broker has, as far as that was synced.
+/// Whether other brokers have all of a broker's synced records.
 fn is_dispensable(image: &Image, broker: &Broker) -> bool {
     let mut shared = image.partitions().filter(|(_, _, row)| row.replicas.contains(&broker.id));
     shared.all(|(topic, _, row)| {
