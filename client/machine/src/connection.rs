@@ -21,9 +21,9 @@ use highwater_wire::api_versions::ApiVersionsRequest;
 use highwater_wire::{AnyRequest, ApiKey, EncodeError, ErrorCode};
 
 use super::answer::Answer;
+use super::authentication::{LoggingIn, LoginFailure, Next};
 use super::boundary::{Effect, Outbox};
 use super::error_of;
-use super::login::{LoggingIn, LoginFailure, Next};
 
 /// What every connection of a client has in common.
 #[derive(Clone, Debug)]

@@ -12,12 +12,12 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod answer;
+mod authentication;
 mod boundary;
 mod calls;
 mod config;
 mod connection;
 mod consumer;
-mod login;
 mod member;
 mod metadata;
 mod network;

@@ -9,10 +9,10 @@ use highwater_security::Principal;
 use highwater_security::sasl::Identity;
 use highwater_wire::{AnyResponse, ApiKey, Piece};
 
-use super::doubts::Doubts;
+use super::authentication::Logins;
 use super::fetch_session::FetchSessions;
-use super::login::Logins;
 use super::producer_ids::ProducerIds;
+use super::suspected_brokers::Doubts;
 use super::throttle::Throttle;
 use crate::config::BrokerConfig;
 use crate::controller::ControllerRequest;

@@ -9,8 +9,8 @@ use highwater_wire::describe_configs::{
     DescribeConfigsResult,
 };
 
+use super::authorization::{BROKER_CONFIGS, GROUP_CONFIGS, TOPIC_CONFIGS};
 use super::call::Context;
-use super::rights::{BROKER_CONFIGS, GROUP_CONFIGS, TOPIC_CONFIGS};
 use crate::config::describe::{Detail, all_brokers_rows, broker_rows, group_rows, topic_rows};
 use crate::controller::check_topic_name;
 

@@ -9,8 +9,8 @@ use highwater_wire::{ErrorCode, Uuid};
 
 use super::call::{Context, Outcome};
 use super::describe;
-use super::find::coordinator_topic;
-use super::passed_on::require_creation;
+use super::find_coordinator::coordinator_topic;
+use super::forwarding::require_creation;
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::limits;
 use crate::time::Instant;

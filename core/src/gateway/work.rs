@@ -4,16 +4,16 @@ use highwater_security::sasl::Step;
 use highwater_wire::{AnyRequest, AnyResponse};
 
 use super::api_versions;
+use super::authentication::{self, LoginCall};
 use super::call::{Context, Outcome};
 use super::envelope::EnvelopeCall;
 use super::fetch::FetchCall;
-use super::find::FindCoordinatorCall;
+use super::find_coordinator::FindCoordinatorCall;
+use super::forwarding::ControllerCall;
 use super::groups::GroupsCall;
 use super::log_dirs::LogDirsCall;
-use super::login::{self, LoginCall};
 use super::metadata::MetadataCall;
 use super::offsets::OffsetsCall;
-use super::passed_on::ControllerCall;
 use super::produce::ProduceCall;
 use super::transactions::{MarkersCall, ProducersCall, TransactionsCall};
 use super::{access, configs, describe};
@@ -86,7 +86,7 @@ impl Work {
                 Self::Quorum(None)
             }
             AnyRequest::Envelope(request) => Self::Envelope(EnvelopeCall::begin(context, &request)?),
-            AnyRequest::SaslHandshake(request) => return Err(login::handshake(context, &request)),
+            AnyRequest::SaslHandshake(request) => return Err(authentication::handshake(context, &request)),
             AnyRequest::SaslAuthenticate(request) => Self::Login(LoginCall::begin(context, &request)?),
             AnyRequest::DescribeAcls(request) => return Err(access::describe_acls(context, request).into()),
             AnyRequest::ExplainAccess(request) => return Err(access::explain(context, &request).into()),

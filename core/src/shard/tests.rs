@@ -34,20 +34,20 @@ macro_rules! ask {
     }};
 }
 
+mod authentication;
+mod authorization;
 mod followers;
 mod full_disk;
 mod groups;
 mod groups_bad_input;
 mod internal_listener;
-mod logins;
 mod new_leaders;
 mod quotas;
 mod random_requests;
-mod rights;
 mod secured;
 mod tokens;
 mod transactions;
-mod write_ahead;
+mod wal;
 
 const CLIENT: ConnectionId = ConnectionId(1);
 const SHARD: ShardId = ShardId(1);

@@ -18,14 +18,14 @@
 //!
 //! Deliberately absent: large appends, for which a sync of their own file is cheaper than writing them twice; the metadata's log.
 
+mod file;
+mod format;
+mod preallocation;
 mod replay;
-mod ring;
-mod round;
-mod unfilled;
 
+pub use file::{Place, Ring};
+pub use preallocation::Unfilled;
 pub use replay::Replayed;
-pub use ring::{Place, Ring};
-pub use unfilled::Unfilled;
 
 use crate::disk::LogPath;
 

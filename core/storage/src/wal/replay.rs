@@ -17,8 +17,8 @@ use highwater_base::ids::FileId;
 use highwater_base::limits::WRITE_AHEAD_BYTES_MAX;
 use highwater_base::planted::{self, Bug};
 
-use super::round::{Entry, Header};
-use super::unfilled::salt_of;
+use super::format::{Entry, Header};
+use super::preallocation::salt_of;
 use super::{BLOCK_BYTES, DIRECTORY, directory};
 use crate::Halt;
 use crate::disk::{Disk, LogPath, OpenMode, Pin, read_file};

@@ -85,7 +85,7 @@ fn a_start_puts_back_what_is_lost_or_torn_and_leaves_what_follows() {
 
 #[test]
 fn the_last_round_may_be_torn_and_any_other_is_damaged() {
-    for in_round in [3, 12, round::HEADER_LEN + 2] {
+    for in_round in [3, 12, format::HEADER_LEN + 2] {
         let mut shard = Shard::new(8);
         assert_eq!([b"a", b"b", b"c"].map(|bytes| shard.write(bytes)), [Some(0), Some(1), Some(2)]);
         let mut restore_with_flip_in = |block: usize| {
@@ -145,7 +145,7 @@ fn what_was_released_does_not_come_back_over_what_took_its_place() {
 /// Without the salt, a record that lies at the start of a block could tell a start what to write into any segment.
 #[test]
 fn a_record_that_looks_like_a_round_is_none() {
-    let mut forged = round::Draft::new(BLOCK);
+    let mut forged = format::Draft::new(BLOCK);
     forged.room_for(&segment(), 0, 4).unwrap().copy_from_slice(b"evil");
     let mut shard = Shard::new(8);
     shard.write(b"good");

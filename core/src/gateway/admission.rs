@@ -13,7 +13,7 @@ use highwater_wire::{AnyRequest, ApiKey, DecodeError, Decoder, RequestHeader, Sa
 
 use super::call::{Caller, Outcome};
 use super::connection::Connection;
-use super::{Gateway, LoginRefusal, QuotaUse, Sender, api_versions, login};
+use super::{Gateway, LoginRefusal, QuotaUse, Sender, api_versions, authentication};
 use crate::event::{AccessEvent, Event};
 use crate::ids::{ConnectionId, JobId, Ticket};
 use crate::outbox::{CloseReason, Outbox};
@@ -74,7 +74,7 @@ impl Gateway {
             self.logins.open(now, connection.id);
         } else {
             connection.identity =
-                Some(login::identify(&self.config, listener, certificate).map_err(CloseReason::Login)?);
+                Some(authentication::identify(&self.config, listener, certificate).map_err(CloseReason::Login)?);
         }
         if self.config.is_internal(listener) {
             return Ok(Duration::ZERO);

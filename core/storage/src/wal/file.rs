@@ -16,7 +16,7 @@ use highwater_base::ids::PartitionId;
 use highwater_base::limits::WRITE_AHEAD_ROUND_BYTES_MAX;
 
 use super::BLOCK_BYTES;
-use super::round::Draft;
+use super::format::Draft;
 use crate::disk::Overwrite;
 use crate::disk::{Disk, LogPath};
 use crate::log::Tail;
