@@ -11,7 +11,7 @@ use highwater_wire::ApiKey;
 
 use crate::controller::quorum::QuorumEvent;
 use crate::controller::{ControllerEvent, HostEvent};
-use crate::gateway::LoginRefusal;
+use crate::gateway::AuthenticationFailure;
 use crate::group::GroupEvent;
 use crate::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionId, ProducerId};
 use crate::log::Compacted;
@@ -306,7 +306,7 @@ pub enum AccessEvent {
         /// From where it has come.
         peer: IpAddr,
         /// What the client is not told.
-        reason: LoginRefusal,
+        reason: AuthenticationFailure,
     },
     /// A request, or a part of it, is refused for want of a right.
     Refused {

@@ -18,7 +18,7 @@ use highwater_wire::GroupRecord;
 use crate::client::Effect;
 use crate::disk::FileSlice;
 use crate::event::Event;
-use crate::gateway::LoginRefusal;
+use crate::gateway::AuthenticationFailure;
 use crate::ids::{ConnectionId, JobId, ShardId, SyncToken};
 use crate::measure::{Answered, Measures};
 use crate::message::ShardMessage;
@@ -238,7 +238,7 @@ pub enum CloseReason {
     UnansweredError(String),
     /// It is not known who is there.
     #[error("it is kept out: {0}")]
-    Login(LoginRefusal),
+    Login(AuthenticationFailure),
     /// Too many connections come from its address.
     #[error("its address is beyond its connection_creation_rate")]
     TooManyConnections,

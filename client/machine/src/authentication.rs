@@ -12,7 +12,7 @@ use super::error_of;
 
 /// Why a connection is not let in. Asking again would not help.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum LoginFailure {
+pub(crate) enum AuthenticationFailure {
     #[error("the listener has no SASL: security.protocol should be PLAINTEXT or SSL")]
     NoSasl,
     #[error("the listener's mechanisms are {0}")]
@@ -27,24 +27,24 @@ pub(crate) enum LoginFailure {
 
 /// A login that waits for an answer.
 #[derive(Debug)]
-pub(super) enum LoggingIn {
+pub(super) enum Authentication {
     Handshake,
     Exchange(Attempt),
 }
 
 /// What comes of an answer.
 pub(super) enum Next {
-    Send(LoggingIn, Box<AnyRequest>),
+    Send(Authentication, Box<AnyRequest>),
     /// The connection is in, and must log in again within this time if there is one.
     In(Option<Duration>),
 }
 
-impl LoggingIn {
+impl Authentication {
     pub fn begin(login: &Login) -> Next {
         Next::Send(Self::Handshake, Box::new(SaslHandshakeRequest { mechanism: login.mechanism.to_string() }.into()))
     }
 
-    pub fn step(self, login: &Login, nonces: &mut Nonces, answer: &Answer) -> Result<Next, LoginFailure> {
+    pub fn step(self, login: &Login, nonces: &mut Nonces, answer: &Answer) -> Result<Next, AuthenticationFailure> {
         let send = |(attempt, message): (Attempt, Vec<u8>)| {
             Next::Send(Self::Exchange(attempt), Box::new(SaslAuthenticateRequest { auth_bytes: message.into() }.into()))
         };
@@ -52,13 +52,13 @@ impl LoggingIn {
             let response = answer.decode::<SaslHandshakeRequest>()?;
             return match error_of(response.error_code) {
                 None => Ok(send(login.begin(nonces.draw()))),
-                Some(ErrorCode::IllegalSaslState) => Err(LoginFailure::NoSasl),
-                Some(_) => Err(LoginFailure::Mechanism(response.mechanisms.join(", "))),
+                Some(ErrorCode::IllegalSaslState) => Err(AuthenticationFailure::NoSasl),
+                Some(_) => Err(AuthenticationFailure::Mechanism(response.mechanisms.join(", "))),
             };
         };
         let response = answer.decode::<SaslAuthenticateRequest>()?;
         if let Some(code) = error_of(response.error_code) {
-            return Err(LoginFailure::Refused(response.error_message.unwrap_or_else(|| code.to_string())));
+            return Err(AuthenticationFailure::Refused(response.error_message.unwrap_or_else(|| code.to_string())));
         }
         let lifetime = u64::try_from(response.session_lifetime_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
         Ok(attempt.step(&response.auth_bytes)?.map_or(Next::In(lifetime), send))

@@ -21,7 +21,7 @@ use highwater_wire::api_versions::ApiVersionsRequest;
 use highwater_wire::{AnyRequest, ApiKey, EncodeError, ErrorCode};
 
 use super::answer::Answer;
-use super::authentication::{LoggingIn, LoginFailure, Next};
+use super::authentication::{Authentication, AuthenticationFailure, Next};
 use super::boundary::{Effect, Outbox};
 use super::error_of;
 
@@ -50,7 +50,7 @@ pub(crate) enum ConnectionError {
     #[error("it refuses ApiVersions: {0}")]
     Refused(ErrorCode),
     #[error("cannot log in: {0}")]
-    Login(#[from] LoginFailure),
+    Login(#[from] AuthenticationFailure),
 }
 
 /// A request that the other end does not serve in any version that we could send.
@@ -84,7 +84,7 @@ pub struct Connection<P> {
 enum State {
     Connecting { deadline: Instant },
     Negotiating,
-    LoggingIn(LoggingIn),
+    Authentication(Authentication),
     Ready,
 }
 
@@ -133,7 +133,7 @@ impl<P> Connection<P> {
     pub fn deadline(&self) -> Option<Instant> {
         match self.state {
             State::Connecting { deadline } => Some(deadline),
-            State::Negotiating | State::LoggingIn(_) | State::Ready => {
+            State::Negotiating | State::Authentication(_) | State::Ready => {
                 self.in_flight.iter().map(|request| request.deadline).min()
             }
         }
@@ -178,7 +178,7 @@ impl<P> Connection<P> {
         let answer = Answer::new(request.api, request.version, frame);
         let Some(purpose) = request.purpose else {
             match std::mem::replace(&mut self.state, State::Negotiating) {
-                State::LoggingIn(login) => self.on_login(now, login, &answer, out)?,
+                State::Authentication(login) => self.on_login(now, login, &answer, out)?,
                 State::Connecting { .. } | State::Negotiating | State::Ready => self.on_versions(now, &answer, out)?,
             }
             return Ok(None);
@@ -187,7 +187,7 @@ impl<P> Connection<P> {
     }
 
     /// Logs in again if the session is about to end. Answers that are due arrive meanwhile as ever.
-    pub fn maybe_log_in_again(&mut self, now: Instant, out: &mut Outbox) {
+    pub fn maybe_reauthenticate(&mut self, now: Instant, out: &mut Outbox) {
         if self.has_room() && self.renew_at.take_if(|at| *at <= now).is_some() {
             self.log_in(now, out);
         }
@@ -282,17 +282,17 @@ impl<P> Connection<P> {
     }
 
     fn log_in(&mut self, now: Instant, out: &mut Outbox) {
-        let next = self.config.login.as_deref().map_or(Next::In(None), LoggingIn::begin);
+        let next = self.config.login.as_deref().map_or(Next::In(None), Authentication::begin);
         self.go_on(now, next, out);
     }
 
     fn on_login(
         &mut self,
         now: Instant,
-        stage: LoggingIn,
+        stage: Authentication,
         answer: &Answer,
         out: &mut Outbox,
-    ) -> Result<(), LoginFailure> {
+    ) -> Result<(), AuthenticationFailure> {
         let login = self.config.login.as_deref().expect("only a connection with a login logs in");
         let mut nonces =
             Nonces::new(format!("{}:{}:{}", self.config.seed, self.id.0, self.next_correlation_id).as_bytes());
@@ -308,7 +308,7 @@ impl<P> Connection<P> {
             Next::Send(stage, request) => {
                 self.transmit(&request, VERSION, out).expect("the messages of a login are bytes");
                 self.expect_answer(now, request.key(), VERSION, None);
-                self.state = State::LoggingIn(stage);
+                self.state = State::Authentication(stage);
             }
             Next::In(lifetime) => {
                 self.renew_at = lifetime.map(|lifetime| now + lifetime / 4 * 3);

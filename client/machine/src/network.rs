@@ -337,7 +337,7 @@ impl<P> Network<P> {
             node.connection = Some(Connection::new(connection, self.connection_config.clone(), now));
         }
         let connection = node.connection.as_mut()?;
-        connection.maybe_log_in_again(now, out);
+        connection.maybe_reauthenticate(now, out);
         connection.has_room().then_some(connection)
     }
 

@@ -13,7 +13,7 @@ use highwater_wire::{AnyRequest, ApiKey, DecodeError, Decoder, RequestHeader, Sa
 
 use super::call::{Caller, Outcome};
 use super::connection::Connection;
-use super::{Gateway, LoginRefusal, QuotaUse, Sender, api_versions, authentication};
+use super::{AuthenticationFailure, Gateway, QuotaUse, Sender, api_versions, authentication};
 use crate::event::{AccessEvent, Event};
 use crate::ids::{ConnectionId, JobId, Ticket};
 use crate::outbox::{CloseReason, Outbox};
@@ -22,12 +22,12 @@ use crate::time::{Instant, Now};
 impl Gateway {
     /// Takes the keys by which a listener checks bearer tokens from now on.
     pub fn set_signing_keys(&mut self, listener: String, keys: Arc<dyn SigningKeys>) {
-        self.logins.set_signing_keys(listener, keys);
+        self.authenticator.set_signing_keys(listener, keys);
     }
 
     /// Takes what the slow part of a login has found.
     pub fn handle_login_checked(&mut self, now: Now, job: JobId, step: Step, out: &mut Outbox) {
-        self.logins.handle_checked(out);
+        self.authenticator.handle_checked(out);
         let ticket = Ticket(job.0);
         let Some(call) = self.tickets.call(ticket) else { return };
         self.tickets.redeem(ticket);
@@ -54,7 +54,7 @@ impl Gateway {
             self.connections.insert(id, connection);
             return;
         }
-        let wait = self.let_in(now.mono, &mut connection, certificate);
+        let wait = self.admit_connection(now.mono, &mut connection, certificate);
         self.connections.insert(id, connection);
         match wait {
             Ok(wait) => self.mute(now.mono, id, wait, out),
@@ -63,7 +63,7 @@ impl Gateway {
     }
 
     /// Finds out who is there, or begins to; returns how long the connection must wait for the quota of its address.
-    fn let_in(
+    fn admit_connection(
         &mut self,
         now: Instant,
         connection: &mut Connection,
@@ -71,7 +71,7 @@ impl Gateway {
     ) -> Result<Duration, CloseReason> {
         let listener = connection.listener;
         if self.config.listeners[listener].protocol.has_sasl() {
-            self.logins.open(now, connection.id);
+            self.authenticator.open(now, connection.id);
         } else {
             connection.identity =
                 Some(authentication::identify(&self.config, listener, certificate).map_err(CloseReason::Login)?);
@@ -86,10 +86,11 @@ impl Gateway {
 
     pub(super) fn handle_frame(&mut self, now: Now, id: ConnectionId, frame: &Bytes, read: Duration, out: &mut Outbox) {
         let Some(connection) = self.connections.get_mut(&id).filter(|connection| connection.is_open()) else { return };
-        let identity = connection.identity.clone().unwrap_or_else(|| self.logins.identity(id));
-        let decoded = if self.logins.expects_bare(id) { Ok(bare(frame)) } else { decode(frame, &identity.principal) };
+        let identity = connection.identity.clone().unwrap_or_else(|| self.authenticator.identity(id));
+        let decoded =
+            if self.authenticator.expects_bare(id) { Ok(bare(frame)) } else { decode(frame, &identity.principal) };
         let admitted = decoded.and_then(|(header, request)| {
-            self.logins.admit(now.mono, id, header.api).map_err(CloseReason::Login)?;
+            self.authenticator.admit(now.mono, id, header.api).map_err(CloseReason::Login)?;
             Ok((header, request))
         });
         let (RequestHeader { api, version, correlation_id, client_id }, request) = match admitted {
@@ -107,7 +108,7 @@ impl Gateway {
             peer: connection.peer,
             identity,
             is_behind: connection.is_waiting(),
-            refusals: RefCell::default(),
+            denials: RefCell::default(),
             pause: Cell::default(),
             began: now.mono,
             read,
@@ -148,8 +149,8 @@ impl Gateway {
 
     /// Gives up logins that take too long, and reads those again that have paused.
     pub(super) fn handle_alarms(&mut self, now: Instant, out: &mut Outbox) {
-        while let Some(id) = self.logins.take_overdue(now) {
-            self.close(id, CloseReason::Login(LoginRefusal::Unfinished), out);
+        while let Some(id) = self.authenticator.take_overdue(now) {
+            self.close(id, CloseReason::Login(AuthenticationFailure::Unfinished), out);
         }
         self.unmute(now, out);
         self.throttle.maybe_share(now, out);

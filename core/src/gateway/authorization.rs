@@ -36,9 +36,9 @@ impl Context<'_> {
         if self.may(operation, resource) {
             return Ok(());
         }
-        let mut refusals = self.caller.refusals.borrow_mut();
-        if refusals.len() < REPORTED_REFUSALS_MAX {
-            let refusal = AccessEvent::Refused {
+        let mut denials = self.caller.denials.borrow_mut();
+        if denials.len() < REPORTED_REFUSALS_MAX {
+            let denial = AccessEvent::Refused {
                 principal: self.caller.principal().clone(),
                 peer: self.caller.peer,
                 api: self.caller.api,
@@ -46,8 +46,8 @@ impl Context<'_> {
                 resource_type: resource.kind,
                 resource: AccessEvent::shortened(resource.name),
             };
-            if !refusals.contains(&refusal) {
-                refusals.push(refusal);
+            if !denials.contains(&denial) {
+                denials.push(denial);
             }
         }
         Err(match resource.kind {

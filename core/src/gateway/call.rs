@@ -9,10 +9,10 @@ use highwater_security::Principal;
 use highwater_security::sasl::Identity;
 use highwater_wire::{AnyResponse, ApiKey, Piece};
 
-use super::authentication::Logins;
+use super::authentication::Authenticator;
 use super::fetch_session::FetchSessions;
 use super::producer_ids::ProducerIds;
-use super::suspected_brokers::Doubts;
+use super::suspected_brokers::SuspectedBrokers;
 use super::throttle::Throttle;
 use crate::config::BrokerConfig;
 use crate::controller::ControllerRequest;
@@ -53,7 +53,7 @@ pub(super) struct Caller {
     /// Whether it still waits for the answer to something that it has asked before.
     pub(super) is_behind: bool,
     /// What it was refused and the operator has not been told yet. Rights are asked for from code that only looks.
-    pub(super) refusals: RefCell<Vec<AccessEvent>>,
+    pub(super) denials: RefCell<Vec<AccessEvent>>,
     /// How long it must pause for the partitions that it has made or deleted.
     pub(super) pause: Cell<Duration>,
     /// When the gateway got its request.
@@ -78,7 +78,7 @@ impl Caller {
             peer: Ipv4Addr::LOCALHOST.into(),
             identity: Identity::of(Principal::Node),
             is_behind: false,
-            refusals: RefCell::default(),
+            denials: RefCell::default(),
             pause: Cell::default(),
             began: now,
             read: Duration::ZERO,
@@ -194,9 +194,9 @@ pub(super) struct Context<'a> {
     pub(super) tickets: &'a mut Tickets,
     pub(super) sessions: &'a mut FetchSessions,
     pub(super) producer_ids: &'a mut ProducerIds,
-    pub(super) logins: &'a mut Logins,
+    pub(super) authenticator: &'a mut Authenticator,
     pub(super) throttle: &'a mut Throttle,
-    pub(super) doubts: &'a Doubts,
+    pub(super) suspected: &'a SuspectedBrokers,
     pub(super) out: &'a mut Outbox,
 }
 

@@ -116,12 +116,12 @@ fn metadata_topic(image: &Image, topic: &Topic) -> MetadataResponseTopic {
 
 /// Answers DescribeCluster.
 pub(super) fn cluster(context: &Context<'_>, request: &DescribeClusterRequest) -> DescribeClusterResponse {
-    let refusal = match request.endpoint_type {
+    let rejection = match request.endpoint_type {
         BROKERS => None,
         CONTROLLERS => Some((ErrorCode::MismatchedEndpointType, "this listener is one of a broker, not a controller")),
         _ => Some((ErrorCode::UnsupportedEndpointType, "the endpoint type is neither brokers nor controllers")),
     };
-    if let Some((code, message)) = refusal {
+    if let Some((code, message)) = rejection {
         let error_message = Some(message.to_owned());
         return DescribeClusterResponse { error_code: code.code(), error_message, ..Default::default() };
     }

@@ -34,16 +34,16 @@ pub(super) struct Wanted {
 impl Wanted {
     /// Whether a replica, which says what it knows, does not know this: it may have been told together with a divergence, or
     /// before it cut its log (KIP-1166).
-    fn lacks(&self, told: Told) -> bool {
+    fn lacks(&self, last_sent: LastSent) -> bool {
         const NOT_SAID: Offset = Offset(i64::MAX);
-        let is_behind = self.log_start_offset < told.log_start_offset.min(self.high_watermark);
-        self.high_watermark < told.high_watermark || self.high_watermark != NOT_SAID && is_behind
+        let is_behind = self.log_start_offset < last_sent.log_start_offset.min(self.high_watermark);
+        self.high_watermark < last_sent.high_watermark || self.high_watermark != NOT_SAID && is_behind
     }
 }
 
 /// What a reader was told of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Told {
+struct LastSent {
     high_watermark: Offset,
     log_start_offset: Offset,
 }
@@ -67,7 +67,7 @@ struct Session {
 struct Entry {
     place: u64,
     wanted: Wanted,
-    told: Option<Told>,
+    last_sent: Option<LastSent>,
 }
 
 /// The sessions of one shard.
@@ -219,17 +219,17 @@ impl FetchSessions {
         // Whoever has closed a session, or will hear that it is gone, has no use for what is new in it.
         let Some(session) = self.sessions.get_mut(&id) else { return is_full };
         let Some(entry) = session.partitions.get_mut(key) else { return is_full };
-        let told = Told { high_watermark: outcome.high_watermark, log_start_offset: outcome.log_start_offset };
+        let last_sent = LastSent { high_watermark: outcome.high_watermark, log_start_offset: outcome.log_start_offset };
         let (failed, records) = (outcome.code != ErrorCode::None, !outcome.records.is_empty());
         // A reader must hear of a divergence until it has cut its log back, and of a closer replica until it reads there.
         let is_sent_away = outcome.diverging_epoch.is_some() || outcome.preferred_replica.is_some();
         let news = records
             || failed
             || is_sent_away
-            || entry.told != Some(told)
-            || entry.wanted.lacks(told) && !planted::is(Bug::LackNotTold);
+            || entry.last_sent != Some(last_sent)
+            || entry.wanted.lacks(last_sent) && !planted::is(Bug::LackNotTold);
         // A failure is told again until it is over.
-        entry.told = (!failed || planted::is(Bug::FailureToldOnce)).then_some(told);
+        entry.last_sent = (!failed || planted::is(Bug::FailureToldOnce)).then_some(last_sent);
         // As in Kafka, where the answer that opens a session moves nothing.
         if records && !is_full {
             session.move_to_end(key);
@@ -255,7 +255,7 @@ impl Session {
         let place = self.next_place;
         self.next_place += 1;
         self.order.insert(place, key.clone());
-        self.partitions.insert(key, Entry { place, wanted, told: None });
+        self.partitions.insert(key, Entry { place, wanted, last_sent: None });
     }
 
     fn forget(&mut self, key: &PartitionKey) {
@@ -423,9 +423,9 @@ mod tests {
     fn wrong_ids_and_epochs_are_refused() {
         let mut sessions = FetchSessions::new(ShardId(1), 10);
         let id = opened(&mut sessions);
-        let mut refusal = |id, epoch| sessions.begin(request(id, epoch, Vec::new()), NOW).unwrap_err();
-        assert_eq!(refusal(id + 1, 1), ErrorCode::FetchSessionIdNotFound);
-        assert_eq!(refusal(id, 2), ErrorCode::InvalidFetchSessionEpoch);
+        let mut rejection = |id, epoch| sessions.begin(request(id, epoch, Vec::new()), NOW).unwrap_err();
+        assert_eq!(rejection(id + 1, 1), ErrorCode::FetchSessionIdNotFound);
+        assert_eq!(rejection(id, 2), ErrorCode::InvalidFetchSessionEpoch);
         let by_id = SessionRequest { by_topic_id: true, ..request(id, 1, Vec::new()) };
         assert_eq!(sessions.begin(by_id, NOW).unwrap_err(), ErrorCode::FetchSessionTopicIdError);
     }

@@ -28,7 +28,7 @@ pub(super) struct MetadataCall {
 enum Wait {
     /// For topics to be created. Other topics must not wait until there is a controller.
     Creation(Instant),
-    /// For the controller's word on a leader (`doubts`).
+    /// For the controller's word on a leader (`suspected`).
     Leader(Instant),
 }
 
@@ -54,7 +54,7 @@ impl MetadataCall {
         let forbidden = missing.iter().filter_map(|name| Some((name.clone(), require_creation(context, name).err()?)));
         let refused: BTreeMap<_, _> = forbidden.collect();
         missing.retain(|name| !refused.contains_key(name));
-        let mut wait = context.doubts.last(context.now.mono, context.image, &request).map(Wait::Leader);
+        let mut wait = context.suspected.last(context.now.mono, context.image, &request).map(Wait::Leader);
         if !missing.is_empty() {
             let topics = missing.into_iter().map(|name| new_topic(context, name));
             let create = CreateTopicsRequest { topics: topics.collect(), ..Default::default() };
@@ -80,7 +80,7 @@ impl MetadataCall {
 
     /// Waits no longer for a leader that the new image has replaced.
     pub(super) fn handle_image(&mut self, context: &Context<'_>) {
-        let is_settled = || context.doubts.last(context.now.mono, context.image, &self.request).is_none();
+        let is_settled = || context.suspected.last(context.now.mono, context.image, &self.request).is_none();
         self.wait.take_if(|wait| matches!(wait, Wait::Leader(_)) && is_settled());
     }
 

@@ -42,15 +42,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use api_versions::{advertised, served};
-pub use authentication::LoginRefusal;
-use authentication::Logins;
+pub use authentication::AuthenticationFailure;
+use authentication::Authenticator;
 use call::{CallId, Caller, Context, Outcome, Tickets};
 use connection::{Connection, Slot};
 use fetch_session::FetchSessions;
 pub use highwater_base::frame::{FrameError, FrameReader};
 use highwater_wire::{AnyRequest, AnyResponse};
 use producer_ids::ProducerIds;
-use suspected_brokers::Doubts;
+use suspected_brokers::SuspectedBrokers;
 pub use throttle::QuotaUse;
 use throttle::Throttle;
 use work::Work;
@@ -81,9 +81,9 @@ pub struct Gateway {
     deadlines: BTreeSet<(Instant, CallId)>,
     sessions: FetchSessions,
     producer_ids: ProducerIds,
-    logins: Logins,
+    authenticator: Authenticator,
     throttle: Throttle,
-    doubts: Doubts,
+    suspected: SuspectedBrokers,
     requests: RequestTimes,
     /// Bytes of all unanswered requests.
     bytes_in_progress: usize,
@@ -126,9 +126,9 @@ impl Gateway {
             deadlines: BTreeSet::new(),
             sessions: FetchSessions::new(shard, slots),
             producer_ids: ProducerIds::default(),
-            logins: Logins::new(seed),
+            authenticator: Authenticator::new(seed),
             throttle: Throttle::new(shard, shards),
-            doubts: Doubts::default(),
+            suspected: SuspectedBrokers::default(),
             requests: RequestTimes::default(),
             bytes_in_progress: 0,
             held: BTreeSet::new(),
@@ -145,7 +145,7 @@ impl Gateway {
         }
         self.image = image;
         self.is_adopted = true;
-        if !self.doubts.settle(&self.image) {
+        if !self.suspected.settle(&self.image) {
             return;
         }
         let waiting = self.calls.iter().filter(|(_, call)| matches!(call.work, Work::Metadata(_)));
@@ -160,7 +160,7 @@ impl Gateway {
 
     /// Takes a sign that a broker has died.
     pub fn handle_doubt(&mut self, now: Now, broker: BrokerId) {
-        self.doubts.raise(now.mono, broker);
+        self.suspected.raise(now.mono, broker);
     }
 
     /// Takes what happened on a connection.
@@ -234,7 +234,7 @@ impl Gateway {
     /// When a request has waited long enough.
     pub fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         let request = self.deadlines.first().map(|&(deadline, _)| (deadline, "deadline of a request"));
-        let login = self.logins.poll_timeout().map(|at| (at, "deadline of a login"));
+        let login = self.authenticator.poll_timeout().map(|at| (at, "deadline of a login"));
         let quota = self.throttle.poll_timeout().map(|at| (at, "quota"));
         [request, login, quota].into_iter().flatten().min()
     }
@@ -296,7 +296,7 @@ impl Gateway {
     fn handle_closed(&mut self, now: Now, id: ConnectionId, out: &mut Outbox) {
         let connection = self.connections.remove(&id);
         self.held.remove(&id);
-        self.logins.close(id);
+        self.authenticator.close(id);
         self.throttle.muted.clear(id);
         self.free(connection.map_or(0, |connection| connection.bytes_in_progress()), out);
         let calls = self
@@ -330,7 +330,7 @@ impl Gateway {
             }
         }
         if !call.work.is_complete() {
-            report_refusals(&call.caller, out);
+            report_denials(&call.caller, out);
             self.calls.insert(id, call);
             return;
         }
@@ -348,7 +348,7 @@ impl Gateway {
                 return self.own_answers.push((ticket, answer.response));
             }
         };
-        report_refusals(caller, out);
+        report_denials(caller, out);
         let answered = Some(self.note_time(now.mono, caller, out));
         if self.image.access().has_quotas() {
             self.charge(now.mono, id, caller, &mut outcome, out);
@@ -388,14 +388,14 @@ impl Gateway {
             tickets: &mut self.tickets,
             sessions: &mut self.sessions,
             producer_ids: &mut self.producer_ids,
-            logins: &mut self.logins,
+            authenticator: &mut self.authenticator,
             throttle: &mut self.throttle,
-            doubts: &self.doubts,
+            suspected: &self.suspected,
             out,
         }
     }
 }
 
-fn report_refusals(caller: &Caller, out: &mut Outbox) {
-    out.events.extend(caller.refusals.take().into_iter().map(Event::Access));
+fn report_denials(caller: &Caller, out: &mut Outbox) {
+    out.events.extend(caller.denials.take().into_iter().map(Event::Access));
 }

@@ -76,7 +76,7 @@ impl ProduceCall {
                 match may_transact.map_err(Into::into).and_then(|()| batch_for(context, &reference, data)) {
                     Ok(_) if !is_valid => call.gather.set(index, Err(ErrorCode::InvalidRequiredAcks.into())),
                     Ok((partition, batch)) => batches.push((index, partition, (partition, batch))),
-                    Err(refusal) => call.gather.set(index, Err(refusal)),
+                    Err(rejection) => call.gather.set(index, Err(rejection)),
                 }
                 index += 1;
             }
@@ -111,8 +111,8 @@ impl ProduceCall {
         context.caller.parts.set(parts);
         if self.acks == Acks::None {
             let refused = outcomes.find_map(Result::err);
-            return refused.map_or(Outcome::Silent, |refusal| {
-                Outcome::Close(CloseReason::UnansweredError(refusal.code.name().to_owned()))
+            return refused.map_or(Outcome::Silent, |rejection| {
+                Outcome::Close(CloseReason::UnansweredError(rejection.code.name().to_owned()))
             });
         }
         let mut leaders = NewLeaders::default();
@@ -207,14 +207,14 @@ fn row(index: i32, outcome: ProduceOutcome) -> PartitionProduceResponse {
             log_start_offset: produced.log_start_offset.0,
             ..Default::default()
         },
-        Err(refusal) => PartitionProduceResponse {
+        Err(rejection) => PartitionProduceResponse {
             index,
-            error_code: refusal.code.code(),
+            error_code: rejection.code.code(),
             base_offset: -1,
             log_append_time_ms: -1,
-            log_start_offset: refusal.log_start_offset.map_or(-1, |offset| offset.0),
-            record_errors: refusal.records.into_iter().map(record_error).collect(),
-            error_message: refusal.message,
+            log_start_offset: rejection.log_start_offset.map_or(-1, |offset| offset.0),
+            record_errors: rejection.records.into_iter().map(record_error).collect(),
+            error_message: rejection.message,
             ..Default::default()
         },
     }

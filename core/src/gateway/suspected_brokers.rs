@@ -16,9 +16,9 @@ use crate::time::Instant;
 
 /// Until when each broker is in doubt.
 #[derive(Debug, Default)]
-pub(super) struct Doubts(BTreeMap<BrokerId, Instant>);
+pub(super) struct SuspectedBrokers(BTreeMap<BrokerId, Instant>);
 
-impl Doubts {
+impl SuspectedBrokers {
     /// A connection to a broker broke. More of that does not prolong a doubt, so a bad link cannot keep answers waiting for ever.
     pub(super) fn raise(&mut self, now: Instant, broker: BrokerId) {
         self.0.retain(|_, until| *until > now);

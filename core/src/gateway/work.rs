@@ -4,7 +4,7 @@ use highwater_security::sasl::Step;
 use highwater_wire::{AnyRequest, AnyResponse};
 
 use super::api_versions;
-use super::authentication::{self, LoginCall};
+use super::authentication::{self, AuthenticationCall};
 use super::call::{Context, Outcome};
 use super::envelope::EnvelopeCall;
 use super::fetch::FetchCall;
@@ -39,7 +39,7 @@ pub(super) enum Work {
     Producers(ProducersCall),
     FindCoordinator(FindCoordinatorCall),
     Groups(GroupsCall),
-    Login(LoginCall),
+    Login(AuthenticationCall),
 }
 
 impl Work {
@@ -87,7 +87,7 @@ impl Work {
             }
             AnyRequest::Envelope(request) => Self::Envelope(EnvelopeCall::begin(context, &request)?),
             AnyRequest::SaslHandshake(request) => return Err(authentication::handshake(context, &request)),
-            AnyRequest::SaslAuthenticate(request) => Self::Login(LoginCall::begin(context, &request)?),
+            AnyRequest::SaslAuthenticate(request) => Self::Login(AuthenticationCall::begin(context, &request)?),
             AnyRequest::DescribeAcls(request) => return Err(access::describe_acls(context, request).into()),
             AnyRequest::ExplainAccess(request) => return Err(access::explain(context, &request).into()),
             AnyRequest::DescribeUserScramCredentials(request) => {

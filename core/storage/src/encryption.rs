@@ -37,7 +37,7 @@ pub const OVERHEAD: usize = TAG_LEN + Trailer::LEN;
 pub(crate) const COUNT_LEN: usize = 4;
 
 /// The bits of a batch's attributes that name its codec. No codec has all of them, so no producer's batch does.
-const SEALED: i16 = 0x07;
+const ENCRYPTED: i16 = 0x07;
 
 /// A topic's data keys. The newest seals.
 pub type DataKeys = Arc<BTreeMap<KeyVersion, DataKey>>;
@@ -53,10 +53,10 @@ pub struct PartitionKeys {
 
 /// Why a batch cannot be unsealed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum UnsealError {
+pub enum DecryptError {
     /// Somebody has put it into an encrypted log, or it is damaged.
     #[error("a batch of an encrypted topic is not encrypted")]
-    NotSealed,
+    NotEncrypted,
     /// The metadata have no such key, or the batch is damaged.
     #[error("the batch at offset {0} is encrypted with a data key that its topic does not have, version {1}")]
     UnknownKey(i64, KeyVersion),
@@ -65,8 +65,8 @@ pub enum UnsealError {
     Changed(i64),
 }
 
-impl From<UnsealError> for io::Error {
-    fn from(error: UnsealError) -> Self {
+impl From<DecryptError> for io::Error {
+    fn from(error: DecryptError) -> Self {
         Self::new(io::ErrorKind::InvalidData, format!("{error}; `highwater log verify` with the master key finds it"))
     }
 }
@@ -90,10 +90,10 @@ impl Sealer {
     }
 
     /// Adds a batch to `out` as the `count`th of its segment. Returns the header that it has there.
-    pub fn seal(&mut self, header: &BatchHeader, records: &[u8], count: u32, out: &mut Vec<u8>) -> BatchHeader {
+    pub fn encrypt(&mut self, header: &BatchHeader, records: &[u8], count: u32, out: &mut Vec<u8>) -> BatchHeader {
         self.serial = self.serial.wrapping_add(1);
         let (&version, _) = self.keys().keys.last_key_value().expect("an encrypted topic has a key");
-        let codec = (header.attributes & SEALED).to_be_bytes()[1];
+        let codec = (header.attributes & ENCRYPTED).to_be_bytes()[1];
         let trailer = Trailer { serial: self.serial, version, crc: header.crc, codec, count };
         out.reserve(header.size_in_bytes() + OVERHEAD);
         let at = out.len();
@@ -112,9 +112,9 @@ impl Sealer {
 
 /// Unseals batches of one partition.
 #[derive(Debug)]
-pub struct Unsealer(Ciphers);
+pub struct Decryptor(Ciphers);
 
-impl Unsealer {
+impl Decryptor {
     /// With these keys.
     pub fn new(keys: PartitionKeys) -> Self {
         Self(Ciphers::new(keys))
@@ -124,9 +124,9 @@ impl Unsealer {
     ///
     /// # Errors
     /// It is not what was sealed.
-    pub fn unseal(&mut self, stored: &[u8]) -> Result<(BatchHeader, Bytes), UnsealError> {
+    pub fn decrypt(&mut self, stored: &[u8]) -> Result<(BatchHeader, Bytes), DecryptError> {
         let mut batch = stored.to_vec();
-        let header = self.unseal_in_place(&mut batch)?;
+        let header = self.decrypt_in_place(&mut batch)?;
         batch.truncate(header.size_in_bytes());
         Ok((header, batch.into()))
     }
@@ -135,12 +135,12 @@ impl Unsealer {
     ///
     /// # Errors
     /// One is not what was sealed.
-    pub fn unseal_front(&mut self, bytes: &mut Vec<u8>) -> Result<usize, UnsealError> {
+    pub fn decrypt_front(&mut self, bytes: &mut Vec<u8>) -> Result<usize, DecryptError> {
         let (mut read, mut written) = (0, 0);
         while let Ok(stored) = BatchHeader::parse(&bytes[read..])
             && let Some(batch) = bytes[read..].get_mut(..stored.size_in_bytes())
         {
-            let len = self.unseal_in_place(batch)?.size_in_bytes();
+            let len = self.decrypt_in_place(batch)?.size_in_bytes();
             bytes.copy_within(read..read + len, written);
             (read, written) = (read + len + OVERHEAD, written + len);
         }
@@ -148,12 +148,12 @@ impl Unsealer {
         Ok(read)
     }
 
-    fn unseal_in_place(&mut self, batch: &mut [u8]) -> Result<BatchHeader, UnsealError> {
-        let (header, tag, trailer) = take_apart(batch).ok_or(UnsealError::NotSealed)?;
-        let cipher = self.0.of(&trailer).ok_or(UnsealError::UnknownKey(header.base_offset, trailer.version))?;
+    fn decrypt_in_place(&mut self, batch: &mut [u8]) -> Result<BatchHeader, DecryptError> {
+        let (header, tag, trailer) = take_apart(batch).ok_or(DecryptError::NotEncrypted)?;
+        let cipher = self.0.of(&trailer).ok_or(DecryptError::UnknownKey(header.base_offset, trailer.version))?;
         let (public, secret) = trailer.divide(&header, &mut batch[BatchHeader::LEN..header.size_in_bytes()]);
         if !cipher.open(trailer.nonce(), &public, secret, tag) {
-            return Err(UnsealError::Changed(header.base_offset));
+            return Err(DecryptError::Changed(header.base_offset));
         }
         batch[..BatchHeader::LEN].copy_from_slice(&header.to_bytes());
         Ok(header)
@@ -162,7 +162,7 @@ impl Unsealer {
 
 /// Whether a batch in a segment is sealed.
 pub fn is_sealed(header: &BatchHeader) -> bool {
-    header.attributes & SEALED == SEALED
+    header.attributes & ENCRYPTED == ENCRYPTED
 }
 
 /// The version of the key that a batch in a segment is sealed with, if it is sealed.
@@ -182,7 +182,7 @@ pub fn marker_of(header: &BatchHeader, stored: &[u8]) -> Option<Marker> {
 /// The header of a batch once it is sealed, but for its checksum.
 fn stored_header(header: &BatchHeader) -> BatchHeader {
     let batch_length = header.batch_length + OVERHEAD as i32;
-    BatchHeader { batch_length, attributes: header.attributes | SEALED, ..*header }
+    BatchHeader { batch_length, attributes: header.attributes | ENCRYPTED, ..*header }
 }
 
 /// The producer's header, the tag and the trailer of one whole sealed batch.
@@ -192,7 +192,7 @@ fn take_apart(stored: &[u8]) -> Option<(BatchHeader, [u8; TAG_LEN], Trailer)> {
     let (rest, trailer) = stored[BatchHeader::LEN..].split_last_chunk()?;
     let (tag, trailer) = (*rest.last_chunk()?, Trailer::read(trailer));
     let (batch_length, attributes) =
-        (header.batch_length - OVERHEAD as i32, header.attributes & !SEALED | i16::from(trailer.codec));
+        (header.batch_length - OVERHEAD as i32, header.attributes & !ENCRYPTED | i16::from(trailer.codec));
     Some((BatchHeader { batch_length, attributes, crc: trailer.crc, ..header }, tag, trailer))
 }
 
@@ -283,23 +283,23 @@ pub(crate) mod tests {
         builder.build()
     }
 
-    fn sealed(sealer: &mut Sealer, batch: &[u8]) -> Vec<u8> {
+    fn encrypted(encryptor: &mut Sealer, batch: &[u8]) -> Vec<u8> {
         let mut stored = Vec::new();
-        sealer.seal(&BatchHeader::parse(batch).unwrap(), &batch[BatchHeader::LEN..], 1, &mut stored);
+        encryptor.encrypt(&BatchHeader::parse(batch).unwrap(), &batch[BatchHeader::LEN..], 1, &mut stored);
         stored
     }
 
-    fn unsealed(keys: PartitionKeys, stored: &[u8]) -> Result<Bytes, UnsealError> {
-        Unsealer::new(keys).unseal(stored).map(|(_, batch)| batch)
+    fn decrypted(keys: PartitionKeys, stored: &[u8]) -> Result<Bytes, DecryptError> {
+        Decryptor::new(keys).decrypt(stored).map(|(_, batch)| batch)
     }
 
     #[test]
-    fn a_sealed_batch_is_a_sound_one_that_hides_its_records_and_comes_back_as_it_was() {
+    fn an_encrypted_batch_is_valid_hides_its_records_and_decrypts_unchanged() {
         for batch in [batch(Compression::None), batch(Compression::Zstd)] {
-            let stored = sealed(&mut Sealer::new(keys(0, &[1]), 0), &batch);
+            let stored = encrypted(&mut Sealer::new(keys(0, &[1]), 0), &batch);
             assert_eq!((verify_crc(&stored), stored.len()), (Ok(()), batch.len() + OVERHEAD));
             assert!(!stored.windows(6).any(|window| window == b"secret"));
-            assert_eq!(unsealed(keys(0, &[1, 2]), &stored), Ok(batch));
+            assert_eq!(decrypted(keys(0, &[1, 2]), &stored), Ok(batch));
         }
     }
 
@@ -307,40 +307,40 @@ pub(crate) mod tests {
     fn every_changed_bit_is_noticed_by_the_tag_or_by_the_checksum_that_it_is() {
         let marker = Marker { control: ControlType::Commit, coordinator_epoch: 3 }.to_batch(7, 0, 0);
         for batch in [batch(Compression::None), marker] {
-            let stored = sealed(&mut Sealer::new(keys(0, &[1]), 0), &batch);
+            let stored = encrypted(&mut Sealer::new(keys(0, &[1]), 0), &batch);
             for bit in 0..8 * stored.len() {
                 let mut changed = stored.clone();
                 changed[bit / 8] ^= 1 << (bit % 8);
                 let is_checksum = (17..BatchHeader::CHECKSUMMED_FROM).contains(&(bit / 8));
-                assert_eq!(unsealed(keys(0, &[1]), &changed).ok(), is_checksum.then(|| batch.clone()), "bit {bit}");
+                assert_eq!(decrypted(keys(0, &[1]), &changed).ok(), is_checksum.then(|| batch.clone()), "bit {bit}");
             }
         }
     }
 
     #[test]
-    fn a_batch_is_refused_in_another_partition_without_its_key_or_unsealed() {
+    fn a_batch_is_rejected_in_another_partition_without_its_key_or_unencrypted() {
         let batch = batch(Compression::None);
-        let stored = sealed(&mut Sealer::new(keys(0, &[1, 2]), 0), &batch);
-        assert_eq!(unsealed(keys(1, &[1, 2]), &stored), Err(UnsealError::Changed(5)));
-        assert_eq!(unsealed(keys(0, &[1]), &stored), Err(UnsealError::UnknownKey(5, KeyVersion(2))));
-        assert_eq!(unsealed(keys(0, &[1, 2]), &batch), Err(UnsealError::NotSealed));
+        let stored = encrypted(&mut Sealer::new(keys(0, &[1, 2]), 0), &batch);
+        assert_eq!(decrypted(keys(1, &[1, 2]), &stored), Err(DecryptError::Changed(5)));
+        assert_eq!(decrypted(keys(0, &[1]), &stored), Err(DecryptError::UnknownKey(5, KeyVersion(2))));
+        assert_eq!(decrypted(keys(0, &[1, 2]), &batch), Err(DecryptError::NotEncrypted));
     }
 
     #[test]
-    fn the_same_batch_is_never_sealed_the_same_way_also_where_the_cipher_changes() {
-        let (batch, mut sealer) = (batch(Compression::None), Sealer::new(keys(0, &[1]), u128::MAX - 2));
-        let all: Vec<_> = (0..4).map(|_| sealed(&mut sealer, &batch)).collect();
+    fn a_batch_never_encrypts_the_same_way_twice_even_across_ciphers() {
+        let (batch, mut encryptor) = (batch(Compression::None), Sealer::new(keys(0, &[1]), u128::MAX - 2));
+        let all: Vec<_> = (0..4).map(|_| encrypted(&mut encryptor, &batch)).collect();
         let records = all.iter().map(|stored| &stored[BatchHeader::LEN..batch.len()]);
         assert_eq!(records.collect::<std::collections::BTreeSet<_>>().len(), 4);
         let mut bytes = [&all.concat(), &all[0][..70]].concat();
-        assert_eq!(Unsealer::new(keys(0, &[1])).unseal_front(&mut bytes), Ok(4 * all[0].len()));
+        assert_eq!(Decryptor::new(keys(0, &[1])).decrypt_front(&mut bytes), Ok(4 * all[0].len()));
         assert_eq!(bytes, batch.repeat(4));
     }
 
     #[test]
     fn a_marker_is_read_without_a_key() {
         let marker = Marker { control: ControlType::Abort, coordinator_epoch: 3 };
-        let stored = sealed(&mut Sealer::new(keys(0, &[1]), 0), &marker.to_batch(7, 0, 0));
+        let stored = encrypted(&mut Sealer::new(keys(0, &[1]), 0), &marker.to_batch(7, 0, 0));
         assert_eq!(marker_of(&BatchHeader::parse(&stored).unwrap(), &stored), Some(marker));
     }
 }

@@ -162,7 +162,7 @@ impl Consumer {
         let Some(fetching) = self.brokers.get_mut(&broker) else { return };
         fetching.in_flight = false;
         if let Some(code) = error_of(response.error_code) {
-            return self.on_fetch_refused(now, broker, code, metadata);
+            return self.on_fetch_rejected(now, broker, code, metadata);
         }
         fetching.session.on_answer(response.session_id);
         for (partition, want, row) in self.rows(broker, response) {
@@ -267,7 +267,7 @@ impl Consumer {
     }
 
     /// The broker refuses a whole fetch: mostly because it has forgotten the session.
-    fn on_fetch_refused(&mut self, now: Instant, broker: BrokerId, code: ErrorCode, metadata: &mut Metadata) {
+    fn on_fetch_rejected(&mut self, now: Instant, broker: BrokerId, code: ErrorCode, metadata: &mut Metadata) {
         match code {
             ErrorCode::FetchSessionIdNotFound => self.restart_session(broker, true),
             ErrorCode::InvalidFetchSessionEpoch => self.restart_session(broker, false),

@@ -277,17 +277,17 @@ impl Member {
         let is_last_commit = membership.phase == Phase::GivingUp && matches!(asked, Asked::Commit(_));
         let taken = match membership.take(now, asked, answer, consumer, out) {
             Ok(()) => Ok(()),
-            Err(Refusal::Code(code)) => membership.refused(code, is_last_commit, consumer, out),
-            Err(Refusal::Senseless(reason)) => Err(Trouble::Fatal(MemberError::Senseless(reason))),
+            Err(Rejection::Code(code)) => membership.refused(code, is_last_commit, consumer, out),
+            Err(Rejection::Senseless(reason)) => Err(Retry::Fatal(MemberError::Senseless(reason))),
         };
         match taken {
             Ok(()) => (membership.failures, membership.retry_at) = (0, now),
-            Err(Trouble::Passes(code)) => self.fail(now, &code.to_string()),
-            Err(Trouble::CoordinatorMoved(code)) => {
+            Err(Retry::Passes(code)) => self.fail(now, &code.to_string()),
+            Err(Retry::CoordinatorMoved(code)) => {
                 membership.coordinator = None;
                 self.fail(now, &code.to_string());
             }
-            Err(Trouble::Fatal(error)) => {
+            Err(Retry::Fatal(error)) => {
                 membership.stop_reading(consumer);
                 self.end(Err(error), out);
             }
@@ -334,25 +334,25 @@ enum Next {
 }
 
 /// Why an answer is not what was wanted.
-enum Refusal {
+enum Rejection {
     Code(ErrorCode),
     Senseless(String),
 }
 
-impl From<ErrorCode> for Refusal {
+impl From<ErrorCode> for Rejection {
     fn from(code: ErrorCode) -> Self {
         Self::Code(code)
     }
 }
 
-impl From<DecodeError> for Refusal {
+impl From<DecodeError> for Rejection {
     fn from(error: DecodeError) -> Self {
         Self::Senseless(error.to_string())
     }
 }
 
 /// What a refusal means.
-enum Trouble {
+enum Retry {
     /// It may be better soon.
     Passes(ErrorCode),
     /// Somebody else coordinates the group, or soon will.
@@ -424,7 +424,7 @@ impl Membership {
         answer: &Answer,
         consumer: &mut Consumer,
         out: &mut Outbox,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         match asked {
             Asked::Coordinator => self.coordinator = Some(requests::coordinator(answer)?),
             Asked::Join => self.joined(answer.decode::<JoinGroupRequest>()?)?,
@@ -435,7 +435,7 @@ impl Membership {
             }
             Asked::Heartbeat => {
                 let code = error_of(answer.decode::<HeartbeatRequest>()?.error_code);
-                code.map_or(Ok(()), |code| Err(Refusal::Code(code)))?;
+                code.map_or(Ok(()), |code| Err(Rejection::Code(code)))?;
             }
             Asked::Commit(committed) => {
                 self.commit_at = now + COMMIT_INTERVAL;
@@ -490,14 +490,14 @@ impl Membership {
         is_last_commit: bool,
         consumer: &mut Consumer,
         out: &mut Outbox,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), Retry> {
         match code {
             ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration | ErrorCode::UnknownMemberId => {}
             ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable => {
-                return Err(Trouble::CoordinatorMoved(code));
+                return Err(Retry::CoordinatorMoved(code));
             }
-            code if code.retriable() => return Err(Trouble::Passes(code)),
-            code => return Err(Trouble::Fatal(MemberError::Refused(code))),
+            code if code.retriable() => return Err(Retry::Passes(code)),
+            code => return Err(Retry::Fatal(MemberError::Refused(code))),
         }
         if code == ErrorCode::UnknownMemberId {
             self.member_id.clear();
@@ -507,7 +507,7 @@ impl Membership {
         let is_lost = is_over && !std::mem::take(&mut self.moved).is_empty();
         match self.phase {
             Phase::Owning => self.revoke(consumer, out),
-            Phase::GivingUp if self.is_leaving && is_lost => return Err(Trouble::Fatal(MemberError::NotCommitted)),
+            Phase::GivingUp if self.is_leaving && is_lost => return Err(Retry::Fatal(MemberError::NotCommitted)),
             Phase::Revoking | Phase::GivingUp => {}
             Phase::Joining | Phase::Assigning(_) | Phase::Syncing(_) | Phase::LookingUp(_) => {
                 self.phase = Phase::Joining;

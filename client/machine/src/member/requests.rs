@@ -13,7 +13,7 @@ use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, 
 use highwater_wire::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use highwater_wire::{AnyRequest, ConsumerProtocolAssignment, ConsumerProtocolSubscription, EncodeError, ErrorCode};
 
-use super::{Membership, Refusal, SESSION_TIMEOUT};
+use super::{Membership, Rejection, SESSION_TIMEOUT};
 use crate::answer::Answer;
 use crate::boundary::{TopicPartition, by_topic};
 use crate::error_of;
@@ -41,15 +41,15 @@ pub(super) fn find_coordinator(group: &str) -> AnyRequest {
 }
 
 /// Who coordinates the group.
-pub(super) fn coordinator(answer: &Answer) -> Result<BrokerId, Refusal> {
+pub(super) fn coordinator(answer: &Answer) -> Result<BrokerId, Rejection> {
     let response = answer.decode::<FindCoordinatorRequest>()?;
     let found =
-        response.coordinators.first().ok_or_else(|| Refusal::Senseless("no coordinator is named".to_owned()))?;
+        response.coordinators.first().ok_or_else(|| Rejection::Senseless("no coordinator is named".to_owned()))?;
     error_of(found.error_code).map_or(Ok(BrokerId(found.node_id)), |code| Err(code.into()))
 }
 
 /// What a member has been given.
-pub(super) fn assignment(answer: &Answer) -> Result<Vec<TopicPartition>, Refusal> {
+pub(super) fn assignment(answer: &Answer) -> Result<Vec<TopicPartition>, Rejection> {
     let response = answer.decode::<SyncGroupRequest>()?;
     if let Some(code) = error_of(response.error_code) {
         return Err(code.into());
@@ -67,10 +67,10 @@ pub(super) fn assignment(answer: &Answer) -> Result<Vec<TopicPartition>, Refusal
 }
 
 /// Where the group stands in each partition; none where it has committed nothing.
-pub(super) fn offsets(answer: &Answer, owned: &[TopicPartition]) -> Result<Vec<Option<Offset>>, Refusal> {
+pub(super) fn offsets(answer: &Answer, owned: &[TopicPartition]) -> Result<Vec<Option<Offset>>, Rejection> {
     let response = answer.decode::<OffsetFetchRequest>()?;
     let group = response.groups.into_iter().next();
-    let group = group.ok_or_else(|| Refusal::Senseless("nothing is said of the group's offsets".to_owned()))?;
+    let group = group.ok_or_else(|| Rejection::Senseless("nothing is said of the group's offsets".to_owned()))?;
     if let Some(code) = error_of(group.error_code) {
         return Err(code.into());
     }
@@ -91,7 +91,7 @@ pub(super) fn offsets(answer: &Answer, owned: &[TopicPartition]) -> Result<Vec<O
 }
 
 /// Whether a commit was taken. Nobody goes on in a topic that is gone: what is refused for that is done with.
-pub(super) fn committed(answer: &Answer) -> Result<(), Refusal> {
+pub(super) fn committed(answer: &Answer) -> Result<(), Rejection> {
     let response = answer.decode::<OffsetCommitRequest>()?;
     let rows = response.topics.iter().flat_map(|topic| &topic.partitions);
     let mut codes = rows.filter_map(|row| error_of(row.error_code));

@@ -136,7 +136,7 @@ fn assigning_again_drops_what_was_under_way() {
 /// A member of a group gets back what it had, and its partition has nothing new: the broker must be asked for it as if for the first time,
 /// or it would leave it out of its answers.
 #[test]
-fn whoever_reads_a_partition_anew_hears_that_it_is_at_its_end() {
+fn a_partition_that_is_assigned_again_reports_its_end_again() {
     let mut script = at_the_end();
     script.assign(0, Position::Offset(Offset(3)));
     let lines = script.answer(0, FetchResponse { session_id: 9, ..Default::default() });

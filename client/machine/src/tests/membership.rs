@@ -199,7 +199,7 @@ fn a_group_that_refuses_a_member_says_why() {
 }
 
 #[test]
-fn whoever_leaves_a_group_that_has_gone_on_hears_what_was_lost() {
+fn leaving_after_a_rebalance_reports_the_lost_commit() {
     let mut script = Script::with_member();
     script.advance_to(9);
     assert_eq!(script.step(Input::Command(Command::Leave)), ["send 0 OffsetCommit v9 0@9"]);

@@ -18,7 +18,7 @@ use highwater_base::time::Instant;
 use highwater_wire::ErrorCode;
 use highwater_wire::records::ControlType;
 
-use self::requests::{Heard, Question, Role};
+use self::requests::{Question, Reply, Role};
 use super::metadata::Metadata;
 use super::network::{Backoff, Network};
 use super::producer::Producer as Records;
@@ -175,14 +175,14 @@ impl Transactions {
 
     pub fn on_answer(&mut self, now: Instant, answer: &Answer, records: &mut Records, out: &mut Outbox) {
         let Some(question) = self.asked.take() else { return };
-        match question.hear(answer) {
+        match question.parse_reply(answer) {
             Ok(heard) => self.go_on(question, heard, records, out),
             Err(code @ (ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable)) => {
                 self.forget_coordinators();
                 self.back_off(now, code.name());
             }
             Err(code) if code.retriable() => self.back_off(now, code.name()),
-            Err(code) => self.take_refusal(&question, code, out),
+            Err(code) => self.handle_rejection(&question, code, out),
         }
     }
 
@@ -256,14 +256,14 @@ impl Transactions {
         Ok(())
     }
 
-    fn go_on(&mut self, question: Question, heard: Heard, records: &mut Records, out: &mut Outbox) {
+    fn go_on(&mut self, question: Question, heard: Reply, records: &mut Records, out: &mut Outbox) {
         match heard {
-            Heard::Coordinator(broker) => {
+            Reply::Coordinator(broker) => {
                 self.coordinators.insert(question.role(), broker);
                 return;
             }
-            Heard::Producer(producer) => self.producer = producer,
-            Heard::Done => {}
+            Reply::Producer(producer) => self.producer = producer,
+            Reply::Done => {}
         }
         self.failures = 0;
         let needs_epoch = !self.config.bumps_epochs && (self.open.is_loose || self.open.doom.is_some());
@@ -278,7 +278,7 @@ impl Transactions {
     }
 
     /// After a refusal only an abort can go on. Whether an earlier attempt to commit has succeeded, the answer to that tells.
-    fn take_refusal(&mut self, question: &Question, code: ErrorCode, out: &mut Outbox) {
+    fn handle_rejection(&mut self, question: &Question, code: ErrorCode, out: &mut Outbox) {
         match question {
             Question::Find(_) | Question::Init | Question::End(ControlType::Abort) => {
                 return self.fail(code.to_string(), out);

@@ -38,7 +38,7 @@ pub(super) enum Question {
 
 /// What an answer without an error says.
 #[derive(Clone, Copy)]
-pub(super) enum Heard {
+pub(super) enum Reply {
     Coordinator(BrokerId),
     Producer(Producer),
     Done,
@@ -92,7 +92,7 @@ impl Question {
     }
 
     /// What its answer says, or the first error in it that has a cause of its own.
-    pub fn hear(&self, answer: &Answer) -> Result<Heard, ErrorCode> {
+    pub fn parse_reply(&self, answer: &Answer) -> Result<Reply, ErrorCode> {
         let (codes, heard) = self.decode(answer).map_err(|_| ErrorCode::UnknownServerError)?;
         codes
             .into_iter()
@@ -101,12 +101,12 @@ impl Question {
             .map_or(Ok(heard), Err)
     }
 
-    fn decode(&self, answer: &Answer) -> Result<(Vec<i16>, Heard), DecodeError> {
-        let given = |id: i64, epoch| if id < 0 { Heard::Done } else { Heard::Producer(Producer::new(id, epoch)) };
+    fn decode(&self, answer: &Answer) -> Result<(Vec<i16>, Reply), DecodeError> {
+        let given = |id: i64, epoch| if id < 0 { Reply::Done } else { Reply::Producer(Producer::new(id, epoch)) };
         Ok(match self {
             Self::Find(_) => match answer.decode::<FindCoordinatorRequest>()?.coordinators.first() {
-                Some(found) => (vec![found.error_code], Heard::Coordinator(BrokerId(found.node_id))),
-                None => (vec![ErrorCode::UnknownServerError.code()], Heard::Done),
+                Some(found) => (vec![found.error_code], Reply::Coordinator(BrokerId(found.node_id))),
+                None => (vec![ErrorCode::UnknownServerError.code()], Reply::Done),
             },
             Self::Init => {
                 let response = answer.decode::<InitProducerIdRequest>()?;
@@ -115,12 +115,12 @@ impl Question {
             Self::AddPartitions(_) => {
                 let topics = answer.decode::<AddPartitionsToTxnRequest>()?.results_by_topic_v3_and_below;
                 let rows = topics.iter().flat_map(|topic| &topic.results_by_partition);
-                (rows.map(|row| row.partition_error_code).collect(), Heard::Done)
+                (rows.map(|row| row.partition_error_code).collect(), Reply::Done)
             }
-            Self::AddOffsets(_) => (vec![answer.decode::<AddOffsetsToTxnRequest>()?.error_code], Heard::Done),
+            Self::AddOffsets(_) => (vec![answer.decode::<AddOffsetsToTxnRequest>()?.error_code], Reply::Done),
             Self::CommitOffsets(_) => {
                 let topics = answer.decode::<TxnOffsetCommitRequest>()?.topics;
-                (topics.iter().flat_map(|topic| &topic.partitions).map(|row| row.error_code).collect(), Heard::Done)
+                (topics.iter().flat_map(|topic| &topic.partitions).map(|row| row.error_code).collect(), Reply::Done)
             }
             Self::End(_) => {
                 let response = answer.decode::<EndTxnRequest>()?;

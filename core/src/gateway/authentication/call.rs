@@ -8,7 +8,7 @@ use highwater_wire::{
 };
 
 use super::accounts::ListenerAccounts;
-use super::{LoginRefusal, Method, Session, Stage};
+use super::{AuthenticationFailure, Method, Session, Stage};
 use crate::event::{AccessEvent, Event};
 use crate::gateway::call::{Context, Outcome};
 use crate::ids::{ConnectionId, Ticket};
@@ -31,22 +31,22 @@ pub(in crate::gateway) fn handshake(context: &mut Context<'_>, request: &SaslHan
     let is_as_before = |wanted: &Mechanism| session.admitted.as_ref().is_none_or(|(_, before)| before == wanted);
     let Some(mechanism) = Mechanism::named(&request.mechanism).filter(|it| enabled.contains(it) && is_as_before(it))
     else {
-        let refusal = LoginRefusal::Mechanism(AccessEvent::shortened(&request.mechanism));
+        let failure = AuthenticationFailure::Mechanism(AccessEvent::shortened(&request.mechanism));
         return Outcome::Last(
             Box::new(answer(ErrorCode::UnsupportedSaslMechanism).into()),
-            CloseReason::Login(refusal),
+            CloseReason::Login(failure),
         );
     };
     let is_again = matches!(session.stage, Stage::In { .. });
     session.stage = Stage::Exchanging(Method { mechanism, is_bare }, Exchange::new(mechanism));
     if is_again {
-        context.logins.deadlines.set(id, now + LOGIN_WAIT_MAX);
+        context.authenticator.deadlines.set(id, now + LOGIN_WAIT_MAX);
     }
     answer(ErrorCode::None).into()
 }
 
 /// A SaslAuthenticate request in progress.
-pub(in crate::gateway) struct LoginCall {
+pub(in crate::gateway) struct AuthenticationCall {
     method: Method,
     phase: Phase,
 }
@@ -54,11 +54,11 @@ pub(in crate::gateway) struct LoginCall {
 enum Phase {
     Checking(Ticket),
     /// The client hears of its failure only then, so that it cannot try passwords as fast as it can connect.
-    Delaying(Instant, LoginRefusal),
+    Delaying(Instant, AuthenticationFailure),
     Ended(Outcome),
 }
 
-impl LoginCall {
+impl AuthenticationCall {
     /// Takes the client's message.
     ///
     /// # Errors
@@ -76,10 +76,10 @@ impl LoginCall {
             config: context.config,
             image: context.image,
             listener: context.caller.listener,
-            signing_keys: context.logins.signing_keys.get(context.listener_name()).cloned(),
+            signing_keys: context.authenticator.signing_keys.get(context.listener_name()).cloned(),
             now: context.now.wall,
         };
-        let step = exchange.step(&request.auth_bytes, &accounts, &mut context.logins.nonces, context.now.wall.0);
+        let step = exchange.step(&request.auth_bytes, &accounts, &mut context.authenticator.nonces, context.now.wall.0);
         Ok(Self { method, phase: method.take(context, step) })
     }
 
@@ -98,8 +98,8 @@ impl LoginCall {
 
     /// Tells it, and nothing of the reason.
     pub fn handle_deadline(&mut self) {
-        let Phase::Delaying(_, refusal) = &self.phase else { unreachable!("only a failure waits for time to pass") };
-        let reason = CloseReason::Login(refusal.clone());
+        let Phase::Delaying(_, failure) = &self.phase else { unreachable!("only a failure waits for time to pass") };
+        let reason = CloseReason::Login(failure.clone());
         let message = format!("Authentication failed: the credentials for {} are not valid", self.method.mechanism);
         self.phase = Phase::Ended(match self.method.is_bare {
             true => Outcome::Close(reason),
@@ -121,7 +121,7 @@ impl LoginCall {
     /// Checks nothing for a client that has gone away.
     pub fn cancel(&self, context: &mut Context<'_>) {
         if let Phase::Checking(ticket) = self.phase {
-            context.logins.checks.remove(&ticket);
+            context.authenticator.checks.remove(&ticket);
         }
     }
 }
@@ -131,8 +131,8 @@ impl Method {
         let admitted = match step {
             Step::Slow(check) => {
                 let ticket = context.tickets.issue(context.call);
-                context.logins.checks.insert(ticket, check);
-                context.logins.maybe_check(context.out);
+                context.authenticator.checks.insert(ticket, check);
+                context.authenticator.maybe_check(context.out);
                 return Phase::Checking(ticket);
             }
             Step::Challenge(exchange, reply) => {
@@ -140,7 +140,7 @@ impl Method {
                 Ok((reply, None))
             }
             Step::Done(identity, reply) => self.admit(context, identity).map(|lifetime| (reply, lifetime)),
-            Step::Failed(failure) => Err(LoginRefusal::Unproven(self.mechanism, failure)),
+            Step::Failed(failure) => Err(AuthenticationFailure::Unproven(self.mechanism, failure)),
         };
         match admitted {
             Ok((reply, _)) if self.is_bare => Phase::Ended(Outcome::Bare(reply)),
@@ -152,12 +152,12 @@ impl Method {
                         .into(),
                 )
             }
-            Err(refusal) => Phase::Delaying(context.now.mono + context.config.access.failure_delay, refusal),
+            Err(failure) => Phase::Delaying(context.now.mono + context.config.access.failure_delay, failure),
         }
     }
 
     /// Lets a connection in, and returns for how long.
-    fn admit(self, context: &mut Context<'_>, identity: Identity) -> Result<Option<Duration>, LoginRefusal> {
+    fn admit(self, context: &mut Context<'_>, identity: Identity) -> Result<Option<Duration>, AuthenticationFailure> {
         let now = context.now;
         let left =
             identity.expires_ms.map(|at| Duration::from_millis(at.saturating_sub(now.wall.0).max(1).unsigned_abs()));
@@ -165,11 +165,11 @@ impl Method {
         let (id, session) = session(context).expect(HAS_SESSION);
         let principal = identity.principal.clone();
         if let Some((before, _)) = session.admitted.as_ref().filter(|(before, _)| before.principal != principal) {
-            return Err(LoginRefusal::OtherPrincipal(before.principal.clone(), principal));
+            return Err(AuthenticationFailure::OtherPrincipal(before.principal.clone(), principal));
         }
         let stage = Stage::In { until: lifetime.map(|lifetime| now.mono + lifetime) };
         *session = Session { stage, admitted: Some((identity, self.mechanism)), requests: 0 };
-        context.logins.deadlines.clear(id);
+        context.authenticator.deadlines.clear(id);
         context.out.flow.push((id, Flow::LoggedIn));
         let event = AccessEvent::LoggedIn { principal, peer: context.caller.peer, mechanism: self.mechanism };
         context.out.events.push(Event::Access(event));
@@ -182,7 +182,7 @@ const HAS_SESSION: &str = "a call ends with its connection";
 /// The caller's session; none on a listener without SASL.
 fn session<'a>(context: &'a mut Context<'_>) -> Option<(ConnectionId, &'a mut Session)> {
     let id = context.caller.connection?;
-    Some((id, context.logins.sessions.get_mut(&id)?))
+    Some((id, context.authenticator.sessions.get_mut(&id)?))
 }
 
 fn refused(code: ErrorCode, message: &str) -> SaslAuthenticateResponse {

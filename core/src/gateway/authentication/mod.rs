@@ -22,7 +22,7 @@ use highwater_security::Principal;
 use highwater_security::sasl::{Check, Exchange, Identity, Mechanism, Nonces, SigningKeys, USER_BYTES_MAX};
 use highwater_wire::ApiKey;
 
-pub(super) use self::call::{LoginCall, handshake};
+pub(super) use self::call::{AuthenticationCall, handshake};
 use super::alarms::Alarms;
 use crate::config::BrokerConfig;
 use crate::event::AccessEvent;
@@ -32,7 +32,7 @@ use crate::outbox::{Job, Outbox};
 use crate::time::Instant;
 
 /// The connections of one shard that log in by SASL.
-pub(super) struct Logins {
+pub(super) struct Authenticator {
     sessions: BTreeMap<ConnectionId, Session>,
     /// When those that are not in yet are given up.
     deadlines: Alarms,
@@ -69,7 +69,7 @@ struct Method {
 
 /// Why a connection is not let in, or not any more.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum LoginRefusal {
+pub enum AuthenticationFailure {
     /// It has asked for something before it was in.
     #[error("it asks for {0} before it has logged in: the listener needs SASL")]
     OutOfTurn(ApiKey),
@@ -104,11 +104,12 @@ pub(super) fn identify(
     config: &BrokerConfig,
     listener: usize,
     certificate: Option<&str>,
-) -> Result<Identity, LoginRefusal> {
+) -> Result<Identity, AuthenticationFailure> {
     let rules = &config.access.logins[&config.listeners[listener].name].mapping_rules;
     let user_of = |subject: &str| {
         let name = rules.user_of(subject).filter(|name| (1..=USER_BYTES_MAX).contains(&name.len()));
-        name.map(|name| Principal::user(&name)).ok_or_else(|| LoginRefusal::Unmapped(AccessEvent::shortened(subject)))
+        name.map(|name| Principal::user(&name))
+            .ok_or_else(|| AuthenticationFailure::Unmapped(AccessEvent::shortened(subject)))
     };
     let principal = match (config.is_internal(listener), certificate, &config.access.policy) {
         (false, Some(subject), _) => user_of(subject)?,
@@ -116,14 +117,14 @@ pub(super) fn identify(
         // One authority often signs the certificates of nodes and of clients.
         (true, Some(subject), Some(policy)) => match user_of(subject)? {
             user if policy.super_users.contains(&user) => Principal::Node,
-            user => return Err(LoginRefusal::NoNode(user)),
+            user => return Err(AuthenticationFailure::NoNode(user)),
         },
         (true, ..) => Principal::Node,
     };
     Ok(Identity::of(principal))
 }
 
-impl Logins {
+impl Authenticator {
     /// Nobody is there yet. The seed is secret, and another one at every start.
     pub(super) fn new(seed: &[u8]) -> Self {
         Self {
@@ -168,18 +169,18 @@ impl Logins {
     }
 
     /// Says whether a connection may ask for an API now.
-    pub(super) fn admit(&mut self, now: Instant, id: ConnectionId, api: ApiKey) -> Result<(), LoginRefusal> {
+    pub(super) fn admit(&mut self, now: Instant, id: ConnectionId, api: ApiKey) -> Result<(), AuthenticationFailure> {
         let Some(session) = self.sessions.get_mut(&id) else { return Ok(()) };
         match (&session.stage, api) {
             (Stage::In { .. }, ApiKey::SaslHandshake) => Ok(()),
-            (Stage::In { until }, _) if until.is_some_and(|until| until <= now) => Err(LoginRefusal::Expired),
+            (Stage::In { until }, _) if until.is_some_and(|until| until <= now) => Err(AuthenticationFailure::Expired),
             (Stage::In { .. }, _) => Ok(()),
             (Stage::Choosing, ApiKey::ApiVersions | ApiKey::SaslHandshake)
             | (Stage::Exchanging(..), ApiKey::SaslAuthenticate) => {
                 session.requests += 1;
-                if session.requests > LOGIN_REQUESTS_MAX { Err(LoginRefusal::Unfinished) } else { Ok(()) }
+                if session.requests > LOGIN_REQUESTS_MAX { Err(AuthenticationFailure::Unfinished) } else { Ok(()) }
             }
-            (Stage::Choosing | Stage::Exchanging(..) | Stage::Judging, _) => Err(LoginRefusal::OutOfTurn(api)),
+            (Stage::Choosing | Stage::Exchanging(..) | Stage::Judging, _) => Err(AuthenticationFailure::OutOfTurn(api)),
         }
     }
 

@@ -57,7 +57,7 @@ impl TransactionsCall {
             None if context.may_write_somewhere() => Ok(()),
             None => context.require(Operation::IdempotentWrite, Resource::CLUSTER),
         };
-        let refusal = match request.transactional_id.as_deref() {
+        let rejection = match request.transactional_id.as_deref() {
             _ if allowed.is_err() => allowed.err(),
             // A producer that knows one of the two without the other is confused.
             _ if (request.producer_id == -1) != (request.producer_epoch == -1) => Some(ErrorCode::InvalidRequest),
@@ -69,7 +69,7 @@ impl TransactionsCall {
             Some(_) | None => None,
         };
         let mut call = Self::new(Asked::Init(request), 1);
-        match refusal {
+        match rejection {
             Some(code) => call.answers.set(0, Err(code)),
             None => call.take_producer_id(context),
         }

@@ -58,7 +58,7 @@ impl MarkersCall {
             .outcomes
             .finish()
             .into_iter()
-            .map(|outcome| outcome.map_or_else(|refusal| refusal.code, |_| ErrorCode::None));
+            .map(|outcome| outcome.map_or_else(|rejection| rejection.code, |_| ErrorCode::None));
         let results = self.markers.into_iter().map(|marker| {
             let topics = marker.topics.into_iter().map(|topic| {
                 let rows = topic.partition_indexes.into_iter().zip(codes.by_ref());

@@ -9,7 +9,7 @@ use crate::event::AccessEvent;
 use crate::limits::{LOGIN_REQUESTS_MAX, LOGIN_WAIT_MAX};
 
 /// A new connection to the listener with SASL. `root` and `alice` have the password `secret`.
-fn at_the_door(more: &[(&str, &str)]) -> World {
+fn unauthenticated(more: &[(&str, &str)]) -> World {
     let mut world = World::secured(more);
     world.add_user("root");
     world.add_user("alice");
@@ -19,7 +19,7 @@ fn at_the_door(more: &[(&str, &str)]) -> World {
 
 #[test]
 fn a_connection_acts_as_the_user_that_it_has_logged_in_as() {
-    let mut world = at_the_door(&[]);
+    let mut world = unauthenticated(&[]);
     for (mechanism, user, topics) in [(SCRAM, "root", 1), (Mechanism::Plain, "root", 1), (SCRAM, "alice", 0)] {
         world.connect(1, Some("CN=root"));
         assert_eq!(world.log_in(&login(mechanism, user, "secret")).unwrap().session_lifetime_ms, 0);
@@ -29,7 +29,7 @@ fn a_connection_acts_as_the_user_that_it_has_logged_in_as() {
 
 #[test]
 fn no_api_but_those_of_the_login_is_answered_before_it() {
-    let mut world = at_the_door(&[]);
+    let mut world = unauthenticated(&[]);
     for &api in ApiKey::ALL.iter().filter(|api| !matches!(api, ApiKey::ApiVersions | ApiKey::SaslHandshake)) {
         for version in api.versions() {
             world.connect(1, None);
@@ -41,7 +41,7 @@ fn no_api_but_those_of_the_login_is_answered_before_it() {
 
 #[test]
 fn a_failure_is_told_late_and_only_the_operator_hears_why() {
-    let mut world = at_the_door(&[("connection.failed.authentication.delay.ms", "500")]);
+    let mut world = unauthenticated(&[("connection.failed.authentication.delay.ms", "500")]);
     let mut told = Vec::new();
     for (user, why) in [("alice", "the password of \"alice\" is wrong"), ("bob", "no credential")] {
         world.connect(1, None);
@@ -61,7 +61,7 @@ fn a_failure_is_told_late_and_only_the_operator_hears_why() {
 
 #[test]
 fn nothing_gets_past_a_password_that_is_still_being_checked() {
-    let mut world = at_the_door(&[]);
+    let mut world = unauthenticated(&[]);
     world.held_jobs = Some(Vec::new());
     assert!(world.log_in(&login(Mechanism::Plain, "root", "secret")).is_none());
     world.send(MetadataRequest::default(), 12);
@@ -73,7 +73,7 @@ fn nothing_gets_past_a_password_that_is_still_being_checked() {
 
 #[test]
 fn passwords_are_checked_one_at_a_time_and_not_for_those_who_have_left() {
-    let mut world = at_the_door(&[]);
+    let mut world = unauthenticated(&[]);
     world.held_jobs = Some(Vec::new());
     for _ in 0..3 {
         world.connect(1, None);
@@ -90,7 +90,7 @@ fn passwords_are_checked_one_at_a_time_and_not_for_those_who_have_left() {
 
 #[test]
 fn a_login_that_stops_halfway_or_goes_on_for_ever_is_given_up() {
-    let mut world = at_the_door(&[]);
+    let mut world = unauthenticated(&[]);
     ask!(world, SaslHandshake, SaslHandshakeRequest { mechanism: SCRAM.to_string() }, 1);
     world.advance(LOGIN_WAIT_MAX);
     assert!(world.closed().unwrap().contains("has not logged in"));
@@ -101,7 +101,7 @@ fn a_login_that_stops_halfway_or_goes_on_for_ever_is_given_up() {
 
 #[test]
 fn a_mechanism_that_is_not_enabled_is_answered_with_those_that_are() {
-    let mut world = at_the_door(&[("listener.name.sasl_plaintext.sasl.enabled.mechanisms", "SCRAM-SHA-512")]);
+    let mut world = unauthenticated(&[("listener.name.sasl_plaintext.sasl.enabled.mechanisms", "SCRAM-SHA-512")]);
     let answer = ask!(world, SaslHandshake, SaslHandshakeRequest { mechanism: "PLAIN".into() }, 1);
     assert_eq!(
         (answer.error_code, answer.mechanisms),
@@ -112,7 +112,7 @@ fn a_mechanism_that_is_not_enabled_is_answered_with_those_that_are() {
 
 #[test]
 fn after_the_first_version_of_the_handshake_messages_come_and_go_bare() {
-    let mut world = at_the_door(&[]);
+    let mut world = unauthenticated(&[]);
     ask!(world, SaslHandshake, SaslHandshakeRequest { mechanism: SCRAM.to_string() }, 0);
     let mut next = Some(login(SCRAM, "root", "secret").begin("nonce".into()));
     while let Some((attempt, message)) = next {
@@ -128,7 +128,7 @@ fn after_the_first_version_of_the_handshake_messages_come_and_go_bare() {
 
 #[test]
 fn a_session_goes_on_only_if_the_same_user_logs_in_again() {
-    let mut world = at_the_door(&[("connections.max.reauth.ms", "1000")]);
+    let mut world = unauthenticated(&[("connections.max.reauth.ms", "1000")]);
     for _ in 0..3 {
         assert_eq!(world.log_in(&login(SCRAM, "root", "secret")).unwrap().session_lifetime_ms, 1000);
         world.advance(Duration::from_millis(999));
@@ -162,7 +162,7 @@ fn a_certificate_that_no_rule_maps_does_not_get_in() {
 
 #[test]
 fn only_the_login_of_the_configuration_makes_a_node() {
-    let mut world = at_the_door(&[
+    let mut world = unauthenticated(&[
         ("inter.broker.listener.name", "SASL_PLAINTEXT"),
         ("sasl.mechanism.inter.broker.protocol", "SCRAM-SHA-256"),
         ("listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config", "m required username=node password=shared;"),

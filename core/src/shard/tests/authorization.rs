@@ -24,7 +24,7 @@ const TRANSACTION: ErrorCode = ErrorCode::TransactionalIdAuthorizationFailed;
 
 /// What a user without any right is refused with; nothing where an API needs none, or only leaves things out. An API that is added
 /// does not compile without its line.
-fn refusals(api: ApiKey, version: i16) -> &'static [ErrorCode] {
+fn denial_codes(api: ApiKey, version: i16) -> &'static [ErrorCode] {
     use ApiKey::*;
     match api {
         ApiVersions | SaslHandshake | SaslAuthenticate | DescribeCluster | ListGroups | ListTransactions => &[],
@@ -114,7 +114,7 @@ fn draw(api: ApiKey, version: i16, seed: u64, topic: Uuid) -> AnyRequest {
 }
 
 #[test]
-fn a_user_without_rights_is_refused_every_api_in_every_version_and_changes_nothing() {
+fn a_user_without_acls_is_denied_every_api_in_every_version_and_changes_nothing() {
     let mut world = world_with_a_group();
     ask!(world, FindCoordinator, FindCoordinatorRequest { key_type: 1, key: "x".into(), ..Default::default() }, 3);
     world.be("alice");
@@ -122,7 +122,7 @@ fn a_user_without_rights_is_refused_every_api_in_every_version_and_changes_nothi
     for (api, version) in
         ApiKey::ALL.iter().flat_map(|api| crate::gateway::served(*api).into_iter().flatten().map(|it| (*api, it)))
     {
-        let expected = refusals(api, version);
+        let expected = denial_codes(api, version);
         let mut seen = BTreeSet::new();
         for seed in 0..if expected.is_empty() { 0 } else { 60 } {
             let mut request = draw(api, version, seed, Uuid(topic.0));
@@ -170,7 +170,7 @@ fn commit(world: &mut World) -> Vec<i16> {
 }
 
 #[test]
-fn a_right_opens_its_own_operation_on_its_own_topic_and_a_refusal_is_an_event() {
+fn an_acl_allows_only_its_operation_on_its_topic_and_a_denial_is_an_event() {
     let mut world = World::secured(&[]);
     world.allow(&[(Write, Resource::topic("t"))]);
     world.append(0, &["a"]);
@@ -268,7 +268,7 @@ fn an_idempotent_producer_needs_only_a_topic_to_write_to() {
 }
 
 #[test]
-fn a_verdict_is_explained_by_the_rule_that_decides() {
+fn a_verdict_is_explained_by_the_deciding_acl() {
     let mut world = World::secured(&[]);
     world.allow(&[(Read, Resource::topic("*"))]);
     world.be("root");
@@ -284,7 +284,7 @@ fn a_verdict_is_explained_by_the_rule_that_decides() {
 }
 
 #[test]
-fn users_and_rules_survive_a_snapshot() {
+fn users_and_acls_survive_a_snapshot() {
     let mut world = World::secured(&[]);
     world.add_user("alice");
     world.allow(&[(Read, Resource::topic("t")), (Describe, Resource::CLUSTER)]);

@@ -71,7 +71,7 @@ fn a_consumer_at_the_wrong_broker_is_told_who_leads() {
 }
 
 /// Asks who leads a topic's first partition, while broker 2 is in doubt.
-fn ask_in_doubt(world: &mut World, topic: &str) {
+fn ask_while_suspected(world: &mut World, topic: &str) {
     world.handle(Input::Shard(SHARD, ShardMessage::Doubted(BrokerId(2))));
     let topics = Some(vec![MetadataRequestTopic { name: Some(topic.to_owned()), ..Default::default() }]);
     world.send(MetadataRequest { topics, ..Default::default() }, 12);
@@ -86,9 +86,9 @@ fn told_leader(world: &mut World) -> Option<i32> {
 #[test]
 fn metadata_wait_for_the_word_on_a_leader_whose_connection_broke() {
     let mut world = world();
-    ask_in_doubt(&mut world, "t");
+    ask_while_suspected(&mut world, "t");
     assert_eq!(told_leader(&mut world), Some(1), "other leaders are told at once");
-    ask_in_doubt(&mut world, "far");
+    ask_while_suspected(&mut world, "far");
     world.publish();
     assert_eq!(told_leader(&mut world), None);
     heartbeat(&mut world, true);
@@ -97,11 +97,11 @@ fn metadata_wait_for_the_word_on_a_leader_whose_connection_broke() {
 }
 
 #[test]
-fn a_leader_that_lives_after_all_is_told_when_the_doubt_is_over() {
+fn a_suspected_leader_that_is_alive_is_returned_when_the_wait_ends() {
     let mut world = world();
-    ask_in_doubt(&mut world, "far");
+    ask_while_suspected(&mut world, "far");
     world.advance(crate::limits::LEADER_DOUBT_MAX / 2);
-    ask_in_doubt(&mut world, "far");
+    ask_while_suspected(&mut world, "far");
     world.advance(crate::limits::LEADER_DOUBT_MAX / 2);
     assert_eq!([told_leader(&mut world), told_leader(&mut world)], [Some(2); 2]);
 }

@@ -33,7 +33,7 @@ fn lets_in(world: &mut World, token: &CreateDelegationTokenResponse) -> bool {
 }
 
 #[test]
-fn a_token_has_the_rights_of_its_owner_but_makes_no_other() {
+fn a_token_has_its_owners_permissions_but_cannot_create_tokens() {
     let (mut world, token) = world_with_a_token();
     assert!(lets_in(&mut world, &token));
     assert_eq!(world.visible_topics(), ["t"]);

@@ -19,7 +19,7 @@ fn end_round(world: &mut World) {
 }
 
 #[test]
-fn one_round_answers_for_all_partitions_and_no_file_is_synced() {
+fn one_wal_write_acknowledges_all_partitions_and_no_file_is_synced() {
     let mut world = world();
     [0, 1, 0].into_iter().for_each(|partition| world.send(produce(-1, "t", partition, batch(&["a"])), 12));
     assert!(world.answers.is_empty(), "nothing is acknowledged before it is durable");
@@ -42,7 +42,7 @@ fn a_large_batch_is_synced_in_its_own_file_and_keeps_no_small_one_waiting() {
 }
 
 #[test]
-fn a_ring_that_is_full_leaves_appends_to_the_syncs_until_it_is_free_again() {
+fn a_full_wal_falls_back_to_segment_syncs_until_it_has_space() {
     let mut world = world();
     let send = |world: &mut World| world.send(produce(-1, "t", 0, batch(&["a"])), 12);
     for _ in 0..7 {
@@ -62,7 +62,7 @@ fn a_ring_that_is_full_leaves_appends_to_the_syncs_until_it_is_free_again() {
 }
 
 #[test]
-fn a_round_that_fails_halts_the_broker_and_acknowledges_nothing() {
+fn a_failed_wal_write_halts_the_broker_and_acknowledges_nothing() {
     let mut world = world();
     world.send(produce(-1, "t", 0, batch(&["a"])), 12);
     world.handle(Input::Overwritten(Err(std::io::ErrorKind::Other.into())));

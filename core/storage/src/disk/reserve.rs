@@ -132,7 +132,7 @@ impl DiskWithReserve {
     }
 
     /// Does what needs room.
-    fn with_room<T>(&mut self, mut verb: impl FnMut(&mut dyn Disk) -> io::Result<T>) -> io::Result<T> {
+    fn with_reserve<T>(&mut self, mut verb: impl FnMut(&mut dyn Disk) -> io::Result<T>) -> io::Result<T> {
         if self.is_growing {
             self.try_refill()?;
             return verb(self.disk.as_mut());
@@ -150,7 +150,7 @@ impl Disk for DiskWithReserve {
     fn open(&mut self, path: &LogPath, mode: OpenMode) -> io::Result<FileId> {
         match mode {
             OpenMode::Existing => self.disk.open(path, mode),
-            OpenMode::New => self.with_room(|disk| disk.open(path, mode)),
+            OpenMode::New => self.with_reserve(|disk| disk.open(path, mode)),
         }
     }
 
@@ -163,7 +163,7 @@ impl Disk for DiskWithReserve {
     }
 
     fn append(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64> {
-        self.with_room(|disk| disk.append(file, parts))
+        self.with_reserve(|disk| disk.append(file, parts))
     }
 
     fn overwrite(&mut self, file: FileId, pos: u64, bytes: &[u8]) -> io::Result<()> {
@@ -183,7 +183,7 @@ impl Disk for DiskWithReserve {
     }
 
     fn create_dir(&mut self, path: &LogPath) -> io::Result<()> {
-        self.with_room(|disk| disk.create_dir(path))
+        self.with_reserve(|disk| disk.create_dir(path))
     }
 
     fn list(&self, dir: &LogPath) -> io::Result<Vec<DirEntry>> {
@@ -201,7 +201,7 @@ impl Disk for DiskWithReserve {
     }
 
     fn replace(&mut self, path: &LogPath, bytes: &[u8]) -> io::Result<()> {
-        self.with_room(|disk| disk.replace(path, bytes))
+        self.with_reserve(|disk| disk.replace(path, bytes))
     }
 
     fn space(&self) -> io::Result<Space> {

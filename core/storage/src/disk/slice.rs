@@ -6,7 +6,7 @@ use bytes::Bytes;
 use highwater_wire::records::BatchHeader;
 
 use super::Pin;
-use crate::encryption::{PartitionKeys, Unsealer};
+use crate::encryption::{Decryptor, PartitionKeys};
 
 /// A run of bytes in a file, to be sent without being read into the core.
 #[derive(Clone, Debug)]
@@ -18,12 +18,12 @@ pub struct FileSlice {
     /// How many bytes its reader gets.
     pub len: u64,
     /// There if the file has other bytes than those: they must be read, and cannot be sent as they lie.
-    pub sealed: Option<Sealed>,
+    pub sealed: Option<EncryptedRun>,
 }
 
 /// How whole batches of an encrypted topic lie in their file.
 #[derive(Clone, Debug)]
-pub struct Sealed {
+pub struct EncryptedRun {
     /// What unseals them.
     pub keys: PartitionKeys,
     /// How many bytes they have there.
@@ -66,7 +66,7 @@ impl FileSlice {
                 if first_len > bytes.len() {
                     bytes = self.read_stored(first_len as u64)?;
                 }
-                Unsealer::new(sealed.keys.clone()).unseal_front(&mut bytes)?
+                Decryptor::new(sealed.keys.clone()).decrypt_front(&mut bytes)?
             }
         };
         if bytes.len() as u64 > self.len || bytes.is_empty() && self.len > 0 {

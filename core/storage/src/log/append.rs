@@ -114,14 +114,14 @@ impl Log {
     /// Bytes that are not batches, or batches that do not go on where the log ends; a full disk, or a broken one. The
     /// batches before the one at fault are appended.
     pub fn append_as_follower(&mut self, disk: &mut dyn Disk, records: &Bytes) -> Result<Appended, AppendError> {
-        self.append_copies(disk, records, &History::default())
+        self.append_replicated(disk, records, &History::default())
     }
 
     /// Appends batches as the leader has them, with what they do not tell of its log's history.
     ///
     /// # Errors
     /// As [`Self::append_as_follower`].
-    pub fn append_copies(
+    pub fn append_replicated(
         &mut self,
         disk: &mut dyn Disk,
         records: &Bytes,
@@ -138,12 +138,12 @@ impl Log {
                 return Err(AppendError::CorruptMessage(message));
             }
             for first in self.emptied_before(&header, history) {
-                rolled = self.append_copy(disk, &first, &[])?.or(rolled);
+                rolled = self.append_replicated_batch(disk, &first, &[])?.or(rolled);
             }
             if history.ends_before(Offset(header.base_offset)) {
                 break;
             }
-            rolled = self.append_copy(disk, &header, &bytes[BatchHeader::LEN..])?.or(rolled);
+            rolled = self.append_replicated_batch(disk, &header, &bytes[BatchHeader::LEN..])?.or(rolled);
             if Offset(header.last_offset()) >= history.producers_from || header.is_transactional() {
                 self.ended.note(&mut self.producers, &header, &bytes);
             }
@@ -169,7 +169,7 @@ impl Log {
     }
 
     /// Appends one batch as it is. Returns the first offset of the segment that was opened for it.
-    fn append_copy(
+    fn append_replicated_batch(
         &mut self,
         disk: &mut dyn Disk,
         header: &BatchHeader,
@@ -189,9 +189,9 @@ impl Log {
     fn write(&mut self, disk: &mut dyn Disk, header: &BatchHeader, records: &[u8]) -> io::Result<()> {
         let interval = self.config.index_interval_bytes;
         let segment = self.segments.last_entry().expect("a log always has a segment").into_mut();
-        match &mut self.sealer {
+        match &mut self.encryptor {
             None => segment.append(disk, &[&header.to_bytes(), records], &[*header], interval)?,
-            Some(sealer) => segment.append_sealed(disk, sealer, [(header, records)], interval)?,
+            Some(encryptor) => segment.append_encrypted(disk, encryptor, [(header, records)], interval)?,
         }
         self.lowered = None;
         self.durability.touch(segment.file);
@@ -221,7 +221,7 @@ impl Log {
         let next = Segment::create(disk, &self.dir, base)?;
         self.rolled_at = self.durability.touch_new_segment(next.file);
         let dir = self.dir.clone();
-        let nothing_left = !self.active_mut().seal_index(disk, &dir)?;
+        let nothing_left = !self.active_mut().close_index(disk, &dir)?;
         assert!(nothing_left, "the index was flushed before");
         self.segments.insert(base, next);
         Ok(base)

@@ -49,16 +49,16 @@ impl Tail {
 
 #[derive(Debug)]
 pub(super) struct Durability {
-    settled: Offset,
+    flushed: Offset,
     /// Below this, what is not settled was written ahead.
-    written_ahead: Offset,
+    in_wal: Offset,
     /// How many bytes of the last segment are durable; none while a change must be first.
     durable_len: Option<u64>,
     /// The newest change that later records rely on.
     relied_on: u64,
     files: BTreeSet<FileId>,
     /// Files that may hold a change of an earlier process: the next sync, whatever it is for, covers them too.
-    doubtful: BTreeSet<FileId>,
+    inherited: BTreeSet<FileId>,
     directory: bool,
     /// The directory itself may be new in its parent.
     parent: bool,
@@ -79,14 +79,14 @@ struct Submitted {
 }
 
 impl Durability {
-    pub fn new(settled: Offset) -> Self {
+    pub fn new(flushed: Offset) -> Self {
         Self {
-            settled,
-            written_ahead: Offset(0),
+            flushed,
+            in_wal: Offset(0),
             durable_len: None,
             relied_on: 0,
             files: BTreeSet::new(),
-            doubtful: BTreeSet::new(),
+            inherited: BTreeSet::new(),
             directory: false,
             parent: false,
             changes: 0,
@@ -97,23 +97,23 @@ impl Durability {
 
     /// Everything below is durable.
     pub fn synced(&self) -> Offset {
-        self.settled.max(self.written_ahead)
+        self.flushed.max(self.in_wal)
     }
 
     /// Everything below is durable in the log's own files.
-    pub fn settled(&self) -> Offset {
-        self.settled
+    pub fn flushed(&self) -> Offset {
+        self.flushed
     }
 
     /// Where the [`Tail`] begins, and the change that it comes after. A log's first records are synced in its own files: with that
     /// its recovery point says that there is something to lose.
     pub fn tail_start(&self) -> Option<(u64, u64)> {
-        self.durable_len.filter(|_| self.settled > Offset(0)).map(|position| (position, self.relied_on))
+        self.durable_len.filter(|_| self.flushed > Offset(0)).map(|position| (position, self.relied_on))
     }
 
     /// A copy of these bytes is durable.
     pub fn mark_written_ahead(&mut self, tail: &Tail) {
-        self.written_ahead = self.written_ahead.max(tail.upto);
+        self.in_wal = self.in_wal.max(tail.upto);
         if tail.change == self.relied_on {
             self.durable_len = self.durable_len.max(Some(tail.position + u64::from(tail.len)));
         }
@@ -125,8 +125,8 @@ impl Durability {
     }
 
     /// A file may have been changed by an earlier process. That alone needs no sync, but what comes after it does.
-    pub fn doubt(&mut self, file: FileId) {
-        self.doubtful.insert(file);
+    pub fn touch_inherited(&mut self, file: FileId) {
+        self.inherited.insert(file);
     }
 
     /// Names or small files changed. Returns the change's number.
@@ -164,12 +164,12 @@ impl Durability {
     /// The file is closed; its bytes no longer matter.
     pub fn forget(&mut self, file: FileId) {
         self.files.remove(&file);
-        self.doubtful.remove(&file);
+        self.inherited.remove(&file);
     }
 
     /// The log was cut to `end`.
     pub fn truncate(&mut self, end: Offset) {
-        (self.settled, self.written_ahead) = (self.settled.min(end), self.written_ahead.min(end));
+        (self.flushed, self.in_wal) = (self.flushed.min(end), self.in_wal.min(end));
         for submitted in &mut self.submitted {
             submitted.counts = submitted.counts.min(end);
         }
@@ -181,8 +181,8 @@ impl Durability {
             return None;
         }
         // Names that the earlier process removed are in doubt with the files that it cut.
-        self.directory |= !self.doubtful.is_empty();
-        self.files.append(&mut self.doubtful);
+        self.directory |= !self.inherited.is_empty();
+        self.files.append(&mut self.inherited);
         let files = std::mem::take(&mut self.files).into_iter().map(|file| disk.pin(file)).collect();
         let own = self.directory.then(|| dir.clone());
         let parent = dir.parent().filter(|_| self.parent);
@@ -195,7 +195,7 @@ impl Durability {
     pub fn mark_synced(&mut self, upto: Offset) {
         let submitted = self.submitted.pop_front().expect("only what was submitted is reported as synced");
         assert_eq!(submitted.upto, upto, "syncs are reported in the order in which they were submitted");
-        self.settled = self.settled.max(submitted.counts);
+        self.flushed = self.flushed.max(submitted.counts);
         self.changes_synced = submitted.changes;
         if self.is_change_synced(self.relied_on) {
             self.durable_len = self.durable_len.max(Some(submitted.len));

@@ -6,23 +6,23 @@ use highwater_wire::records::BatchHeader;
 
 use super::Log;
 use super::segment::Segment;
-use crate::disk::{Disk, FileSlice, Sealed};
+use crate::disk::{Disk, EncryptedRun, FileSlice};
 use crate::encryption::{COUNT_LEN, OVERHEAD, PartitionKeys, Sealer};
 
 impl Log {
     /// Seals all that is written from now on. A log that has sealed batches opens without keys, but must get them before it is used.
-    pub fn seal_with(&mut self, sealer: Sealer) {
-        self.sealer = Some(sealer);
+    pub fn seal_with(&mut self, encryptor: Sealer) {
+        self.encryptor = Some(encryptor);
     }
 
     /// What unseals its batches, if it is encrypted.
     pub fn keys(&self) -> Option<&PartitionKeys> {
-        self.sealer.as_ref().map(Sealer::keys)
+        self.encryptor.as_ref().map(Sealer::keys)
     }
 
     /// Bytes by which each batch is longer in the files than its producer has made it.
     pub fn overhead(&self) -> u64 {
-        if self.sealer.is_some() { OVERHEAD as u64 } else { 0 }
+        if self.encryptor.is_some() { OVERHEAD as u64 } else { 0 }
     }
 
     /// The batches between two places of a segment, as readers get them.
@@ -35,16 +35,16 @@ impl Log {
                 let reason = format!("{count} encrypted batches do not fit between the bytes {from} and {to}");
                 io::Error::new(io::ErrorKind::InvalidData, reason)
             })?;
-        Ok(FileSlice { len, sealed: Some(Sealed { keys: keys.clone(), stored_len: stored.len }), ..stored })
+        Ok(FileSlice { len, sealed: Some(EncryptedRun { keys: keys.clone(), stored_len: stored.len }), ..stored })
     }
 }
 
 impl Segment {
     /// Seals batches, given by their headers and records, and appends them. An error leaves the segment as it was.
-    pub(super) fn append_sealed<'a>(
+    pub(super) fn append_encrypted<'a>(
         &mut self,
         disk: &mut dyn Disk,
-        sealer: &mut Sealer,
+        encryptor: &mut Sealer,
         batches: impl IntoIterator<Item = (&'a BatchHeader, &'a [u8])>,
         index_interval_bytes: u32,
     ) -> io::Result<()> {
@@ -52,16 +52,16 @@ impl Segment {
         let mut headers = Vec::new();
         for (header, records) in batches {
             count = count.wrapping_add(1);
-            headers.push(sealer.seal(header, records, count, &mut bytes));
+            headers.push(encryptor.encrypt(header, records, count, &mut bytes));
         }
         self.append(disk, &[&bytes], &headers, index_interval_bytes)?;
-        self.sealed_count = Some(count);
+        self.encrypted_count = Some(count);
         Ok(())
     }
 
     /// How many sealed batches lie before a place where one ends.
     fn count_at(&self, disk: &dyn Disk, position: u64) -> io::Result<u32> {
-        if let Some(count) = self.sealed_count.filter(|_| position == self.size) {
+        if let Some(count) = self.encrypted_count.filter(|_| position == self.size) {
             return Ok(count);
         }
         let Some(at) = position.checked_sub(COUNT_LEN as u64) else { return Ok(0) };

@@ -88,7 +88,7 @@ impl Index {
     }
 
     /// The index of a closed segment, with `entries` entries in its file; none if it is missing or has another length.
-    pub fn open_sealed(disk: &mut dyn Disk, path: &LogPath, base: Offset, entries: usize) -> io::Result<Option<Self>> {
+    pub fn open_closed(disk: &mut dyn Disk, path: &LogPath, base: Offset, entries: usize) -> io::Result<Option<Self>> {
         let Some(file) = open_existing(disk, path)? else {
             return Ok((entries == 0).then_some(Self { base, file: None, written: 0, memory: None }));
         };
@@ -181,7 +181,7 @@ impl Index {
     }
 
     /// The segment is closed: everything goes to the file and leaves the memory. True if anything was written.
-    pub fn seal(&mut self, disk: &mut dyn Disk, path: &LogPath) -> io::Result<bool> {
+    pub fn close(&mut self, disk: &mut dyn Disk, path: &LogPath) -> io::Result<bool> {
         let written = self.flush(disk, path)?;
         self.memory = None;
         Ok(written)

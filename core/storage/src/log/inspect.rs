@@ -20,7 +20,7 @@ use super::names::{self, Generation, Kind};
 use super::recovery::{OpenLogError, read_small};
 use super::scan::{Scanned, Scanner};
 use crate::disk::{Disk, LogPath, OpenMode};
-use crate::encryption::{self, PartitionKeys, Unsealer};
+use crate::encryption::{self, Decryptor, PartitionKeys};
 
 /// Reads one segment file from its start.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ pub struct SegmentReader {
     file: FileId,
     scanner: Scanner,
     codecs: Codecs,
-    unsealer: Option<Unsealer>,
+    decryptor: Option<Decryptor>,
     base: Offset,
     next: Offset,
 }
@@ -108,8 +108,8 @@ impl SegmentReader {
         };
         let file = disk.open(path, OpenMode::Existing)?;
         let scanner = Scanner::new(disk, file, 0)?;
-        let unsealer = keys.map(Unsealer::new);
-        Ok(Self { path: path.clone(), file, scanner, codecs: Codecs::default(), unsealer, base, next: base })
+        let decryptor = keys.map(Decryptor::new);
+        Ok(Self { path: path.clone(), file, scanner, codecs: Codecs::default(), decryptor, base, next: base })
     }
 
     /// Takes the next batch.
@@ -143,11 +143,11 @@ impl SegmentReader {
     fn look_into(&mut self, position: u64, header: BatchHeader) -> Result<FoundBatch, String> {
         let stored = self.scanner.batch(&header);
         let (stored_len, key_version) = (stored.len() as u64, encryption::key_version(stored));
-        let (header, bytes) = match &mut self.unsealer {
-            Some(unsealer) => unsealer.unseal(stored).map_err(|error| error.to_string())?,
+        let (header, bytes) = match &mut self.decryptor {
+            Some(decryptor) => decryptor.decrypt(stored).map_err(|error| error.to_string())?,
             None => (header, Bytes::copy_from_slice(stored)),
         };
-        if key_version.is_none() || self.unsealer.is_some() {
+        if key_version.is_none() || self.decryptor.is_some() {
             walk(&mut self.codecs, &bytes, DECOMPRESSED_BATCH_BYTES_MAX, |_| {}).map_err(|error| error.to_string())?;
         }
         Ok(FoundBatch { position, stored_len, key_version, header, bytes })

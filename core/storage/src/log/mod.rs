@@ -79,7 +79,7 @@ pub struct Log {
     dir: LogPath,
     config: LogConfig,
     /// There if the topic is encrypted.
-    sealer: Option<Sealer>,
+    encryptor: Option<Sealer>,
     /// By their base offsets. Never empty.
     segments: BTreeMap<Offset, Segment>,
     start: Offset,
@@ -118,7 +118,7 @@ pub struct Log {
     /// The change that lowered the checkpoint for a truncation to come; until then there is no new one.
     lowered: Option<u64>,
     /// The change that cut the log last.
-    cut_change: u64,
+    truncation_change: u64,
     /// Segments that are out of the log, whose files stay until that is durable.
     removing: Vec<Removing>,
 }
@@ -163,7 +163,7 @@ impl Log {
         Ok(Self {
             dir,
             config,
-            sealer: None,
+            encryptor: None,
             segments: BTreeMap::from([(first.base, first)]),
             start,
             start_batch: start,
@@ -185,7 +185,7 @@ impl Log {
             is_uncleanable: false,
             replaced: Vec::new(),
             lowered: None,
-            cut_change: 0,
+            truncation_change: 0,
             removing: Vec::new(),
         })
     }
@@ -208,7 +208,7 @@ impl Log {
     /// Whether what was cut off the end is gone for good. While it is not, power loss may bring it back below what was appended
     /// since, where nobody would look for it.
     pub fn is_cut_synced(&self) -> bool {
-        self.durability.is_change_synced(self.cut_change)
+        self.durability.is_change_synced(self.truncation_change)
     }
 
     /// Where the batch begins that holds the first offset that may be read: who copies the log begins there, since batches
@@ -229,7 +229,7 @@ impl Log {
 
     /// Everything below this is durable in the log's own files. What was only written ahead is not.
     pub fn settled_offset(&self) -> Offset {
-        self.durability.settled()
+        self.durability.flushed()
     }
 
     /// Up to where its checkpoint reaches.

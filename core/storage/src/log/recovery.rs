@@ -135,9 +135,9 @@ impl Log {
             self.durability.touch(file);
         }
         // The process before may have cut a segment back to the floor and died before the sync.
-        let cut_back = self.segments.values().filter(|segment| segment.next == floor);
-        for file in cut_back.flat_map(|segment| [Some(segment.file), segment.index.file()]).flatten() {
-            self.durability.doubt(file);
+        let truncated_to_floor = self.segments.values().filter(|segment| segment.next == floor);
+        for file in truncated_to_floor.flat_map(|segment| [Some(segment.file), segment.index.file()]).flatten() {
+            self.durability.touch_inherited(file);
         }
         self.check();
         Ok(())
@@ -170,7 +170,7 @@ struct Opening {
     /// Segments that are not part of the log. What says so may not be durable yet, so their files stay until it is.
     leftovers: Vec<Segment>,
     /// Files that were cut: were a cut undone, its torn end would come to lie before records that are synced by then.
-    cut: Vec<FileId>,
+    truncated: Vec<FileId>,
 }
 
 impl Opening {
@@ -230,7 +230,7 @@ impl Opening {
             next: Offset(0),
             stale_removed,
             leftovers: Vec::new(),
-            cut: Vec::new(),
+            truncated: Vec::new(),
             checkpoint,
             dir,
             config,
@@ -267,11 +267,11 @@ impl Opening {
         let is_moved = self.start.is_some_and(|start| start > Offset(0));
         let start_change = if is_moved { durability.touch_directory() } else { 0 };
         let removing = self.leftovers.into_iter().map(|segment| Removing::new(segment, checkpoint_change)).collect();
-        self.cut.iter().for_each(|file| durability.touch(*file));
+        self.truncated.iter().for_each(|file| durability.touch(*file));
         let log = Log {
             dir: self.dir,
             config: self.config,
-            sealer: None,
+            encryptor: None,
             segments: self.segments,
             start: self.start.unwrap_or(first).max(first),
             start_batch: first,
@@ -293,7 +293,7 @@ impl Opening {
             is_uncleanable: false,
             replaced: Vec::new(),
             lowered: None,
-            cut_change: 0,
+            truncation_change: 0,
             removing,
         };
         Ok((log, self.recovery))
@@ -317,9 +317,9 @@ impl Opening {
         // they are.
         self.epochs.truncate_end(offset);
         (self.producers, self.ended) = (producers, ended);
-        if let Some((active, sealed)) = segments.split_last() {
-            for mark in sealed {
-                let segment = self.open_sealed(disk, mark)?;
+        if let Some((active, closed)) = segments.split_last() {
+            for mark in closed {
+                let segment = self.open_closed(disk, mark)?;
                 self.next = segment.next;
                 self.segments.insert(mark.base, segment);
             }
@@ -343,7 +343,7 @@ impl Opening {
         Err(self.damaged(names::log(&self.dir, *base, *generation), 0, *base, reason))
     }
 
-    fn open_sealed(&mut self, disk: &mut dyn Disk, mark: &SegmentMark) -> Result<Segment, OpenLogError> {
+    fn open_closed(&mut self, disk: &mut dyn Disk, mark: &SegmentMark) -> Result<Segment, OpenLogError> {
         let (file, len) = self.open_marked(disk, mark)?;
         if len != mark.size {
             let reason = format!("it has {len} bytes instead of {}", mark.size);
@@ -352,13 +352,13 @@ impl Opening {
         }
         let path = names::index(&self.dir, mark.base, mark.generation);
         if self.has_epochs {
-            let index = Index::open_sealed(disk, &path, mark.base, mark.index_entries);
+            let index = Index::open_closed(disk, &path, mark.base, mark.index_entries);
             if let Some(index) = index.map_err(|error| self.io(error))? {
                 return Ok(marked_segment(mark, file, index));
             }
         }
         let mut segment = self.read_again(disk, mark, file)?;
-        segment.seal_index(disk, &self.dir).map_err(|error| self.io(error))?;
+        segment.close_index(disk, &self.dir).map_err(|error| self.io(error))?;
         Ok(segment)
     }
 
@@ -445,7 +445,7 @@ impl Opening {
                 break;
             }
             files.next();
-            self.seal_last(disk)?;
+            self.close_last(disk)?;
             self.next = base;
             let (file, _) = self.open_file(disk, &names::log(&self.dir, base, generation))?;
             // What an earlier process left of the index is not trusted: it is written again when the segment is closed.
@@ -479,7 +479,7 @@ impl Opening {
         if torn > 0 && !planted::is(Bug::TornTailKept) {
             let file = self.segments.get(&base).expect("as above").file;
             disk.truncate(file, scanner.position()).map_err(|error| self.io(error))?;
-            self.cut.push(file);
+            self.truncated.push(file);
             self.recovery.bytes_truncated += torn;
         }
         Ok(())
@@ -521,12 +521,12 @@ impl Opening {
     }
 
     /// Closes the segment that was read last, as the roll had done.
-    fn seal_last(&mut self, disk: &mut dyn Disk) -> Result<(), OpenLogError> {
+    fn close_last(&mut self, disk: &mut dyn Disk) -> Result<(), OpenLogError> {
         let Some(mut last) = self.segments.last_entry() else { return Ok(()) };
         let next = last.get().next;
-        let sealed = last.get_mut().seal_index(disk, &self.dir);
+        let closed = last.get_mut().close_index(disk, &self.dir);
         let snapshot = disk.replace(&names::snapshot(&self.dir, next), &self.producers.to_bytes(next));
-        sealed.and(snapshot.map(|()| true)).map_err(|error| self.io(error))?;
+        closed.and(snapshot.map(|()| true)).map_err(|error| self.io(error))?;
         Ok(())
     }
 

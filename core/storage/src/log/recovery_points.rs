@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_journal_cut_or_flipped_anywhere_only_forgets() {
+    fn a_journal_truncated_or_flipped_anywhere_only_loses_entries() {
         let mut disk = MemoryDisk::new();
         let mut points = open(&mut disk, 1);
         for offset in 1..=5 {
@@ -362,12 +362,16 @@ mod tests {
         let len = disk.bytes(&journal(1)).unwrap().len();
         for at in HEADER.len()..len {
             let whole = i64::try_from((at - HEADER.len()) / ENTRY_LEN).unwrap();
-            let mut cut = disk.clone();
-            cut.bytes_mut(&journal(1)).unwrap().truncate(at);
-            let mut points = open(&mut cut, 1);
+            let mut truncated = disk.clone();
+            truncated.bytes_mut(&journal(1)).unwrap().truncate(at);
+            let mut points = open(&mut truncated, 1);
             assert_eq!(points.get(partition(1, 0)), (whole > 0).then_some(Offset(whole)));
-            points.record(&mut cut, &[(partition(1, 0), Offset(9))]).unwrap();
-            assert_eq!(open(&mut cut, 1).get(partition(1, 0)), Some(Offset(9)), "what follows a torn end is read");
+            points.record(&mut truncated, &[(partition(1, 0), Offset(9))]).unwrap();
+            assert_eq!(
+                open(&mut truncated, 1).get(partition(1, 0)),
+                Some(Offset(9)),
+                "what follows a torn end is read"
+            );
             let mut flipped = disk.clone();
             flipped.bytes_mut(&journal(1)).unwrap()[at] ^= 4;
             let expected = if whole == 4 { 4 } else { 5 };

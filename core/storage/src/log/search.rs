@@ -12,7 +12,7 @@ use highwater_wire::records::{BatchHeader, records, verify_crc};
 
 use super::Log;
 use crate::disk::{Disk, FileSlice};
-use crate::encryption::{PartitionKeys, Unsealer};
+use crate::encryption::{Decryptor, PartitionKeys};
 
 /// A record's timestamp and offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,7 +120,7 @@ impl TimestampSearch {
     fn search_batch(&self, header: &BatchHeader, batch: Bytes) -> io::Result<Option<TimestampAndOffset>> {
         verify_crc(&batch).map_err(invalid)?;
         let batch = match self.keys.clone() {
-            Some(keys) => Unsealer::new(keys).unseal(&batch)?.1,
+            Some(keys) => Decryptor::new(keys).decrypt(&batch)?.1,
             None => batch,
         };
         for record in records(&batch, DECOMPRESSED_BATCH_BYTES_MAX).map_err(invalid)? {

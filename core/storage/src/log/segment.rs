@@ -30,7 +30,7 @@ pub(super) struct Segment {
     /// Where no record has a timestamp: since when it has been seen as it is.
     pub undated_since: Option<i64>,
     /// How many sealed batches it has, once one was appended.
-    pub sealed_count: Option<u32>,
+    pub encrypted_count: Option<u32>,
     /// The index.
     pub index: Index,
 }
@@ -65,7 +65,7 @@ impl Segment {
             max_timestamp,
             first_timestamp,
             undated_since,
-            sealed_count: None,
+            encrypted_count: None,
             index,
         }
     }
@@ -233,8 +233,8 @@ impl Segment {
     }
 
     /// Closes the segment: its index goes to its file and leaves the memory. True if anything was written.
-    pub fn seal_index(&mut self, disk: &mut dyn Disk, dir: &LogPath) -> io::Result<bool> {
-        self.index.seal(disk, &names::index(dir, self.base, self.generation))
+    pub fn close_index(&mut self, disk: &mut dyn Disk, dir: &LogPath) -> io::Result<bool> {
+        self.index.close(disk, &names::index(dir, self.base, self.generation))
     }
 
     /// Asserts the segment's invariants.

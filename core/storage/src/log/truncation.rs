@@ -28,16 +28,17 @@ impl Log {
     pub fn prepare_truncation(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Offset> {
         self.prepared = None;
         self.abandon_compaction(disk)?;
-        let end = self.end_if_cut(disk, offset)?;
+        let end = self.end_if_truncated(disk, offset)?;
         if self.checkpointed <= end {
             self.lowered.get_or_insert(0);
             return Ok(end);
         }
-        let cut = self.segments.range(..=offset).next_back();
-        let (base, generation) = cut.map_or((self.start, Generation::ORIGINAL), |(base, cut)| (*base, cut.generation));
+        let truncated = self.segments.range(..=offset).next_back();
+        let (base, generation) =
+            truncated.map_or((self.start, Generation::ORIGINAL), |(base, truncated)| (*base, truncated.generation));
         let before = self.segments.range(..base).map(|(_, segment)| SegmentMark::of(segment));
-        let cut = SegmentMark::unread(base, generation);
-        let segments = before.chain([cut]).collect();
+        let truncated = SegmentMark::unread(base, generation);
+        let segments = before.chain([truncated]).collect();
         let producers = self.producers_before(disk, base)?;
         let (cleaned, epochs) = (self.cleaned.min(base), Some(self.epochs.clone()));
         let checkpoint =
@@ -47,7 +48,7 @@ impl Log {
     }
 
     /// Where the last batch ends that lies wholly below `offset`.
-    fn end_if_cut(&self, disk: &dyn Disk, offset: Offset) -> io::Result<Offset> {
+    fn end_if_truncated(&self, disk: &dyn Disk, offset: Offset) -> io::Result<Offset> {
         let Some((_, segment)) = self.segments.range(..=offset).next_back() else { return Ok(self.start) };
         let mut headers = Headers::new(disk, segment.file, segment.size);
         let (mut position, mut end) = (0, segment.base);
@@ -81,11 +82,11 @@ impl Log {
             return Ok(());
         }
         let base = *self.segments.range(..=offset).next_back().expect("a log is not cut below its first segment").0;
-        let cut_off = self.segments.split_off(&Offset(base.0 + 1));
-        for (_, segment) in cut_off {
+        let removed = self.segments.split_off(&Offset(base.0 + 1));
+        for (_, segment) in removed {
             self.remove_files(disk, segment)?;
         }
-        self.cut_last(disk, offset)?;
+        self.truncate_last(disk, offset)?;
         let end = self.end_offset();
         self.cleaned = self.cleaned.min(end);
         if self.start > end {
@@ -104,23 +105,23 @@ impl Log {
     }
 
     /// Cuts the last segment, which is written to from now on, and makes its index again.
-    fn cut_last(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<()> {
+    fn truncate_last(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<()> {
         let (dir, interval) = (self.dir.clone(), self.config.index_interval_bytes);
         let last = self.active_mut();
         let size = last.locate(disk, offset)?;
         disk.truncate(last.file, size)?;
-        let mut cut = Segment::empty(last.base, last.generation, last.file);
-        let mut headers = Headers::new(disk, cut.file, size);
-        while cut.size < size {
-            let header = headers.at(cut.size)?.expect("the file goes on");
-            cut.note(&header, interval);
+        let mut truncated = Segment::empty(last.base, last.generation, last.file);
+        let mut headers = Headers::new(disk, truncated.file, size);
+        while truncated.size < size {
+            let header = headers.at(truncated.size)?.expect("the file goes on");
+            truncated.note(&header, interval);
         }
         if let Some(file) = last.index.file() {
             disk.close(file);
         }
         let stale = last.index.file();
-        let file = cut.file;
-        *last = cut;
+        let file = truncated.file;
+        *last = truncated;
         let (base, generation) = (self.active().base, self.active().generation);
         super::retention::remove_if_there(disk, &names::index(&dir, base, generation))?;
         if let Some(stale) = stale {
@@ -129,7 +130,7 @@ impl Log {
         self.durability.touch(file);
         // A checkpoint counts entries of the new index: the old one must not come back in its place.
         self.rolled_at = self.durability.touch_directory();
-        self.cut_change = self.rolled_at;
+        self.truncation_change = self.rolled_at;
         Ok(())
     }
 

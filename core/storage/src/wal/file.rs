@@ -50,7 +50,7 @@ pub struct Place {
 struct Held {
     directory: LogPath,
     /// The newest round with bytes of the log.
-    last_round: u64,
+    last_write: u64,
 }
 
 /// The round that is being written.
@@ -94,7 +94,7 @@ impl Ring {
 
     /// Whether the next round has something to say even without bytes of logs, and room for that.
     pub fn has_news(&self) -> bool {
-        self.needed_from != self.tail || !self.releasing.is_empty() && self.room() > 0
+        self.needed_from != self.tail || !self.releasing.is_empty() && self.free_bytes() > 0
     }
 
     /// Whether half of it is needed.
@@ -129,13 +129,13 @@ impl Ring {
         tails: &mut Vec<(PartitionId, Tail)>,
     ) -> io::Result<Option<Overwrite>> {
         assert!(!self.is_writing(), "one round at a time");
-        let mut draft = Draft::new(self.room().min(WRITE_AHEAD_ROUND_BYTES_MAX) as usize);
+        let mut draft = Draft::new(self.free_bytes().min(WRITE_AHEAD_ROUND_BYTES_MAX) as usize);
         let released: Vec<_> =
             self.releasing.iter().copied().filter(|id| draft.release(&self.held[id].directory)).collect();
         let mut taken = 0;
         for (_, tail) in tails.iter() {
-            let Some(room) = draft.room_for(&tail.segment, tail.position, tail.len) else { break };
-            if disk.read_at(tail.file, tail.position, room)? < room.len() {
+            let Some(free_bytes) = draft.reserve(&tail.segment, tail.position, tail.len) else { break };
+            if disk.read_at(tail.file, tail.position, free_bytes)? < free_bytes.len() {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
             taken += 1;
@@ -143,10 +143,10 @@ impl Ring {
         if draft.is_empty() && self.needed_from == self.tail {
             return Ok(None);
         }
-        let mut round = InFlight { needed_from: self.needed_from, released, tails: tails.drain(..taken).collect() };
-        self.note_entries(&mut round);
+        let mut write = InFlight { needed_from: self.needed_from, released, tails: tails.drain(..taken).collect() };
+        self.note_entries(&mut write);
         let bytes = draft.finish(self.salt, self.head.number, self.needed_from.number);
-        self.in_flight = Some(round);
+        self.in_flight = Some(write);
         Ok(Some(Overwrite { path: self.path.clone(), position: self.advance(bytes.len() as u64), bytes }))
     }
 
@@ -155,7 +155,7 @@ impl Ring {
         let InFlight { needed_from, released, tails } = self.in_flight.take().expect("a round ends after it began");
         released.iter().for_each(|id| drop(self.held.remove(id)));
         if std::mem::replace(&mut self.tail, needed_from) != needed_from {
-            self.held.retain(|_, held| held.last_round >= needed_from.number);
+            self.held.retain(|_, held| held.last_write >= needed_from.number);
         }
         self.releasing.retain(|id| self.held.contains_key(id));
         tails
@@ -163,25 +163,25 @@ impl Ring {
 
     /// Asserts the invariants in the module's head.
     pub fn check(&self) {
-        let moves_tail = self.in_flight.as_ref().is_some_and(|round| round.needed_from != self.tail);
+        let moves_tail = self.in_flight.as_ref().is_some_and(|write| write.needed_from != self.tail);
         let spare = if moves_tail { 0 } else { BLOCK_BYTES };
         assert!(self.head.address + spare <= self.tail.address + self.size, "no round that is needed is overwritten");
         assert!(self.releasing.iter().all(|id| self.holds(*id)), "only a log that is held is released");
     }
 
     /// Holds the logs whose bytes are in a round. One that has grown after all, because its cut was called off, stays held.
-    fn note_entries(&mut self, round: &mut InFlight) {
-        let last_round = self.head.number;
-        for (id, tail) in &round.tails {
+    fn note_entries(&mut self, write: &mut InFlight) {
+        let last_write = self.head.number;
+        for (id, tail) in &write.tails {
             let directory = || tail.segment.parent().expect("a segment lies in its log's directory");
-            self.held.entry(*id).or_insert_with(|| Held { directory: directory(), last_round }).last_round = last_round;
+            self.held.entry(*id).or_insert_with(|| Held { directory: directory(), last_write }).last_write = last_write;
             self.releasing.remove(id);
-            round.released.retain(|released| released != id);
+            write.released.retain(|released| released != id);
         }
     }
 
     /// How long the next round may be: it lies in one piece, before the file's end or from its start on.
-    fn room(&self) -> u64 {
+    fn free_bytes(&self) -> u64 {
         let spare = if self.needed_from == self.tail { BLOCK_BYTES } else { 0 };
         let free = self.tail.address + self.size - self.head.address - spare;
         let before_end = self.size - self.head.address % self.size;

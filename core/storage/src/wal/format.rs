@@ -64,7 +64,7 @@ impl Draft {
     }
 
     /// Makes room for bytes of a segment, which the caller fills in; none if they do not fit.
-    pub fn room_for(&mut self, segment: &LogPath, position: u64, len: u32) -> Option<&mut [u8]> {
+    pub fn reserve(&mut self, segment: &LogPath, position: u64, len: u32) -> Option<&mut [u8]> {
         if !self.begin_entry(BYTES, segment, size_of::<u64>() + size_of::<u32>() + len as usize) {
             return None;
         }
@@ -100,9 +100,9 @@ impl Draft {
 }
 
 impl Header {
-    /// The header that `round` begins with, if it is one of the ring with this salt.
-    pub fn parse(salt: u64, round: &[u8]) -> Option<Self> {
-        let (mut fields, checksum) = round.get(..HEADER_LEN)?.split_last_chunk()?;
+    /// The header that `write` begins with, if it is one of the ring with this salt.
+    pub fn parse(salt: u64, write: &[u8]) -> Option<Self> {
+        let (mut fields, checksum) = write.get(..HEADER_LEN)?.split_last_chunk()?;
         let is_whole = fields.starts_with(&salt.to_be_bytes()) && crc32fast::hash(fields).to_be_bytes() == *checksum;
         fields.advance(size_of::<u64>());
         is_whole.then(|| Self {
@@ -114,8 +114,8 @@ impl Header {
     }
 
     /// The entries of the round that begins with this header; none if it is not whole.
-    pub fn entries<'a>(&self, round: &'a [u8]) -> Option<Vec<Entry<'a>>> {
-        let body = round[HEADER_LEN..].get(..self.body_len);
+    pub fn entries<'a>(&self, write: &'a [u8]) -> Option<Vec<Entry<'a>>> {
+        let body = write[HEADER_LEN..].get(..self.body_len);
         let mut body = body.filter(|body| crc32fast::hash(body) == self.body_checksum)?;
         let mut entries = Vec::new();
         while !body.is_empty() {

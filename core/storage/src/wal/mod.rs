@@ -1,8 +1,8 @@
 //! One write that makes small appends to any number of logs durable.
 //!
 //! To sync a file that has grown, a file system commits its journal, and with it whatever strangers have written. Twelve logs are
-//! twelve such waits. So each shard has a file that was filled once and is then only overwritten, in a circle (`ring`). A *round*
-//! holds what the shard's logs have appended since the last one, and is one write that changes no metadata (`round`). The segments get
+//! twelve such waits. So each shard has a file that was filled once and is then only overwritten, in a circle (`wal`). A *round*
+//! holds what the shard's logs have appended since the last one, and is one write that changes no metadata (`write`). The segments get
 //! the same bytes through the page cache, and are synced much later. A start puts back what a loss of power took from them (`replay`).
 //!
 //! A log is *held* while the ring has bytes of it that a start would put back.

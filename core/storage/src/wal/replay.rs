@@ -27,7 +27,7 @@ use crate::log;
 /// The rings of the last start, whose bytes are in the segments again.
 #[derive(Debug)]
 pub struct Replayed {
-    rings: Vec<LogPath>,
+    wals: Vec<LogPath>,
     /// None for one that is not there.
     segments: BTreeMap<LogPath, Option<FileId>>,
     restored_bytes: u64,
@@ -45,16 +45,16 @@ impl Replayed {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             listed => listed.map_err(failed("cannot list", &directory()))?,
         };
-        let mut replayed = Self { rings: Vec::new(), segments: BTreeMap::new(), restored_bytes: 0, is_pending: true };
+        let mut replayed = Self { wals: Vec::new(), segments: BTreeMap::new(), restored_bytes: 0, is_pending: true };
         for (salt, name) in entries.iter().filter_map(|entry| Some((salt_of(&entry.name)?, &entry.name))) {
             let path = directory().join(name);
-            let ring = read_file(disk, &path, WRITE_AHEAD_BYTES_MAX).map_err(failed("cannot read", &directory()))?;
-            let ring = ring.unwrap_or_default();
-            for entry in unreleased(needed(salt, &ring).map_err(damaged)?) {
+            let wal = read_file(disk, &path, WRITE_AHEAD_BYTES_MAX).map_err(failed("cannot read", &directory()))?;
+            let wal = wal.unwrap_or_default();
+            for entry in unreleased(needed(salt, &wal).map_err(damaged)?) {
                 let Entry::Bytes { segment, position, bytes } = entry else { continue };
                 replayed.restore(disk, &segment, position, bytes)?;
             }
-            replayed.rings.push(path);
+            replayed.wals.push(path);
         }
         Ok(replayed)
     }
@@ -82,8 +82,8 @@ impl Replayed {
     /// A ring cannot be removed.
     pub fn handle_synced(&mut self, disk: &mut dyn Disk) -> Result<(), Halt> {
         std::mem::take(&mut self.segments).into_values().flatten().for_each(|file| disk.close(file));
-        self.is_pending = !self.rings.is_empty();
-        self.rings.drain(..).try_for_each(|ring| disk.remove(&ring).map_err(failed("cannot remove from", &directory())))
+        self.is_pending = !self.wals.is_empty();
+        self.wals.drain(..).try_for_each(|wal| disk.remove(&wal).map_err(failed("cannot remove from", &directory())))
     }
 
     fn restore(&mut self, disk: &mut dyn Disk, segment: &LogPath, position: u64, bytes: &[u8]) -> Result<(), Halt> {
@@ -93,7 +93,7 @@ impl Replayed {
             let remedy = log::remedy(&segment.parent().unwrap_or_else(LogPath::root));
             return Err(Halt::Damaged(format!("{segment} has {len} bytes instead of at least {position}; {remedy}")));
         }
-        self.restored_bytes += put_back(disk, file, position, bytes).map_err(failed("cannot restore", segment))?;
+        self.restored_bytes += restore_bytes(disk, file, position, bytes).map_err(failed("cannot restore", segment))?;
         Ok(())
     }
 
@@ -114,16 +114,16 @@ impl Replayed {
 ///
 /// # Errors
 /// The number of a round that is missing.
-fn needed(salt: u64, ring: &[u8]) -> Result<Vec<Entry<'_>>, u64> {
-    let blocks = (0..ring.len()).step_by(BLOCK_BYTES as usize).map(|position| &ring[position..]);
-    let rounds: BTreeMap<_, _> =
-        blocks.filter_map(|round| Header::parse(salt, round).map(|header| (header.number, (header, round)))).collect();
-    let whole = |number| rounds.get(&number).and_then(|(header, round)| header.entries(round)).ok_or(number);
-    let newest = rounds.keys().next_back().copied();
+fn needed(salt: u64, wal: &[u8]) -> Result<Vec<Entry<'_>>, u64> {
+    let blocks = (0..wal.len()).step_by(BLOCK_BYTES as usize).map(|position| &wal[position..]);
+    let writes: BTreeMap<_, _> =
+        blocks.filter_map(|write| Header::parse(salt, write).map(|header| (header.number, (header, write)))).collect();
+    let whole = |number| writes.get(&number).and_then(|(header, write)| header.entries(write)).ok_or(number);
+    let newest = writes.keys().next_back().copied();
     let Some(last) = newest.and_then(|newest| newest.checked_sub(u64::from(whole(newest).is_err()))) else {
         return Ok(Vec::new());
     };
-    let (header, _) = rounds.get(&last).ok_or(last)?;
+    let (header, _) = writes.get(&last).ok_or(last)?;
     let mut entries = Vec::new();
     for number in header.needed_from..=last {
         entries.append(&mut whole(number)?);
@@ -150,7 +150,7 @@ fn unreleased(entries: Vec<Entry<'_>>) -> impl Iterator<Item = Entry<'_>> {
 ///
 /// Bytes that read right are written too. After a write to the medium has failed, Linux keeps them in the page cache and takes them for
 /// clean: no sync would write them, and the ring has the only durable copy.
-fn put_back(disk: &mut dyn Disk, file: FileId, position: u64, bytes: &[u8]) -> io::Result<u64> {
+fn restore_bytes(disk: &mut dyn Disk, file: FileId, position: u64, bytes: &[u8]) -> io::Result<u64> {
     let mut found = vec![0; bytes.len()];
     let read = disk.read_at(file, position, &mut found)?;
     let (inside, beyond) = bytes.split_at(read);
@@ -164,9 +164,9 @@ fn put_back(disk: &mut dyn Disk, file: FileId, position: u64, bytes: &[u8]) -> i
     Ok(if is_torn { bytes.len() } else { beyond.len() } as u64)
 }
 
-fn damaged(round: u64) -> Halt {
+fn damaged(write: u64) -> Halt {
     Halt::Damaged(format!(
-        "a file in {DIRECTORY} is damaged: its round {round} is missing; move the directories {DIRECTORY} and recovery-points \
+        "a file in {DIRECTORY} is damaged: its round {write} is missing; move the directories {DIRECTORY} and recovery-points \
          away: what this broker has is then compared with its other replicas before it counts"
     ))
 }

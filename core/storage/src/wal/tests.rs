@@ -14,7 +14,7 @@ const LOG: PartitionId = PartitionId { topic: TopicId(1), index: PartitionIndex(
 
 struct Shard {
     disk: MemoryDisk,
-    ring: Ring,
+    wal: Ring,
     file: FileId,
 }
 
@@ -25,11 +25,11 @@ fn segment() -> LogPath {
 impl Shard {
     fn new(blocks: u64) -> Self {
         let mut disk = MemoryDisk::new();
-        let mut unfilled = Unfilled::new(ShardId(1), SALT, blocks * BLOCK_BYTES);
+        let mut preallocating = Unfilled::new(ShardId(1), SALT, blocks * BLOCK_BYTES);
         let mut sync = SyncRequest { token: SyncToken(0), files: Vec::new(), directories: Vec::new() };
-        unfilled.fill(&mut disk, &mut sync).unwrap();
+        preallocating.fill(&mut disk, &mut sync).unwrap();
         disk.create_dir(&segment().parent().unwrap()).unwrap();
-        Self { file: disk.open(&segment(), OpenMode::New).unwrap(), ring: unfilled.into_ring(&mut disk), disk }
+        Self { file: disk.open(&segment(), OpenMode::New).unwrap(), wal: preallocating.into_ring(&mut disk), disk }
     }
 
     /// Appends, and begins a round with that; none if it does not fit.
@@ -37,32 +37,32 @@ impl Shard {
         let position = self.disk.len(self.file).unwrap();
         self.disk.append(self.file, &[bytes]).unwrap();
         let tail = Tail::of(segment(), self.file, position, bytes.len() as u32);
-        let round = self.ring.begin_round(&self.disk, &mut vec![(LOG, tail)]).unwrap();
-        self.ring.check();
-        round
+        let write = self.wal.begin_round(&self.disk, &mut vec![(LOG, tail)]).unwrap();
+        self.wal.check();
+        write
     }
 
     /// Returns the block at which the round lies.
-    fn end(&mut self, round: &Overwrite) -> usize {
-        let position = round.position as usize;
-        self.ring_bytes()[position..][..round.bytes.len()].copy_from_slice(&round.bytes);
-        self.ring.end_round();
-        self.ring.check();
+    fn end(&mut self, write: &Overwrite) -> usize {
+        let position = write.position as usize;
+        self.ring_bytes()[position..][..write.bytes.len()].copy_from_slice(&write.bytes);
+        self.wal.end_round();
+        self.wal.check();
         position / BLOCK
     }
 
     fn write(&mut self, bytes: &[u8]) -> Option<usize> {
-        self.begin(bytes).map(|round| self.end(&round))
+        self.begin(bytes).map(|write| self.end(&write))
     }
 
     fn write_news(&mut self) {
-        assert!(self.ring.has_news());
-        let round = self.ring.begin_round(&self.disk, &mut Vec::new()).unwrap().unwrap();
-        self.end(&round);
+        assert!(self.wal.has_news());
+        let write = self.wal.begin_round(&self.disk, &mut Vec::new()).unwrap().unwrap();
+        self.end(&write);
     }
 
     fn ring_bytes(&mut self) -> &mut Vec<u8> {
-        self.disk.bytes_mut(self.ring.path()).unwrap()
+        self.disk.bytes_mut(self.wal.path()).unwrap()
     }
 
     /// What a start makes of the segment if a loss of power has left this of it.
@@ -84,14 +84,14 @@ fn a_start_puts_back_what_is_lost_or_torn_and_leaves_what_follows() {
 }
 
 #[test]
-fn the_last_round_may_be_torn_and_any_other_is_damaged() {
-    for in_round in [3, 12, format::HEADER_LEN + 2] {
+fn only_the_last_wal_write_may_be_torn() {
+    for in_write in [3, 12, format::HEADER_LEN + 2] {
         let mut shard = Shard::new(8);
         assert_eq!([b"a", b"b", b"c"].map(|bytes| shard.write(bytes)), [Some(0), Some(1), Some(2)]);
         let mut restore_with_flip_in = |block: usize| {
-            shard.ring_bytes()[block * BLOCK + in_round] ^= 1;
+            shard.ring_bytes()[block * BLOCK + in_write] ^= 1;
             let restored = shard.restore(b"");
-            shard.ring_bytes()[block * BLOCK + in_round] ^= 1;
+            shard.ring_bytes()[block * BLOCK + in_write] ^= 1;
             restored
         };
         assert_eq!(restore_with_flip_in(2).unwrap(), b"ab");
@@ -101,29 +101,29 @@ fn the_last_round_may_be_torn_and_any_other_is_damaged() {
 }
 
 #[test]
-fn a_full_ring_takes_nothing_before_a_round_has_said_what_is_free() {
+fn a_full_wal_accepts_nothing_until_a_write_has_advanced_its_tail() {
     let mut shard = Shard::new(5);
     assert_eq!([b"a", b"b", b"c"].map(|bytes| shard.write(bytes)), [Some(0), Some(1), Some(2)]);
-    assert!(shard.ring.is_filling_up());
-    let settled = shard.ring.head();
+    assert!(shard.wal.is_filling_up());
+    let flushed = shard.wal.head();
     assert_eq!([b"d", b"e"].map(|bytes| shard.write(bytes)), [Some(3), None], "the last block is spare");
-    shard.ring.free_before(settled);
+    shard.wal.free_before(flushed);
     shard.write_news();
-    assert!(shard.ring.holds(LOG));
+    assert!(shard.wal.holds(LOG));
     assert_eq!(shard.write(b"f"), Some(0));
     assert_eq!(shard.restore(b"abc\0e").unwrap(), b"abcdef");
     assert!(shard.restore(b"ab").unwrap_err().starts_with("t-0/0.log has 2 bytes instead of at least 3; restore t-0"));
-    shard.ring.free_before(shard.ring.head());
+    shard.wal.free_before(shard.wal.head());
     shard.write_news();
-    assert!(!shard.ring.holds(LOG));
+    assert!(!shard.wal.holds(LOG));
     assert_eq!(shard.restore(b"x").unwrap(), b"x");
 }
 
 #[test]
-fn a_round_that_would_cross_the_end_begins_at_the_start() {
+fn a_wal_write_that_would_cross_the_end_wraps_to_the_start() {
     let mut shard = Shard::new(8);
     assert_eq!(shard.write(&[1; 5 * BLOCK]), Some(0));
-    shard.ring.free_before(shard.ring.head());
+    shard.wal.free_before(shard.wal.head());
     shard.write_news();
     assert_eq!(shard.write(&[2; BLOCK]), Some(0));
     assert!(shard.restore(&[1; 5 * BLOCK]).unwrap() == [&[1; 5 * BLOCK][..], &[2; BLOCK]].concat());
@@ -133,10 +133,10 @@ fn a_round_that_would_cross_the_end_begins_at_the_start() {
 fn what_was_released_does_not_come_back_over_what_took_its_place() {
     let mut shard = Shard::new(8);
     shard.write(b"old records");
-    shard.ring.release(LOG);
-    assert!(shard.ring.is_releasing(LOG));
+    shard.wal.release(LOG);
+    assert!(shard.wal.is_releasing(LOG));
     shard.write_news();
-    assert!(!shard.ring.is_releasing(LOG) && !shard.ring.holds(LOG));
+    assert!(!shard.wal.is_releasing(LOG) && !shard.wal.holds(LOG));
     shard.disk.truncate(shard.file, 3).unwrap();
     shard.write(b"er");
     assert_eq!(shard.restore(b"old").unwrap(), b"older");
@@ -144,9 +144,9 @@ fn what_was_released_does_not_come_back_over_what_took_its_place() {
 
 /// Without the salt, a record that lies at the start of a block could tell a start what to write into any segment.
 #[test]
-fn a_record_that_looks_like_a_round_is_none() {
+fn a_record_that_imitates_a_wal_write_is_ignored() {
     let mut forged = format::Draft::new(BLOCK);
-    forged.room_for(&segment(), 0, 4).unwrap().copy_from_slice(b"evil");
+    forged.reserve(&segment(), 0, 4).unwrap().copy_from_slice(b"evil");
     let mut shard = Shard::new(8);
     shard.write(b"good");
     let forged = forged.finish(SALT + 1, 1, 1);
@@ -155,16 +155,16 @@ fn a_record_that_looks_like_a_round_is_none() {
 }
 
 #[test]
-fn rings_go_when_the_segments_are_synced_and_logs_open_when_that_is() {
+fn wal_files_are_removed_after_the_segments_sync_and_before_logs_open() {
     let mut shard = Shard::new(4);
     shard.write(b"a");
     let mut replayed = Replayed::run(&mut shard.disk).unwrap();
-    for (files_synced, rings_there) in [(1, 1), (0, 0)] {
+    for (files_synced, wals_there) in [(1, 1), (0, 0)] {
         let (mut files, mut directories) = (Vec::new(), Vec::new());
         assert!(replayed.is_pending());
         replayed.add_dirty(&shard.disk, &mut files, &mut directories);
         assert_eq!((files.len(), directories), (files_synced, vec![directory()]));
-        assert_eq!(shard.disk.list(&directory()).unwrap().len(), rings_there);
+        assert_eq!(shard.disk.list(&directory()).unwrap().len(), wals_there);
         replayed.handle_synced(&mut shard.disk).unwrap();
     }
     assert!(!replayed.is_pending());

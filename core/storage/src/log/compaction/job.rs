@@ -20,7 +20,7 @@ use highwater_wire::records::{BatchError, BatchHeader, Codecs, Retained, StoredR
 
 use super::offset_map::OffsetMap;
 use crate::disk::FileSlice;
-use crate::encryption::{PartitionKeys, Unsealer};
+use crate::encryption::{Decryptor, PartitionKeys};
 use crate::log::transactions::AbortedBatches;
 
 /// A step to be run.
@@ -108,7 +108,7 @@ impl CompactionStep {
     /// Does the work.
     pub fn run(self) -> CompactionStepDone {
         let mut source =
-            Source { slice: self.slice, unsealer: self.keys.map(Unsealer::new), budget: self.budget, read: 0 };
+            Source { slice: self.slice, decryptor: self.keys.map(Decryptor::new), budget: self.budget, read: 0 };
         let result = match self.task {
             Task::Index(map) => index(&mut source, &self.aborted, map),
             Task::Rewrite(map, rules) => rewrite(&mut source, &self.aborted, map, rules),
@@ -292,7 +292,7 @@ impl Rules {
 /// The batches of one step.
 struct Source {
     slice: FileSlice,
-    unsealer: Option<Unsealer>,
+    decryptor: Option<Decryptor>,
     budget: u64,
     read: u64,
 }
@@ -308,8 +308,8 @@ impl Source {
         while let Some(need) = whole_len(&chunk).map_err(invalid)?.filter(|need| *need <= chunk.len()) {
             let batch = chunk.split_to(need);
             verify_crc(&batch).map_err(invalid)?;
-            batches.push(match &mut self.unsealer {
-                Some(unsealer) => unsealer.unseal(&batch)?,
+            batches.push(match &mut self.decryptor {
+                Some(decryptor) => decryptor.decrypt(&batch)?,
                 None => (BatchHeader::parse(&batch).map_err(invalid)?, batch),
             });
             self.read += need as u64;

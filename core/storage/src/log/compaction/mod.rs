@@ -236,9 +236,11 @@ impl Log {
                     let message = "a rewritten segment would be larger than its index can say";
                     return Err(io::Error::new(io::ErrorKind::InvalidData, message));
                 }
-                match self.sealer.as_mut().filter(|_| !planted::is(Bug::CompactionUnsealed)) {
+                match self.encryptor.as_mut().filter(|_| !planted::is(Bug::CompactionUnsealed)) {
                     None => output.append(disk, &[&bytes], &headers, interval)?,
-                    Some(sealer) => output.append_sealed(disk, sealer, with_records(&headers, &bytes), interval)?,
+                    Some(encryptor) => {
+                        output.append_encrypted(disk, encryptor, with_records(&headers, &bytes), interval)?
+                    }
                 }
                 self.durability.touch(output.file);
                 Ok(())
@@ -253,7 +255,7 @@ impl Log {
             if let Phase::Indexing(map) = &mut compaction.phase {
                 if let Some(slice) = unread(disk, &self.segments, compaction.cursor) {
                     let task = Task::Index(map.take().expect("one step at a time"));
-                    return Ok(CompactionProgress::Step(compaction.step(slice, self.sealer.as_ref(), task)));
+                    return Ok(CompactionProgress::Step(compaction.step(slice, self.encryptor.as_ref(), task)));
                 }
                 self.index_next_segment();
                 continue;
@@ -334,7 +336,7 @@ impl Log {
             let (map, mut rules) = rewriting.tools.take().expect("one step at a time");
             let last = group.last().expect("a group is not empty");
             rules.last_offset = Offset(self.segments[last].next.0 - 1);
-            let step = compaction.step(slice, self.sealer.as_ref(), Task::Rewrite(map, rules));
+            let step = compaction.step(slice, self.encryptor.as_ref(), Task::Rewrite(map, rules));
             return Ok(Some(CompactionProgress::Step(step)));
         }
         match rewriting.sources.pop_front() {
@@ -363,7 +365,7 @@ impl Log {
             rewriting.groups.pop_front();
             return self.remove_files(disk, output);
         }
-        output.seal_index(disk, &self.dir)?;
+        output.close_index(disk, &self.dir)?;
         output.files().for_each(|file| self.durability.touch(file));
         rewriting.complete_at = Some(self.durability.touch_directory());
         Ok(())
@@ -398,10 +400,10 @@ impl Log {
 }
 
 impl Compaction {
-    fn step(&self, slice: FileSlice, sealer: Option<&Sealer>, task: Task) -> CompactionStep {
+    fn step(&self, slice: FileSlice, encryptor: Option<&Sealer>, task: Task) -> CompactionStep {
         CompactionStep {
             slice,
-            keys: sealer.map(Sealer::keys).cloned(),
+            keys: encryptor.map(Sealer::keys).cloned(),
             budget: self.limits.step_bytes.max(STEP_BYTES_MIN),
             aborted: Arc::clone(&self.aborted),
             task,

@@ -29,7 +29,7 @@ pub(super) fn put(log: &mut Log, disk: &mut MemoryDisk, records: &[(&str, Option
 }
 
 /// Makes everything durable and lets the checkpoint name it.
-pub(super) fn settle(log: &mut Log, disk: &mut MemoryDisk) {
+pub(super) fn flush(log: &mut Log, disk: &mut MemoryDisk) {
     for _ in 0..3 {
         sync(log, disk);
         log.checkpoint(disk, now(2000)).unwrap();
@@ -58,7 +58,7 @@ fn compact(log: &mut Log, disk: &mut MemoryDisk, at: Now, limits: CompactionLimi
 }
 
 pub(super) fn compact_all(log: &mut Log, disk: &mut MemoryDisk, at: i64) -> Compacted {
-    settle(log, disk);
+    flush(log, disk);
     compact(log, disk, now(at), LIMITS, usize::MAX).expect("there is something to compact")
 }
 
@@ -109,7 +109,7 @@ fn only_closed_stable_durable_and_old_enough_segments_are_compacted() {
     let end = log.end_offset();
     assert!(log.cleanable(now(2000), end).is_none(), "no checkpoint names the segments");
     assert!(log.awaits_checkpoint());
-    settle(&mut log, &mut disk);
+    flush(&mut log, &mut disk);
     assert!(!log.awaits_checkpoint());
     let until = |log: &Log, at, stable| log.cleanable(now(at), stable).map(|found| found.until);
     assert_eq!(until(&log, 1500, end), Some(log.active().base));
@@ -234,11 +234,11 @@ fn more_keys_than_memory_take_several_rounds() {
     }
     let limits = CompactionLimits { map_bytes_max: 0, ..LIMITS };
     let (mut rounds, mut cleaned) = (0, Offset(0));
-    settle(&mut log, &mut disk);
+    flush(&mut log, &mut disk);
     while let Some(report) = compact(&mut log, &mut disk, now(2000), limits, usize::MAX) {
         assert!(report.cleaned_offset > cleaned, "every round gets on");
         (rounds, cleaned) = (rounds + 1, report.cleaned_offset);
-        settle(&mut log, &mut disk);
+        flush(&mut log, &mut disk);
     }
     assert!(rounds > 4, "{rounds} rounds");
     let closed = closed_records(&log, &disk);
@@ -269,7 +269,7 @@ fn a_segment_begins_where_one_was_that_compaction_has_replaced() {
 fn whatever_changes_the_log_ends_a_compaction_without_a_trace() {
     let fill = |log: &mut Log, disk: &mut MemoryDisk| {
         (0..40).for_each(|_| put(log, disk, &[("a", Some("a value that fills a segment"))]));
-        settle(log, disk);
+        flush(log, disk);
     };
     type Change = fn(&mut Log, &mut MemoryDisk);
     let changes: [(&str, Change); 4] = [
@@ -315,7 +315,7 @@ fn whatever_changes_the_log_ends_a_compaction_without_a_trace() {
             log.check();
             let newest = read_records(&log, &disk).pop().unwrap();
             assert_eq!(newest.offset, 39, "{name} after {steps} steps");
-            settle(&mut log, &mut disk);
+            flush(&mut log, &mut disk);
             let files = disk.list(&dir()).unwrap();
             let logs = files.iter().filter(|entry| matches!(names::parse(&entry.name), names::Kind::Log(..)));
             assert_eq!(logs.count(), log.segment_count(), "{name} after {steps} steps leaves {files:?}");
@@ -328,7 +328,7 @@ fn damage_ends_compaction_for_good_and_changes_nothing() {
     let mut disk = MemoryDisk::new();
     let mut log = Log::create(&mut disk, dir(), compacted()).unwrap();
     (0..40).for_each(|_| put(&mut log, &mut disk, &[("a", Some("a value that fills a segment"))]));
-    settle(&mut log, &mut disk);
+    flush(&mut log, &mut disk);
     let path = log.segments[&Offset(0)].path(&dir());
     *disk.bytes_mut(&path).unwrap().last_mut().unwrap() ^= 1;
     let before = read_all(&log, &disk);
@@ -353,7 +353,7 @@ fn without_its_checkpoint_a_rewritten_log_is_refused() {
     let mut log = Log::create(&mut disk, dir(), compacted()).unwrap();
     (0..40).for_each(|_| put(&mut log, &mut disk, &[("a", Some("a value that fills a segment"))]));
     compact_all(&mut log, &mut disk, 2000);
-    settle(&mut log, &mut disk);
+    flush(&mut log, &mut disk);
     drop(log);
     disk.remove(&dir().join(names::CHECKPOINT)).unwrap();
     let error = Log::open(&mut disk, dir(), compacted(), Offset(0), now(3000)).unwrap_err();
@@ -368,7 +368,7 @@ enum Op {
         producer: bool,
         records: Vec<(u8, bool)>,
     },
-    Settle,
+    Flush,
     /// A compaction that gets so many steps far.
     Compact {
         steps: usize,
@@ -386,7 +386,7 @@ fn any_op() -> impl Strategy<Value = Op> {
     let codec = proptest::sample::select(vec![Compression::None, Compression::Lz4]);
     prop_oneof![
         12 => (codec, any::<bool>(), records).prop_map(|(codec, producer, records)| Op::Append { codec, producer, records }),
-        3 => Just(Op::Settle),
+        3 => Just(Op::Flush),
         3 => (prop_oneof![1..60_usize, Just(usize::MAX)], any::<bool>())
             .prop_map(|(steps, small_map)| Op::Compact { steps, small_map }),
         1 => (1..3000_i64).prop_map(|ms| Op::Wait { ms }),
@@ -415,7 +415,7 @@ impl World {
             |small_map: bool| CompactionLimits { map_bytes_max: if small_map { 0 } else { 1 << 16 }, ..LIMITS };
         match op {
             Op::Append { codec, producer, records } => self.append(*codec, *producer, records),
-            Op::Settle => settle(&mut self.log, &mut self.disk),
+            Op::Flush => flush(&mut self.log, &mut self.disk),
             Op::Compact { steps, small_map } => {
                 compact(&mut self.log, &mut self.disk, now(self.at), limits(*small_map), *steps);
                 self.log.abandon_compaction(&mut self.disk).unwrap();

@@ -25,7 +25,7 @@ fn read_soundly(log: &Log, disk: &MemoryDisk) -> Result<Vec<u8>, String> {
 /// A log was opened with a flipped bit in a segment that its checkpoint covers, since that is not read again. A length that was
 /// wrong then hid the batches behind it: readers got nothing, for ever.
 #[test]
-fn a_bit_that_flips_below_the_checkpoint_is_noticed_by_whoever_reads_there() {
+fn a_bit_flip_below_the_checkpoint_is_detected_on_read() {
     let mut disk = MemoryDisk::new();
     let mut log = Log::create(&mut disk, dir(), small()).unwrap();
     for at in 0..12 {
@@ -33,18 +33,18 @@ fn a_bit_that_flips_below_the_checkpoint_is_noticed_by_whoever_reads_there() {
     }
     sync(&mut log, &disk);
     log.checkpoint(&mut disk, now(2000)).unwrap();
-    let sealed = log.segments.values().next().unwrap().path(&dir());
-    let starts: Vec<usize> = headers(disk.bytes(&sealed).unwrap().to_vec().into())
+    let closed = log.segments.values().next().unwrap().path(&dir());
+    let starts: Vec<usize> = headers(disk.bytes(&closed).unwrap().to_vec().into())
         .iter()
         .scan(0, |end, header| Some(std::mem::replace(end, *end + header.size_in_bytes())))
         .collect();
-    for at in 0..disk.bytes(&sealed).unwrap().len() {
+    for at in 0..disk.bytes(&closed).unwrap().len() {
         let inside = at - starts.iter().rfind(|start| **start <= at).unwrap();
         if UNCHECKED.iter().any(|unchecked| unchecked.contains(&inside)) {
             continue;
         }
         let mut disk = disk.clone();
-        disk.bytes_mut(&sealed).unwrap()[at] ^= 1 << (at % 8);
+        disk.bytes_mut(&closed).unwrap()[at] ^= 1 << (at % 8);
         let (log, recovery) = Log::open(&mut disk, dir(), small(), log.end_offset(), now(3000)).unwrap();
         assert_eq!(recovery.bytes_read, 0, "a start does not read what a checkpoint covers");
         assert!(read_soundly(&log, &disk).is_err(), "byte {at}, {inside} of its batch");

@@ -1,6 +1,6 @@
 //! An encrypted log tells its readers what its twin without keys does.
 
-use super::compaction::{compact_all, compacted, put, settle};
+use super::compaction::{compact_all, compacted, flush, put};
 use super::*;
 use crate::encryption::tests::keys;
 use crate::encryption::{OVERHEAD, Sealer};
@@ -17,7 +17,7 @@ fn is_on(disk: &MemoryDisk, text: &str) -> bool {
 }
 
 #[test]
-fn every_range_reads_the_same_across_keys_a_start_and_a_cut() {
+fn every_range_reads_the_same_across_keys_a_restart_and_a_truncation() {
     let (mut disk, mut twin_disk) = (MemoryDisk::new(), MemoryDisk::new());
     let (mut log, mut twin) = (encrypted(&mut disk, small()), Log::create(&mut twin_disk, dir(), small()).unwrap());
     for at in 0..30 {
@@ -65,7 +65,7 @@ fn a_slice_is_read_in_pieces_of_any_size() {
 }
 
 #[test]
-fn what_compaction_leaves_is_sealed_with_the_newest_key() {
+fn compaction_encrypts_its_output_with_the_newest_key() {
     let mut disk = MemoryDisk::new();
     let mut log = encrypted(&mut disk, compacted());
     for at in 0..20 {
@@ -73,7 +73,7 @@ fn what_compaction_leaves_is_sealed_with_the_newest_key() {
     }
     log.seal_with(Sealer::new(keys(0, &[1, 2]), 1 << 64));
     log.roll(&mut disk).unwrap();
-    settle(&mut log, &mut disk);
+    flush(&mut log, &mut disk);
     let report = compact_all(&mut log, &mut disk, 5000);
     assert!(report.bytes_after < report.bytes_before && !is_on(&disk, "secret"), "{report:?}");
     let counts = headers(read_all(&log, &disk)).into_iter().map(|header| header.record_count);

@@ -29,7 +29,7 @@ fn copy(log: &Log, disk: &MemoryDisk, copy: &mut Log, copys_disk: &mut MemoryDis
         }
         let read = log.read(disk, from, log.end_offset(), u64::MAX, true).unwrap();
         let history = History::from_wire(log.history(from, copy.latest_epoch()).into_wire());
-        copy.append_copies(copys_disk, &resolve(&read), &history).unwrap();
+        copy.append_replicated(copys_disk, &resolve(&read), &history).unwrap();
         copy.check();
         assert!(copy.end_offset() > from, "each fetch brings something");
     }
@@ -42,7 +42,7 @@ fn epoch_ends(log: &Log) -> Vec<Option<(LeaderEpoch, Offset)>> {
 }
 
 #[test]
-fn a_copy_learns_where_epochs_began_whose_first_batches_are_gone() {
+fn a_replica_learns_where_epochs_began_whose_first_batches_are_gone() {
     let (mut disk, mut copys_disk) = (MemoryDisk::new(), MemoryDisk::new());
     let log = emptied(&mut disk, &[(1, 3), (2, 5), (4, 9)], 20);
     let mut copied = Log::create(&mut copys_disk, dir(), small()).unwrap();
@@ -60,7 +60,7 @@ fn a_copy_learns_where_epochs_began_whose_first_batches_are_gone() {
 }
 
 #[test]
-fn a_copy_that_is_told_of_some_epochs_takes_nothing_of_later_ones() {
+fn a_replica_with_a_partial_epoch_history_appends_nothing_beyond_it() {
     let (mut disk, mut copys_disk) = (MemoryDisk::new(), MemoryDisk::new());
     let epochs: Vec<(i32, i64)> =
         (1..=2 * EPOCHS_TOLD_MAX as i32 + 1).map(|epoch| (epoch, i64::from(epoch) * 3)).collect();
@@ -92,7 +92,7 @@ fn compaction_leaves_the_first_batch_of_each_epoch() {
 }
 
 #[test]
-fn a_copy_does_not_remember_producers_that_everybody_has_forgotten() {
+fn a_replica_does_not_revive_expired_producers() {
     let (mut disk, mut copys_disk) = (MemoryDisk::new(), MemoryDisk::new());
     let config = LogConfig { producer_id_expiration_ms: 5000, ..small() };
     let at = |seconds: u64| Now { mono: Instant(seconds * 1_000_000_000), ..now(2000) };

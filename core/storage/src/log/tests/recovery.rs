@@ -51,7 +51,7 @@ fn segment(base: i64) -> LogPath {
 }
 
 #[test]
-fn a_log_cut_at_any_byte_keeps_its_whole_batches_or_is_damaged_below_the_recovery_point() {
+fn a_log_torn_at_any_byte_keeps_its_whole_batches_or_is_damaged_below_the_recovery_point() {
     for checkpoint in [false, true] {
         let written = written(&LogConfig::default(), checkpoint);
         for at in 0..=written.all.len() {
@@ -79,7 +79,7 @@ fn a_log_cut_at_any_byte_keeps_its_whole_batches_or_is_damaged_below_the_recover
 }
 
 #[test]
-fn a_bit_flipped_anywhere_is_found_and_cuts_only_above_the_recovery_point() {
+fn a_bit_flipped_anywhere_is_found_and_truncates_only_above_the_recovery_point() {
     let written = written(&LogConfig::default(), false);
     for at in 0..written.all.len() {
         // Base offset and epoch lie outside the checksum. One that rose leaves a gap, as compaction does, or makes the
@@ -117,7 +117,7 @@ fn batch_start(batches: &[BatchHeader], at: usize) -> usize {
 }
 
 #[test]
-fn zeros_and_garbage_behind_the_last_batch_are_cut_off() {
+fn zeros_and_garbage_after_the_last_batch_are_truncated() {
     let written = written(&LogConfig::default(), true);
     for tail in [vec![0; 10_000], vec![0xff; 100], vec![2; 61], written.all[..200].to_vec()] {
         let mut disk = written.disk.clone();
@@ -150,7 +150,7 @@ fn nothing_that_was_recovered_counts_as_synced_until_it_is() {
 /// The simulated disk found this: a torn end was cut off exactly at the recovery point, nobody synced that, the next batch
 /// opened a new segment, and power loss brought the torn end back in front of records that were synced by then.
 #[test]
-fn a_cut_at_the_recovery_point_is_in_the_first_sync() {
+fn a_truncation_at_the_recovery_point_is_in_the_first_sync() {
     let mut disk = MemoryDisk::new();
     let mut log = Log::create(&mut disk, dir(), LogConfig::default()).unwrap();
     append(&mut log, &mut disk, &batch(2, 1000));

@@ -66,7 +66,7 @@ fn recovery_knows_what_is_aborted_what_is_open_and_who_coordinates() {
 }
 
 #[test]
-fn a_cut_marker_leaves_its_transaction_open() {
+fn a_truncated_marker_leaves_its_transaction_open() {
     let (mut log, mut disk) = interleaved(small());
     log.truncate_to(&mut disk, Offset(3)).unwrap();
     assert_eq!((aborted(&log, 0, 3), log.last_stable_offset(Offset(3))), (vec![], Offset(1)));

@@ -74,7 +74,7 @@ fn producers(log: &Log) -> producers::Producers {
 }
 
 #[test]
-fn a_cut_log_is_as_if_it_had_never_been_longer() {
+fn a_truncated_log_is_as_if_it_had_never_been_longer() {
     for offset in 0..=40 {
         for checkpointed in [false, true] {
             let (mut log, mut disk) = followed();
@@ -110,7 +110,7 @@ fn a_cut_log_is_as_if_it_had_never_been_longer() {
 }
 
 #[test]
-fn readers_keep_what_is_cut_under_them() {
+fn readers_keep_bytes_that_are_truncated_under_them() {
     let (mut log, mut disk) = followed();
     let read = log.read(&disk, Offset(30), Offset(40), u64::MAX, true).unwrap();
     let before = resolve(&read);
