@@ -1,9 +1,9 @@
-//! A response that nobody has decoded yet.
+//! An undecoded response.
 
 use bytes::Bytes;
 use highwater_wire::{ApiKey, DecodeError, RequestMessage, decode_response};
 
-/// A response frame and what it answers. Decoding it is up to whoever asked, since only they know the type.
+/// A response frame, with the API and version of its request. The caller decodes it, since only it knows the type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
     api: ApiKey,
@@ -26,18 +26,18 @@ impl Answer {
         &self.frame
     }
 
-    /// The response to a request of type `R`.
+    /// Decodes the response to a request of type `R`.
     ///
     /// # Errors
-    /// The bytes are not such a response.
+    /// The bytes are not a valid response of that type.
     ///
     /// # Panics
-    /// If a request of another API was sent.
+    /// If the request was of another API.
     pub fn decode<R: RequestMessage>(&self) -> Result<R::Response, DecodeError> {
         self.decode_as::<R>(self.version)
     }
 
-    /// The response in another version than was asked for, as only ApiVersions may be answered.
+    /// Decodes the response in a version other than the request's, which only ApiVersions allows.
     pub(super) fn decode_as<R: RequestMessage>(&self, version: i16) -> Result<R::Response, DecodeError> {
         assert_eq!(R::KEY, self.api, "an answer is decoded as what was asked");
         decode_response::<R>(&self.frame, version).map(|(_, response)| response)

@@ -1,4 +1,4 @@
-//! A connection's login by SASL: what to send next, until the broker has let it in.
+//! The client's side of SASL authentication on one connection.
 //!
 //! Sources: KIP-152, KIP-368.
 
@@ -10,7 +10,7 @@ use highwater_wire::{AnyRequest, DecodeError, ErrorCode, SaslAuthenticateRequest
 use super::answer::Answer;
 use super::error_of;
 
-/// Why a connection is not let in. Asking again would not help.
+/// The reason why authentication failed. Not retriable.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum AuthenticationFailure {
     #[error("the listener has no SASL: security.protocol should be PLAINTEXT or SSL")]
@@ -25,17 +25,17 @@ pub(crate) enum AuthenticationFailure {
     Malformed(#[from] DecodeError),
 }
 
-/// A login that waits for an answer.
+/// An authentication that waits for a response.
 #[derive(Debug)]
 pub(super) enum Authentication {
     Handshake,
     Exchange(Attempt),
 }
 
-/// What comes of an answer.
+/// The step that follows a response.
 pub(super) enum Next {
     Send(Authentication, Box<AnyRequest>),
-    /// The connection is in, and must log in again within this time if there is one.
+    /// Authentication succeeded. If there is a session lifetime, the connection must reauthenticate within it.
     In(Option<Duration>),
 }
 

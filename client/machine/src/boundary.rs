@@ -1,4 +1,4 @@
-//! What a driver puts into a [`Client`](super::Client) and what it carries out.
+//! The inputs that a driver passes to a [`Client`](super::Client), and the effects that it performs.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,88 +16,87 @@ use super::calls::{CallError, Target};
 use super::member::MemberError;
 use super::transaction::{TransactionError, TransactionStep};
 
-/// Everything that can happen to a client.
+/// An input to a client.
 #[derive(Debug)]
 pub enum Input {
-    /// An attempt to connect has succeeded.
+    /// A connection attempt succeeded.
     Connected(ConnectionId),
-    /// One whole response frame, without its length prefix (cut by [`FrameReader`](highwater_base::frame::FrameReader)).
+    /// One whole response frame, without its length prefix (see [`FrameReader`](highwater_base::frame::FrameReader)).
     Frame(ConnectionId, Bytes),
-    /// Part of a frame has been sent or received: the other end is there, however long the rest takes.
+    /// Part of a frame was sent or received, which restarts the connection's request timeout.
     Progress(ConnectionId),
-    /// A connection is gone or was never made, with what the operating system said. Nothing follows.
+    /// A connection was lost or could not be established, with the operating system's error. Its last input.
     Disconnected(ConnectionId, String),
-    /// Whoever uses the client wants something.
+    /// A command from the application.
     Command(Command),
-    /// The time of `poll_timeout` has come.
+    /// The deadline from `poll_timeout` has passed.
     Timeout,
 }
 
-/// What a client can be asked to do.
+/// An operation that the application requests.
 #[derive(Debug)]
 pub enum Command {
     /// Append a record; ends in [`Completion::Produced`].
     Produce {
-        /// Comes back in the completion.
+        /// Returned in the completion.
         id: CommandId,
         /// The record.
         record: NewRecord,
     },
-    /// Read a partition from a position on, until `Unassign`. Assigning again moves the position.
+    /// Consume a partition from a position until `Unassign`. Assigning it again seeks to the new position.
     Assign {
-        /// Which.
+        /// The partition.
         partition: TopicPartition,
-        /// Where to begin.
+        /// The start position.
         from: Position,
     },
-    /// Stop reading a partition.
+    /// Stop consuming a partition.
     Unassign(TopicPartition),
-    /// Share the partitions of topics with the other members of a group, and read what this client is given. Ends in
-    /// [`Completion::Left`].
+    /// Join a consumer group and consume the partitions that it assigns. Ends in [`Completion::Left`].
     Join {
-        /// The group.
+        /// The group id.
         group: String,
-        /// The topics.
+        /// The topics to subscribe to.
         topics: Vec<String>,
-        /// Where to begin in a partition of which the group has committed nothing.
+        /// The start position in a partition without a committed offset.
         from: Position,
     },
-    /// Everything of a partition below an offset is done with: the group may go on there.
+    /// Mark all records of a partition below an offset as processed, so that the offset may be committed.
     Advance {
-        /// A partition that this client was given.
+        /// A partition that is assigned to this client.
         partition: TopicPartition,
-        /// The first offset that is not done with.
+        /// The first offset that is not processed yet.
         next: Offset,
     },
-    /// The answer to [`Completion::Revoked`]: nothing more is done with what was given before.
+    /// Acknowledge [`Completion::Revoked`]: the application has stopped processing the revoked partitions.
     Release,
     /// Leave the group.
     Leave,
-    /// Take a step with the transactions of this client's id, one at a time; ends in [`Completion::Transacted`].
+    /// Start, commit or abort, one step at a time; ends in [`Completion::Transacted`].
     Transact(TransactionStep),
-    /// Send any request and hand back its answer; ends in [`Completion::Answered`].
+    /// Send an arbitrary request and return its response; ends in [`Completion::Answered`].
     Call {
-        /// Comes back in the completion.
+        /// Returned in the completion.
         id: CommandId,
-        /// Who is asked.
+        /// The broker to send it to.
         target: Target,
-        /// What.
+        /// The request.
         request: Box<AnyRequest>,
     },
 }
 
-/// A record that is not in a partition yet.
+/// A record to produce.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewRecord {
     /// The topic's name.
     pub topic: String,
-    /// The partition, or `None` to let the key or else chance decide.
+    /// The partition. With `None` it is chosen by the key's hash, or at random if there is no key.
     pub partition: Option<PartitionIndex>,
-    /// When it happened; `None` is now.
+    /// The record's timestamp; `None` means the current time.
     pub timestamp: Option<WallMs>,
     /// Its key.
     pub key: Option<Bytes>,
-    /// Its value; none is a tombstone in a compacted topic.
+    /// Its value; `None` is a tombstone in a compacted topic.
     pub value: Option<Bytes>,
     /// Its headers, in order.
     pub headers: Vec<(String, Option<Bytes>)>,
@@ -118,13 +117,13 @@ impl TopicPartition {
         Self { topic: topic.into(), index }
     }
 
-    /// Whether the topic's name is one that every request can carry; whether the cluster likes it is its own affair.
+    /// Whether every request can encode the topic's name. The cluster may still reject the name.
     pub(super) fn has_valid_topic(&self) -> bool {
         is_topic_name(&self.topic)
     }
 }
 
-/// Whether a topic can be called that, as far as requests go.
+/// Whether requests can encode this topic name.
 pub(super) fn is_topic_name(name: &str) -> bool {
     (1..=TOPIC_NAME_BYTES_MAX).contains(&name.len())
 }
@@ -135,36 +134,36 @@ impl fmt::Display for TopicPartition {
     }
 }
 
-/// Where reading begins.
+/// The position at which consuming starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Position {
-    /// The first record that is still there.
+    /// The log start offset.
     Earliest,
-    /// What is written from now on.
+    /// The end of the log: only new records are consumed.
     Latest,
     /// A known offset.
     Offset(Offset),
-    /// The first record that is not older than this; the end where all are older.
+    /// The first record with at least this timestamp, or the end of the log if all are older.
     Timestamp(WallMs),
 }
 
-/// The effects of a batch of inputs, owned by the driver and used again.
+/// The effects of a batch of inputs. The driver owns and reuses it.
 #[derive(Debug, Default)]
 pub struct Outbox {
-    /// What to do with connections, in this order.
+    /// Operations on connections, to perform in this order.
     pub effects: Vec<Effect>,
-    /// What commands have come to, in this order.
+    /// Results for the application, in order.
     pub completions: Vec<Completion>,
 }
 
-/// Something to do with a connection.
+/// An operation on a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Connect; answer with [`Input::Connected`] or [`Input::Disconnected`].
+    /// Connect, and report the result with [`Input::Connected`] or [`Input::Disconnected`].
     Connect {
-        /// Names the attempt and what comes of it. Never used again.
+        /// Identifies the attempt and the resulting connection. Never reused.
         connection: ConnectionId,
-        /// Whom to connect to.
+        /// The address to connect to.
         address: Address,
     },
     /// Send a whole request frame, length prefix included.
@@ -174,86 +173,87 @@ pub enum Effect {
         /// The frame.
         frame: Bytes,
     },
-    /// Close, also an attempt that is under way. No [`Input::Disconnected`] is needed; one that comes is ignored.
+    /// Close a connection or cancel an attempt. An [`Input::Disconnected`] for it is not needed, and is ignored.
     Close {
-        /// Which.
+        /// The connection.
         connection: ConnectionId,
     },
 }
 
-/// What a command has come to, or what a read partition has brought.
+/// The result of a command, or an event of a consumed partition.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Completion {
-    /// A record's fate.
+    /// The result of a [`Command::Produce`].
     Produced {
         /// The command's id.
         id: CommandId,
-        /// Where the record is, or why not.
+        /// The record's position, or the error.
         outcome: Result<Produced, ProduceError>,
     },
-    /// Where the time of a produce request went in its broker, for a producer that wants to know.
+    /// The broker's latency breakdown of a produce request, if [`wants_parts`](super::ProducerConfig::wants_parts) is
+    /// set.
     Timed(highwater_base::latency::Parts),
     /// Records of an assigned partition, in offset order, each at most once for each `Assign`.
     Fetched {
-        /// Which partition.
+        /// The partition.
         partition: TopicPartition,
         /// At least one record.
         records: Vec<Record>,
         /// The partition's high watermark when they were read.
         high_watermark: Offset,
     },
-    /// An assigned partition has no more records for now. Repeated whenever the end is reached again.
+    /// The consumer has reached the end of an assigned partition. Reported each time that it does.
     ReachedEnd {
-        /// Which partition.
+        /// The partition.
         partition: TopicPartition,
-        /// Its end.
+        /// Its end offset.
         offset: Offset,
     },
-    /// An assigned partition cannot be read any further and is no longer assigned.
+    /// Consuming a partition failed permanently. The partition is no longer assigned.
     ConsumeFailed {
-        /// Which partition.
+        /// The partition.
         partition: TopicPartition,
-        /// Why.
+        /// The cause.
         error: ConsumeError,
     },
-    /// The group has given these partitions to this client, which reads them from now on.
+    /// The group has assigned these partitions to this client, which now consumes them.
     Assigned {
-        /// All that it has now.
+        /// The complete assignment.
         partitions: Vec<TopicPartition>,
     },
-    /// The group shares its partitions out anew. No more records come; [`Command::Release`] lets it go on.
+    /// The group is rebalancing. No more records arrive, and the client rejoins after [`Command::Release`].
     Revoked,
     /// This client is no longer in its group.
     Left {
-        /// Why, if it did not want to leave, or what was lost.
+        /// An error if the client left involuntarily, or if its last commit failed.
         outcome: Result<(), MemberError>,
     },
-    /// What a [`Command::Transact`] has come to.
+    /// The result of a [`Command::Transact`].
     Transacted(Result<(), TransactionError>),
-    /// A call's answer.
+    /// The result of a [`Command::Call`].
     Answered {
         /// The command's id.
         id: CommandId,
-        /// The answer, or why there is none.
+        /// The response, or the reason why there is none.
         outcome: Result<Answer, CallError>,
     },
-    /// An attempt to connect failed or a connection was lost: for people. The client goes on by itself.
+    /// A connection attempt failed or a connection was lost. Informational: the client retries by itself.
     Unreachable {
-        /// To whom.
+        /// The broker's address.
         address: Address,
-        /// What was said.
+        /// The error message.
         reason: String,
-        /// Whether the broker was there, and has refused the login.
+        /// Whether the broker was reached and authentication failed.
         is_kept_out: bool,
     },
 }
 
-/// Where a record went.
+/// The position of a produced record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Produced {
     /// The partition that was chosen.
     pub partition: PartitionIndex,
-    /// Its offset; unknown with `acks=0`, and where a retry was recognised too late to say.
+    /// Its offset. Unknown with `acks=0`, and for a duplicate whose offset the broker no longer remembers.
     pub offset: Option<Offset>,
     /// The broker's timestamp, where the topic has `message.timestamp.type=LogAppendTime`.
     pub log_append_time: Option<WallMs>,
@@ -263,38 +263,38 @@ pub struct Produced {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}{}", if *.maybe_written { " (an earlier attempt may have been written)" } else { "" })]
 pub struct ProduceError {
-    /// What went wrong in the end.
+    /// The final error.
     pub reason: ProduceErrorReason,
-    /// Whether the record may be in the log nevertheless: `info`, not `fail`, in a history.
+    /// Whether the record may have been written despite the error (`info` rather than `fail` in a history).
     pub maybe_written: bool,
 }
 
-/// What went wrong with a record.
+/// The reason why producing a record failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProduceErrorReason {
-    /// A broker's answer that no retry mends.
+    /// The broker returned a non-retriable error.
     #[error("{code}{}{}", if .message.is_empty() { "" } else { ": " }, .message)]
     Refused {
-        /// The code.
+        /// The error code.
         code: ErrorCode,
-        /// The broker's own words, possibly none.
+        /// The broker's error message, possibly empty.
         message: String,
     },
-    /// `delivery_timeout` or the retries ran out.
+    /// `delivery_timeout` expired, or the retries were exhausted.
     #[error("not acknowledged in time; last: {last}")]
     TimedOut {
-        /// What kept it back last.
+        /// The last retriable error.
         last: String,
     },
-    /// Too much is waiting already.
+    /// The producer's buffer (`buffer_bytes_max`) is full.
     #[error("the producer's buffer is full")]
     BufferFull,
     /// The topic has no such partition.
     #[error("the topic has {count} partitions, there is no partition {partition}")]
     NoSuchPartition {
-        /// The one that was asked for.
+        /// The requested partition.
         partition: PartitionIndex,
-        /// How many there are.
+        /// The topic's partition count.
         count: usize,
     },
     /// The broker and this client have no common version of a request.
@@ -305,13 +305,13 @@ pub enum ProduceErrorReason {
 /// Why a partition cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConsumeError {
-    /// A broker's answer that no retry mends.
+    /// The broker returned a non-retriable error.
     #[error("{0}")]
     Refused(ErrorCode),
-    /// The position lies outside the log and the policy says to fail.
+    /// The offset is out of range, and the policy is [`OutOfRange::Fail`](super::OutOfRange::Fail).
     #[error("offset {0} is not in the log")]
     OutOfRange(Offset),
-    /// The records are not what was written.
+    /// The fetched records are corrupt.
     #[error("damaged records from offset {offset} on: {reason}")]
     Damaged {
         /// Where reading stopped.

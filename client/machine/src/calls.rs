@@ -1,7 +1,7 @@
-//! Requests that pass through as they are: what an administrator asks.
+//! Arbitrary requests that are sent unchanged, as an admin client needs them.
 //!
-//! A call waits until its target is connected, is sent once, and ends with the answer or the reason why there is none.
-//! It is never repeated: only who asked knows whether that would do harm.
+//! A call waits for a connection to its target, is sent once, and ends with a response or an error. It is never
+//! retried, because only the caller knows whether that is safe.
 
 use std::collections::BTreeMap;
 
@@ -19,38 +19,38 @@ use super::network::Network;
 use super::purpose::Purpose;
 use super::wake::Wake;
 
-/// Who is asked.
+/// The broker that a call is sent to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
     /// Any broker, the bootstrap addresses included.
     Any,
-    /// The controller, or whoever passes requests on to it.
+    /// The controller, or a broker that forwards requests to it.
     Controller,
-    /// This broker.
+    /// The broker with this id.
     Broker(BrokerId),
-    /// The broker that leads a partition.
+    /// The leader of a partition.
     Leader(TopicPartition),
 }
 
-/// Why a call has no answer.
+/// The reason why a call has no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// Too many calls wait already.
+    /// Too many calls are pending.
     #[error("{CLIENT_CALLS_MAX} calls are waiting already")]
     TooMany,
-    /// The broker has no version of the request that we speak.
+    /// The broker and this client have no common version of the request.
     #[error(transparent)]
     Unsupported(#[from] Unsupported),
-    /// The version that both speak cannot express the request.
+    /// The request cannot be encoded in the negotiated version.
     #[error(transparent)]
     Encode(#[from] EncodeError),
-    /// The metadata say that there is no such target.
+    /// The target does not exist, according to the metadata.
     #[error("{0}")]
     NoTarget(ErrorCode),
-    /// Nobody could be asked in time.
+    /// The call timed out before the request was sent.
     #[error("no broker could be asked in time; {0}")]
     NotSent(String),
-    /// The request was sent; whether it was carried out is not known.
+    /// The request was sent, and its outcome is unknown.
     #[error("the request was sent but not answered: {0}")]
     Unanswered(String),
 }
@@ -58,7 +58,7 @@ pub enum CallError {
 #[derive(Debug)]
 struct Call {
     target: Target,
-    /// Gone once it is sent.
+    /// `None` once it is sent.
     request: Option<AnyRequest>,
     deadline: Instant,
 }

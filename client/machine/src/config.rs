@@ -1,4 +1,4 @@
-//! How a client behaves. Names and defaults are those of Kafka's clients where they mean the same.
+//! Client configuration. Names and defaults follow Kafka's clients where the meaning is the same.
 
 use std::time::Duration;
 
@@ -11,36 +11,36 @@ use super::Address;
 /// A client's whole configuration.
 #[derive(Clone, Debug)]
 pub struct ClientConfig {
-    /// Brokers to ask for the others, tried in turn. At least one.
+    /// Bootstrap servers, tried in turn. At least one.
     pub bootstrap: Vec<Address>,
-    /// What brokers write into their logs (`client.id`).
+    /// The client's name in the brokers' logs (`client.id`).
     pub client_id: String,
-    /// What to log in with by SASL. Its nonces come from `seed`, which must be random then.
+    /// SASL credentials. Nonces are derived from `seed`, which must be random if this is set.
     pub login: Option<Login>,
-    /// How long an attempt to connect may take (`socket.connection.setup.timeout.ms`).
+    /// The timeout of a connection attempt (`socket.connection.setup.timeout.ms`).
     pub connect_timeout: Duration,
-    /// How long an answer may take before its connection is given up (`request.timeout.ms`).
+    /// The time without a response after which a connection is closed (`request.timeout.ms`).
     pub request_timeout: Duration,
-    /// How long a [`Call`](super::Command::Call) may wait for its broker and its answer.
+    /// The timeout of a [`Call`](super::Command::Call), including the wait for a connection.
     pub call_timeout: Duration,
-    /// The wait after a first failure; it doubles up to `retry_backoff_max` (`retry.backoff.ms`).
+    /// The backoff after a first failure; it doubles up to `retry_backoff_max` (`retry.backoff.ms`).
     pub retry_backoff: Duration,
-    /// The longest wait after failures (`retry.backoff.max.ms`).
+    /// The maximum backoff (`retry.backoff.max.ms`).
     pub retry_backoff_max: Duration,
-    /// Metadata older than this is asked for again (`metadata.max.age.ms`).
+    /// The age at which metadata is refreshed (`metadata.max.age.ms`).
     pub metadata_age_max: Duration,
-    /// Whether producing to a topic that is not there may create it.
+    /// Whether producing to a missing topic may create it.
     pub create_topics: bool,
-    /// Everything about producing.
+    /// Producer settings.
     pub producer: ProducerConfig,
-    /// Everything about consuming.
+    /// Consumer settings.
     pub consumer: ConsumerConfig,
-    /// Where chance comes from: jitter and the partitions of records without a key.
+    /// The random seed for jitter and for the partitions of records without a key.
     pub seed: u64,
 }
 
 impl ClientConfig {
-    /// Kafka's defaults for clients of these brokers.
+    /// Kafka's defaults, with these bootstrap servers.
     pub fn new(bootstrap: Vec<Address>) -> Self {
         assert!(!bootstrap.is_empty(), "a client must know somebody to ask");
         Self {
@@ -61,10 +61,10 @@ impl ClientConfig {
     }
 }
 
-/// When a record counts as written.
+/// When a record is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
-    /// When it is sent; nothing is answered.
+    /// When it is sent: the broker sends no response.
     None,
     /// When the leader has it.
     Leader,
@@ -83,43 +83,43 @@ impl Acks {
     }
 }
 
-/// How records are produced.
+/// Producer settings.
 #[derive(Clone, Debug)]
 pub struct ProducerConfig {
-    /// When a record counts as written (`acks`).
+    /// When a record is acknowledged (`acks`).
     pub acks: Acks,
-    /// Whether retries are recognised as such (`enable.idempotence`); only with [`Acks::All`].
+    /// Whether the broker deduplicates retries (`enable.idempotence`). Requires [`Acks::All`].
     pub idempotent: bool,
-    /// How long a batch waits for company (`linger.ms`).
+    /// How long a batch waits for more records (`linger.ms`).
     pub linger: Duration,
     /// A batch that has reached this many bytes, before compression, is sent at once (`batch.size`).
     pub batch_bytes: usize,
-    /// Bytes of records that may wait in all (`buffer.memory`).
+    /// The maximum bytes of unacknowledged records (`buffer.memory`).
     pub buffer_bytes_max: usize,
     /// The largest request, unless one record alone is larger (`max.request.size`).
     pub request_bytes_max: usize,
     /// How batches are compressed (`compression.type`).
     pub compression: Compression,
-    /// How often a batch is sent again (`retries`).
+    /// The maximum number of retries of a batch (`retries`).
     pub retries_max: u32,
-    /// A record that is not acknowledged after this fails, once no attempt is in flight (`delivery.timeout.ms`).
+    /// The time after which an unacknowledged record fails, once no attempt is in flight (`delivery.timeout.ms`).
     pub delivery_timeout: Duration,
     /// How long the broker may wait for its replicas (`request.timeout.ms` in the request itself).
     pub ack_timeout: Duration,
-    /// With this, every record is part of a transaction; only with idempotence.
+    /// If set, every record is part of a transaction. Requires idempotence.
     pub transactional: Option<TransactionalConfig>,
-    /// Whether brokers are asked where the time of each request went. Those of Highwater tell.
+    /// Whether to request a latency breakdown of each produce request. Highwater brokers provide it.
     pub wants_parts: bool,
 }
 
-/// How a producer writes in transactions.
+/// The settings of a transactional producer.
 #[derive(Clone, Debug)]
 pub struct TransactionalConfig {
-    /// A producer that starts with this id fences all that had it before (`transactional.id`).
+    /// Starting a producer with this id fences all earlier producers with it (`transactional.id`).
     pub id: String,
     /// How long a transaction may be open (`transaction.timeout.ms`).
     pub timeout: Duration,
-    /// Whether each transaction gets an epoch of its own, where the cluster can do that (KIP-890).
+    /// Whether to bump the epoch with each transaction, if the cluster supports that (KIP-890).
     pub bumps_epochs: bool,
 }
 
@@ -142,33 +142,33 @@ impl Default for ProducerConfig {
     }
 }
 
-/// What to do when a position lies outside the log (`auto.offset.reset`).
+/// The policy for an offset that is out of range (`auto.offset.reset`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OutOfRange {
-    /// Go to the first record that is there.
+    /// Reset to the log start offset.
     Earliest,
-    /// Go to the end.
+    /// Reset to the end of the log.
     Latest,
-    /// Stop reading the partition.
+    /// Stop consuming the partition and report an error.
     Fail,
 }
 
-/// How partitions are read.
+/// Consumer settings.
 #[derive(Clone, Debug)]
 pub struct ConsumerConfig {
-    /// Which records are seen (`isolation.level`).
+    /// Which records are visible (`isolation.level`).
     pub isolation: Isolation,
-    /// What to do when a position lies outside the log (`auto.offset.reset`).
+    /// The policy for an offset that is out of range (`auto.offset.reset`).
     pub out_of_range: OutOfRange,
-    /// Whether brokers remember what was asked for (KIP-227).
+    /// Whether to use incremental fetch sessions (KIP-227).
     pub fetch_sessions: bool,
     /// How long a broker may wait for `fetch_bytes_min` (`fetch.max.wait.ms`).
     pub fetch_wait_max: Duration,
-    /// What is worth an answer at once (`fetch.min.bytes`).
+    /// The bytes at which the broker responds without waiting (`fetch.min.bytes`).
     pub fetch_bytes_min: i32,
-    /// The bytes of one answer, unless its first batch is larger (`fetch.max.bytes`).
+    /// The maximum bytes of one response, unless its first batch is larger (`fetch.max.bytes`).
     pub fetch_bytes_max: i32,
-    /// The bytes of one partition in one answer (`max.partition.fetch.bytes`).
+    /// The maximum bytes per partition in one response (`max.partition.fetch.bytes`).
     pub partition_bytes_max: i32,
 }
 

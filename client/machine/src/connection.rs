@@ -1,9 +1,9 @@
-//! One connection to a broker: which versions it speaks, and which answer belongs to which request.
+//! One connection to a broker: version negotiation, and the matching of responses to requests.
 //!
 //! Invariants:
-//! * Nothing but ApiVersions is sent before the broker has said what it speaks, and nothing but the login before that is done.
-//! * Answers come in the order of the requests; any other correlation id ends the connection.
-//! * At most [`IN_FLIGHT_MAX`](highwater_base::limits::CLIENT_REQUESTS_IN_FLIGHT_MAX) requests wait for an answer.
+//! * ApiVersions is sent first, then the SASL exchange, and only then any other request.
+//! * Responses arrive in request order; an unexpected correlation id closes the connection.
+//! * At most [`IN_FLIGHT_MAX`](highwater_base::limits::CLIENT_REQUESTS_IN_FLIGHT_MAX) requests are in flight.
 //!
 //! Sources: KIP-35 and KIP-511 (ApiVersions and its fallback).
 
@@ -30,13 +30,13 @@ use super::error_of;
 pub(crate) struct ConnectionConfig {
     pub client_id: Arc<str>,
     pub login: Option<Arc<Login>>,
-    /// Where the nonces of logins come from.
+    /// The seed of SASL nonces.
     pub seed: u64,
     pub connect_timeout: Duration,
     pub request_timeout: Duration,
 }
 
-/// Why a connection must be given up.
+/// The reason why a connection must be closed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ConnectionError {
     #[error("no connection within {0:?}")]
@@ -53,19 +53,19 @@ pub(crate) enum ConnectionError {
     Login(#[from] AuthenticationFailure),
 }
 
-/// A request that the other end does not serve in any version that we could send.
+/// The broker and this client have no common version of a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the broker serves {api} in versions {served}, this client speaks {spoken}")]
 pub struct Unsupported {
     /// The request.
     pub api: ApiKey,
-    /// What the broker said.
+    /// The versions that the broker supports.
     pub served: String,
-    /// What was tried.
+    /// The versions that this client supports.
     pub spoken: String,
 }
 
-/// A connection whose requests each have a purpose `P`, which comes back with the answer.
+/// A connection. Each request carries a purpose `P`, which is returned with its response.
 #[derive(Debug)]
 pub struct Connection<P> {
     id: ConnectionId,
@@ -74,7 +74,7 @@ pub struct Connection<P> {
     versions: BTreeMap<i16, (i16, i16)>,
     /// Whether its cluster gives each transaction an epoch of its own.
     pub bumps_epochs: bool,
-    /// When it logs in again before it sends anything else.
+    /// The time from which it reauthenticates before sending anything else.
     renew_at: Option<Instant>,
     next_correlation_id: i32,
     in_flight: VecDeque<InFlight<P>>,
@@ -94,7 +94,7 @@ struct InFlight<P> {
     api: ApiKey,
     version: i16,
     deadline: Instant,
-    /// None where the connection itself has asked.
+    /// `None` for the connection's own requests.
     purpose: Option<P>,
 }
 
@@ -155,7 +155,7 @@ impl<P> Connection<P> {
         }
     }
 
-    /// Bytes of a frame have moved: only silence uses up the time that an answer may take. A large one may need longer than that.
+    /// Restarts the request timeout, because a large frame may take longer than that to transfer.
     pub fn on_progress(&mut self, now: Instant) {
         let deadline = now + self.config.request_timeout;
         for request in &mut self.in_flight {
@@ -163,7 +163,7 @@ impl<P> Connection<P> {
         }
     }
 
-    /// Takes a response frame; `None` where it was only about versions or the login.
+    /// Handles a response frame. Returns `None` for ApiVersions and SASL responses.
     pub(crate) fn on_frame(
         &mut self,
         now: Instant,
@@ -186,14 +186,14 @@ impl<P> Connection<P> {
         Ok(Some((purpose, answer)))
     }
 
-    /// Logs in again if the session is about to end. Answers that are due arrive meanwhile as ever.
+    /// Reauthenticates if the session is about to expire. Responses to requests in flight still arrive.
     pub fn maybe_reauthenticate(&mut self, now: Instant, out: &mut Outbox) {
         if self.has_room() && self.renew_at.take_if(|at| *at <= now).is_some() {
             self.log_in(now, out);
         }
     }
 
-    /// The highest version of a request that both ends speak.
+    /// The highest version of a request that both ends support.
     pub fn version_for(&self, api: ApiKey) -> Result<i16, Unsupported> {
         assert!(self.is_ready(), "versions are known once the connection is ready");
         let spoken = api.versions();
@@ -209,8 +209,8 @@ impl<P> Connection<P> {
         })
     }
 
-    /// Sends a request in a version from [`version_for`](Self::version_for); its answer, or its loss, comes back with
-    /// the purpose. Nothing is sent where the version cannot say what the request says.
+    /// Sends a request in a version from [`version_for`](Self::version_for). Its purpose is returned with the response,
+    /// or when the connection is lost. Nothing is sent if the request cannot be encoded in that version.
     pub fn send(
         &mut self,
         now: Instant,
@@ -225,13 +225,13 @@ impl<P> Connection<P> {
         Ok(())
     }
 
-    /// Sends a request that is never answered.
+    /// Sends a request that has no response.
     pub fn send_unanswered(&mut self, request: &AnyRequest, version: i16, out: &mut Outbox) -> Result<(), EncodeError> {
         assert!(self.is_ready(), "a request needs a connection");
         self.transmit(request, version, out)
     }
 
-    /// What was still waiting for an answer, in the order in which it was sent.
+    /// The purposes of the requests in flight, in the order of sending.
     pub fn into_lost(self) -> Vec<P> {
         self.in_flight.into_iter().filter_map(|request| request.purpose).collect()
     }
@@ -260,7 +260,7 @@ impl<P> Connection<P> {
 
     fn on_versions(&mut self, now: Instant, answer: &Answer, out: &mut Outbox) -> Result<(), ConnectionError> {
         let malformed = |reason: String| ConnectionError::Malformed(ApiKey::ApiVersions, reason);
-        // A broker that does not know our version answers in version 0, whatever was asked.
+        // A broker that does not support our version responds in version 0.
         let refused = answer.error_code_in_front() == Some(ErrorCode::UnsupportedVersion as i16);
         let version = if refused { 0 } else { answer.version() };
         let response = answer.decode_as::<ApiVersionsRequest>(version).map_err(|error| malformed(error.to_string()))?;
@@ -302,7 +302,7 @@ impl<P> Connection<P> {
     }
 
     fn go_on(&mut self, now: Instant, next: Next, out: &mut Outbox) {
-        /// Of both APIs: every broker that can let a connection log in again has it.
+        /// The version of both SASL APIs: every broker that supports reauthentication has it.
         const VERSION: i16 = 1;
         match next {
             Next::Send(stage, request) => {

@@ -1,12 +1,13 @@
-//! A Kafka client as a state machine: producer, reader, member of a group and administrator over one set of connections.
+//! A sans-IO Kafka client: producer, consumer, group member and admin client over one set of connections.
 //!
-//! Driven like the broker: every input passes through [`Client::handle`], effects and completions come out in an
-//! [`Outbox`], [`Client::poll_timeout`] says when the next [`Input::Timeout`] is due. The driver cuts bytes into frames,
-//! with [`FrameReader`](highwater_base::frame::FrameReader), and carries out effects in order. The command line uses it.
+//! It is driven like the broker. Every input goes to [`Client::handle`], effects and completions are collected in an
+//! [`Outbox`], and [`Client::poll_timeout`] returns when the next [`Input::Timeout`] is due. The driver splits received
+//! bytes into frames with [`FrameReader`](highwater_base::frame::FrameReader) and performs the effects in order.
 //!
 //! Invariants, asserted by [`Client::check`]:
 //! * Every `Produce`, `Transact` and `Call` ends in exactly one completion, in bounded time.
-//! * A completion says `ok`, certainly not, or maybe: never a failure that might be a success.
+//! * A completion reports success, definite failure or an unknown outcome. A possible success is never reported as a
+//!   definite failure.
 //! * A client is a function of its configuration, its seed and its inputs.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -70,7 +71,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client that is connected to nobody and connects when it is given something to do.
+    /// Creates a client. It connects when it receives its first command.
     ///
     /// # Panics
     /// If idempotence is asked for without `acks=all`, or transactions without idempotence.
@@ -87,11 +88,11 @@ impl Client {
         }
     }
 
-    /// Takes one input and adds its effects to `out`. Never fails.
+    /// Handles one input and adds its effects to `out`. Never fails.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
         let mut told = out.completions.len();
         let mut has_work = self.take(now, input, out);
-        // A transaction must hear of a record that has failed before it takes its next step, which may free records in turn.
+        // A transaction must see failed records before its next step, which may in turn fail more records.
         loop {
             if has_work {
                 self.drive(now.mono, out);
@@ -117,7 +118,7 @@ impl Client {
         }
     }
 
-    /// Takes many commands, and looks only once for what can be sent.
+    /// Handles many commands, and checks only once for requests to send.
     pub fn handle_commands(&mut self, now: Now, commands: impl IntoIterator<Item = Command>, out: &mut Outbox) {
         let told = out.completions.len();
         commands.into_iter().for_each(|command| _ = self.on_command(now, command, out));
@@ -152,18 +153,18 @@ impl Client {
         self.wake_at
     }
 
-    /// Bytes of records that are produced but not acknowledged: to be compared with
-    /// [`buffer_bytes_max`](ProducerConfig::buffer_bytes_max) before more are given.
+    /// Bytes of produced records that are not acknowledged yet. Compare it with
+    /// [`buffer_bytes_max`](ProducerConfig::buffer_bytes_max) before producing more.
     pub fn buffered_bytes(&self) -> usize {
         self.producer.buffered_bytes()
     }
 
-    /// The brokers that the last metadata named.
+    /// The brokers in the latest metadata.
     pub fn brokers(&self) -> impl Iterator<Item = (BrokerId, &Address)> {
         self.metadata.brokers().iter().map(|(broker, address)| (*broker, address))
     }
 
-    /// No offsets yet, in the name of this client as the member of its group; none if it is in no group.
+    /// An empty [`GroupOffsets`] with this client's group, member id and generation; `None` if it is in no group.
     pub fn group_offsets(&self) -> Option<GroupOffsets> {
         self.member.group_offsets()
     }
@@ -207,7 +208,7 @@ impl Client {
         match arrival {
             Arrival::Answered(purpose, answer) => self.on_answer(now, purpose, answer, out),
             Arrival::Lost { broker, purposes, reason, was_ready } => {
-                // Whoever was asked for is not there: somebody else may lead what it led.
+                // The broker is unreachable, so its partitions may have new leaders.
                 if broker.is_some() && !was_ready {
                     self.metadata.refresh();
                     self.transactions.iter_mut().for_each(Transactions::forget_coordinators);
@@ -254,7 +255,7 @@ impl Client {
         }
     }
 
-    /// Ends what has run out of time, sends all that can be sent, and finds out when to be woken for the rest.
+    /// Expires timeouts, sends all that can be sent, and computes the next deadline.
     fn drive(&mut self, now: Instant, out: &mut Outbox) {
         for lost in self.network.expire(now, out) {
             self.on_arrival(now, lost, out);
@@ -266,14 +267,14 @@ impl Client {
         let (consumer, metadata) = (&mut self.consumer, &mut self.metadata);
         self.member.maybe_send(now, consumer, metadata, &mut self.network, &mut wake, out);
         self.consumer.maybe_send(now, &mut self.metadata, &mut self.network, &mut wake, out);
-        // Last, since the others find out what is missing.
+        // Last, because the other parts determine which metadata is missing.
         self.metadata.maybe_send(now, &mut self.network, &mut wake, out);
         self.network.wake(&mut wake);
         self.wake_at = wake.earliest();
     }
 }
 
-/// What an error code on the wire says; codes that Kafka 4.3 does not know are unknown errors.
+/// Parses an error code. Codes that Kafka 4.3 does not define become unknown errors.
 fn error_of(code: i16) -> Option<ErrorCode> {
     (code != 0).then(|| ErrorCode::try_from(code).unwrap_or(ErrorCode::UnknownServerError))
 }

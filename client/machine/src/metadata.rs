@@ -1,4 +1,4 @@
-//! What a client knows about the cluster: its brokers, and who leads the partitions that it uses.
+//! The client's metadata cache: the brokers, and the leaders of the partitions in use.
 //!
 //! Invariants:
 //! * At most one Metadata request is in flight.
@@ -21,7 +21,7 @@ use super::network::{Backoff, Network};
 use super::purpose::Purpose;
 use super::wake::Wake;
 
-/// Who leads a partition.
+/// A partition's leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Leader {
     pub broker: BrokerId,
@@ -29,7 +29,7 @@ pub(super) struct Leader {
     pub topic_id: TopicId,
 }
 
-/// What is known about a topic that somebody uses.
+/// The cached metadata of a topic in use.
 #[derive(Debug)]
 pub(super) struct Topic {
     state: TopicState,
@@ -53,12 +53,12 @@ pub(super) struct Metadata {
     topics: BTreeMap<String, Topic>,
     brokers: BTreeMap<BrokerId, Address>,
     controller: Option<BrokerId>,
-    /// Something that we need is not known or not true any more.
+    /// Required metadata is missing or outdated.
     stale: bool,
     in_flight: bool,
     failures: u32,
     retry_at: Instant,
-    /// When age alone makes it stale; `None` before the first answer.
+    /// When age alone makes it stale; `None` before the first response.
     expires_at: Option<Instant>,
 }
 
@@ -88,16 +88,16 @@ impl Metadata {
             Topic { state: TopicState::NotAsked, may_create, topic_id: TopicId::default(), partitions: Vec::new() };
         self.topics.insert(name.to_owned(), topic);
         self.stale = true;
-        // A topic that nobody has asked for yet need not wait for the failures of others.
+        // The first request for a topic does not wait for the backoff of other topics.
         self.retry_at = Instant::default();
     }
 
-    /// Says that what is known does not hold any more.
+    /// Marks the metadata as stale.
     pub fn refresh(&mut self) {
         self.stale = true;
     }
 
-    /// Makes sure that a broker is asked for: it may have been away when the others were.
+    /// Requests a refresh for an unknown broker, which may have been down during the last one.
     pub fn want_broker(&mut self, broker: BrokerId) {
         self.stale |= !self.brokers.contains_key(&broker);
     }
@@ -110,7 +110,7 @@ impl Metadata {
         &self.brokers
     }
 
-    /// How many partitions a topic has; the error if the last answer was one; `None` if it is not known yet.
+    /// How many partitions a topic has; the error if the last response was one; `None` if it is not known yet.
     pub fn partition_count(&self, name: &str) -> Option<Result<usize, ErrorCode>> {
         let topic = self.topics.get(name)?;
         match topic.state {
@@ -127,8 +127,8 @@ impl Metadata {
         Some(Leader { broker: broker?, epoch, topic_id: topic.topic_id })
     }
 
-    /// The leader of a partition; nothing while that is being found out; an error where there is no such partition.
-    /// An error is told once: whoever asks again has the brokers asked again.
+    /// A partition's leader; `None` while metadata is pending; an error if the partition does not exist. An error is
+    /// returned once, and the next call triggers a refresh.
     pub fn leader_or_error(&mut self, partition: &TopicPartition) -> Result<Option<Leader>, ErrorCode> {
         self.watch(&partition.topic, false);
         let error = match self.partition_count(&partition.topic) {
@@ -242,7 +242,7 @@ impl Topic {
         }
     }
 
-    /// Whether somebody could not be reached who leads: nobody does, or the one who does was away when the others were asked for.
+    /// Whether a partition has no leader, or a leader whose address is unknown.
     fn is_incomplete(&self, brokers: &BTreeMap<BrokerId, Address>) -> bool {
         let is_reachable = |leader: &Option<BrokerId>| leader.is_some_and(|leader| brokers.contains_key(&leader));
         match self.state {
@@ -253,7 +253,7 @@ impl Topic {
     }
 }
 
-/// Whether an error about a topic may be over soon.
+/// Whether a topic's error is transient.
 pub(super) fn may_pass(code: ErrorCode) -> bool {
     code.retriable() && code != ErrorCode::UnknownTopicOrPartition
 }

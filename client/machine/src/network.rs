@@ -1,9 +1,9 @@
 //! The brokers that a client knows, and its connections to them.
 //!
 //! Invariants:
-//! * At most one connection to each broker, made when somebody needs it.
-//! * After a failure a broker is left alone for a while that doubles with each failure in a row.
-//! * Bootstrap addresses are used for as long as no broker is connected, and again when none can be.
+//! * There is at most one connection per broker, opened on demand.
+//! * After a failure, reconnects back off exponentially.
+//! * Bootstrap addresses are used while no broker is connected, and again when none is reachable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,32 +37,32 @@ struct Node<P> {
     /// When its connection was given up last.
     failed_at: Instant,
     retry_at: Instant,
-    /// Somebody waits for `retry_at`.
+    /// A request waits for `retry_at`.
     wanted: bool,
 }
 
-/// What became of requests.
+/// The outcome of requests.
 #[derive(Debug)]
 pub enum Arrival<P> {
     /// A response has arrived, to the request with this purpose.
     Answered(P, Answer),
     /// A connection is gone, or could not be made.
     Lost {
-        /// To whom, if that is known.
+        /// The broker, if it is known.
         broker: Option<BrokerId>,
-        /// What its unanswered requests were for.
+        /// The purposes of the requests that were in flight.
         purposes: Vec<P>,
-        /// What the operating system or the broker said.
+        /// The error from the operating system or the broker.
         reason: String,
-        /// Whether it had worked.
+        /// Whether the connection had been ready for requests.
         was_ready: bool,
     },
 }
 
-/// How a network behaves.
+/// The configuration of a [`Network`].
 #[derive(Clone, Debug)]
 pub struct NetworkConfig {
-    /// Whom to ask for the others.
+    /// The bootstrap servers.
     pub bootstrap: Vec<Address>,
     /// `client.id`.
     pub client_id: Arc<str>,
@@ -78,7 +78,7 @@ pub struct NetworkConfig {
     pub retry_backoff_max: Duration,
     /// The seed of the jitter.
     pub seed: u64,
-    /// The first connection's name, where several networks share a driver.
+    /// The id of the first connection, so that several networks can share a driver.
     pub first_connection: ConnectionId,
 }
 
@@ -98,7 +98,8 @@ impl From<&ClientConfig> for NetworkConfig {
     }
 }
 
-/// One connection to each broker, made on demand. Every request carries a purpose `P` that comes back with its [`Arrival`].
+/// One connection to each broker, made on demand. Every request carries a purpose `P` that comes back with its
+/// [`Arrival`].
 #[derive(Debug)]
 pub struct Network<P> {
     connection_config: ConnectionConfig,
@@ -156,12 +157,12 @@ impl<P> Network<P> {
         network
     }
 
-    /// What went wrong last, for whoever runs out of time.
+    /// The last failure, for the message of a timeout.
     pub fn last_failure(&self) -> Option<&str> {
         self.last_failure.as_deref()
     }
 
-    /// Forgets who waited for a broker: those who still do, say so again.
+    /// Clears the demand for connections. Callers that still need one request it again.
     pub fn forget_wishes(&mut self) {
         self.nodes.values_mut().for_each(|node| node.wanted = false);
     }
@@ -178,7 +179,7 @@ impl<P> Network<P> {
         }
     }
 
-    /// A connection to a broker that has room for a request; else one is under way, or will be.
+    /// A connection to a broker that can take another request. If there is none, starts or schedules one.
     pub fn ready(&mut self, now: Instant, broker: BrokerId, out: &mut Outbox) -> Option<&mut Connection<P>> {
         self.ready_node(now, NodeId::Broker(broker), out)
     }
@@ -200,7 +201,7 @@ impl<P> Network<P> {
             return None;
         }
         let next = self.nodes.iter().filter(|(id, node)| !self.is_known_broker(**id, node));
-        // Round and round: one that answers, and is of no help all the same, has no more failures than one that was down.
+        // Rotate: a broker that responds without being useful has no more failures than one that was down.
         let next = next.min_by_key(|(id, node)| (node.failed_at, **id)).map(|(id, _)| *id);
         self.ready_node(now, next?, out)
     }
@@ -254,14 +255,14 @@ impl<P> Network<P> {
         self.owners.contains_key(&id).then(|| self.drop_connection(now, id, reason, out))
     }
 
-    /// Gives up the connection to a broker, if there is one, and what it was asked there.
+    /// Closes the connection to a broker, if there is one. Its requests in flight are lost.
     pub fn hang_up(&mut self, now: Instant, broker: BrokerId, reason: &str, out: &mut Outbox) -> Option<Arrival<P>> {
         let connection = self.nodes.get(&NodeId::Broker(broker))?.connection.as_ref()?.id();
         out.effects.push(Effect::Close { connection });
         Some(self.drop_connection(now, connection, reason, out))
     }
 
-    /// Gives up every connection, and what was asked there. Others are tried next.
+    /// Closes every connection and loses their requests in flight. Other brokers are tried next.
     pub fn hang_up_everywhere(&mut self, now: Instant, reason: &str, out: &mut Outbox) -> Vec<Arrival<P>> {
         let connections: Vec<ConnectionId> = self.owners.keys().copied().collect();
         let hang_up = |connection| {
@@ -271,7 +272,7 @@ impl<P> Network<P> {
         connections.into_iter().map(hang_up).collect()
     }
 
-    /// Ends the connections whose time has run out.
+    /// Closes the connections that have timed out.
     pub fn expire(&mut self, now: Instant, out: &mut Outbox) -> Vec<Arrival<P>> {
         let connections = self.nodes.values().filter_map(|node| node.connection.as_ref());
         let overdue: Vec<_> =
@@ -362,7 +363,7 @@ impl<P> Network<P> {
         let was_ready = connection.is_ready();
         let lost = connection.into_lost();
         let failure = format!("{}: {reason}", node.address);
-        // Brokers close idle connections: nobody needs to hear of that.
+        // Brokers close idle connections, which is not worth reporting.
         if !was_ready || !lost.is_empty() {
             out.completions.push(Completion::Unreachable {
                 address: node.address.clone(),
@@ -387,7 +388,7 @@ impl<P> Network<P> {
         self.nodes.get_mut(&id).expect("nodes are removed together with their names")
     }
 
-    /// Asserts what holds between inputs.
+    /// Asserts the invariants.
     pub fn check(&self) {
         for (connection, owner) in &self.owners {
             let node = self.nodes.get(owner).expect("an owner is a node");

@@ -1,4 +1,4 @@
-//! Which partition a record goes to when nobody says so: Kafka's default, so that equal keys meet across clients.
+//! Kafka's default partitioner, so that all clients send a key to the same partition.
 
 /// The partition of a key among `count`, as Kafka's default partitioner chooses it.
 pub fn partition_of_key(key: &[u8], count: usize) -> usize {

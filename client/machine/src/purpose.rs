@@ -1,4 +1,4 @@
-//! What a request was sent for: comes back with its answer or its loss.
+//! The purpose of a request, which is returned with its response or its loss.
 
 use highwater_base::ids::{BrokerId, CommandId, TopicId};
 
@@ -6,7 +6,7 @@ use super::boundary::TopicPartition;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// Learn who leads what.
+    /// Refresh the metadata.
     Metadata,
     /// Get a producer id.
     InitProducerId,
@@ -20,7 +20,7 @@ pub(super) enum Purpose {
     Member,
     /// Take a step of a transaction.
     Transaction,
-    /// Answer a command.
+    /// Complete a call.
     Call(CommandId),
 }
 

@@ -1,4 +1,4 @@
-//! Chance, from a seed: SplitMix64, since nothing here needs more than an even spread.
+//! A seeded random generator: SplitMix64, since only a uniform distribution is needed.
 
 /// A stream of numbers that is a function of its seed.
 #[derive(Clone, Debug)]

@@ -1,8 +1,8 @@
-//! When a client must be woken.
+//! The client's next deadline.
 
 use highwater_base::time::Instant;
 
-/// Collects deadlines. What is due already has been tried and waits for something else than time.
+/// Collects deadlines. Past ones are ignored: their work was tried already, and waits for an input instead.
 #[derive(Debug)]
 pub struct Wake {
     now: Instant,

@@ -1,4 +1,4 @@
-//! From the bytes of a fetched partition to the records that its reader may see.
+//! Decodes a partition's fetched bytes into the records that are visible to the consumer.
 
 use std::collections::BTreeSet;
 
@@ -11,15 +11,15 @@ use highwater_wire::records::{BatchError, BatchHeader, Batches, ControlType, Rec
 
 use crate::boundary::ConsumeError;
 
-/// What one answer brings for one partition.
+/// One partition's part of a fetch response.
 #[derive(Debug, PartialEq)]
 pub(super) struct Decoded {
     pub records: Vec<Record>,
-    /// Where to go on: past the last whole batch, also where it held nothing to see.
+    /// The next fetch offset: after the last whole batch, even if that had no visible record.
     pub next_offset: Offset,
 }
 
-/// Takes the records at `from` and after it out of whole batches; a batch that is cut off is left for the next answer.
+/// Decodes the records from `from` on. An incomplete last batch is left for the next fetch.
 pub(super) fn decode(
     bytes: Bytes,
     from: Offset,

@@ -1,4 +1,4 @@
-//! Finds the offset that a position stands for.
+//! Resolves a position to an offset with ListOffsets.
 
 use highwater_base::ids::{BrokerId, Offset};
 use highwater_base::time::Instant;
@@ -57,7 +57,7 @@ impl Consumer {
         }
     }
 
-    /// Takes the answer to a look-up.
+    /// Handles the response to a lookup.
     pub fn on_offsets(
         &mut self,
         now: Instant,
@@ -77,7 +77,7 @@ impl Consumer {
         }
     }
 
-    /// The connection went away under a look-up.
+    /// Handles the loss of the connection during a lookup.
     pub fn on_offsets_lost(&mut self, now: Instant, partitions: &[TopicPartition], metadata: &mut Metadata) {
         metadata.refresh();
         for partition in partitions {
@@ -99,7 +99,7 @@ impl Consumer {
             None => {
                 assigned.failures = 0;
                 assigned.place = match (position, row.offset) {
-                    // No record is as young as that: begin with those that will be.
+                    // All records are older than the timestamp, so start at the end.
                     (Position::Timestamp(_), ..0) => Place::Unknown(Position::Latest),
                     (_, offset) => Place::At(Offset(offset.max(0))),
                 };

@@ -1,9 +1,9 @@
-//! Reads assigned partitions: finds where to begin, fetches from each partition's leader, hands records on in order.
+//! The consumer: resolves start positions, fetches from each partition's leader, and delivers records in order.
 //!
 //! Invariants:
-//! * One fetch is in flight for each broker, so that what a slow reader has not taken yet bounds what is asked for.
-//! * A record is handed on only if it lies at the partition's position, which then moves past it.
-//! * What belongs to an assignment that has been replaced is dropped.
+//! * At most one fetch is in flight per broker, so a slow application limits how much is fetched.
+//! * A record is delivered only if it is at the partition's position, which then moves past it.
+//! * Responses for a replaced assignment are dropped.
 //!
 //! Sources: KIP-227 (sessions), KIP-320 (leader epochs in fetches), KIP-98 (aborted transactions).
 //! Deliberately absent: reading from followers, looking for truncation by OffsetForLeaderEpoch.
@@ -48,7 +48,7 @@ struct Assigned {
     place: Place,
     failures: u32,
     retry_at: Instant,
-    /// The reader knows that it has seen everything.
+    /// The end of the partition has been reported.
     at_end: bool,
 }
 
@@ -62,7 +62,7 @@ enum Place {
     At(Offset),
 }
 
-/// The conversation with one broker.
+/// The fetch state for one broker.
 #[derive(Debug, Default)]
 struct Fetching {
     session: FetchSession,
@@ -149,7 +149,7 @@ impl Consumer {
         }
     }
 
-    /// Takes the answer to a fetch.
+    /// Handles the response to a fetch.
     pub fn on_fetched(
         &mut self,
         now: Instant,
@@ -170,13 +170,13 @@ impl Consumer {
         }
     }
 
-    /// The connection went away under a fetch.
+    /// Handles the loss of the connection during a fetch.
     pub fn on_fetch_lost(&mut self, now: Instant, broker: BrokerId, metadata: &mut Metadata) {
         metadata.refresh();
         self.forget_fetch(now, broker, false);
     }
 
-    /// Asserts what holds between inputs.
+    /// Asserts the invariants.
     pub fn check(&self) {
         for (partition, assigned) in &self.partitions {
             assert!(assigned.assignment < self.next_assignment, "{partition} has an assignment that was never made");
@@ -220,7 +220,7 @@ impl Consumer {
         sent.expect("every version can carry a consumer's fetch");
     }
 
-    /// What an answer says, with what was asked. Rows about anything else are left out.
+    /// Pairs the partitions of a response with those of the request. Others are ignored.
     fn rows(&self, broker: BrokerId, response: FetchResponse) -> Vec<(TopicPartition, Want, PartitionData)> {
         let Some(fetching) = self.brokers.get(&broker) else { return Vec::new() };
         let topics = response.responses.into_iter();
@@ -266,7 +266,7 @@ impl Consumer {
         }
     }
 
-    /// The broker refuses a whole fetch: mostly because it has forgotten the session.
+    /// Handles a top-level fetch error, usually an unknown session.
     fn on_fetch_rejected(&mut self, now: Instant, broker: BrokerId, code: ErrorCode, metadata: &mut Metadata) {
         match code {
             ErrorCode::FetchSessionIdNotFound => self.restart_session(broker, true),
@@ -303,7 +303,7 @@ impl Consumer {
 }
 
 impl Assigned {
-    /// Hands on what was fetched and moves the position.
+    /// Delivers fetched records and advances the position.
     fn take(
         &mut self,
         partition: &TopicPartition,
@@ -337,7 +337,7 @@ impl Assigned {
         Ok(())
     }
 
-    /// Goes on at a place. Where that is another one, the end is told again, even if there was nothing to see on the way.
+    /// Sets the position. If it changes, the end is reported again, even if no visible record lay in between.
     fn move_to(&mut self, place: Place) {
         self.at_end &= self.place == place;
         self.place = place;

@@ -1,7 +1,7 @@
-//! What one broker has been asked to fetch, and what it remembers of that (KIP-227).
+//! The client's side of an incremental fetch session with one broker (KIP-227).
 //!
-//! With a session only changes are sent: partitions that are new or whose position has moved, and those that are no
-//! longer wanted. Without one every request names everything.
+//! With a session, a request lists only partitions that were added, have a new position, or were removed. Without one,
+//! every request lists all partitions.
 
 use std::collections::BTreeMap;
 
@@ -28,12 +28,12 @@ pub(super) struct Want {
 pub(super) struct FetchSession {
     id: i32,
     epoch: i32,
-    /// What the broker has been told, which is what its answers are about.
+    /// The session's partitions as the broker knows them.
     told: BTreeMap<TopicPartition, Want>,
 }
 
 impl FetchSession {
-    /// Fills in what a request must say so that the broker knows all of `wanted` and nothing else.
+    /// Fills in a request so that the broker's session holds exactly `wanted`.
     pub fn ask(
         &mut self,
         wanted: BTreeMap<TopicPartition, Want>,
@@ -41,7 +41,7 @@ impl FetchSession {
         sessions: bool,
         request: &mut FetchRequest,
     ) {
-        // A broker that is told nothing new says nothing, and whoever reads a partition anew waits to hear that it is at its end.
+        // The broker omits unchanged partitions, but a newly assigned one needs a response to report its end.
         let is_read_anew = |(partition, want): (&TopicPartition, &Want)| {
             self.told.get(partition).is_some_and(|told| told.assignment != want.assignment)
         };
@@ -66,7 +66,7 @@ impl FetchSession {
         self.told = wanted;
     }
 
-    /// The partition that a row of an answer is about, with what was asked for it.
+    /// The partition that a row of a response is about, with what was asked for it.
     pub fn find(&self, topic: &str, topic_id: Uuid, index: i32) -> Option<(&TopicPartition, &Want)> {
         self.told.iter().find(|(partition, want)| {
             let same_topic = if topic.is_empty() { want.topic_id.0 == topic_id.0 } else { partition.topic == topic };
@@ -79,7 +79,7 @@ impl FetchSession {
         self.told.keys()
     }
 
-    /// The broker has answered, and remembers what it was told if it gives the session an id.
+    /// Handles a response. The broker keeps the session if the response has a session id.
     pub fn on_answer(&mut self, session_id: i32) {
         self.epoch = match session_id {
             0 => 0,
@@ -88,7 +88,7 @@ impl FetchSession {
         self.id = session_id;
     }
 
-    /// The broker may not remember: start over, and let it forget the old session if it still has it.
+    /// Starts a new session, and closes the old one in case the broker still has it.
     pub fn restart(&mut self, broker_forgot: bool) {
         self.epoch = 0;
         if broker_forgot {

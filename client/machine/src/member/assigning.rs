@@ -1,4 +1,4 @@
-//! Who gets what, where a member leads its generation: the `range` assignor of Kafka's consumers.
+//! Kafka's `range` assignor, which the group leader runs.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -11,8 +11,7 @@ use highwater_wire::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, E
 use super::requests::CONSUMER_PROTOCOL_VERSION;
 use crate::metadata::{Metadata, may_pass};
 
-/// The members that want each topic, in the order in which they get its partitions. Whoever says nothing that can be read wants
-/// nothing.
+/// The subscribers of each topic, in assignment order. A member with an unreadable subscription gets nothing.
 pub(super) fn subscribers(members: &[JoinGroupResponseMember]) -> BTreeMap<String, Vec<&str>> {
     let mut subscribers: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for member in members {
@@ -25,7 +24,7 @@ pub(super) fn subscribers(members: &[JoinGroupResponseMember]) -> BTreeMap<Strin
     subscribers
 }
 
-/// How many partitions each topic has; none while that is being found out. A topic that is not there has none.
+/// The partition count of each topic, 0 for a missing topic; `None` while metadata is pending.
 pub(super) fn partition_counts<'a>(
     topics: impl Iterator<Item = &'a String>,
     metadata: &mut Metadata,
@@ -46,7 +45,7 @@ pub(super) fn partition_counts<'a>(
 /// An assignment for each member.
 ///
 /// # Errors
-/// The group's protocol cannot say it.
+/// An assignment cannot be encoded.
 pub(super) fn by_range(
     members: &[JoinGroupResponseMember],
     subscribers: &BTreeMap<String, Vec<&str>>,

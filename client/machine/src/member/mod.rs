@@ -1,15 +1,15 @@
-//! A member of a classic group of consumers, which reads what the group gives it.
+//! A member of a classic consumer group.
 //!
-//! It joins with the `range` assignor, eagerly: before it joins again, its user is told to stop, what was done is committed, and
-//! everything is given up. So a record is done by some member at least once, and twice only where a member died or was
-//! taken for dead.
+//! It uses the `range` assignor and eager rebalancing: before it rejoins, it revokes all partitions from the
+//! application and commits the processed offsets. Every record is therefore processed at least once, and twice only if
+//! a member failed or its session expired.
 //!
 //! Invariants, asserted by [`Member::check`]:
-//! * The coordinator is asked one thing at a time.
-//! * A position is the offset after the last record that the user is done with, or where the group stood before.
-//! * What has moved is owned.
+//! * At most one request to the coordinator is in flight.
+//! * A position is the offset after the last processed record, or else the group's committed offset.
+//! * Only owned partitions have uncommitted positions.
 //!
-//! Sources: KIP-62 (time for a rebalance), KIP-394 (a member id before the first join).
+//! Sources: KIP-62 (rebalance timeout), KIP-394 (a member id before the first join).
 //! Deliberately absent: static members, cooperative rebalances, the protocol of KIP-848.
 
 mod assigning;
@@ -35,38 +35,38 @@ use super::purpose::Purpose;
 use super::wake::Wake;
 use super::{GroupOffsets, error_of};
 
-/// After this silence the coordinator takes a member for dead.
+/// The time without a heartbeat after which the coordinator removes a member.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How often a member says that it lives.
+/// The interval between heartbeats.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 
-/// How often a member commits what its user has done.
+/// The interval between commits of processed offsets.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Why a client is no longer in its group, if it did not want to leave.
+/// The reason why a client left its group involuntarily, or without its last commit.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MemberError {
-    /// The coordinator refuses it, and would do so again.
+    /// The coordinator returned a non-retriable error.
     #[error("{0}")]
     Refused(ErrorCode),
-    /// Nobody has coordinated the group for too long.
+    /// No coordinator was reachable in time.
     #[error("its coordinator cannot be reached; last: {0}")]
     TimedOut(String),
-    /// It has left, but others will read again what was done last.
+    /// The client left, but its last commit failed, so other members will process those records again.
     #[error("it has rebalanced before the last records were committed; others will read them again")]
     NotCommitted,
-    /// What other members or the coordinator say makes no sense.
+    /// The coordinator or another member sent an invalid message.
     #[error("{0}")]
     Senseless(String),
 }
 
-/// A client's part in a group, if it has one.
+/// A client's group membership, if it has one.
 #[derive(Debug)]
 pub(super) struct Member {
-    /// How long one thing may fail before the client gives up.
+    /// How long an operation is retried before the client gives up.
     patience: Duration,
-    /// How long the others may take to give up what they own: the answer to a join must come before its connection is given up.
+    /// How long other members may take to revoke their partitions. JoinGroup must return within the request timeout.
     rebalance_timeout: Duration,
     backoff: Backoff,
     membership: Option<Membership>,
@@ -76,7 +76,7 @@ pub(super) struct Member {
 struct Membership {
     group: String,
     topics: Vec<String>,
-    /// Where a partition begins of which the group has committed nothing.
+    /// The start position in a partition without a committed offset.
     from: Position,
     coordinator: Option<BrokerId>,
     /// Empty until the coordinator gives it one.
@@ -85,14 +85,14 @@ struct Membership {
     phase: Phase,
     /// Whether the user wants to leave.
     is_leaving: bool,
-    /// What the coordinator, or any broker, has been asked and has not answered.
+    /// The request in flight.
     asked: Option<Asked>,
     positions: BTreeMap<TopicPartition, Offset>,
     /// Those of them that are not committed.
     moved: BTreeMap<TopicPartition, Offset>,
     heartbeat_at: Instant,
     commit_at: Instant,
-    /// The partitions of each topic when this member gave them out; none if another one did.
+    /// The partition counts that this member's assignment was based on; empty if another member is the leader.
     given_out: BTreeMap<String, usize>,
     failures: u32,
     /// When the first of them was.
@@ -105,19 +105,19 @@ struct Membership {
 #[derive(Debug, PartialEq)]
 enum Phase {
     Joining,
-    /// It leads its generation, and finds out what there is to give out.
+    /// The member is the group leader and waits for the partition counts.
     Assigning(Vec<JoinGroupResponseMember>),
     Syncing(Vec<SyncGroupRequestAssignment>),
-    /// It finds out where the group stands in what it has been given.
+    /// The member fetches the committed offsets of its assignment.
     LookingUp(Vec<TopicPartition>),
     Owning,
-    /// The user has been told to stop.
+    /// The member waits for the application to release its partitions.
     Revoking,
     /// A last commit, where one is needed; then it joins again or leaves.
     GivingUp,
 }
 
-/// What was asked.
+/// The kind of request in flight.
 #[derive(Debug, PartialEq)]
 enum Asked {
     Coordinator,
@@ -164,7 +164,7 @@ impl Member {
         assert!(self.membership.replace(membership).is_none(), "a client is in one group at a time");
     }
 
-    /// The user is done with everything of a partition below `next`. What is not owned any more is somebody else's.
+    /// Marks the records below `next` as processed. Ignored for a partition that is no longer owned.
     pub fn advance(&mut self, partition: &TopicPartition, next: Offset) {
         let Some(membership) = &mut self.membership else { return };
         let Some(position) = membership.positions.get_mut(partition) else { return };
@@ -202,12 +202,12 @@ impl Member {
                 membership.stop_reading(consumer);
                 membership.phase = Phase::GivingUp;
             }
-            // It owns nothing: the coordinator will miss it.
+            // The member owns nothing, so it just lets its session expire.
             Phase::Joining | Phase::Assigning(_) | Phase::Syncing(_) | Phase::LookingUp(_) => self.end(Ok(()), out),
         }
     }
 
-    /// Asks for what is due.
+    /// Sends the request that is due.
     pub fn maybe_send(
         &mut self,
         now: Instant,
@@ -269,9 +269,9 @@ impl Member {
         }
     }
 
-    /// Takes the answer to what was asked last.
+    /// Handles the response to what was asked last.
     pub fn on_answer(&mut self, now: Instant, answer: &Answer, consumer: &mut Consumer, out: &mut Outbox) {
-        // Whoever has left is not interested.
+        // A member that has left ignores responses.
         let Some(membership) = &mut self.membership else { return };
         let Some(asked) = membership.asked.take() else { return };
         let is_last_commit = membership.phase == Phase::GivingUp && matches!(asked, Asked::Commit(_));
@@ -294,14 +294,14 @@ impl Member {
         }
     }
 
-    /// The connection went away under a request.
+    /// Handles the loss of the connection during a request.
     pub fn on_lost(&mut self, now: Instant, reason: &str) {
         let Some(membership) = &mut self.membership else { return };
         (membership.asked, membership.coordinator) = (None, None);
         self.fail(now, reason);
     }
 
-    /// Asserts the invariants in the module's head.
+    /// Asserts the invariants in the module's documentation.
     pub fn check(&self) {
         let Some(membership) = &self.membership else { return };
         for (partition, offset) in &membership.moved {
@@ -325,15 +325,15 @@ impl Member {
     }
 }
 
-/// What a member does that asks nobody.
+/// A step that needs no request.
 enum Next {
-    /// Another generation must begin: there is more to give out.
+    /// Rebalance, because a topic has new partitions.
     Revoke,
     Left,
     Senseless(String),
 }
 
-/// Why an answer is not what was wanted.
+/// An error in a response.
 enum Rejection {
     Code(ErrorCode),
     Senseless(String),
@@ -351,11 +351,11 @@ impl From<DecodeError> for Rejection {
     }
 }
 
-/// What a refusal means.
+/// Whether and how a failed request is retried.
 enum Retry {
-    /// It may be better soon.
+    /// The error is transient.
     Passes(ErrorCode),
-    /// Somebody else coordinates the group, or soon will.
+    /// The group has another coordinator, or soon will.
     CoordinatorMoved(ErrorCode),
     Fatal(MemberError),
 }
@@ -410,7 +410,7 @@ impl Membership {
         }))
     }
 
-    /// Whether a topic has more partitions than this member has given out.
+    /// Whether a topic has more partitions than this member has assigned.
     fn has_more_to_give_out(&self, metadata: &Metadata) -> bool {
         self.given_out
             .iter()
@@ -442,13 +442,13 @@ impl Membership {
                 requests::committed(answer)?;
                 self.moved.retain(|partition, offset| committed.get(partition) != Some(offset));
             }
-            // Whatever it says: the coordinator misses those who do not come back.
+            // Errors are ignored: the session expires anyway.
             Asked::Leave => self.member_id.clear(),
         }
         Ok(())
     }
 
-    /// Takes its part in a new generation, or the id with which it must ask again.
+    /// Handles a JoinGroup response: a new generation, or the member id to rejoin with.
     fn joined(&mut self, joined: JoinGroupResponse) -> Result<(), ErrorCode> {
         match error_of(joined.error_code) {
             None => {}
@@ -465,7 +465,7 @@ impl Membership {
         Ok(())
     }
 
-    /// Reads what the group has given to this member, from where the group stands.
+    /// Starts consuming the assignment from the committed offsets.
     fn begin(
         &mut self,
         now: Instant,
@@ -502,7 +502,7 @@ impl Membership {
         if code == ErrorCode::UnknownMemberId {
             self.member_id.clear();
         }
-        // While a group rebalances it still takes commits, for a while. A generation that is over takes none.
+        // A rebalancing group still accepts commits for a while. A finished generation does not.
         let is_over = code != ErrorCode::RebalanceInProgress || is_last_commit;
         let is_lost = is_over && !std::mem::take(&mut self.moved).is_empty();
         match self.phase {
@@ -516,7 +516,7 @@ impl Membership {
         Ok(())
     }
 
-    /// Tells the user to stop. It answers when nothing more is done with what was owned.
+    /// Revokes all partitions. The application confirms with `Release`.
     fn revoke(&mut self, consumer: &mut Consumer, out: &mut Outbox) {
         self.stop_reading(consumer);
         self.phase = Phase::Revoking;

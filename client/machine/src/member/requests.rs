@@ -1,4 +1,4 @@
-//! What a member says to its coordinator, and how it reads the answers.
+//! Builds a member's requests to its coordinator, and parses the responses.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -40,7 +40,7 @@ pub(super) fn find_coordinator(group: &str) -> AnyRequest {
     FindCoordinatorRequest { coordinator_keys: vec![group.to_owned()], ..Default::default() }.into()
 }
 
-/// Who coordinates the group.
+/// The group's coordinator.
 pub(super) fn coordinator(answer: &Answer) -> Result<BrokerId, Rejection> {
     let response = answer.decode::<FindCoordinatorRequest>()?;
     let found =
@@ -48,7 +48,7 @@ pub(super) fn coordinator(answer: &Answer) -> Result<BrokerId, Rejection> {
     error_of(found.error_code).map_or(Ok(BrokerId(found.node_id)), |code| Err(code.into()))
 }
 
-/// What a member has been given.
+/// The member's assignment.
 pub(super) fn assignment(answer: &Answer) -> Result<Vec<TopicPartition>, Rejection> {
     let response = answer.decode::<SyncGroupRequest>()?;
     if let Some(code) = error_of(response.error_code) {
@@ -66,7 +66,7 @@ pub(super) fn assignment(answer: &Answer) -> Result<Vec<TopicPartition>, Rejecti
     Ok(partitions.collect())
 }
 
-/// Where the group stands in each partition; none where it has committed nothing.
+/// The committed offset of each partition, if it has one.
 pub(super) fn offsets(answer: &Answer, owned: &[TopicPartition]) -> Result<Vec<Option<Offset>>, Rejection> {
     let response = answer.decode::<OffsetFetchRequest>()?;
     let group = response.groups.into_iter().next();
@@ -90,7 +90,7 @@ pub(super) fn offsets(answer: &Answer, owned: &[TopicPartition]) -> Result<Vec<O
     Ok(owned.iter().map(|partition| known.get(partition).copied()).collect())
 }
 
-/// Whether a commit was taken. Nobody goes on in a topic that is gone: what is refused for that is done with.
+/// Whether a commit succeeded. Errors for a deleted topic are ignored, since its offsets no longer matter.
 pub(super) fn committed(answer: &Answer) -> Result<(), Rejection> {
     let response = answer.decode::<OffsetCommitRequest>()?;
     let rows = response.topics.iter().flat_map(|topic| &topic.partitions);

@@ -1,9 +1,10 @@
-//! Produces records: collects them into batches, sends each batch to its partition's leader, and again until it is
-//! acknowledged, refused or too old.
+//! The producer: batches records, sends each batch to its partition's leader, and retries until it is acknowledged,
+//! rejected or expired.
 //!
 //! Invariants:
 //! * The batches of a partition are written in the order in which their records came.
-//! * Every record ends in exactly one completion, and `maybe_written` is false only if no attempt can have been written.
+//! * Every record ends in exactly one completion, and `maybe_written` is false only if no attempt can have been
+//!   written.
 //! * With idempotence, a batch that may have been written is only ever repeated with the same sequence.
 //!
 //! Sources: KIP-98 (idempotence), KIP-360 (raising the epoch after an unknown outcome), KIP-480 (sticky partitions).
@@ -49,7 +50,7 @@ enum IdentityState {
         failures: u32,
     },
     Known(Identity),
-    /// The coordinator of its transactions has given none yet.
+    /// The transaction coordinator has not assigned one yet.
     Awaited,
 }
 
@@ -65,7 +66,8 @@ pub(super) struct Producer {
     next_batch: u64,
     /// The partitions that its transaction has, where they must be added before they are written to.
     added: Option<BTreeSet<TopicPartition>>,
-    /// The partition that a broker's last request had no room for. The next one begins there, so that none waits for ever.
+    /// The partition that did not fit into the last request to a broker. The next request starts there, so that none
+    /// starves.
     left_out: BTreeMap<BrokerId, TopicPartition>,
 }
 
@@ -207,7 +209,7 @@ impl Producer {
         }
     }
 
-    /// Takes the answer to a produce request.
+    /// Handles the response to a produce request.
     pub fn on_answer(
         &mut self,
         now: Instant,
@@ -238,7 +240,7 @@ impl Producer {
         self.maybe_raise_epoch();
     }
 
-    /// The connection went away under a produce request: it may have been written or not.
+    /// Handles the loss of the connection during a produce request, whose outcome is unknown.
     pub fn on_lost(
         &mut self,
         now: Instant,
@@ -256,7 +258,7 @@ impl Producer {
         self.maybe_raise_epoch();
     }
 
-    /// Asserts what holds between inputs.
+    /// Asserts the invariants.
     pub fn check(&self) {
         let mut buffered = 0;
         for topic in self.topics.values() {
@@ -287,7 +289,7 @@ impl Producer {
         partition.push(pending, &self.config, &mut self.next_batch)
     }
 
-    /// Gives partitions to the records that waited for metadata, or up on them.
+    /// Partitions or expires the records that waited for metadata.
     fn place_waiting(
         &mut self,
         now: Instant,

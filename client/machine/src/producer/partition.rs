@@ -1,12 +1,13 @@
 //! The batches of one partition, from the first record that waits to the last acknowledgement.
 //!
 //! Invariants, asserted by [`PartitionQueue::check`]:
-//! * One batch is in flight, or five once the leader is known to refuse gaps: they could change places otherwise.
-//! * A batch is sent only while none behind it is in flight.
-//! * At most four batches are sent after one that is not settled, whatever became of them: a leader remembers five, and would take
-//!   the first one for new if it came again.
-//! * Batches that have a sequence stand before those that have none, and their sequences grow.
-//! * All sequences in the queue belong to one identity.
+//! * One batch is in flight, or up to five once the leader is known to reject sequence gaps. Otherwise batches could be
+//!   reordered.
+//! * A batch is sent only while no later one is in flight.
+//! * At most four batches are sent after an unresolved one, whatever their outcome. A leader remembers five, and would
+//!   not recognise a retry of an older one.
+//! * Batches with a sequence precede those without, and their sequences increase.
+//! * All sequences in the queue belong to one producer id and epoch.
 
 use std::collections::VecDeque;
 
@@ -72,7 +73,7 @@ pub(super) struct PartitionQueue {
     identity: Option<Identity>,
     next_sequence: i32,
     next_ordinal: u64,
-    /// The leader has acknowledged a batch of this identity, so it refuses gaps from now on.
+    /// The leader has acknowledged a batch of this identity, so it rejects sequence gaps from now on.
     established: bool,
     /// A batch with a sequence was given up, so the broker may expect another sequence than the next one.
     broken: bool,
@@ -80,7 +81,7 @@ pub(super) struct PartitionQueue {
     restart: bool,
 }
 
-/// What a queue needs of its producer to settle a batch.
+/// The producer's state that a queue needs to complete a batch.
 pub(super) struct Context<'a> {
     pub index: PartitionIndex,
     pub config: &'a ProducerConfig,
@@ -189,8 +190,8 @@ impl PartitionQueue {
             // Written by an attempt so long ago that the broker does not remember its offset.
             ErrorCode::DuplicateSequenceNumber => self.complete(position, None, context, out),
             ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId if position > 0 || self.broken => {
-                // With batches before it unsettled, it came too early. With none, the gap is where one was given up,
-                // and since the broker takes no sequence after a gap, nothing that is left here has been written.
+                // With unresolved batches before it, it arrived too early. Otherwise the gap is an abandoned batch, and
+                // since the broker accepts no sequence after a gap, no remaining batch has been written.
                 self.restart |= position == 0;
                 self.retry(now, position, &code.to_string(), context, out);
                 return true;
@@ -267,7 +268,7 @@ impl PartitionQueue {
             let Some(sequence) = batch.sequence else { continue };
             let passed = batch.ordinal - self.batches[0].ordinal;
             assert!(passed < PRODUCER_BATCHES_REMEMBERED as u64, "the broker remembers the first one still");
-            // A gap is where a batch was settled before those in front of it.
+            // A gap is a batch that completed before its predecessors.
             let ahead = expected.map_or(0, |expected| sequence.wrapping_sub(expected) & i32::MAX);
             assert!(ahead < i32::MAX / 2, "sequences grow from batch to batch");
             expected = Some(sequence_after(sequence, batch.records.len() as i32));
@@ -328,8 +329,9 @@ impl PartitionQueue {
         batch
     }
 
-    /// Gives everything a new sequence when it is time for that; returns the bytes of what is given up. A request on a lost connection
-    /// may still reach the broker, and the gap with it: what was in one cannot be sent under another sequence.
+    /// Gives everything a new sequence when it is time for that; returns the bytes of what is given up. A request on a
+    /// lost connection may still reach the broker, and the gap with it: what was in one cannot be sent under another
+    /// sequence.
     fn maybe_restart(&mut self, out: &mut Outbox) -> usize {
         if !self.restart || self.in_flight > 0 {
             return 0;
@@ -346,8 +348,8 @@ impl PartitionQueue {
         doubtful.into_iter().map(give_up).sum()
     }
 
-    /// Only a leader that refuses gaps may get several batches at once. One that does not know the producer takes any
-    /// sequence, so that a second batch could pass a first one that it has refused.
+    /// Only a leader that rejects gaps may get several batches at once. One that does not know the producer accepts any
+    /// sequence, so a second batch could overtake a rejected first one.
     fn in_flight_max(&self, config: &ProducerConfig) -> usize {
         if config.idempotent && self.established { PRODUCER_BATCHES_REMEMBERED } else { 1 }
     }
@@ -395,7 +397,7 @@ impl Batch {
         builder.build()
     }
 
-    /// Tells everybody; returns the bytes that are free again.
+    /// Fails every record of the batch; returns the bytes freed.
     fn fail(self, reason: &ProduceErrorReason, out: &mut Outbox) -> usize {
         for pending in &self.records {
             let error = ProduceError { reason: reason.clone(), maybe_written: self.maybe_written };
@@ -410,7 +412,7 @@ fn sequence_after(sequence: i32, count: i32) -> i32 {
     sequence.wrapping_add(count) & i32::MAX
 }
 
-/// Whether a retriable answer says for certain that nothing was appended. NOT_LEADER_OR_FOLLOWER does not: the leader
+/// Whether a retriable error says for certain that nothing was appended. NOT_LEADER_OR_FOLLOWER does not: the leader
 /// may have lost its role after appending.
 fn proves_not_written(code: ErrorCode) -> bool {
     matches!(

@@ -1,4 +1,4 @@
-//! Produce requests and what their answers say about each batch.
+//! Builds produce requests, and extracts each batch's result from the response.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub(super) struct Outgoing {
     pub bytes: Bytes,
 }
 
-/// What a broker says about one batch.
+/// The broker's result for one batch.
 #[derive(Debug)]
 pub(super) struct PartitionResult {
     pub error: Option<ErrorCode>,
@@ -34,7 +34,7 @@ pub(super) struct PartitionResult {
 }
 
 impl PartitionResult {
-    /// The code with the broker's own words, if it has any.
+    /// The error code, with the broker's message if there is one.
     pub fn describe(&self, code: ErrorCode) -> String {
         if self.message.is_empty() { code.to_string() } else { format!("{code}: {}", self.message) }
     }
@@ -66,7 +66,7 @@ pub(super) fn send(
     sent.expect("every version can carry a plain produce request");
 }
 
-/// What an answer says about a batch, if anything.
+/// What a response says about a batch, if anything.
 pub(super) fn find_result(response: &ProduceResponse, batch: &SentBatch) -> Option<PartitionResult> {
     let mut topics = response.responses.iter();
     let topic = topics.find(|topic| {
@@ -76,7 +76,7 @@ pub(super) fn find_result(response: &ProduceResponse, batch: &SentBatch) -> Opti
     Some(result_of(row))
 }
 
-/// Where the time of a request went, if its answer tells.
+/// The request's latency breakdown, if the response has one.
 pub(super) fn parts(response: &ProduceResponse) -> Option<Parts> {
     let micros = response.parts_us.first_chunk()?;
     Some(Parts::of(micros.map(|micros| Duration::from_micros(micros.unsigned_abs().into()))))

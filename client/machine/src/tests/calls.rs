@@ -19,8 +19,8 @@ fn a_call_to_the_controller_finds_it_first() {
     assert_eq!(script.answer(1, DescribeClusterResponse::default()), ["answered 1"]);
 }
 
-/// A client that had asked for the brokers while one was down could not reach that one for five minutes, though it coordinated the
-/// client's group by then.
+/// A client that had asked for the brokers while one was down could not reach that one for five minutes, though it
+/// coordinated the client's group by then.
 #[test]
 fn a_broker_that_was_away_is_asked_for_again() {
     let mut script = Script::new(&config());

@@ -1,8 +1,9 @@
-//! Random faults between the producer and a model of two brokers, then the truth about every record.
+//! Injects random faults between the producer and a model of two brokers, then checks every record's outcome.
 //!
-//! The model appends like a Kafka leader: it knows the last five batches of each producer, answers a repeated one with
-//! its first offset, refuses gaps and old epochs. Around it connections break before and after a request is carried out,
-//! answers lie about errors or wait behind one that takes long, leaders move, and requests arrive long after their connection is gone.
+//! The model appends like a Kafka leader: it remembers each producer's last five batches, returns the original offset
+//! for a duplicate, and rejects gaps and old epochs. Connections break before and after a request is executed,
+//! responses carry false errors or queue behind a slow one, leaders move, and requests arrive long after their
+//! connection closed.
 
 use std::collections::BTreeSet;
 
@@ -44,7 +45,7 @@ struct Chaos {
     /// Open connections and the broker each leads to.
     connections: BTreeMap<ConnectionId, i32>,
     waiting: BTreeMap<ConnectionId, VecDeque<Request>>,
-    /// Connections whose next answer takes long, and what waits behind it.
+    /// Connections whose next response takes long, and what waits behind it.
     held: BTreeMap<ConnectionId, Vec<Bytes>>,
     /// Requests whose connection is gone, but which may still arrive.
     zombies: Vec<AnyRequest>,
@@ -219,7 +220,7 @@ impl Chaos {
             AnyRequest::Produce(request) => self.serve_produce(broker, &request).into(),
             other => panic!("a producer does not send {other:?}"),
         };
-        // Carried out, but nobody hears of it.
+        // The request was executed, and the response is lost.
         if !self.healed && self.random.below(8) == 0 {
             return self.break_connection(connection);
         }
@@ -250,7 +251,7 @@ impl Chaos {
 
     fn append_all(&mut self, request: &ProduceRequest) {
         for row in request.topic_data.iter().flat_map(|topic| &topic.partition_data) {
-            // A zombie hears no answer.
+            // A zombie hears no response.
             let _ = self.append(row.index as usize, &row.records);
         }
     }

@@ -133,8 +133,8 @@ fn assigning_again_drops_what_was_under_way() {
     assert_eq!(lines, ["send 0 Fetch v18 session 9/0 0@7"]);
 }
 
-/// A member of a group gets back what it had, and its partition has nothing new: the broker must be asked for it as if for the first time,
-/// or it would leave it out of its answers.
+/// A member of a group gets back what it had, and its partition has nothing new: the broker must be asked for it as if
+/// for the first time, or it would leave it out of its responses.
 #[test]
 fn a_partition_that_is_assigned_again_reports_its_end_again() {
     let mut script = at_the_end();

@@ -79,7 +79,8 @@ impl Script {
         self.step(Input::Command(Command::Advance { partition, next: Offset(next) }))
     }
 
-    /// A member that owns partition 0 of two, where the group stood at 7, and whose fetch has been answered with nothing.
+    /// A member that owns partition 0 of two, where the group stood at 7, and whose fetch has been answered with
+    /// nothing.
     fn with_member() -> Self {
         let mut script = Self::with_topic(&without_fetches(), 2);
         assert_eq!(script.join(), ["send 0 FindCoordinator v6"]);

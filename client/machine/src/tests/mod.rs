@@ -101,7 +101,7 @@ impl Script {
         self.step(Input::Disconnected(ConnectionId(connection), "reset".into()))
     }
 
-    /// Answers the oldest request of a connection.
+    /// Responds to the oldest request of a connection.
     fn answer(&mut self, connection: u64, response: impl Into<AnyResponse>) -> Vec<String> {
         let waiting = self.waiting.get_mut(&ConnectionId(connection)).unwrap();
         let (correlation_id, version, _) = waiting.pop_front().unwrap();
@@ -263,7 +263,7 @@ fn producer_id(id: i64) -> InitProducerIdResponse {
     InitProducerIdResponse { producer_id: id, producer_epoch: 0, ..Default::default() }
 }
 
-/// The answer to a produce request about one partition.
+/// The response to a produce request about one partition.
 fn produced(index: i32, result: Result<i64, ErrorCode>) -> ProduceResponse {
     let row = PartitionProduceResponse {
         index,
@@ -275,7 +275,7 @@ fn produced(index: i32, result: Result<i64, ErrorCode>) -> ProduceResponse {
     ProduceResponse { responses: vec![topic], ..Default::default() }
 }
 
-/// The answer to a fetch about one partition.
+/// The response to a fetch about one partition.
 fn fetched(
     session_id: i32,
     index: i32,

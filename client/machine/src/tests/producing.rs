@@ -59,7 +59,8 @@ fn one_request_carries_one_batch_of_each_partition_of_a_leader() {
     assert_eq!(script.advance(5), ["send 0 Produce v13 0:a 2:c"]);
 }
 
-/// Under full load each request began with the first partitions again, and the last ones waited until their records timed out.
+/// Under full load each request began with the first partitions again, and the last ones waited until their records
+/// timed out.
 #[test]
 fn a_request_begins_with_the_partition_that_the_one_before_had_no_room_for() {
     let mut config = config();
@@ -139,8 +140,8 @@ fn batches_in_flight_on_a_lost_connection_are_repeated_in_order_with_their_seque
     assert_eq!(script.answer(1, produced(0, Ok(2))), ["ok 3 0@2"]);
 }
 
-/// The first leader keeps an answer to itself, and so many batches passed the one it is about that the next leader had forgotten that
-/// one, which was then written twice.
+/// The first leader withholds a response. So many batches must not overtake that one that the next leader forgets it
+/// and writes it twice.
 #[test]
 fn no_more_batches_pass_one_that_is_in_doubt_than_a_leader_remembers() {
     let mut script = idempotent();

@@ -1,10 +1,10 @@
-//! The transactions of one transactional id. One is always open: it has the records that were produced since the last one ended.
+//! The transactions of one transactional id. One is always open, with the records produced since the last one ended.
 //!
 //! Invariants:
-//! * A commit is asked for only when every record and offset of the transaction is acknowledged.
-//! * [`TransactionError::Aborted`] is told only of a transaction that can never be committed.
-//! * After a request without an answer, the next transaction has another epoch. Otherwise an EndTxn that is still on its way could end
-//!   that one in its middle (KAFKA-17754).
+//! * A commit is requested only when every record and offset of the transaction is acknowledged.
+//! * [`TransactionError::Aborted`] is reported only for a transaction that can never be committed.
+//! * After a request without a response, the next transaction has a new epoch. Otherwise a delayed EndTxn could end it
+//!   prematurely (KAFKA-17754).
 //!
 //! Sources: KIP-98, KIP-360, KIP-447, KIP-890.
 
@@ -26,37 +26,37 @@ use super::purpose::Purpose;
 use super::wake::Wake;
 use super::{Answer, ClientConfig, Completion, Outbox, ProduceErrorReason, TopicPartition, TransactionalConfig};
 
-/// What a transactional client can be asked to do.
+/// An operation of a transactional client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransactionStep {
-    /// Fence earlier producers of the id, and end what they have left open. Comes before the first record.
+    /// Fence earlier producers with this id and end their open transaction. Required before the first record.
     Start,
-    /// Commit the records since the last step, and with them how far a group has read.
+    /// Commit the records produced since the last step, optionally with a group's offsets.
     Commit(Option<GroupOffsets>),
     /// Abort them.
     Abort,
 }
 
-/// How far a member of a group has read.
+/// Consumer offsets to commit as part of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupOffsets {
     /// The group.
     pub group: String,
-    /// The member; empty for a reader that chooses its partitions itself.
+    /// The member id; empty for a consumer that assigns its partitions itself.
     pub member_id: String,
-    /// Its generation or epoch; -1 for such a reader.
+    /// The member's generation or epoch; -1 for such a consumer.
     pub generation: i32,
-    /// The first offset of each partition that is not done with.
+    /// The first unprocessed offset of each partition.
     pub offsets: BTreeMap<TopicPartition, Offset>,
 }
 
-/// Why a step was not taken.
+/// The reason why a step failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransactionError {
     /// The transaction was aborted instead. The next one is open.
     #[error("the transaction was aborted: {0}")]
     Aborted(String),
-    /// This client was fenced, or has given up: a new one must start. A commit may have happened all the same.
+    /// The client was fenced or has given up, and must be replaced. A requested commit may still have succeeded.
     #[error("transactions cannot go on: {0}")]
     Failed(String),
 }
@@ -93,7 +93,7 @@ struct Open {
 enum Phase {
     Unstarted,
     Writing,
-    /// This is asked until it is answered.
+    /// This request is retried until it has a response.
     Asking(Question),
     Failed(String),
 }
@@ -131,7 +131,7 @@ impl Transactions {
         self.step = Some((step, now + self.patience));
     }
 
-    /// Takes note of what has become of records.
+    /// Records the outcome of records.
     pub fn note_records(&mut self, completions: &[Completion]) {
         for completion in completions.iter().filter(|_| self.phase == Phase::Writing) {
             let Completion::Produced { outcome, .. } = completion else { continue };
@@ -142,7 +142,7 @@ impl Transactions {
         }
     }
 
-    /// Asks for what is due. Returns whether it has given records up.
+    /// Sends the request that is due. Returns whether it has failed any records.
     pub fn maybe_send(
         &mut self,
         now: Instant,
@@ -212,7 +212,8 @@ impl Transactions {
                 return Some(records.unadded()).filter(|unadded| !unadded.is_empty()).map(Question::AddPartitions);
             }
             self.phase = Phase::Asking(match &self.step.as_ref()?.0 {
-                // Its coordinator may never have heard of it, and would refuse the abort. A new epoch aborts too.
+                // The coordinator may not know the transaction, and would reject the abort. An epoch bump aborts it
+                // too.
                 _ if self.open.doom.is_some() && !self.config.bumps_epochs && !records.has_added() => Question::Init,
                 _ if self.open.doom.is_some() => Question::End(ControlType::Abort),
                 TransactionStep::Commit(Some(offsets)) if !offsets.offsets.is_empty() => match self.config.bumps_epochs
@@ -231,7 +232,7 @@ impl Transactions {
         Some(question.clone())
     }
 
-    /// Sends a question to its coordinator, or asks who that is.
+    /// Sends a request to its coordinator, or looks the coordinator up.
     fn ask(
         &mut self,
         now: Instant,
@@ -277,7 +278,7 @@ impl Transactions {
         });
     }
 
-    /// After a refusal only an abort can go on. Whether an earlier attempt to commit has succeeded, the answer to that tells.
+    /// After an error only an abort can proceed. Its response shows whether an earlier commit attempt succeeded.
     fn handle_rejection(&mut self, question: &Question, code: ErrorCode, out: &mut Outbox) {
         match question {
             Question::Find(_) | Question::Init | Question::End(ControlType::Abort) => {
@@ -297,7 +298,7 @@ impl Transactions {
         self.retry_at = now + self.backoff.after(self.failures);
     }
 
-    /// Tells the user, and opens the next transaction.
+    /// Reports the result, and opens the next transaction.
     fn finish(&mut self, records: &mut Records, out: &mut Outbox) {
         let commits = matches!(self.step.take(), Some((TransactionStep::Commit(_), _)));
         let doom = std::mem::take(&mut self.open).doom.filter(|_| commits);

@@ -1,4 +1,4 @@
-//! What a transactional producer asks its coordinators, and how it reads the answers.
+//! Builds a transactional producer's requests to its coordinators, and parses the responses.
 
 use highwater_base::ids::{BrokerId, Producer};
 use highwater_wire::add_partitions_to_txn::AddPartitionsToTxnTopic;
@@ -19,7 +19,7 @@ const ADD_PARTITIONS_VERSION_MAX: i16 = 3;
 /// The last versions of EndTxn and TxnOffsetCommit for a producer that keeps its epoch.
 const SAME_EPOCH_VERSION_MAX: i16 = 4;
 
-/// Of what a broker is the coordinator.
+/// The kind of coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Role {
     Transactions,
@@ -36,7 +36,7 @@ pub(super) enum Question {
     End(ControlType),
 }
 
-/// What an answer without an error says.
+/// The content of a successful response.
 #[derive(Clone, Copy)]
 pub(super) enum Reply {
     Coordinator(BrokerId),
@@ -91,7 +91,7 @@ impl Question {
         }
     }
 
-    /// What its answer says, or the first error in it that has a cause of its own.
+    /// Parses the response, or returns its first error that is not the consequence of another.
     pub fn parse_reply(&self, answer: &Answer) -> Result<Reply, ErrorCode> {
         let (codes, heard) = self.decode(answer).map_err(|_| ErrorCode::UnknownServerError)?;
         codes
