@@ -1,4 +1,4 @@
-//! Where a broker can be reached.
+//! A broker's network address.
 
 use std::fmt;
 

@@ -1,18 +1,18 @@
-//! Cuts the bytes of a connection into request frames.
+//! Splits the bytes of a connection into length-prefixed frames.
 //!
 //! Invariants:
-//! * A length prefix reserves nothing: the buffer grows with the bytes that have arrived, at most [`GROWTH`]-fold, so
-//!   that most of a frame is read into its place.
+//! * A length prefix alone allocates nothing. The buffer grows to at most [`GROWTH`] times the bytes received, so most
+//!   of a frame is read in place.
 //! * A connection that is between frames holds no buffer.
 
 use bytes::{Bytes, BytesMut};
 
 use crate::limits::LOGIN_REQUEST_BYTES_MAX;
 
-/// A frame's length prefix that cannot be served.
+/// An invalid length prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// Lengths are not negative.
+    /// The length is negative.
     #[error("frame length {0} is negative")]
     Negative(i32),
     /// The frame is larger than `socket.request.max.bytes`.
@@ -23,12 +23,12 @@ pub enum FrameError {
         /// The largest that is accepted.
         len_max: u32,
     },
-    /// The frame is larger than a client may send that has not logged in.
+    /// The frame exceeds the limit for a connection that has not authenticated yet.
     #[error("frame of {0} bytes is larger than the {LOGIN_REQUEST_BYTES_MAX} that are allowed before a login")]
     TooEarly(u32),
 }
 
-/// The frame that a connection is in the middle of.
+/// Assembles the frames of one connection.
 #[derive(Debug)]
 pub struct FrameReader {
     len_max: u32,
@@ -39,19 +39,19 @@ pub struct FrameReader {
     body_len: Option<usize>,
 }
 
-/// How much room the first read of a frame's body gets.
+/// The capacity reserved for the first read of a frame's body.
 const FIRST_RESERVE_BYTES: usize = 64 * 1024;
 
-/// How many times the bytes that have arrived a buffer may hold. Memory that nothing was read into costs addresses only.
+/// A buffer's maximum capacity, as a multiple of the bytes received. Untouched memory costs only address space.
 const GROWTH: usize = 16;
 
 impl FrameReader {
-    /// A reader at a frame's start that refuses frames of more than `len_max` bytes.
+    /// Creates a reader that rejects frames of more than `len_max` bytes.
     pub fn new(len_max: u32) -> Self {
         Self { len_max, expects_login: false, prefix: [0; 4], prefix_len: 0, body: BytesMut::new(), body_len: None }
     }
 
-    /// Takes only frames that are small enough for a login from now on, or all again.
+    /// Switches the smaller frame limit for unauthenticated connections on or off.
     pub fn expect_login(&mut self, expects_login: bool) {
         self.expects_login = expects_login;
     }
@@ -60,7 +60,7 @@ impl FrameReader {
     /// returns a frame.
     ///
     /// # Errors
-    /// A length prefix that cannot be served; the connection must be closed.
+    /// The length prefix is invalid; the connection must be closed.
     pub fn next(&mut self, input: &mut &[u8]) -> Result<Option<Bytes>, FrameError> {
         if self.body_len.is_none() && !self.read_prefix(input)? {
             return Ok(None);
@@ -82,8 +82,8 @@ impl FrameReader {
         self.body_len.map_or(0, |len| len - self.body.len())
     }
 
-    /// The buffer of a frame in progress, with spare room for bytes of this frame, so that a large body is read into
-    /// its place. Append at most [`missing`](Self::missing) bytes, then call [`take_whole`](Self::take_whole).
+    /// The buffer of the frame in progress, with spare capacity, so that a large body can be read in place. Append at
+    /// most [`missing`](Self::missing) bytes, then call [`take_whole`](Self::take_whole).
     pub fn body_mut(&mut self) -> &mut BytesMut {
         if self.body.capacity() == self.body.len() {
             let step = (self.body.len() * (GROWTH - 1)).max(FIRST_RESERVE_BYTES).min(self.missing());

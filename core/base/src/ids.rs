@@ -28,7 +28,7 @@ ids! {
     LeaderEpoch(i32);
     /// The version of a partition's replica set and ISR in the controller.
     PartitionEpoch(i32);
-    /// Which of an encrypted topic's data keys: a higher one is newer.
+    /// The version of an encrypted topic's data key: a higher one is newer.
     KeyVersion(u32);
     /// A producer's id, unique in the cluster.
     ProducerId(i64);
@@ -44,7 +44,7 @@ ids! {
     JobId(u64);
     /// Names an open file, unique in the whole broker for as long as the process lives.
     FileId(u64);
-    /// Names one command of a client, chosen by whoever gives it and never used again.
+    /// Identifies one command of a client. The application chooses it and never reuses it.
     CommandId(u64);
     /// Names a request that one shard has sent to another.
     Ticket(u64);
@@ -71,12 +71,12 @@ impl Offset {
     }
 }
 
-/// A topic's id, unique for ever: a topic that is deleted and created again gets another one.
+/// A topic's id, unique forever: a topic that is deleted and created again gets another one.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicId(pub u128);
 
-/// A random id of a member of the metadata's quorum. It stands beside the member's part of the log, is drawn where there is
-/// none, and is therefore never used again by a node that has lost it, and with it what it had promised.
+/// The random id of a member of the metadata quorum. It is stored with the member's log and generated if missing, so a
+/// node that lost its log, and with it its votes, never returns under the same id.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RaftId(pub u64);
 
@@ -84,7 +84,7 @@ pub struct RaftId(pub u64);
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Incarnation(pub u128);
 
-/// The time between two starts of a machine: what its page cache holds is lost with it.
+/// Identifies one boot of a machine. The page cache does not survive a change of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BootId(pub u128);
 
@@ -131,7 +131,7 @@ pub struct Producer {
 }
 
 impl Producer {
-    /// What the wire has in the place of none.
+    /// The wire's value for no producer.
     pub const NONE: Self = Self::new(-1, -1);
 
     /// From the two fields that the wire has.

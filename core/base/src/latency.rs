@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-/// Where the time of a produce request went. Of several batches the last one counts in each step.
+/// The latency breakdown of a produce request. With several batches, each stage ends with the last one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Parts {
     /// From its first byte until a gateway took it.
@@ -14,12 +14,12 @@ pub struct Parts {
     pub log: Duration,
     /// From then until it was durable on this broker.
     pub sync: Duration,
-    /// From then until the followers had it too, and the answer was made.
+    /// From then until the followers had it too, and the response was built.
     pub replication: Duration,
 }
 
 impl Parts {
-    /// What people know them by.
+    /// The stages' names, as shown to users.
     pub const NAMES: [&str; 5] = ["read", "queue", "log", "sync", "replication"];
 
     /// In the order of their names.

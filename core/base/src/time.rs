@@ -1,4 +1,4 @@
-//! Time as the driver tells it.
+//! Time, as supplied by the driver.
 
 use std::ops::{Add, Sub};
 use std::time::Duration;
@@ -13,7 +13,7 @@ impl Instant {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 
-    /// The next point after this one that is a multiple of `interval`: machines that know nothing of each other meet there.
+    /// The next multiple of `interval` after this point, so that independent machines align their deadlines.
     ///
     /// # Panics
     /// If `interval` is zero.
@@ -48,31 +48,31 @@ pub struct WallMs(pub i64);
 /// Both clocks, read once for each call of `handle`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
-    /// For time-outs and deadlines: never goes back.
+    /// For timeouts and deadlines. Never goes back.
     pub mono: Instant,
-    /// For timestamps that people and clients see: goes where the machine's clock goes.
+    /// For timestamps that users and clients see. Follows the system clock, including its jumps.
     pub wall: WallMs,
 }
 
-/// Why a machine wants to be woken: for traces.
+/// The label of a deadline, for traces.
 pub type Reason = &'static str;
 
-/// Whether somebody who finds others silent was asleep itself: without a processor, or on a suspended machine. What the others have said
-/// meanwhile lies in its sockets, and must be heard first.
+/// Detects that this process was paused, for example by CPU starvation or a suspended machine. Heartbeats that arrived
+/// meanwhile are still in its sockets, and must be read before a peer is timed out.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Wakefulness {
-    /// When it was last given time to listen.
+    /// When a timeout was last deferred.
     listens_since: Option<Instant>,
 }
 
 impl Wakefulness {
-    /// Who comes so late was asleep.
+    /// A deadline that is handled this late indicates a pause.
     const LATE: Duration = Duration::from_millis(100);
 
-    /// How long it then decides at once, however late it is: a machine under heavy load always is.
+    /// How long after a deferral no timeout is deferred again, since an overloaded machine is always late.
     const ENOUGH_FOR: Duration = Duration::from_secs(2);
 
-    /// Something that was `due` is about to be done. Says whether it must wait until others were heard.
+    /// Whether a timeout that was `due` must be deferred until pending input has been read.
     pub fn must_listen(&mut self, due: Instant, now: Instant) -> bool {
         let has_listened = self.listens_since.is_some_and(|since| now.since(since) < Self::ENOUGH_FOR);
         let must_listen = now.since(due) >= Self::LATE && !has_listened;
