@@ -1,8 +1,8 @@
-//! How partition directories are named.
+//! The names of partition directories.
 //!
-//! `partitions/<topic>-<partition>.<topic id>`: the first half is for people, the second makes a topic that is created
-//! again under an old name another directory. A directory whose removal has begun ends in `.deleted`, with a number before
-//! that if there is another one.
+//! `partitions/<topic>-<partition>.<topic id>`: the name is for operators, and the id gives a recreated topic a
+//! different directory. A directory whose removal has begun ends in `.deleted`, preceded by a number if that name is
+//! taken.
 
 use highwater_base::ids::{PartitionId, PartitionIndex, TopicId};
 
@@ -14,7 +14,7 @@ pub const PARTITIONS: &str = "partitions";
 const DELETED: &str = ".deleted";
 const NAME_BYTES_MAX: usize = 180;
 
-/// The directory of one partition. A topic name that would not fit a file name is cut; the id still tells it apart.
+/// The directory of one partition. A topic name that is too long for a file name is shortened; the id keeps it unique.
 pub fn path_of(topic: &str, partition: PartitionId) -> LogPath {
     let name = &topic[..topic.len().min(NAME_BYTES_MAX)];
     LogPath::root().join(PARTITIONS).join(&format!("{name}-{}.{}", partition.index, partition.topic))

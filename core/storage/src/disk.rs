@@ -1,16 +1,16 @@
-//! What the core may ask of a file system.
+//! The file system interface of the core.
 //!
-//! A `Disk` is files and directories below one data directory, never a log: recovery is straight-line code over this
-//! trait and runs against the real file system and the simulated one alike.
+//! A `Disk` offers files and directories below one data directory, not logs. Recovery is straight-line code over this
+//! trait, and runs unchanged on the real and the simulated file system.
 //!
 //! Contract:
-//! * Verbs apply in call order and are visible to later reads at once.
-//! * Nothing is durable before a *later* [`SyncRequest`] that names the file (its bytes and
-//!   length) or the directory (the names in it) has been reported as complete.
-//! * After power loss any subset of the unsynced sectors, lengths, truncations and names may have survived.
-//! * Only `append`, `open` with a creating mode, `create_dir` and `replace` may fail for want of space
-//!   ([`io::ErrorKind::StorageFull`]), and then they leave everything as it was. So do all that use a file where no more can be
-//!   open at once ([`io::ErrorKind::QuotaExceeded`], whose message names the limit).
+//! * Operations apply in call order and are visible to later reads at once.
+//! * Nothing is durable until a *later* [`SyncRequest`] that names the file (for its bytes and length) or the directory
+//!   (for its entries) has completed.
+//! * After power loss, any subset of the unsynced sectors, lengths, truncations and names may have survived.
+//! * Only `append`, `open` with a creating mode, `create_dir` and `replace` may fail for lack of space
+//!   ([`io::ErrorKind::StorageFull`]), and then they change nothing. The same holds for any operation that hits the
+//!   limit of open files ([`io::ErrorKind::QuotaExceeded`], whose message names the limit).
 
 mod durable;
 pub mod memory;
@@ -93,7 +93,7 @@ impl fmt::Display for LogPath {
     }
 }
 
-/// Whether a verb was refused for want of something that may be there later: room, or another file that is open.
+/// Whether an operation failed for lack of disk space or file descriptors, and may succeed later.
 pub fn is_refusal(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
@@ -107,7 +107,7 @@ pub struct DirEntry {
     pub is_dir: bool,
 }
 
-/// How much room the file system has, in bytes.
+/// The file system's capacity and free space, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Space {
     /// Its whole size.
@@ -116,7 +116,7 @@ pub struct Space {
     pub usable: u64,
 }
 
-/// The bytes of one file, readable for as long as somebody holds them, whatever happens to the file's name or length.
+/// The bytes of one file. They stay readable while they are held, even if the file is removed or truncated.
 pub trait FileBytes: Any + Send + Sync + fmt::Debug {
     /// Fills `out` from `pos` on.
     ///
@@ -128,7 +128,7 @@ pub trait FileBytes: Any + Send + Sync + fmt::Debug {
     fn as_any(&self) -> &dyn Any;
 }
 
-/// A share in a file's bytes: keeps them readable after the file is removed or truncated.
+/// A reference to a file's bytes that keeps them readable after the file is removed or truncated.
 pub type Pin = Arc<dyn FileBytes>;
 
 /// A file system, seen from below one data directory. See the module's contract.
@@ -156,7 +156,7 @@ pub trait Disk: Any + fmt::Debug {
     /// `StorageFull` leaves the file as it was; after any other error its tail is unknown.
     fn append(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64>;
 
-    /// Writes over bytes that the file has, from `pos` on. Nobody may hold a pin of the file.
+    /// Overwrites existing bytes from `pos` on. The file must not be pinned.
     ///
     /// # Errors
     /// An I/O error.
@@ -168,16 +168,16 @@ pub trait Disk: Any + fmt::Debug {
     /// An I/O error.
     fn read_at(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize>;
 
-    /// Cuts the file to `len`, which is at most its length. Pinned bytes stay what they were.
+    /// Truncates the file to `len`, which is at most its length. Pinned bytes are unaffected.
     ///
     /// # Errors
     /// An I/O error.
     fn truncate(&mut self, file: FileId, len: u64) -> io::Result<()>;
 
-    /// A share in the file's bytes, for slices that outlive this call.
+    /// Pins the file's bytes, for slices that outlive this call.
     fn pin(&self, file: FileId) -> Pin;
 
-    /// Makes a directory; nothing happens where it exists. Its parent must exist.
+    /// Creates a directory unless it exists. Its parent must exist.
     ///
     /// # Errors
     /// `NotFound` without a parent, `StorageFull`.
@@ -189,11 +189,12 @@ pub trait Disk: Any + fmt::Debug {
     /// `NotFound` where there is no such directory.
     fn list(&self, dir: &LogPath) -> io::Result<Vec<DirEntry>>;
 
-    /// Gives a file or directory another name, replacing a file or an empty directory that has it. Open files stay open.
+    /// Gives a file or directory another name, replacing a file or an empty directory that has it. Open files stay
+    /// open.
     ///
     /// # Errors
-    /// `NotFound` where there is nothing at `from`; `DirectoryNotEmpty`, `IsADirectory` or `NotADirectory` where `to` cannot
-    /// be replaced by it; `InvalidInput` where `to` lies in `from`.
+    /// `NotFound` where there is nothing at `from`; `DirectoryNotEmpty`, `IsADirectory` or `NotADirectory` where `to`
+    /// cannot be replaced by it; `InvalidInput` where `to` lies in `from`.
     fn rename(&mut self, from: &LogPath, to: &LogPath) -> io::Result<()>;
 
     /// Removes a file or an empty directory. An open file stays readable.
@@ -202,14 +203,14 @@ pub trait Disk: Any + fmt::Debug {
     /// `NotFound` where there is nothing at `path`, `DirectoryNotEmpty`.
     fn remove(&mut self, path: &LogPath) -> io::Result<()>;
 
-    /// Sets the whole contents of a small file. After a crash, be it only the process's, it holds the old contents or the new,
-    /// whole; after the next sync of its directory it holds the new.
+    /// Atomically replaces the contents of a small file. After a process crash or power loss it holds either the old or
+    /// the new contents; after the next sync of its directory it holds the new.
     ///
     /// # Errors
     /// `StorageFull` leaves the old contents.
     fn replace(&mut self, path: &LogPath, bytes: &[u8]) -> io::Result<()>;
 
-    /// The room that is left.
+    /// The capacity and the free space.
     ///
     /// # Errors
     /// An I/O error.

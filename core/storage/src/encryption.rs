@@ -1,25 +1,26 @@
-//! How a batch of an encrypted topic lies in its segment.
+//! The on-disk format of an encrypted topic's batches.
 //!
-//! A *sealed* batch is still a batch: it has its header, and a checksum over what is stored. So recovery, indexes, cuts and retention
-//! need no key, and a crash tears it like any other.
+//! An encrypted batch is still a record batch, with a header and a checksum over the stored bytes. Recovery, indexes,
+//! truncation and retention therefore need no key, and treat a torn batch like any other.
 //!
 //! ```text
 //! header      61   as the producer's, but for length, checksum, and the codec, which is 7
-//! records      n   encrypted; a marker's, which recovery reads and which hold nobody's bytes, are not
+//! records      n   encrypted, except for a marker's, which recovery reads and which hold no user data
 //! tag         16   of AES-256-GCM, over the producer's header, the records, and all that follows
 //! serial      16   the upper 14 bytes choose the cipher, with partition and data key; the lower 2 are the nonce
 //! version      4   of the topic's data key
 //! checksum     4   the producer's
 //! codec        1   the producer's
-//! count        4   batches in the segment up to here, so that two reads tell how long any run of them is once it is unsealed
+//! count        4   batches in the segment up to here, so that two reads tell how long any run of them is once decrypted
 //! ```
 //!
 //! Invariants:
-//! * No serial comes twice: each [`Sealer`] counts on from 128 random bits. Offsets would not do, since cuts and compaction put other
-//!   bytes at the same ones.
-//! * Nothing is unsealed that was not sealed for this offset of this partition.
+//! * No serial is used twice: each [`Sealer`] counts up from 128 random bits. Offsets would not do, because truncation
+//!   and compaction put different bytes at the same offset.
+//! * A batch decrypts only at the offset and in the partition for which it was encrypted.
 //!
-//! Deliberately absent: a proof that no batch is missing. Who can write to the disk can take batches away, or bring back older ones.
+//! Deliberately absent: proof that no batch is missing. An attacker with write access to the disk can remove batches or
+//! restore older ones.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,19 +31,19 @@ use highwater_base::ids::{KeyVersion, PartitionIndex};
 use highwater_security::encryption::{Cipher, DataKey, TAG_LEN};
 use highwater_wire::records::{BatchHeader, Marker, crc32c};
 
-/// Bytes by which a sealed batch is longer than the producer's.
+/// The bytes that encryption adds to a batch.
 pub const OVERHEAD: usize = TAG_LEN + Trailer::LEN;
 
-/// Bytes of the count with which a sealed batch ends.
+/// Bytes of the count at the end of an encrypted batch.
 pub(crate) const COUNT_LEN: usize = 4;
 
 /// The bits of a batch's attributes that name its codec. No codec has all of them, so no producer's batch does.
 const ENCRYPTED: i16 = 0x07;
 
-/// A topic's data keys. The newest seals.
+/// A topic's data keys. The newest one encrypts.
 pub type DataKeys = Arc<BTreeMap<KeyVersion, DataKey>>;
 
-/// What seals and unseals the batches of one partition.
+/// The keys that encrypt and decrypt one partition's batches.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PartitionKeys {
     /// Its topic's.
@@ -51,16 +52,16 @@ pub struct PartitionKeys {
     pub index: PartitionIndex,
 }
 
-/// Why a batch cannot be unsealed.
+/// The reason why a batch cannot be decrypted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecryptError {
-    /// Somebody has put it into an encrypted log, or it is damaged.
+    /// The batch is plaintext: it was inserted into an encrypted log, or is corrupt.
     #[error("a batch of an encrypted topic is not encrypted")]
     NotEncrypted,
     /// The metadata have no such key, or the batch is damaged.
     #[error("the batch at offset {0} is encrypted with a data key that its topic does not have, version {1}")]
     UnknownKey(i64, KeyVersion),
-    /// Some byte has changed.
+    /// The authentication tag does not match.
     #[error("the batch at offset {0} is not as it was encrypted")]
     Changed(i64),
 }
@@ -71,7 +72,7 @@ impl From<DecryptError> for io::Error {
     }
 }
 
-/// Seals the batches of one log.
+/// Encrypts the batches of one log.
 #[derive(Debug)]
 pub struct Sealer {
     ciphers: Ciphers,
@@ -79,7 +80,7 @@ pub struct Sealer {
 }
 
 impl Sealer {
-    /// `random` must be drawn anew for every sealer.
+    /// `random` must be fresh for every instance.
     pub fn new(keys: PartitionKeys, random: u128) -> Self {
         Self { ciphers: Ciphers::new(keys), serial: random }
     }
@@ -89,7 +90,7 @@ impl Sealer {
         &self.ciphers.keys
     }
 
-    /// Adds a batch to `out` as the `count`th of its segment. Returns the header that it has there.
+    /// Encrypts a batch into `out` as the `count`th of its segment. Returns its stored header.
     pub fn encrypt(&mut self, header: &BatchHeader, records: &[u8], count: u32, out: &mut Vec<u8>) -> BatchHeader {
         self.serial = self.serial.wrapping_add(1);
         let (&version, _) = self.keys().keys.last_key_value().expect("an encrypted topic has a key");
@@ -110,7 +111,7 @@ impl Sealer {
     }
 }
 
-/// Unseals batches of one partition.
+/// Decrypts the batches of one partition.
 #[derive(Debug)]
 pub struct Decryptor(Ciphers);
 
@@ -120,10 +121,10 @@ impl Decryptor {
         Self(Ciphers::new(keys))
     }
 
-    /// One whole batch as its producer has made it.
+    /// Decrypts one whole batch into the bytes that its producer sent.
     ///
     /// # Errors
-    /// It is not what was sealed.
+    /// The batch fails authentication.
     pub fn decrypt(&mut self, stored: &[u8]) -> Result<(BatchHeader, Bytes), DecryptError> {
         let mut batch = stored.to_vec();
         let header = self.decrypt_in_place(&mut batch)?;
@@ -131,10 +132,10 @@ impl Decryptor {
         Ok((header, batch.into()))
     }
 
-    /// Unseals the whole batches with which `bytes` begin, and leaves only them. Returns how many bytes they had.
+    /// Decrypts the whole batches at the start of `bytes` in place, and drops the rest. Returns their stored length.
     ///
     /// # Errors
-    /// One is not what was sealed.
+    /// A batch fails authentication.
     pub fn decrypt_front(&mut self, bytes: &mut Vec<u8>) -> Result<usize, DecryptError> {
         let (mut read, mut written) = (0, 0);
         while let Ok(stored) = BatchHeader::parse(&bytes[read..])
@@ -160,17 +161,17 @@ impl Decryptor {
     }
 }
 
-/// Whether a batch in a segment is sealed.
+/// Whether a stored batch is encrypted.
 pub fn is_sealed(header: &BatchHeader) -> bool {
     header.attributes & ENCRYPTED == ENCRYPTED
 }
 
-/// The version of the key that a batch in a segment is sealed with, if it is sealed.
+/// The version of the key that a stored batch is encrypted with, if any.
 pub fn key_version(stored: &[u8]) -> Option<KeyVersion> {
     take_apart(stored).map(|(_, _, trailer)| trailer.version)
 }
 
-/// The marker in a batch of a segment, sealed or not; none if it holds records.
+/// The transaction marker in a stored batch, encrypted or not; `None` for a data batch.
 pub fn marker_of(header: &BatchHeader, stored: &[u8]) -> Option<Marker> {
     if !(header.is_control() && is_sealed(header)) {
         return Marker::of(header, stored);
@@ -179,13 +180,13 @@ pub fn marker_of(header: &BatchHeader, stored: &[u8]) -> Option<Marker> {
     Marker::of(&header, &[&header.to_bytes(), &stored[BatchHeader::LEN..header.size_in_bytes()]].concat())
 }
 
-/// The header of a batch once it is sealed, but for its checksum.
+/// The header of a batch after encryption, except for its checksum.
 fn stored_header(header: &BatchHeader) -> BatchHeader {
     let batch_length = header.batch_length + OVERHEAD as i32;
     BatchHeader { batch_length, attributes: header.attributes | ENCRYPTED, ..*header }
 }
 
-/// The producer's header, the tag and the trailer of one whole sealed batch.
+/// Splits an encrypted batch into the producer's header, the tag and the trailer.
 fn take_apart(stored: &[u8]) -> Option<(BatchHeader, [u8; TAG_LEN], Trailer)> {
     let is_whole = |header: &BatchHeader| is_sealed(header) && header.size_in_bytes() == stored.len();
     let header = BatchHeader::parse(stored).ok().filter(is_whole)?;
@@ -231,7 +232,7 @@ impl Trailer {
         *self.serial.to_be_bytes().last_chunk().expect("a serial is longer than a nonce")
     }
 
-    /// What of a batch is only vouched for, and what is encrypted too.
+    /// Splits a batch into the bytes that are only authenticated and those that are also encrypted.
     fn divide<'a>(&self, header: &BatchHeader, records: &'a mut [u8]) -> (Vec<u8>, &'a mut [u8]) {
         let (readable, secret) = records.split_at_mut(if header.is_control() { records.len() } else { 0 });
         let mut public = Vec::with_capacity(BatchHeader::LEN + Self::LEN + readable.len());

@@ -7,23 +7,23 @@ use crate::log::RecoveryPointsError;
 /// Why a broker stops.
 #[derive(Debug, thiserror::Error)]
 pub enum Halt {
-    /// It was asked to, and everything accepted is durable.
+    /// A clean shutdown: everything accepted is durable.
     #[error("stopped on request")]
     Stopped,
-    /// A file holds what it cannot hold.
+    /// A file is corrupt.
     #[error("{0}")]
     Damaged(String),
-    /// The cluster does not want this node.
+    /// The cluster has rejected this node.
     #[error("this node cannot be part of the cluster: {0}")]
     Refused(String),
-    /// The operating system failed in a log directory; the page cache is unknown.
+    /// An I/O error in the data directory. The state of the page cache is unknown.
     #[error("{action} {path}: {error}")]
     Io {
         /// What was tried, as in "cannot append to".
         action: &'static str,
         /// Where, relative to the data directory.
         path: String,
-        /// What the operating system said.
+        /// The operating system's error.
         error: io::Error,
     },
 }

@@ -1,10 +1,11 @@
-//! The two disk operations that wait for the device. A shard hands them to its driver, which runs them on another thread.
+//! The two disk operations that wait for the device. A shard hands them to its driver, which runs them on another
+//! thread.
 
 use highwater_base::ids::SyncToken;
 
 use super::{LogPath, Pin};
 
-/// Asks that what was done so far to some files and directories is made durable.
+/// A request to fsync some files and directories.
 #[derive(Debug)]
 pub struct SyncRequest {
     /// Comes back with the result.
@@ -15,12 +16,12 @@ pub struct SyncRequest {
     pub directories: Vec<LogPath>,
 }
 
-/// Asks that bytes of a file are written over, and made durable. The file's name, its length and what it has there are durable already.
+/// A request to overwrite part of a file durably. The file's name, length and previous bytes are durable already.
 #[derive(Debug)]
 pub struct Overwrite {
     /// The file.
     pub path: LogPath,
-    /// Where to begin: a multiple of [`BLOCK_BYTES`](crate::wal::BLOCK_BYTES).
+    /// The start position: a multiple of [`BLOCK_BYTES`](crate::wal::BLOCK_BYTES).
     pub position: u64,
     /// What to write. Anything may follow it up to the end of its last block.
     pub bytes: Vec<u8>,

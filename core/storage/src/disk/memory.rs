@@ -1,7 +1,8 @@
-//! A disk in memory, for tests and benches: it keeps its promises and never fails, but for want of space.
+//! An in-memory disk for tests and benchmarks. It fails only when it is full.
 //!
-//! For tests that lose power it knows what was synced ([`MemoryDisk::end_sync`], [`MemoryDisk::lose_power`]); others need
-//! not tell it. Deliberately absent: every other fault, which the simulator's disk has.
+//! To simulate power loss it tracks what was synced ([`MemoryDisk::end_sync`], [`MemoryDisk::lose_power`]); other tests
+//! need not report syncs.
+//! Deliberately absent: every other fault, which the simulator's disk has.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -85,7 +86,7 @@ impl MemoryDisk {
         }
     }
 
-    /// Takes note of what a sync that is asked for now will cover. A file's bytes are those that it had when it was pinned.
+    /// Records what a sync that is asked for now will cover. A file's bytes are those that it had when it was pinned.
     pub fn begin_sync(&self, files: &[Pin], directories: &[LogPath]) -> SyncPoint {
         let pinned = files.iter().filter_map(|pin| pin.as_any().downcast_ref::<Pinned>());
         let entries = |dir: &LogPath| {
@@ -107,7 +108,8 @@ impl MemoryDisk {
         }
     }
 
-    /// What is found after a power loss: of each name and sector that was not synced, `is_kept` says whether it survived.
+    /// What is found after a power loss: of each name and sector that was not synced, `is_kept` says whether it
+    /// survived.
     #[must_use]
     pub fn lose_power(&self, mut is_kept: impl FnMut() -> bool) -> Self {
         let mut after = Self { made: self.made, capacity: self.capacity, ..Self::new() };

@@ -1,14 +1,15 @@
-//! Room that is kept for what makes room.
+//! Reserved disk space for the operations that free space.
 //!
-//! Where a log starts is written down before its old files go, and that a topic is deleted before its partitions are. On a disk
-//! without a free byte neither could be, and the disk would stay full for good. So every shard has some files of no other use, which
-//! take a little room in advance. Whatever finds no room removes one of them and tries again, until they are used up.
+//! A new log start offset is written before old segments are removed, and a topic's deletion before its partitions are.
+//! On a completely full disk neither write could succeed, and the disk would stay full. Each shard therefore keeps a
+//! few placeholder files. An operation that runs out of space removes one and retries, until none is left.
 //!
 //! Invariants:
-//! * Logs and metadata [grow](DiskWithReserve::growing) only while the reserve is whole: what it gives up is not for them.
-//! * A file of the reserve is there with all its bytes or not at all, whatever has crashed.
+//! * Logs and metadata [grow](DiskWithReserve::growing) only while the reserve is complete, so they never consume the
+//!   space that it releases.
+//! * A reserve file is either complete or absent, even after a crash.
 //!
-//! Deliberately absent: a promise. Others write to the same disk, and may take what is given up before it is used.
+//! Deliberately absent: a guarantee. Other processes may take the released space first.
 
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -21,7 +22,7 @@ use super::{DirEntry, Disk, LogPath, OpenMode, Pin, Space};
 
 const DIRECTORY: &str = "reserve";
 
-/// A shard's disk, whose verbs use the shard's part of the reserve where there is no room.
+/// A shard's disk, whose operations fall back on the shard's reserve when the disk is full.
 #[derive(Debug)]
 pub struct DiskWithReserve {
     disk: Box<dyn Disk>,
@@ -30,15 +31,15 @@ pub struct DiskWithReserve {
     missing: BTreeSet<usize>,
     /// Whether the next sync must cover the directory.
     is_dirty: bool,
-    /// Whether no room is to be made for what is done now.
+    /// Whether the current operation must not use the reserve.
     is_growing: bool,
 }
 
 impl DiskWithReserve {
-    /// Finds what there is of the shard's reserve, and makes the rest, if there is room.
+    /// Opens the shard's reserve, and creates its missing files as far as space allows.
     ///
     /// # Errors
-    /// An I/O error. A full disk is none.
+    /// An I/O error other than a full disk.
     pub fn open(disk: Box<dyn Disk>, shard: ShardId) -> io::Result<Self> {
         let missing = (0..RESERVE_FILES).collect();
         let mut opened = Self { disk, shard, missing, is_dirty: false, is_growing: false };
@@ -51,7 +52,7 @@ impl DiskWithReserve {
         Ok(opened)
     }
 
-    /// Removes what shards have left that are no more, now that there are so many.
+    /// Removes the reserves of shards that no longer exist, given the current shard count.
     ///
     /// # Errors
     /// An I/O error.
@@ -64,7 +65,7 @@ impl DiskWithReserve {
         entries.iter().filter(|entry| is_left(&entry.name)).try_for_each(|entry| self.disk.remove(&path(&entry.name)))
     }
 
-    /// Does what makes logs or metadata grow: to that, the disk is full for as long as a part of the reserve is missing.
+    /// Runs an operation that grows logs or metadata. It sees a full disk while the reserve is incomplete.
     pub fn growing<T>(&mut self, grow: impl FnOnce(&mut Self) -> T) -> T {
         self.is_growing = true;
         let grown = grow(self);
@@ -77,10 +78,10 @@ impl DiskWithReserve {
         !self.missing.is_empty()
     }
 
-    /// Makes what is missing of the reserve, as far as there is room.
+    /// Recreates missing reserve files as far as space allows.
     ///
     /// # Errors
-    /// An I/O error. A full disk is none.
+    /// An I/O error other than a full disk.
     pub fn refill(&mut self) -> io::Result<()> {
         match self.try_refill() {
             Err(error) if error.kind() == io::ErrorKind::StorageFull => Ok(()),
@@ -125,13 +126,13 @@ impl DiskWithReserve {
         let Some(number) = (0..RESERVE_FILES).find(|number| !self.missing.contains(number)) else { return Ok(false) };
         self.missing.insert(number);
         match self.disk.remove(&path(&name(self.shard, number))) {
-            // Somebody who looked for room has found it.
+            // The file was removed already to free space.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
             removed => removed.map(|()| true),
         }
     }
 
-    /// Does what needs room.
+    /// Runs an operation, and releases reserve files for as long as it fails for lack of space.
     fn with_reserve<T>(&mut self, mut verb: impl FnMut(&mut dyn Disk) -> io::Result<T>) -> io::Result<T> {
         if self.is_growing {
             self.try_refill()?;
@@ -194,7 +195,7 @@ impl Disk for DiskWithReserve {
         self.disk.rename(from, to)
     }
 
-    /// Removes something, and makes the reserve again from the room that it leaves, before anybody else takes that.
+    /// Removes an entry, and refills the reserve from the freed space before anything else can take it.
     fn remove(&mut self, path: &LogPath) -> io::Result<()> {
         self.disk.remove(path)?;
         self.refill()
@@ -221,7 +222,7 @@ fn name(shard: ShardId, number: usize) -> String {
     format!("{shard}.{number}")
 }
 
-/// What no file system stores in less room than it has bytes.
+/// Incompressible bytes, so that the file occupies its full size on any file system.
 fn noise(shard: ShardId, number: usize) -> Vec<u8> {
     let mut state = u64::from(shard.0) << 32 | (number as u64 + 1);
     let mut bytes = vec![0; RESERVE_FILE_BYTES];

@@ -1,4 +1,4 @@
-//! A run of bytes in a file, and how they get into memory where they must.
+//! A byte range of a file, and reading it into memory when it cannot be sent directly.
 
 use std::io;
 
@@ -17,21 +17,21 @@ pub struct FileSlice {
     pub pos: u64,
     /// How many bytes its reader gets.
     pub len: u64,
-    /// There if the file has other bytes than those: they must be read, and cannot be sent as they lie.
+    /// Set if the file is encrypted. The slice must then be read and decrypted, and cannot be sent directly.
     pub sealed: Option<EncryptedRun>,
 }
 
-/// How whole batches of an encrypted topic lie in their file.
+/// The stored form of a run of encrypted batches.
 #[derive(Clone, Debug)]
 pub struct EncryptedRun {
-    /// What unseals them.
+    /// The keys that decrypt them.
     pub keys: PartitionKeys,
     /// How many bytes they have there.
     pub stored_len: u64,
 }
 
 impl FileSlice {
-    /// Bytes that are read as they lie.
+    /// A slice of unencrypted bytes.
     pub fn new(bytes: Pin, pos: u64, len: u64) -> Self {
         Self { bytes, pos, len, sealed: None }
     }
@@ -53,10 +53,10 @@ impl FileSlice {
         if rest.len == 0 { Ok(bytes) } else { Err(self.no_batches()) }
     }
 
-    /// Reads its first bytes, and goes on behind them: `len_max` at most, or one sealed batch that is longer.
+    /// Reads and consumes the slice's first bytes: at most `len_max`, or one encrypted batch if that is longer.
     ///
     /// # Errors
-    /// An I/O error; [`io::ErrorKind::InvalidData`] where sealed batches are not what they were.
+    /// An I/O error; [`io::ErrorKind::InvalidData`] if an encrypted batch is corrupt.
     pub fn take_front(&mut self, len_max: u64) -> io::Result<Bytes> {
         let mut bytes = self.read_stored(len_max)?;
         let stored_len = match &self.sealed {

@@ -1,4 +1,4 @@
-//! Appending to a log: a producer's batch, a machine's, or a leader's.
+//! Appending to a log: a producer's batch, an internal batch, or batches replicated from the leader.
 
 use std::io;
 
@@ -14,7 +14,7 @@ use super::validate::{Accepted, AppendError, Origin, validate};
 use super::{Log, names};
 use crate::disk::Disk;
 
-/// What came of an append.
+/// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
     /// The first record's offset.
@@ -34,8 +34,8 @@ pub struct Appended {
 impl Log {
     /// Appends what a producer sent, if it is exactly one good batch, as the leader in `epoch`.
     ///
-    /// A repetition of one of its producer's last batches is not appended again: it gets the original's offsets. The caller has
-    /// verified a batch that begins a transaction.
+    /// A retry of one of the producer's last batches is not appended again, and gets the original's offsets. The caller
+    /// has verified a batch that begins a transaction.
     ///
     /// # Errors
     /// One of Kafka's error codes, a full disk, or a broken one.
@@ -114,14 +114,14 @@ impl Log {
     /// Bytes that are not batches, or batches that do not go on where the log ends; a full disk, or a broken one. The
     /// batches before the one at fault are appended.
     pub fn append_as_follower(&mut self, disk: &mut dyn Disk, records: &Bytes) -> Result<Appended, AppendError> {
-        self.append_replicated(disk, records, &History::default())
+        self.append_copies(disk, records, &History::default())
     }
 
-    /// Appends batches as the leader has them, with what they do not tell of its log's history.
+    /// Appends the leader's batches unchanged, together with the history that they do not carry.
     ///
     /// # Errors
     /// As [`Self::append_as_follower`].
-    pub fn append_replicated(
+    pub fn append_copies(
         &mut self,
         disk: &mut dyn Disk,
         records: &Bytes,
@@ -158,7 +158,8 @@ impl Log {
         })
     }
 
-    /// What stands for the epochs that begin between the log's end and the next batch, whose own first batches are gone.
+    /// Empty batches for the epochs that begin between the log's end and the next batch, whose own first batches are
+    /// gone.
     fn emptied_before(&self, next: &BatchHeader, history: &History) -> Vec<BatchHeader> {
         let (end, latest) = (self.end_offset(), self.latest_epoch());
         let is_emptied = |&&(epoch, start): &&(LeaderEpoch, Offset)| {
@@ -212,7 +213,7 @@ impl Log {
         self.roll(disk).map(Some)
     }
 
-    /// Closes the segment that is written to and opens the next one. Leaves the log as it was if there is no space.
+    /// Closes the active segment and opens the next one. A full disk leaves the log unchanged.
     pub(super) fn roll(&mut self, disk: &mut dyn Disk) -> io::Result<Offset> {
         let base = self.end_offset();
         disk.replace(&names::snapshot(&self.dir, base), &self.producers.to_bytes(base))?;

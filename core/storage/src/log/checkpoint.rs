@@ -1,7 +1,7 @@
-//! What recovery need not read again.
+//! A log's checkpoint, which bounds the work of recovery.
 //!
-//! A checkpoint says: up to this offset everything was synced and valid, and this is what following the log up to there
-//! had led to. It is written only once that is so; a log that has it reads only what came later.
+//! A checkpoint records that everything below an offset is synced and valid, together with the state derived from those
+//! batches. It is written only once that is true. Recovery reads only the batches after it.
 
 use bytes::BufMut;
 use highwater_base::ids::Offset;
@@ -26,7 +26,7 @@ const VERSION_WITHOUT_AGES: u16 = 4;
 /// Before it held the leader epochs, which had a file of their own.
 const VERSION_WITHOUT_EPOCHS: u16 = 3;
 
-/// Before it was written down for how long producers had been silent.
+/// The version without the producers' idle times.
 const VERSION_WITHOUT_SILENCE: u16 = 2;
 
 /// Before compaction: no segment was rewritten, and nothing was cleaned.
@@ -94,8 +94,8 @@ impl SegmentMark {
 }
 
 impl Checkpoint {
-    /// Whether a segment's file is part of the log: the others were removed and came back, or were replaced by compaction,
-    /// or are what it had begun.
+    /// Whether a segment file belongs to the log. Others were removed and reappeared, were replaced by compaction, or
+    /// are its unfinished output.
     pub fn counts(&self, file: (Offset, Generation)) -> bool {
         let is_later = file.0 >= self.offset && file.1 == Generation::ORIGINAL;
         is_later || self.segments.iter().any(|mark| (mark.base, mark.generation) == file)

@@ -1,4 +1,4 @@
-//! What a topic's configuration means to its logs.
+//! The topic configuration that applies to a log.
 
 use highwater_base::limits;
 use highwater_wire::records::{Compression, TimestampType};
@@ -26,7 +26,7 @@ pub struct LogConfig {
     pub min_compaction_lag_ms: i64,
     /// Milliseconds after which compaction does not wait for more (`max.compaction.lag.ms`).
     pub max_compaction_lag_ms: i64,
-    /// How much of the log must be uncompacted before that is worth its while (`min.cleanable.dirty.ratio`).
+    /// The uncompacted fraction of the log from which it is compacted (`min.cleanable.dirty.ratio`).
     pub min_cleanable_dirty_ratio: f64,
     /// Bytes of the largest batch that is accepted (`max.message.bytes`).
     pub max_message_bytes: u32,
@@ -38,7 +38,7 @@ pub struct LogConfig {
     pub timestamp_before_max_ms: i64,
     /// Milliseconds that a record may be ahead of the broker's clock (`message.timestamp.after.max.ms`).
     pub timestamp_after_max_ms: i64,
-    /// Milliseconds of silence after which an idempotent producer is forgotten (`producer.id.expiration.ms`).
+    /// Milliseconds of inactivity after which an idempotent producer expires (`producer.id.expiration.ms`).
     pub producer_id_expiration_ms: i64,
 }
 

@@ -1,9 +1,9 @@
-//! What of a log is durable, and what the next sync must cover.
+//! Tracks which part of a log is durable, and what the next sync must cover.
 //!
 //! Invariants:
-//! * Each [`Dirty`] that was handed out comes back once, in order, through [`Durability::mark_synced`].
-//! * What was touched after a `Dirty` was made is not covered by it.
-//! * A log has a [`Tail`] only while the bytes of its last segment are all that its records lack to be durable.
+//! * Each [`Dirty`] is returned once, in order, through [`Durability::mark_synced`].
+//! * A `Dirty` does not cover changes made after it was created.
+//! * A log has a [`Tail`] only while nothing but bytes of its last segment is missing for its records to be durable.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -19,11 +19,11 @@ pub struct Dirty {
     pub files: Vec<Pin>,
     /// Directories with new names.
     pub directories: Vec<LogPath>,
-    /// What to tell [`Log::mark_synced`](super::Log::mark_synced) when the sync has ended.
+    /// The argument for [`Log::mark_synced`](super::Log::mark_synced) when the sync has completed.
     pub upto: Offset,
 }
 
-/// The end of a log's last segment, which is not durable yet. A durable copy of these bytes anywhere makes the log so.
+/// The unsynced end of a log's last segment. Writing these bytes to the WAL makes the log durable.
 #[derive(Debug)]
 pub struct Tail {
     /// The segment.
@@ -50,7 +50,7 @@ impl Tail {
 #[derive(Debug)]
 pub(super) struct Durability {
     flushed: Offset,
-    /// Below this, what is not settled was written ahead.
+    /// Below this offset, everything that is not flushed is in the WAL.
     in_wal: Offset,
     /// How many bytes of the last segment are durable; none while a change must be first.
     durable_len: Option<u64>,
@@ -71,7 +71,7 @@ pub(super) struct Durability {
 #[derive(Debug)]
 struct Submitted {
     upto: Offset,
-    /// Lower than `upto` if the log was cut meanwhile.
+    /// Lower than `upto` if the log was truncated meanwhile.
     counts: Offset,
     changes: u64,
     /// The length of the last segment.
@@ -105,13 +105,13 @@ impl Durability {
         self.flushed
     }
 
-    /// Where the [`Tail`] begins, and the change that it comes after. A log's first records are synced in its own files: with that
-    /// its recovery point says that there is something to lose.
+    /// The position of the [`Tail`], and the change that precedes it. A log's first records bypass the WAL, so that its
+    /// recovery point shows that there is data to lose.
     pub fn tail_start(&self) -> Option<(u64, u64)> {
         self.durable_len.filter(|_| self.flushed > Offset(0)).map(|position| (position, self.relied_on))
     }
 
-    /// A copy of these bytes is durable.
+    /// These bytes are durable in the WAL.
     pub fn mark_written_ahead(&mut self, tail: &Tail) {
         self.in_wal = self.in_wal.max(tail.upto);
         if tail.change == self.relied_on {
@@ -124,7 +124,8 @@ impl Durability {
         self.files.insert(file);
     }
 
-    /// A file may have been changed by an earlier process. That alone needs no sync, but what comes after it does.
+    /// An earlier process may have left unsynced changes in a file. They need no sync of their own, but the next one
+    /// must cover them.
     pub fn touch_inherited(&mut self, file: FileId) {
         self.inherited.insert(file);
     }
@@ -167,7 +168,7 @@ impl Durability {
         self.inherited.remove(&file);
     }
 
-    /// The log was cut to `end`.
+    /// The log was truncated to `end`.
     pub fn truncate(&mut self, end: Offset) {
         (self.flushed, self.in_wal) = (self.flushed.min(end), self.in_wal.min(end));
         for submitted in &mut self.submitted {
@@ -180,7 +181,7 @@ impl Durability {
         if self.files.is_empty() && !self.directory {
             return None;
         }
-        // Names that the earlier process removed are in doubt with the files that it cut.
+        // The earlier process's removals may be unsynced, like its truncations.
         self.directory |= !self.inherited.is_empty();
         self.files.append(&mut self.inherited);
         let files = std::mem::take(&mut self.files).into_iter().map(|file| disk.pin(file)).collect();
@@ -191,7 +192,7 @@ impl Durability {
         Some(Dirty { files, directories: own.into_iter().chain(parent).collect(), upto: end })
     }
 
-    /// The oldest sync that is under way has ended.
+    /// The oldest sync in progress has ended.
     pub fn mark_synced(&mut self, upto: Offset) {
         let submitted = self.submitted.pop_front().expect("only what was submitted is reported as synced");
         assert_eq!(submitted.upto, upto, "syncs are reported in the order in which they were submitted");

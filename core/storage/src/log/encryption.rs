@@ -1,4 +1,4 @@
-//! What is otherwise in the log of an encrypted topic: it writes [sealed](crate::encryption) batches, and its readers unseal them.
+//! The log of an encrypted topic: it writes [encrypted](crate::encryption) batches, and its readers decrypt them.
 
 use std::io;
 
@@ -10,17 +10,17 @@ use crate::disk::{Disk, EncryptedRun, FileSlice};
 use crate::encryption::{COUNT_LEN, OVERHEAD, PartitionKeys, Sealer};
 
 impl Log {
-    /// Seals all that is written from now on. A log that has sealed batches opens without keys, but must get them before it is used.
+    /// Encrypts all further appends. An encrypted log opens without keys, but needs them before it is used.
     pub fn seal_with(&mut self, encryptor: Sealer) {
         self.encryptor = Some(encryptor);
     }
 
-    /// What unseals its batches, if it is encrypted.
+    /// The keys that decrypt its batches, if it is encrypted.
     pub fn keys(&self) -> Option<&PartitionKeys> {
         self.encryptor.as_ref().map(Sealer::keys)
     }
 
-    /// Bytes by which each batch is longer in the files than its producer has made it.
+    /// The bytes that encryption adds to each stored batch.
     pub fn overhead(&self) -> u64 {
         if self.encryptor.is_some() { OVERHEAD as u64 } else { 0 }
     }
@@ -40,7 +40,7 @@ impl Log {
 }
 
 impl Segment {
-    /// Seals batches, given by their headers and records, and appends them. An error leaves the segment as it was.
+    /// Encrypts and appends batches, given as headers and records. An error leaves the segment unchanged.
     pub(super) fn append_encrypted<'a>(
         &mut self,
         disk: &mut dyn Disk,
@@ -59,7 +59,7 @@ impl Segment {
         Ok(())
     }
 
-    /// How many sealed batches lie before a place where one ends.
+    /// The number of encrypted batches before a batch boundary.
     fn count_at(&self, disk: &dyn Disk, position: u64) -> io::Result<u32> {
         if let Some(count) = self.encrypted_count.filter(|_| position == self.size) {
             return Ok(count);

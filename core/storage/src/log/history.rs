@@ -1,12 +1,12 @@
-//! What a copy of a log must know that the batches do not tell.
+//! The state that a replica needs and cannot derive from the batches that it fetches.
 //!
-//! A replica learns from the batches that it copies where leader epochs began and what producers did last. Where compaction has
-//! taken away all records at an epoch's beginning, it would take the epoch to begin too late, and a leader that comes back
-//! with records of the epoch before would find no divergence. So a leader sends its own [`History`] along, and the copy gets a
-//! batch without records where such an epoch began: what follows from the batches is right again, for recovery, for a cut,
-//! for who copies the copy. Compaction keeps such a batch for each epoch.
+//! A replica derives the start of each leader epoch and the producers' state from the batches. If compaction has
+//! removed all records at the start of an epoch, the replica would place that start too late, and a returning leader
+//! with records of the previous epoch would not detect the divergence. The leader therefore sends its [`History`], and
+//! the replica appends an empty batch where such an epoch began. The batches alone are then sufficient again: for
+//! recovery, for truncation, and for that replica's own followers. Compaction keeps such a batch for each epoch.
 //!
-//! Deliberately absent: what went wrong before. A copy that was made without a history keeps what it has guessed.
+//! Deliberately absent: repair. A replica that was built without a history keeps the epochs that it derived.
 
 use highwater_base::ids::{LeaderEpoch, Offset};
 use highwater_base::limits::EPOCHS_TOLD_MAX;
@@ -21,7 +21,7 @@ use super::Log;
 pub struct History {
     /// Where the leader epochs began that the replica has no record of: the first ones, up to [`EPOCHS_TOLD_MAX`].
     pub epochs: Vec<(LeaderEpoch, Offset)>,
-    /// Nobody knows any more of producers who have written nothing from here on.
+    /// The state of producers that have written nothing from this offset on has expired.
     pub producers_from: Offset,
     /// The leader's log lacks tombstones below ([`Log::tombstones_from`]).
     pub tombstones_from: Offset,
@@ -39,12 +39,12 @@ impl Log {
 }
 
 impl History {
-    /// Whether a batch at `offset` lies behind epochs of which nothing was told.
+    /// Whether a batch at `offset` lies beyond epochs that this history omits.
     pub(super) fn ends_before(&self, offset: Offset) -> bool {
         self.epochs.len() >= EPOCHS_TOLD_MAX && self.epochs.last().is_some_and(|(_, start)| *start < offset)
     }
 
-    /// As it is sent; none if there is nothing to tell.
+    /// The wire form; `None` if there is nothing to send.
     pub fn into_wire(self) -> Option<LogHistory> {
         let start = |(epoch, start): (LeaderEpoch, Offset)| EpochStart { epoch: epoch.0, start_offset: start.0 };
         let is_empty = self == Self::default();
@@ -56,7 +56,7 @@ impl History {
         })
     }
 
-    /// As it has come. Who tells nothing knows no better.
+    /// Parses the wire form. A leader that sends none has no more information.
     pub fn from_wire(history: Option<LogHistory>) -> Self {
         let Some(LogHistory { epochs, producers_from, tombstones_from }) = history else { return Self::default() };
         let start = |EpochStart { epoch, start_offset }| (LeaderEpoch(epoch), Offset(start_offset));
@@ -65,7 +65,8 @@ impl History {
     }
 }
 
-/// A batch without records, which stands for the first offset of an epoch. `next` is the first batch behind it that is left.
+/// A batch without records, which stands for the first offset of an epoch. `next` is the first batch behind it that is
+/// left.
 pub(super) fn first_batch_of(epoch: LeaderEpoch, start: Offset, next: &BatchHeader) -> BatchHeader {
     let mut header = BatchHeader {
         base_offset: start.0,

@@ -1,12 +1,12 @@
 //! The sparse index of one segment: by offset, by position and by timestamp.
 //!
-//! One entry for about every `index.interval.bytes` says where a batch starts, its base offset, and the largest timestamp
-//! of the segment up to and including it. All three grow together, so one file answers all three questions.
+//! About every `index.interval.bytes`, an entry records a batch's position, its base offset, and the segment's largest
+//! timestamp up to and including it. All three increase together, so one file serves all three lookups.
 //!
 //! Invariants:
-//! * An index may only point to places where to start looking: an entry carries its own checksum, and a look-up that
-//!   meets a bad one, or a file that ends early, starts at the segment's first batch instead.
-//! * The entries of the segment that is written to are in memory, all of them; of the others none is.
+//! * An index is only a hint. Each entry has its own checksum, and a lookup that finds a bad entry or a short file
+//!   starts at the segment's first batch.
+//! * All entries of the active segment are in memory, and none of the other segments.
 
 use std::collections::VecDeque;
 use std::io;
@@ -99,9 +99,9 @@ impl Index {
         Ok(None)
     }
 
-    /// The index of the segment that is written to, as of a moment at which it had `entries` entries and the segment `size`
-    /// bytes; what the file has beyond is cut off. None if one of them is missing or damaged, or points further: then the
-    /// file was made again since, with another interval.
+    /// Opens the active segment's index as of `entries` entries and a segment of `size` bytes, and truncates the rest
+    /// of the file. `None` if an entry is missing, corrupt or points beyond `size`, as after a rebuild with another
+    /// interval.
     pub fn open_active(
         disk: &mut dyn Disk,
         path: &LogPath,
@@ -149,7 +149,7 @@ impl Index {
         self.memory.is_some()
     }
 
-    /// Takes note of a batch at the end of the segment; it gets an entry of its own if the last one is `interval` bytes
+    /// Records a batch at the end of the segment; it gets an entry of its own if the last one is `interval` bytes
     /// behind.
     pub fn note(&mut self, batch: IndexEntry, interval: u32) {
         let memory = self.memory.as_mut().expect("only the active segment grows");

@@ -1,12 +1,12 @@
-//! Looking into a log's files from outside, without changing them.
+//! Read-only inspection of a log's files.
 //!
-//! [`SegmentReader`] goes through one segment's batches, [`verify`] through a whole log, with the same judgement as
-//! recovery: what is wrong below the offset up to which everything was synced is damage, what is wrong above it is the
-//! torn end of a crash, which the next start cuts off.
+//! [`SegmentReader`] iterates over one segment's batches, and [`verify`] checks a whole log by the same criteria as
+//! recovery. A defect below the synced offset is corruption. A defect above it is a torn write, which the next startup
+//! truncates.
 //!
 //! Without its keys, only the checksums of an encrypted log are checked.
 //!
-//! Deliberately absent: indexes and producer snapshots. They can be made again from the batches, and recovery does so.
+//! Deliberately absent: indexes and producer snapshots, which recovery rebuilds from the batches.
 
 use std::io;
 
@@ -56,11 +56,11 @@ pub struct FoundBatch {
     pub key_version: Option<KeyVersion>,
     /// Its header.
     pub header: BatchHeader,
-    /// All of it; unsealed, if the reader has the keys.
+    /// The whole batch, decrypted if the reader has the keys.
     pub bytes: Bytes,
 }
 
-/// A place in a log that is not as it should be.
+/// A defect in a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// The file.
@@ -73,7 +73,7 @@ pub struct Finding {
     pub bytes: u64,
     /// What is wrong.
     pub reason: String,
-    /// Whether a crash explains it, so that the next start cuts it off and nothing acknowledged is lost.
+    /// Whether it is a torn write, which the next startup truncates without losing acknowledged records.
     pub torn: bool,
 }
 
@@ -164,8 +164,9 @@ impl SegmentReader {
     }
 }
 
-/// The segment files of the log in `dir`, in the order of their offsets. Where compaction has rewritten segments and the
-/// old files are still there, or new ones are not finished, the checkpoint says which count; without one all are listed.
+/// The segment files of the log in `dir`, in the order of their offsets. Where compaction has rewritten segments and
+/// the old files are still there, or new ones are not finished, the checkpoint says which count; without one all are
+/// listed.
 ///
 /// # Errors
 /// An I/O error.
@@ -188,8 +189,8 @@ pub fn segment_files(disk: &mut dyn Disk, dir: &LogPath) -> io::Result<Vec<LogPa
     Ok(files.into_iter().map(|(base, generation)| names::log(dir, base, generation)).collect())
 }
 
-/// Reads a whole log. `recovery_point` says up to where it was synced, in addition to what its checkpoint says;
-/// `progress` hears of the bytes of each batch.
+/// Reads a whole log. `recovery_point` is the offset up to which it was synced, in addition to its checkpoint.
+/// `progress` receives the size of each batch.
 ///
 /// # Errors
 /// A small file that is damaged, or an I/O error.

@@ -1,6 +1,6 @@
 //! The first offset of each leader epoch.
 //!
-//! A replica that follows compares these with its leader's to find where their logs part.
+//! A follower compares these with its leader's to find where their logs diverge.
 //!
 //! Invariants, asserted by [`LeaderEpochs::check`]:
 //! * Offsets grow strictly with epochs: an epoch without records leaves no trace once the next one begins.
@@ -41,22 +41,22 @@ impl LeaderEpochs {
         true
     }
 
-    /// The log was cut to end at `end`. True if that took an epoch away.
+    /// The log was truncated to `end`. True if that removed an epoch.
     pub fn truncate_end(&mut self, end: Offset) -> bool {
         let before = self.starts.len();
         self.starts.retain(|_, start| *start < end);
         self.starts.len() < before
     }
 
-    /// The log starts at `start` now, in the batch that begins at `batch`. So does the epoch of that batch: where another log has an
-    /// older epoch up to there, the two part before the batch, not in it.
+    /// The log starts at `start` now, in the batch that begins at `batch`. So does the epoch of that batch: where
+    /// another log has an older epoch up to there, the two part before the batch, not in it.
     pub fn truncate_start(&mut self, start: Offset, batch: Offset) {
         let Some(holder) = self.epoch_at(start) else { return };
         self.starts.retain(|epoch, _| *epoch > holder);
         self.starts.insert(holder, batch);
     }
 
-    /// Where the records of `epoch` and all before it end, with the newest epoch that has some: the answer to
+    /// Where the records of `epoch` and all before it end, with the newest epoch that has some: the response to
     /// OffsetForLeaderEpoch. None if that cannot be known.
     pub fn end_offset(&self, epoch: LeaderEpoch, log_end: Offset) -> Option<(LeaderEpoch, Offset)> {
         let latest = self.latest()?;

@@ -1,20 +1,20 @@
-//! One partition's log on a [`Disk`]: segments of record batches, their indexes, and what follows from the batches.
+//! One partition's log on a [`Disk`]: segments of record batches, their indexes, and the state derived from them.
 //!
-//! A log knows nothing of replication: its end is what was written, [`Log::synced_offset`] what is durable; what readers
-//! may see is its owner's affair. It tells what a sync must cover ([`Log::dirty`]) and hears when that has happened
-//! ([`Log::mark_synced`]). Its owner may instead make a copy of its [`Log::tail`] durable.
+//! A log knows nothing of replication. Its end offset is what was written and [`Log::synced_offset`] what is durable;
+//! the owner decides what readers may see. [`Log::dirty`] returns what a sync must cover, and [`Log::mark_synced`]
+//! reports its completion. Alternatively the owner writes the [`Log::tail`] to the WAL.
 //!
-//! Files of a log's directory, `N` being an offset in 20 digits:
-//! * `N.log`: batches as they came, or sealed (`encryption`), the first one at `N` or, after a gap, behind it.
-//! * `N.index`: where to find offsets and timestamps in it (`index`).
-//! * `N.G.log`, `N.G.index`: the same, rewritten by compaction for the `G`th time; the checkpoint says which counts.
+//! Files in a log's directory, where `N` is an offset in 20 digits:
+//! * `N.log`: batches as received, or encrypted (`encryption`). The first is at `N`, or later after a gap.
+//! * `N.index`: the segment's offset and timestamp index (`index`).
+//! * `N.G.log`, `N.G.index`: the same after the `G`th rewrite by compaction. The checkpoint names the valid generation.
 //! * `N.snapshot`: the producers' state before `N`.
 //! * `checkpoint`, `log-start-offset`, `tombstones-from`: small files with a version and a checksum.
 //!
 //! Invariants, asserted by [`Log::check`]:
-//! * `start <= synced <= end`, or `synced < start` where unsynced records were deleted.
-//! * Segments follow one another without overlap, and the last one is written to.
-//! * An append that fails for want of space leaves the log as it was.
+//! * `start <= synced <= end`, or `synced < start` if unsynced records were deleted.
+//! * Segments follow one another without overlap, and the last one is active.
+//! * An append that fails for lack of space leaves the log unchanged.
 //!
 //! Sources: Kafka's log layout, KIP-98, KIP-101.
 
@@ -92,9 +92,9 @@ pub struct Log {
     epochs: LeaderEpochs,
     producers: Producers,
     ended: EndedTransactions,
-    /// When it was last looked at for how long producers have been silent.
+    /// When the producers' idle times were last updated.
     silence_seen_at: Option<Instant>,
-    /// No producer is known who has written nothing from here on.
+    /// Producers that have written nothing from this offset on have expired.
     producers_from: Offset,
     durability: Durability,
     /// A checkpoint that may be written once what it covers is synced.
@@ -107,7 +107,7 @@ pub struct Log {
     rolled_at: u64,
     /// Compaction has been over everything below.
     cleaned: Offset,
-    /// The compaction that is under way.
+    /// The compaction in progress.
     compaction: Option<Compaction>,
     /// Whether a checkpoint is due even if nothing was appended.
     is_checkpoint_outdated: bool,
@@ -117,7 +117,7 @@ pub struct Log {
     replaced: Vec<Segment>,
     /// The change that lowered the checkpoint for a truncation to come; until then there is no new one.
     lowered: Option<u64>,
-    /// The change that cut the log last.
+    /// The change that last truncated the log.
     truncation_change: u64,
     /// Segments that are out of the log, whose files stay until that is durable.
     removing: Vec<Removing>,
@@ -139,7 +139,7 @@ pub struct EpochAhead {
 }
 
 impl Log {
-    /// Makes an empty log at offset 0, and its directory. The directory's parent must exist.
+    /// Creates an empty log at offset 0, and its directory. The directory's parent must exist.
     ///
     /// # Errors
     /// An I/O error; [`io::ErrorKind::AlreadyExists`] if there is a log.
@@ -147,7 +147,8 @@ impl Log {
         Self::create_at(disk, dir, config, Offset(0))
     }
 
-    /// Makes an empty log that starts at `start`. Until the first sync nothing of it counts as durable, its start neither.
+    /// Creates an empty log that starts at `start`. Until the first sync nothing of it counts as durable, its start
+    /// neither.
     ///
     /// # Errors
     /// As [`Self::create`].
@@ -200,19 +201,19 @@ impl Log {
         self.start
     }
 
-    /// Whether it is durable where the log starts, and what it was copied without.
+    /// Whether the log start offset and `tombstones_from` are durable.
     pub fn is_start_synced(&self) -> bool {
         self.durability.is_change_synced(self.start_change)
     }
 
-    /// Whether what was cut off the end is gone for good. While it is not, power loss may bring it back below what was appended
-    /// since, where nobody would look for it.
+    /// Whether the last truncation is durable. Until then, power loss may restore the removed bytes below newer
+    /// appends, where recovery would not look for them.
     pub fn is_cut_synced(&self) -> bool {
         self.durability.is_change_synced(self.truncation_change)
     }
 
-    /// Where the batch begins that holds the first offset that may be read: who copies the log begins there, since batches
-    /// are copied as a whole.
+    /// The base offset of the batch that holds the log start offset. A new replica starts there, since batches are
+    /// replicated whole.
     pub fn start_batch_offset(&self) -> Offset {
         self.start_batch
     }
@@ -227,7 +228,7 @@ impl Log {
         self.durability.synced()
     }
 
-    /// Everything below this is durable in the log's own files. What was only written ahead is not.
+    /// Everything below this is flushed to the segments. Records that are durable only in the WAL are not.
     pub fn settled_offset(&self) -> Offset {
         self.durability.flushed()
     }
@@ -255,7 +256,7 @@ impl Log {
     /// Changes how the log behaves from now on.
     pub fn set_config(&mut self, config: LogConfig) {
         if config.compact && !self.config.compact {
-            // Compaction relies on the checkpoint, which nobody may have synced since the log was opened.
+            // Compaction relies on the checkpoint, which may not have been synced since the log was opened.
             self.checkpoint_change = self.durability.touch_directory();
         }
         self.config = config;
@@ -281,16 +282,16 @@ impl Log {
 
 /// Durability.
 impl Log {
-    /// What the next sync must cover, all that was done since the last call; none if that is nothing.
+    /// What the next sync must cover: all changes since the last call, or `None` if there are none.
     ///
-    /// Each answer must come back through [`Self::mark_synced`], in order.
+    /// Each result must be returned through [`Self::mark_synced`], in order.
     pub fn dirty(&mut self, disk: &dyn Disk) -> Option<Dirty> {
         let (end, len) = (self.end_offset(), self.active().size);
         self.durability.submit(disk, &self.dir, end, len)
     }
 
-    /// What the log lacks to be durable, if that is only bytes of its last segment. It must not be cut before the answer has come back
-    /// through [`Self::mark_written_ahead`].
+    /// The unsynced bytes of the last segment, if nothing else is missing for the log to be durable. The log must not
+    /// be truncated until they are returned through [`Self::mark_written_ahead`].
     pub fn tail(&self) -> Option<Tail> {
         let ((position, change), last) = (self.durability.tail_start()?, self.active());
         let len = u32::try_from(last.size - position).ok()?;
@@ -302,17 +303,17 @@ impl Log {
         self.durability.tail_start().map(|(position, _)| self.active().size - position)
     }
 
-    /// A copy of what [`Self::tail`] has named is durable, and will be put back before the log is opened again.
+    /// The bytes from [`Self::tail`] are durable in the WAL, which is replayed before the log is opened again.
     pub fn mark_written_ahead(&mut self, tail: &Tail) {
         self.durability.mark_written_ahead(tail);
     }
 
-    /// Whether a checkpoint waits for records that are durable, but not in the log's own files.
+    /// Whether a checkpoint waits for records that are in the WAL but not flushed to the segments.
     pub fn awaits_settling(&self) -> bool {
         self.prepared.is_some() && self.settled_offset() < self.synced_offset()
     }
 
-    /// The sync for the oldest [`Dirty`] that is under way has ended; `upto` is what that said.
+    /// The sync for the oldest [`Dirty`] in progress has ended; `upto` is what that said.
     ///
     /// # Panics
     /// If no sync is under way, or the oldest one said something else.
@@ -326,7 +327,7 @@ impl Log {
     /// calls: one to prepare it, one to write it after what it covers has been synced.
     ///
     /// # Errors
-    /// An I/O error. A full disk is none: the old checkpoint stays.
+    /// An I/O error other than a full disk, which leaves the old checkpoint in place.
     pub fn checkpoint(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         self.purge(disk)?;
         self.expire_producers(now);
@@ -386,11 +387,12 @@ impl Log {
 
 /// Leader epochs.
 impl Log {
-    /// A leader begins `epoch` where the log ends. Its records say so from then on, so that nothing else need be written down.
+    /// A leader begins `epoch` where the log ends. Its records say so from then on, so that nothing else need be
+    /// written down.
     ///
     /// # Errors
-    /// The log has records of a later epoch: a batch's epoch lies outside its checksum, so a damaged one shows itself only
-    /// here. Recovery would take what this leader appends for an older leader's leftovers and cut it off.
+    /// The log has records of a later epoch. A batch's epoch is outside its checksum, so corruption of it is detected
+    /// only here. Recovery would mistake this leader's appends for an older leader's leftovers and truncate them.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), EpochAhead> {
         if let Some(latest) = self.latest_epoch().filter(|latest| *latest > epoch) {
             return Err(EpochAhead { dir: self.dir.clone(), latest, epoch });
@@ -402,8 +404,8 @@ impl Log {
         Ok(())
     }
 
-    /// A leader goes on as a follower: an epoch that it has begun and not used says nothing any more. The records of an
-    /// earlier epoch that it may get would be taken for that one's.
+    /// Drops an epoch without records when a leader becomes a follower. Otherwise replicated records of an earlier
+    /// epoch would be attributed to it.
     pub fn end_epoch(&mut self) {
         self.epochs.truncate_end(self.end_offset());
     }

@@ -1,11 +1,11 @@
-//! What a log knows of idempotent producers.
+//! The state of a log's idempotent producers.
 //!
-//! For each producer id: its epoch and its last five batches, so that a retried batch is recognised and a lost one is
-//! missed. The state follows from the batches in the log, and only from them: every replica arrives at the same.
+//! For each producer id it holds the epoch and the last five batches, to detect duplicates and sequence gaps. The state
+//! is derived only from the log's batches, so it is the same on every replica.
 //!
-//! A producer is forgotten when it has not written for long enough, whatever times its records have. What counts is the time for
-//! which this log was open since: a monotonic clock measures it, so no step of the wall clock forgets anybody, and checkpoints
-//! carry it from one life to the next. While the broker is down nobody can write, so that time does not count.
+//! A producer expires after a period without writes, regardless of its records' timestamps. The period counts only
+//! while the log is open, since no producer can write while the broker is down. It is measured on the monotonic clock,
+//! so a wall clock jump expires nothing, and checkpoints carry it across restarts.
 //!
 //! Invariants, asserted by [`Producers::check`]:
 //! * A producer's batches are of its newest epoch, at growing offsets, at most five.
@@ -33,10 +33,10 @@ const VERSION: u16 = 3;
 /// It is still written where no producer has a marker.
 const VERSION_WITHOUT_MARKERS: u16 = 2;
 
-/// In the silence's place stood the time of the last record, by the producer's clock.
+/// The version that stored the timestamp of the last record instead of the idle time.
 const VERSION_WITHOUT_SILENCE: u16 = 1;
 
-/// The producers that a log has heard of.
+/// The producers that a log knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Producers {
     states: BTreeMap<ProducerId, ProducerState>,
@@ -47,7 +47,7 @@ pub(super) struct Producers {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ProducerState {
     epoch: ProducerEpoch,
-    /// For how long it had not written when that was looked at last; none if it has written since.
+    /// The idle time at the last check; `None` if the producer has written since.
     silent_ms: Option<i64>,
     /// The first offset of the transaction that is open.
     transaction_start: Option<Offset>,
@@ -130,7 +130,7 @@ impl Producers {
         )))
     }
 
-    /// Takes note of a batch that is in the log.
+    /// Records a batch that is in the log.
     pub fn update(&mut self, header: &BatchHeader, marker: Option<Marker>) {
         if !header.has_producer_id() {
             return;
@@ -161,8 +161,8 @@ impl Producers {
         state.batches.push_back(ProducerBatch::of(header));
     }
 
-    /// Forgets producers that have been silent for `after_ms`, where `elapsed_ms` have passed since the last call. Who has
-    /// written since then begins to be silent now, which is later than it was and never too early.
+    /// Expires producers that have been idle for `after_ms`; `elapsed_ms` have passed since the last call. A producer
+    /// that wrote in between becomes idle now, so none expires early.
     pub fn expire(&mut self, now: WallMs, elapsed_ms: i64, after_ms: i64) {
         self.states.retain(|_, state| {
             let silent_ms = state.silent_ms.map_or(0, |silent_ms| silent_ms.saturating_add(elapsed_ms));
@@ -241,7 +241,7 @@ impl Producers {
         }
     }
 
-    /// Reads the state from a file's contents. Where those do not tell for how long producers were silent, all have just written.
+    /// Reads the state from a file's contents. In a version without idle times, all producers count as just active.
     pub fn take(contents: &mut Contents<'_>, tells_silence: bool) -> Result<Self, SmallFileError> {
         let mut producers = Self::default();
         for _ in 0..contents.count(ProducerState::LEN_MIN)? {
@@ -281,7 +281,7 @@ impl Producers {
 mod tests {
     use super::*;
 
-    /// Files of before had the time of the last record there, of which nothing follows.
+    /// Older files store the last record's timestamp there, which says nothing about idle time.
     #[test]
     fn producers_of_an_old_file_have_just_written() {
         let mut state = ProducerState::new(ProducerEpoch(3));

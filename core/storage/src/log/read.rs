@@ -1,4 +1,4 @@
-//! Reading a log: where its batches lie, without looking into them.
+//! Reading a log: locates batches without parsing their records.
 
 use std::io;
 
@@ -20,7 +20,7 @@ pub struct LogRead {
     reached: (Offset, u64),
 }
 
-/// Why a read has no answer.
+/// The reason why a read failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The log does not reach there.

@@ -1,26 +1,28 @@
-//! Opening a log that an earlier process wrote.
+//! Recovery: opening a log that an earlier process wrote.
 //!
-//! The checkpoint says what need not be read; what follows it is read batch by batch. Below the *floor*, the offset up to
-//! which everything is known to have been synced, whatever is wrong is damage and an error: nothing is ever cut there.
-//! From the floor on, the first thing that is wrong is where a crash tore the log, and it is cut there.
+//! Everything after the checkpoint is read batch by batch. The *floor* is the offset up to which the log is known to
+//! have been synced. A defect below it is damage and an error: nothing is ever truncated there. From the floor on, the
+//! first defect is a torn write, and the log is truncated there.
 //!
-//! | what is found | below the floor | from the floor on |
+//! | defect | below the floor | from the floor on |
 //! |---|---|---|
-//! | a batch that is torn, or whose checksum is wrong | damage | the log ends before it |
-//! | a batch that belongs elsewhere, or to an older leader than the one before it | damage | the log ends before it |
-//! | a segment that is missing, or shorter than the checkpoint says | damage | the log ends before it; later segments are removed |
-//! | an index that is missing or does not fit | made again | made again |
-//! | a segment of which the checkpoint knows nothing, and that does not go on where the log ends | removed | removed |
+//! | a torn batch, or a wrong checksum | damage | truncate before it |
+//! | a misplaced batch, or one with an older epoch than its predecessor | damage | truncate before it |
+//! | a segment that is missing, or shorter than checkpointed | damage | truncate, and remove later segments |
+//! | a missing or mismatched index | rebuild | rebuild |
+//! | a segment that is not in the checkpoint and does not continue the log | remove | remove |
 //!
-//! For example, the floor is 100, and there are batches at 0 to 79, 80 to 119 and, torn, from 120 on. The log ends at 120, of which 100
-//! records count until the next sync. Were the batch at 80 torn, the log would not open: records up to 99 were acknowledged.
+//! For example, the floor is 100, and there are batches at 0 to 79, 80 to 119 and, torn, from 120 on. The log ends at
+//! 120, of which 100 records count until the next sync. Were the batch at 80 torn, the log would not open: records up
+//! to 99 were acknowledged.
 //!
 //! Invariants:
-//! * Nothing that was read counts as synced beyond the floor; the first [`Log::dirty`] covers all of it.
-//! * A file goes only when the checkpoint, or the log's start, by which it is no part of the log is durable.
-//! * Snapshots beyond the floor may stem from batches that are lost, so none of them survives.
+//! * Nothing beyond the floor counts as synced; the first [`Log::dirty`] covers all of it.
+//! * A file is removed only when the checkpoint or log start offset that excludes it is durable.
+//! * Snapshots beyond the floor may reflect lost batches, so all of them are removed.
 //!
-//! Deliberately absent: repair. Who moves a damaged log away has it copied from other replicas, or knows what is lost.
+//! Deliberately absent: repair. The operator moves a damaged log away, and it is replicated again if there are other
+//! replicas.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -54,9 +56,9 @@ const SMALL_FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 pub struct Recovery {
     /// Bytes of batches that were read and checked.
     pub bytes_read: u64,
-    /// Bytes that were cut off because a crash had torn them.
+    /// Bytes of torn writes that were truncated.
     pub bytes_truncated: u64,
-    /// Indexes and other files that were missing or unusable and made again.
+    /// Indexes and other files that were missing or unusable, and were rebuilt.
     pub files_rebuilt: u32,
 }
 
@@ -134,7 +136,7 @@ impl Log {
         for file in loose.iter().flat_map(|segment| [Some(segment.file), segment.index.file()]).flatten() {
             self.durability.touch(file);
         }
-        // The process before may have cut a segment back to the floor and died before the sync.
+        // The previous process may have truncated a segment to the floor and died before the sync.
         let truncated_to_floor = self.segments.values().filter(|segment| segment.next == floor);
         for file in truncated_to_floor.flat_map(|segment| [Some(segment.file), segment.index.file()]).flatten() {
             self.durability.touch_inherited(file);
@@ -169,7 +171,7 @@ struct Opening {
     stale_removed: bool,
     /// Segments that are not part of the log. What says so may not be durable yet, so their files stay until it is.
     leftovers: Vec<Segment>,
-    /// Files that were cut: were a cut undone, its torn end would come to lie before records that are synced by then.
+    /// Truncated files. If a truncation were lost, the torn bytes would precede records that are synced by then.
     truncated: Vec<FileId>,
 }
 
@@ -263,7 +265,7 @@ impl Opening {
         // A process that was killed may have left the checkpoint, and the log's start, in the page cache.
         let is_read_back = !self.leftovers.is_empty() || self.config.compact && checkpointed > Offset(0);
         let checkpoint_change = if is_read_back { durability.touch_directory() } else { 1 };
-        // So may the start itself, whatever moved it: a replica that tells others of it relies on it.
+        // So may the start offset itself, and a replica that reports it relies on its durability.
         let is_moved = self.start.is_some_and(|start| start > Offset(0));
         let start_change = if is_moved { durability.touch_directory() } else { 0 };
         let removing = self.leftovers.into_iter().map(|segment| Removing::new(segment, checkpoint_change)).collect();
@@ -313,8 +315,8 @@ impl Opening {
             leftovers.extend(self.unread.extract_if(.., |file| *file == (mark.base, mark.generation)));
         }
         self.next = segments.first().map_or(offset, |mark| mark.base);
-        // Beyond the checkpoint a lost cut may have brought back an older leader's batches: they say themselves whose
-        // they are.
+        // Beyond the checkpoint, a lost truncation may have restored an older leader's batches, which carry their own
+        // epochs.
         self.epochs.truncate_end(offset);
         (self.producers, self.ended) = (producers, ended);
         if let Some((active, closed)) = segments.split_last() {
@@ -461,7 +463,7 @@ impl Opening {
         Ok(())
     }
 
-    /// Reads batches to the segment's end, and cuts off what is torn.
+    /// Reads batches to the segment's end, and truncates a torn write.
     fn scan(&mut self, disk: &mut dyn Disk, base: Offset, mut scanner: Scanner) -> Result<(), OpenLogError> {
         let interval = self.config.index_interval_bytes;
         let from = scanner.position();
@@ -511,7 +513,7 @@ impl Opening {
         if Offset(base) < segment.next || header.last_offset_delta < 0 {
             return Some(format!("a batch at offset {base} stands where offset {} is due", segment.next));
         }
-        // Behind a newer leader's batch, what an older one wrote is left over from before a cut.
+        // An older epoch's batch after a newer one is left over from before a truncation.
         let epoch = header.partition_leader_epoch;
         if self.epochs.epoch_at(Offset(base)).is_some_and(|latest| epoch < latest.0) {
             return Some(format!("the batch at offset {base} is of the old leader epoch {epoch}"));

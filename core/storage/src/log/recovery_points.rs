@@ -1,23 +1,22 @@
-//! How far the logs of a shard had been synced when the last sync ended.
+//! The recovery points of a shard's logs: the offsets up to which they are known to be synced.
 //!
-//! One journal a shard: each sync appends, for every log that the previous sync covered, how far that reached, and is
-//! itself what makes the entries durable. An entry that is there was true when it was written, so what survives of a
-//! torn journal is still right, only older: entries that are not whole are skipped.
+//! Each shard has one journal. A sync appends an entry for every log that the previous sync covered, and itself makes
+//! those entries durable. Every entry was true when it was written, so a torn journal is still correct, only older.
+//! Incomplete entries are skipped.
 //!
-//! Directories do not name shards, so a partition may have entries in several journals: the newest one counts, by the
-//! number of the start of the broker that wrote it, and then by its place.
+//! Directories are not tied to shards, so a partition may have entries in several journals. The newest wins, by the
+//! number of the broker start that wrote it, and then by position.
 //!
-//! A point of 0 says that nothing is claimed: that is written before a log is removed for good, and no other one begins in
-//! its place before it is durable. So a point never speaks for another log than its own, and a log that is missing while
-//! its point is above 0 was lost.
+//! A point of 0 claims nothing. It is written before a log is removed for good, and no new log takes its place until it
+//! is durable. So a point never refers to another log, and a missing log with a point above 0 was lost.
 //!
-//! The controller's journal says besides whose points these are, by the data directory's id, and since when this node has
-//! been the member of the quorum that it is: what is recorded since then follows from the metadata that it knows.
+//! The controller's journal also records the id of the data directory that the points belong to, and since which start
+//! this node has had its current quorum identity. Points recorded since then follow from the metadata that it knows.
 //!
 //! Invariants:
-//! * An entry is durable only after what it speaks of.
-//! * A journal holds no more than a few entries for each partition: it is rewritten when it has grown.
-//! * A point of 0 is forgotten only when no journal can say anything else of its partition.
+//! * An entry becomes durable only after the data that it describes.
+//! * A journal holds only a few entries per partition: it is rewritten when it has grown.
+//! * A point of 0 is dropped only when no journal can hold another point for its partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -37,7 +36,7 @@ const JOURNAL_BYTES_MIN: u64 = 1024 * 1024;
 /// Bytes of a journal that is worth reading.
 const JOURNAL_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
-/// Whose points these are, in the controller's journal: no partition, but a digest of the data directory's id, or 0.
+/// A pseudo-partition in the controller's journal. Its point is a digest of the data directory's id, or 0.
 const DIRECTORY_NOTE: PartitionId = PartitionId { topic: TopicId(0), index: PartitionIndex(0) };
 
 /// Which member of the quorum this node is, in the controller's journal; its generation says since when.
@@ -64,7 +63,7 @@ pub struct RecoveryPoints {
     /// The number of this start.
     generation: u64,
     known: BTreeMap<PartitionId, Point>,
-    /// Of whom some journal claimed something when this process began: another shard may write that down again.
+    /// Partitions that had a point in some journal at startup, which another shard may write again.
     inherited: BTreeSet<PartitionId>,
     file: FileId,
     len: u64,
@@ -94,7 +93,7 @@ impl RecoveryPoints {
         let generation = 1 + known.values().map(|point| point.generation).max().unwrap_or(0);
         let mut first = HEADER.to_vec();
         if shard == ShardId::CONTROLLER {
-            // Whoever moves the points away has a directory that nobody vouches for, until it is noted whose these are.
+            // If the points were moved away, the directory is untrusted until its id is recorded again.
             first.extend_from_slice(&entry_to_bytes(DIRECTORY_NOTE, Point { generation, offset: Offset(0) }));
         } else {
             known.retain(|partition, _| !is_note(*partition));
@@ -106,7 +105,7 @@ impl RecoveryPoints {
         Ok(Self { path, generation, known, inherited, file, len, dirty: true, dirty_directory: true })
     }
 
-    /// What the journals of all shards say, for whoever looks in from outside: nothing is changed.
+    /// Reads the journals of all shards without changing them, for offline tools.
     ///
     /// # Errors
     /// Damage in a journal, or an I/O error.
@@ -127,8 +126,8 @@ impl RecoveryPoints {
         claimed.map(|(partition, _)| *partition)
     }
 
-    /// Whether the points are those of the data directory with this id. Beside others' points, or new ones, nobody can tell
-    /// how much of a log was durable.
+    /// Whether the points belong to the data directory with this id. With foreign or new points, the durable part of
+    /// each log is unknown.
     pub fn are_of(&self, directory_id: u128) -> bool {
         // Earlier versions did not write down whose they are.
         self.known.get(&DIRECTORY_NOTE).is_none_or(|point| point.offset == digest(directory_id))
@@ -205,7 +204,7 @@ impl RecoveryPoints {
         }
     }
 
-    /// Forgets all partitions but these; what is known of other shards' partitions would stay for ever otherwise.
+    /// Forgets all partitions but these; what is known of other shards' partitions would stay forever otherwise.
     pub fn retain(&mut self, exists: impl Fn(PartitionId) -> bool) {
         self.known.retain(|partition, _| is_note(*partition) || exists(*partition));
     }
@@ -271,8 +270,8 @@ fn digest(directory_id: u128) -> Offset {
     Offset((half(high) ^ half(low)) | 1)
 }
 
-/// Opens a shard's own journal and cuts off an entry that is not whole; makes one that begins with `first` if there is
-/// none, and says so.
+/// Opens a shard's journal and truncates an incomplete last entry. If there is none, creates one that begins with
+/// `first`, and reports that.
 fn open_journal(disk: &mut dyn Disk, path: &LogPath, first: &[u8]) -> io::Result<(FileId, u64, bool)> {
     let (file, is_new) = match disk.open(path, OpenMode::Existing) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -409,8 +408,8 @@ mod tests {
         assert_eq!(again.get(partition(3, 0)), None);
     }
 
-    /// A shard rewrites its journal with what it has read of others' partitions: what says that nothing is there any more must
-    /// outlive that.
+    /// A shard rewrites its journal with what it has read of others' partitions: what says that nothing is there any
+    /// more must outlive that.
     #[test]
     fn a_point_of_0_stays_while_another_journal_may_contradict_it() {
         let (mut disk, gone) = (MemoryDisk::new(), partition(1, 0));

@@ -1,7 +1,7 @@
-//! Taking segments off the front of a log: by age, by size, because their records were deleted.
+//! Removing segments from the front of a log: by age, by size, or after DeleteRecords.
 //!
-//! A segment leaves the log at once and its files later: only when it is durable that the log starts behind it may a
-//! missing file not be taken for damage.
+//! A segment leaves the log at once, but its files are removed only when the new log start offset is durable. Before
+//! that, recovery would treat a missing file as damage.
 
 use std::io;
 
@@ -61,8 +61,8 @@ impl Removing {
 }
 
 impl Log {
-    /// Takes note of what the time is, for segments whose records have no timestamps: their age counts from then on. Kafka goes by
-    /// when a file was changed last, which no file tells that was copied.
+    /// Records the current time for segments without timestamps, whose age counts from then. Kafka uses the file's
+    /// modification time, which a copied file does not preserve.
     pub fn note_time(&mut self, now: Now) {
         let is_new =
             |segment: &Segment| !segment.is_empty() && !segment.is_emptied() && segment.newest_time().is_none();
@@ -74,10 +74,10 @@ impl Log {
     }
 
     /// Lets go of the oldest segments that are too old, too many or deleted, as far as `high_watermark` covers them.
-    /// A segment that is written to is closed first if it has to go.
+    /// The active segment is closed first if it has to go.
     ///
     /// # Errors
-    /// An I/O error. A full disk is none: what needs space waits.
+    /// An I/O error other than a full disk, which only postpones the work that needs space.
     pub fn apply_retention(
         &mut self,
         disk: &mut dyn Disk,
@@ -196,8 +196,8 @@ impl Log {
         Ok(())
     }
 
-    /// Sees to it that no record from now on shares a segment with those below `offset`. Returns where the last segment ends that
-    /// begins below.
+    /// Sees to it that no record from now on shares a segment with those below `offset`. Returns where the last segment
+    /// ends that begins below.
     ///
     /// # Errors
     /// The disk fails or is full.

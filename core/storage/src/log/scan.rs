@@ -33,7 +33,8 @@ impl<'a> Headers<'a> {
     /// The header at `position`, where a batch must start; none at the end.
     ///
     /// # Errors
-    /// An I/O error; [`io::ErrorKind::InvalidData`] where no whole batch is, although the file was good when it was written.
+    /// An I/O error; [`io::ErrorKind::InvalidData`] where no whole batch is, although the file was good when it was
+    /// written.
     pub fn at(&mut self, position: u64) -> io::Result<Option<BatchHeader>> {
         if position >= self.end {
             return Ok(None);

@@ -1,7 +1,7 @@
 //! Finding a record by its timestamp (ListOffsets).
 //!
-//! The indexes say where in which segment to start; reading the batches from there is a job, because it may be cold and
-//! a batch may have to be decompressed.
+//! The indexes give the segment and position to start from. Reading the batches from there is a job, because they may
+//! be cold or compressed.
 
 use std::io;
 
@@ -34,12 +34,12 @@ pub enum TimestampAnswer {
     Search(TimestampSearch),
 }
 
-/// A look-up by timestamp in a log's files.
+/// A lookup by timestamp in a log's files.
 #[derive(Debug)]
 pub struct TimestampSearch {
     /// Where the record must be: in the first of these, unless it has been deleted there.
     slices: Vec<FileSlice>,
-    /// What unseals their batches, if the topic is encrypted.
+    /// The keys that decrypt their batches, if the topic is encrypted.
     keys: Option<PartitionKeys>,
     timestamp: i64,
     start: Offset,

@@ -29,19 +29,19 @@ pub(super) struct Segment {
     pub first_timestamp: Option<i64>,
     /// Where no record has a timestamp: since when it has been seen as it is.
     pub undated_since: Option<i64>,
-    /// How many sealed batches it has, once one was appended.
+    /// The number of its encrypted batches, known after the first append.
     pub encrypted_count: Option<u32>,
     /// The index.
     pub index: Index,
 }
 
 impl Segment {
-    /// Makes the empty segment that begins at `base`.
+    /// Creates the empty segment that begins at `base`.
     pub fn create(disk: &mut dyn Disk, dir: &LogPath, base: Offset) -> io::Result<Self> {
         Self::create_rewritten(disk, dir, base, Generation::ORIGINAL)
     }
 
-    /// Makes the empty segment that will take the place of others.
+    /// Creates the empty segment that will replace compacted ones.
     pub fn create_rewritten(
         disk: &mut dyn Disk,
         dir: &LogPath,
@@ -90,8 +90,8 @@ impl Segment {
         self.size == 0
     }
 
-    /// Whether compaction has left no record in it. Only its first batch is looked at: in a log of records without timestamps
-    /// there may be some behind that.
+    /// Whether compaction has left no record in it. Only its first batch is looked at: in a log of records without
+    /// timestamps there may be some behind that.
     pub fn is_emptied(&self) -> bool {
         self.max_timestamp < 0 && self.first_timestamp.is_some_and(|first| first >= 0)
     }
@@ -115,7 +115,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Takes note of a batch that was appended to the file.
+    /// Records a batch that was appended to the file.
     pub fn note(&mut self, header: &BatchHeader, index_interval_bytes: u32) {
         // A batch that compaction has emptied has no record with its timestamp.
         if header.record_count > 0 {
@@ -166,7 +166,8 @@ impl Segment {
         Err(io::Error::new(io::ErrorKind::InvalidData, format!("no batch holds offset {offset}")))
     }
 
-    /// Checks the batch before a gap: if it is damaged, it may have held what seems to be missing, and readers would not notice.
+    /// Checks the batch before a gap: if it is damaged, it may have held what seems to be missing, and readers would
+    /// not notice.
     fn check_batch(&self, disk: &dyn Disk, (position, len): (u64, usize)) -> io::Result<()> {
         let mut batch = vec![0; len];
         let read = disk.read_at(self.file, position, &mut batch)?;

@@ -1,11 +1,12 @@
-//! From where on a log has every tombstone.
+//! The offset from which a log has every tombstone.
 //!
-//! A replica that was away learns from tombstones what was deleted meanwhile. So compaction leaves those that some replica
-//! may not have (its owner says up to where they may go), and notes how far it has dropped others: whoever follows this log from
-//! below there, with records that it had before, would keep what was deleted.
+//! A replica that was absent learns of deletions from tombstones. Compaction therefore keeps those that some replica
+//! may lack (the owner sets the bound), and records up to which offset it has dropped others. A follower that resumes
+//! below that offset with its old records would keep deleted keys.
 //!
 //! Invariants:
-//! * The note is durable before the first tombstone is gone, and before anything is copied from a log that lacks some.
+//! * The offset is durable before the first tombstone is removed, and before anything is replicated from a log that
+//!   lacks some.
 
 use std::io;
 
@@ -25,8 +26,8 @@ impl Log {
         self.tombstones_from
     }
 
-    /// What is copied into this log next comes from one that lacks tombstones below `offset`. That must be durable first, as a
-    /// log's start must.
+    /// What is copied into this log next comes from one that lacks tombstones below `offset`. That must be durable
+    /// first, as a log's start must.
     ///
     /// # Errors
     /// An I/O error.

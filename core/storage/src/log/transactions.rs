@@ -1,15 +1,16 @@
-//! What a log knows of transactions that have ended: which were aborted, and what readers may see because of them.
+//! A log's completed transactions: which were aborted, and how that limits what readers see.
 //!
-//! Those that are open belong to their [producers](super::producers). Everything here follows from the batches; checkpoints carry
-//! the aborted ones, so that recovery need not read the whole log for them.
+//! Open transactions belong to their [producers](super::producers). All state here is derived from the batches.
+//! Checkpoints store the aborted transactions, so that recovery need not read the whole log.
 //!
-//! Example: A writes 10, B writes 11, A aborts at 12, B commits at 13. With the high watermark at 12 the last stable offset is 10,
-//! at 13 it is 11, at 14 it is 14. A reader of 10 to 13 is told "A from 10", and drops A's records until it meets A's marker.
+//! Example: A writes 10, B writes 11, A aborts at 12, B commits at 13. With the high watermark at 12 the last stable
+//! offset is 10, at 13 it is 11, at 14 it is 14. A reader of 10 to 13 is told "A from 10", and drops A's records until
+//! it meets A's marker.
 //!
 //! Invariants:
 //! * Both lists are in the order of their markers.
-//! * A transaction is listed as aborted while a record of it is there, and never longer than its marker: without that, a reader
-//!   would drop the producer's later transactions too.
+//! * A transaction is listed as aborted while a record of it is there, and never longer than its marker: without that,
+//!   a reader would drop the producer's later transactions too.
 //!
 //! Source: KIP-98.
 
@@ -43,10 +44,10 @@ pub struct TransactionEnd {
     pub decision: Option<Offset>,
 }
 
-/// How a log stands to a producer that wants to write in a transaction.
+/// A log's state for a producer that wants to write in a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProducerStanding {
-    /// It has never heard of the producer, or has forgotten it.
+    /// The producer is unknown or has expired.
     Unknown,
     /// It has no open transaction of this epoch.
     Idle,
@@ -101,7 +102,7 @@ impl Log {
         }
     }
 
-    /// How the log stands to a producer.
+    /// The log's transactional state for a producer.
     pub fn standing_of(&self, producer: Producer) -> ProducerStanding {
         self.producers.standing_of(producer)
     }
@@ -111,12 +112,14 @@ impl Log {
         self.producers.describe()
     }
 
-    /// The producer and first offset of the oldest open transaction, if nothing was written in it for so many milliseconds.
+    /// The producer and first offset of the oldest open transaction, if nothing was written in it for so many
+    /// milliseconds.
     pub fn stalled_transaction(&self, silent_ms: i64) -> Option<(ProducerId, Offset)> {
         self.producers.stalled(silent_ms)
     }
 
-    /// Writes the end of a transaction, as the leader in `epoch`. One that was written before gets the log's last offset.
+    /// Writes the end of a transaction, as the leader in `epoch`. One that was written before gets the log's last
+    /// offset.
     ///
     /// # Errors
     /// Its producer or coordinator was replaced, or the disk is full or broken.
@@ -140,7 +143,7 @@ impl Log {
 }
 
 impl EndedTransactions {
-    /// Takes note of a batch that is in the log, and has its producer do so.
+    /// Records a batch that is in the log, and has its producer do so.
     pub fn note(&mut self, producers: &mut Producers, header: &BatchHeader, batch: &[u8]) {
         let (producer, marker) = (ProducerId(header.producer_id), marker_of(header, batch));
         if let Some(Marker { control, .. }) = marker
@@ -153,7 +156,7 @@ impl EndedTransactions {
         producers.update(header, marker);
     }
 
-    /// Whether there is room for the abort of a client's batch.
+    /// Checks that the list of aborted transactions has space for the one that a client's batch may add.
     pub fn admit(&self, header: &BatchHeader) -> Result<(), AppendError> {
         if header.is_transactional() && self.aborted.len() >= ABORTED_TRANSACTIONS_MAX {
             return Err(AppendError::InvalidTxnState(format!(
@@ -163,7 +166,7 @@ impl EndedTransactions {
         Ok(())
     }
 
-    /// The log was cut to `end`.
+    /// The log was truncated to `end`.
     pub fn truncate(&mut self, end: Offset) {
         for list in [&mut self.aborted, &mut self.recent] {
             list.truncate(list.partition_point(|ended| ended.marker < end));

@@ -1,8 +1,8 @@
-//! Cutting a log back to where it agrees with its leader's.
+//! Truncating a log to the point where it diverges from the leader's.
 //!
-//! Power loss may undo a cut that was not synced, and may equally undo what was written beside it. A cut below what is
-//! known to be durable therefore has two steps: [`Log::prepare_truncation`] lowers what the log claims, and only when
-//! that is synced, [`Log::truncate_to`] cuts. In between, a crash leaves a log that is merely too long.
+//! Power loss may undo an unsynced truncation, and independently any write next to it. Truncating below the durable
+//! offset therefore takes two steps. [`Log::prepare_truncation`] lowers the offset that the log claims as durable, and
+//! once that is synced, [`Log::truncate_to`] truncates. A crash in between leaves a log that is merely too long.
 
 use std::io;
 
@@ -59,13 +59,12 @@ impl Log {
         Ok(end)
     }
 
-    /// Whether the log may be cut to end at `offset` now: nothing durable claims more.
+    /// Whether the log may be truncated to `offset` now, because nothing durable claims a higher offset.
     pub fn may_truncate_to(&self, offset: Offset) -> bool {
         self.checkpointed <= offset && self.lowered.is_none_or(|change| self.durability.is_change_synced(change))
     }
 
-    /// Cuts the log so that it ends at `offset`, or before it where a batch contains it. What follows from the batches
-    /// goes back with them.
+    /// Truncates the log to `offset`, or to the start of the batch that contains it, and rolls back the derived state.
     ///
     /// # Errors
     /// An I/O error.
@@ -73,15 +72,16 @@ impl Log {
     /// # Panics
     /// If [`Self::may_truncate_to`] does not hold.
     pub fn truncate_to(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<()> {
-        assert!(self.may_truncate_to(offset), "what claims to be durable is lowered before it is cut");
+        assert!(self.may_truncate_to(offset), "the durable offset is lowered before a truncation");
         (self.prepared, self.lowered) = (None, None);
         self.abandon_compaction(disk)?;
-        // Segments that compaction has replaced leave their names to those that follow the cut.
+        // Segments that compaction has replaced must free their names for those created after the truncation.
         self.purge(disk)?;
         if offset >= self.end_offset() {
             return Ok(());
         }
-        let base = *self.segments.range(..=offset).next_back().expect("a log is not cut below its first segment").0;
+        let base =
+            *self.segments.range(..=offset).next_back().expect("a log is not truncated below its first segment").0;
         let removed = self.segments.split_off(&Offset(base.0 + 1));
         for (_, segment) in removed {
             self.remove_files(disk, segment)?;
@@ -104,7 +104,7 @@ impl Log {
         Ok(())
     }
 
-    /// Cuts the last segment, which is written to from now on, and makes its index again.
+    /// Truncates the last segment, which becomes active, and rebuilds its index.
     fn truncate_last(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<()> {
         let (dir, interval) = (self.dir.clone(), self.config.index_interval_bytes);
         let last = self.active_mut();

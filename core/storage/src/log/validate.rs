@@ -1,7 +1,7 @@
-//! What a leader accepts from a producer, and what it makes of it.
+//! Validation of a producer's batch by the leader, and its conversion to the stored form.
 //!
-//! A batch is looked at in place: its header, its checksum, then its records one by one, compressed ones through a
-//! bounded buffer. Most batches go to the file as they came, but for the 16 bytes that lie outside their checksum.
+//! A batch is validated in place: header, checksum, then each record, compressed ones through a bounded buffer. Most
+//! batches are stored unchanged, except for the 16 bytes outside their checksum.
 //!
 //! Sources: the error codes are those of Kafka 4.3, also where another one would be closer to the truth.
 
@@ -55,7 +55,7 @@ pub enum AppendError {
     /// TRANSACTION_COORDINATOR_FENCED: a marker of a coordinator that was replaced.
     #[error("{0}")]
     CoordinatorFenced(String),
-    /// The disk has no room, or no more files can be open; the log is as it was.
+    /// The disk is full, or the limit of open files is reached. The log is unchanged.
     #[error("{0}")]
     Full(io::Error),
     /// The disk failed; the log's tail is unknown.
@@ -78,7 +78,7 @@ impl AppendError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Rejection {
-    /// For the answer as a whole.
+    /// For the response as a whole.
     pub message: String,
     /// For each bad record, the first ones of many; none where the batch itself is wrong.
     pub records: Vec<RecordError>,
@@ -98,7 +98,7 @@ pub struct RecordError {
 pub(super) enum Origin {
     /// A producer.
     Client,
-    /// A machine of this broker, whose markers and transactional records are its own affair.
+    /// A component of this broker, which is trusted with markers and transactional records.
     Internal,
 }
 

@@ -1,13 +1,13 @@
-//! Where a shard's rounds go, and which of them are still needed.
+//! A shard's circular WAL file: where the next write goes, and which writes are still needed.
 //!
 //! ```text
 //!   | 7 | 8 |      free      | 4 |  5  | 6 |    |
-//!           ^ head           ^ tail         ^ passed over: round 7 did not fit
+//!           ^ head           ^ tail         ^ skipped: write 7 did not fit
 //! ```
 //!
 //! Invariants, asserted by [`Ring::check`]:
-//! * The head is never more than the ring's size ahead of the tail.
-//! * Unless a round is under way that moves the tail, one block is free: for the round that will move it.
+//! * The head is never more than the file's size ahead of the tail.
+//! * One block stays free for the write that advances the tail, unless such a write is in flight.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -21,25 +21,25 @@ use crate::disk::Overwrite;
 use crate::disk::{Disk, LogPath};
 use crate::log::Tail;
 
-/// A shard's file of rounds, filled and durable.
+/// A shard's WAL, preallocated and durable.
 #[derive(Debug)]
 pub struct Ring {
     path: LogPath,
     salt: u64,
     size: u64,
-    /// Of the next round.
+    /// The place of the next write.
     head: Place,
-    /// Of the oldest round that is needed, as the newest durable one says.
+    /// The place of the oldest needed write, according to the newest durable one.
     tail: Place,
-    /// The same, as the next round will say.
+    /// The tail that the next write will record.
     needed_from: Place,
     held: BTreeMap<PartitionId, Held>,
-    /// The logs that the next round releases, or the one that is being written.
+    /// The logs that the next write, or the one in flight, releases.
     releasing: BTreeSet<PartitionId>,
     in_flight: Option<InFlight>,
 }
 
-/// A round's number, and how many bytes lie before it, those of earlier laps included.
+/// A write's number and its logical position, which includes earlier laps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Place {
     number: u64,
@@ -49,11 +49,11 @@ pub struct Place {
 #[derive(Debug)]
 struct Held {
     directory: LogPath,
-    /// The newest round with bytes of the log.
+    /// The newest write with bytes of the log.
     last_write: u64,
 }
 
-/// The round that is being written.
+/// The write in flight.
 #[derive(Debug)]
 struct InFlight {
     needed_from: Place,
@@ -72,7 +72,7 @@ impl Ring {
         &self.path
     }
 
-    /// Whether a start could put back bytes of this log.
+    /// Whether a replay could restore bytes of this log.
     pub fn holds(&self, id: PartitionId) -> bool {
         self.held.contains_key(&id)
     }
@@ -87,55 +87,55 @@ impl Ring {
         self.held.keys().copied()
     }
 
-    /// Whether a round is being written.
+    /// Whether a write is in flight.
     pub fn is_writing(&self) -> bool {
         self.in_flight.is_some()
     }
 
-    /// Whether the next round has something to say even without bytes of logs, and room for that.
+    /// Whether a write is needed even without log bytes, to advance the tail or release a log, and has space.
     pub fn has_news(&self) -> bool {
         self.needed_from != self.tail || !self.releasing.is_empty() && self.free_bytes() > 0
     }
 
-    /// Whether half of it is needed.
+    /// Whether half of the WAL is in use.
     pub fn is_filling_up(&self) -> bool {
         self.head.address - self.needed_from.address >= self.size / 2
     }
 
-    /// The place of the next round.
+    /// The place of the next write.
     pub fn head(&self) -> Place {
         self.head
     }
 
-    /// The logs' own files hold everything that the rounds before this place do.
+    /// Frees the writes before this place, whose bytes are all flushed to the segments.
     pub fn free_before(&mut self, place: Place) {
         self.needed_from = place;
     }
 
-    /// A log's own files hold everything that rounds do, or the log is gone for good.
+    /// Releases a log that is completely flushed, or removed for good.
     pub fn release(&mut self, id: PartitionId) {
         if self.holds(id) {
             self.releasing.insert(id);
         }
     }
 
-    /// Begins a round with those of `tails` that fit, and leaves the others there. None if there is nothing to write.
+    /// Begins a write with those of `tails` that fit, and leaves the others. `None` if there is nothing to write.
     ///
     /// # Errors
-    /// A segment cannot be read. The ring is as it was then.
+    /// A segment cannot be read. The WAL is unchanged.
     pub fn begin_round(
         &mut self,
         disk: &dyn Disk,
         tails: &mut Vec<(PartitionId, Tail)>,
     ) -> io::Result<Option<Overwrite>> {
-        assert!(!self.is_writing(), "one round at a time");
+        assert!(!self.is_writing(), "one WAL write at a time");
         let mut draft = Draft::new(self.free_bytes().min(WRITE_AHEAD_ROUND_BYTES_MAX) as usize);
         let released: Vec<_> =
             self.releasing.iter().copied().filter(|id| draft.release(&self.held[id].directory)).collect();
         let mut taken = 0;
         for (_, tail) in tails.iter() {
-            let Some(free_bytes) = draft.reserve(&tail.segment, tail.position, tail.len) else { break };
-            if disk.read_at(tail.file, tail.position, free_bytes)? < free_bytes.len() {
+            let Some(buffer) = draft.reserve(&tail.segment, tail.position, tail.len) else { break };
+            if disk.read_at(tail.file, tail.position, buffer)? < buffer.len() {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
             taken += 1;
@@ -150,9 +150,9 @@ impl Ring {
         Ok(Some(Overwrite { path: self.path.clone(), position: self.advance(bytes.len() as u64), bytes }))
     }
 
-    /// The round is durable. Returns what it holds.
+    /// Completes the write in flight, which is now durable. Returns the tails in it.
     pub fn end_round(&mut self) -> Vec<(PartitionId, Tail)> {
-        let InFlight { needed_from, released, tails } = self.in_flight.take().expect("a round ends after it began");
+        let InFlight { needed_from, released, tails } = self.in_flight.take().expect("a WAL write ends after it began");
         released.iter().for_each(|id| drop(self.held.remove(id)));
         if std::mem::replace(&mut self.tail, needed_from) != needed_from {
             self.held.retain(|_, held| held.last_write >= needed_from.number);
@@ -161,15 +161,15 @@ impl Ring {
         tails
     }
 
-    /// Asserts the invariants in the module's head.
+    /// Asserts the invariants in the module's documentation.
     pub fn check(&self) {
         let moves_tail = self.in_flight.as_ref().is_some_and(|write| write.needed_from != self.tail);
         let spare = if moves_tail { 0 } else { BLOCK_BYTES };
-        assert!(self.head.address + spare <= self.tail.address + self.size, "no round that is needed is overwritten");
+        assert!(self.head.address + spare <= self.tail.address + self.size, "no needed WAL write is overwritten");
         assert!(self.releasing.iter().all(|id| self.holds(*id)), "only a log that is held is released");
     }
 
-    /// Holds the logs whose bytes are in a round. One that has grown after all, because its cut was called off, stays held.
+    /// Holds the logs with bytes in a write. A log that has grown because its truncation was cancelled stays held.
     fn note_entries(&mut self, write: &mut InFlight) {
         let last_write = self.head.number;
         for (id, tail) in &write.tails {
@@ -180,7 +180,7 @@ impl Ring {
         }
     }
 
-    /// How long the next round may be: it lies in one piece, before the file's end or from its start on.
+    /// The maximum length of the next write, which is contiguous: either before the file's end or from its start.
     fn free_bytes(&self) -> u64 {
         let spare = if self.needed_from == self.tail { BLOCK_BYTES } else { 0 };
         let free = self.tail.address + self.size - self.head.address - spare;
@@ -188,7 +188,7 @@ impl Ring {
         free.min(before_end).max(free.saturating_sub(before_end))
     }
 
-    /// Takes the room for a round. Returns where in the file it begins.
+    /// Allocates the space for a write. Returns its position in the file.
     fn advance(&mut self, len: u64) -> u64 {
         let len = len.next_multiple_of(BLOCK_BYTES);
         let fits = self.head.address % self.size + len <= self.size;

@@ -1,15 +1,16 @@
-//! The bytes of one round.
+//! The format of one WAL write.
 //!
 //! ```text
-//! round   = salt u64, number u64, needed_from u64, body length u32, CRC-32 of the body, CRC-32 of the 32 bytes before, body
+//! write   = salt u64, number u64, needed_from u64, body length u32, CRC-32 of the body,
+//!           CRC-32 of the preceding 32 bytes, body
 //! body    = entry*
 //! entry   = 0, path                                        the log in this directory is released
 //!         | 1, path, position u64, length u32, bytes       this segment has these bytes there
 //! path    = length u16, UTF-8
 //! ```
 //!
-//! A start looks for rounds at every block, and most blocks begin with bytes that a client chose. The salt is random, stands in the
-//! file's name, and never leaves the machine, so no client can write a record that looks like a round.
+//! Replay looks for a header at every block, and most blocks begin with bytes that a client chose. The salt is random,
+//! is stored in the file's name and never leaves the machine, so no client can forge a WAL write in a record.
 
 use bytes::{Buf, BufMut};
 
@@ -21,34 +22,34 @@ pub(super) const HEADER_LEN: usize = 36;
 const RELEASE: u8 = 0;
 const BYTES: u8 = 1;
 
-/// What stands before a round's entries.
+/// The header of a WAL write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
-    /// Rounds are counted from 0.
+    /// Writes are numbered from 0.
     pub number: u64,
-    /// The logs' own files hold everything that the rounds before this number did.
+    /// All writes below this number are flushed to the segments.
     pub needed_from: u64,
     body_len: usize,
     body_checksum: u32,
 }
 
-/// One thing that a round says.
+/// One entry of a WAL write.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Entry<'a> {
-    /// What earlier entries say of the files in this directory counts no more.
+    /// Earlier entries for the files in this directory are void.
     Release(LogPath),
     /// A segment has these bytes.
     Bytes { segment: LogPath, position: u64, bytes: &'a [u8] },
 }
 
-/// A round that is being put together.
+/// A WAL write under construction.
 pub(super) struct Draft {
     bytes: Vec<u8>,
     len_max: usize,
 }
 
 impl Draft {
-    /// A round without entries, which will not grow beyond `len_max` bytes.
+    /// An empty write of at most `len_max` bytes.
     pub fn new(len_max: usize) -> Self {
         Self { bytes: vec![0; HEADER_LEN], len_max }
     }
@@ -58,12 +59,12 @@ impl Draft {
         self.bytes.len() == HEADER_LEN
     }
 
-    /// Releases a log. False if there is no room for that.
+    /// Releases a log. False if the entry does not fit.
     pub fn release(&mut self, directory: &LogPath) -> bool {
         self.begin_entry(RELEASE, directory, 0)
     }
 
-    /// Makes room for bytes of a segment, which the caller fills in; none if they do not fit.
+    /// Reserves space for bytes of a segment, which the caller fills in; `None` if they do not fit.
     pub fn reserve(&mut self, segment: &LogPath, position: u64, len: u32) -> Option<&mut [u8]> {
         if !self.begin_entry(BYTES, segment, size_of::<u64>() + size_of::<u32>() + len as usize) {
             return None;
@@ -86,13 +87,13 @@ impl Draft {
         fits
     }
 
-    /// The whole round.
+    /// The encoded write.
     pub fn finish(mut self, salt: u64, number: u64, needed_from: u64) -> Vec<u8> {
         let (header, body) = self.bytes.split_at_mut(HEADER_LEN);
         let (covered, mut checksum) = header.split_at_mut(HEADER_LEN - size_of::<u32>());
         let mut fields = &mut *covered;
         [salt, number, needed_from].into_iter().for_each(|field| fields.put_u64(field));
-        fields.put_u32(u32::try_from(body.len()).expect("a ring is smaller than 4 GiB"));
+        fields.put_u32(u32::try_from(body.len()).expect("a WAL is smaller than 4 GiB"));
         fields.put_u32(crc32fast::hash(body));
         checksum.put_u32(crc32fast::hash(covered));
         self.bytes
@@ -100,7 +101,7 @@ impl Draft {
 }
 
 impl Header {
-    /// The header that `write` begins with, if it is one of the ring with this salt.
+    /// The header at the start of `write`, if it is valid and has this salt.
     pub fn parse(salt: u64, write: &[u8]) -> Option<Self> {
         let (mut fields, checksum) = write.get(..HEADER_LEN)?.split_last_chunk()?;
         let is_whole = fields.starts_with(&salt.to_be_bytes()) && crc32fast::hash(fields).to_be_bytes() == *checksum;
@@ -113,7 +114,7 @@ impl Header {
         })
     }
 
-    /// The entries of the round that begins with this header; none if it is not whole.
+    /// The entries of the write that begins with this header; `None` if it is incomplete.
     pub fn entries<'a>(&self, write: &'a [u8]) -> Option<Vec<Entry<'a>>> {
         let body = write[HEADER_LEN..].get(..self.body_len);
         let mut body = body.filter(|body| crc32fast::hash(body) == self.body_checksum)?;

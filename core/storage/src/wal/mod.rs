@@ -1,22 +1,26 @@
-//! One write that makes small appends to any number of logs durable.
+//! The write-ahead log (WAL): one write that makes small appends to any number of logs durable.
 //!
-//! To sync a file that has grown, a file system commits its journal, and with it whatever strangers have written. Twelve logs are
-//! twelve such waits. So each shard has a file that was filled once and is then only overwritten, in a circle (`wal`). A *round*
-//! holds what the shard's logs have appended since the last one, and is one write that changes no metadata (`write`). The segments get
-//! the same bytes through the page cache, and are synced much later. A start puts back what a loss of power took from them (`replay`).
+//! To fsync a file that has grown, a file system commits its journal, including unrelated writes. Twelve logs mean
+//! twelve such waits. Each shard therefore has a circular file that is preallocated once and then only overwritten
+//! (`file`). A *WAL write* is a group commit of all that the shard's logs have appended since the previous one, and
+//! changes no file system metadata (`format`). The segments receive the same bytes through the page cache, and are
+//! flushed much later. Startup restores what they lost in a power loss (`replay`).
 //!
-//! A log is *held* while the ring has bytes of it that a start would put back.
+//! A log is *held* while the WAL has bytes of it that a replay would restore.
 //!
 //! Invariants:
-//! * Everything of a log before the bytes in a round is durable: in its files, or in a round that is still needed.
-//! * Recovery points and checkpoints speak only of what is durable in a log's own files. A log opens without the ring, only shorter.
-//! * A round is written only when the one before it is durable. So only the last one can be torn; any other that is missing is damage.
-//! * A round is overwritten only when a durable round says that it is not needed.
-//! * A log that is held only grows. It is cut, or gives its place to another one, when a durable round has *released* it. Otherwise
-//!   a start would put the bytes that were cut off over those that came after them.
-//! * No log is opened before the rings of the last start are durably gone, for the same reason.
+//! * All of a log before the bytes in a WAL write is durable, in its segments or in a WAL write that is still needed.
+//! * Recovery points and checkpoints cover only what is flushed to the segments. Without the WAL a log still opens,
+//!   only shorter.
+//! * A WAL write begins only when the previous one is durable. So only the last can be torn, and any other that is
+//!   missing is damage.
+//! * A WAL write is overwritten only after a durable one has marked it as no longer needed.
+//! * A held log only grows. It is truncated or replaced only after a durable WAL write has *released* it. Otherwise a
+//!   replay would write the truncated bytes over their successors.
+//! * For the same reason, no log is opened until the removal of the previous WAL files is durable.
 //!
-//! Deliberately absent: large appends, for which a sync of their own file is cheaper than writing them twice; the metadata's log.
+//! Deliberately absent: large appends, for which an fsync of the segment is cheaper than writing twice; the metadata
+//! log.
 
 mod file;
 mod format;
@@ -29,10 +33,10 @@ pub use replay::Replayed;
 
 use crate::disk::LogPath;
 
-/// The directory of all rings.
+/// The directory of all WAL files.
 pub const DIRECTORY: &str = "write-ahead";
 
-/// Rounds begin at multiples of this, and share no sector of the medium: a torn one cannot harm its neighbours.
+/// The alignment of WAL writes. They share no sector, so a torn one cannot damage its neighbours.
 pub const BLOCK_BYTES: u64 = 4096;
 
 fn directory() -> LogPath {

@@ -1,8 +1,8 @@
-//! A ring's file before it can be used.
+//! Preallocation of a WAL file.
 //!
-//! A file system must note where new blocks are, and that they were written. Only a block that was written before is overwritten
-//! without that. So the file is filled with zeros first, a piece with each sync that a ring would have spared. A shard that is hardly
-//! written to never pays for a whole one.
+//! The first write to a block updates file system metadata; only a later overwrite avoids that. The file is therefore
+//! filled with zeros first, one piece with each sync that a WAL would have saved. A shard with few writes never pays
+//! for a whole file.
 
 use std::io;
 
@@ -24,13 +24,13 @@ pub struct Unfilled {
 }
 
 impl Unfilled {
-    /// A ring of about `size` bytes of which nothing is on the disk yet. Nobody outside of this machine may know `salt`.
+    /// A WAL of about `size` bytes with nothing on disk yet. `salt` must not be known outside this machine.
     pub fn new(shard: ShardId, salt: u64, size: u64) -> Self {
         let path = directory().join(&format!("{shard}.{salt:016x}"));
         Self { path, salt, size: size / BLOCK_BYTES * BLOCK_BYTES, file: None, len: 0 }
     }
 
-    /// Its file, if that was made.
+    /// Its file, once that is created.
     pub fn path(&self) -> Option<&LogPath> {
         self.file.map(|_| &self.path)
     }
@@ -40,10 +40,10 @@ impl Unfilled {
         self.len == self.size
     }
 
-    /// Writes the next piece, if the disk has plenty of room, and has `sync` cover it.
+    /// Writes the next piece if the disk has enough free space, and adds the file to `sync`.
     ///
     /// # Errors
-    /// What the disk refuses or fails with.
+    /// An I/O error, including a full disk.
     pub fn fill(&mut self, disk: &mut dyn Disk, sync: &mut SyncRequest) -> io::Result<()> {
         if disk.space()?.usable < self.size * WRITE_AHEAD_ROOM_FACTOR {
             return Ok(());
@@ -64,15 +64,15 @@ impl Unfilled {
         Ok(())
     }
 
-    /// The sync of the last piece has ended.
+    /// Returns the usable WAL, once the last piece is synced.
     pub fn into_ring(self, disk: &mut dyn Disk) -> Ring {
-        assert!(self.is_whole(), "rounds go only where zeros were");
+        assert!(self.is_whole(), "WAL writes go only to preallocated blocks");
         self.file.into_iter().for_each(|file| disk.close(file));
         Ring::new(self.path, self.salt, self.size)
     }
 }
 
-/// The salt in the name of a ring's file.
+/// The salt in the name of a WAL file.
 pub(super) fn salt_of(name: &str) -> Option<u64> {
     let (shard, salt) = name.split_once('.')?;
     u64::from_str_radix(salt, 16).ok().filter(|_| shard.parse::<u16>().is_ok())

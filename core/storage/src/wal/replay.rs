@@ -1,14 +1,14 @@
-//! What a start does with the rings that the last one has left.
+//! Replay of the WAL files that the previous process left.
 //!
-//! It gives the segments what they lack, syncs them, removes the rings, and syncs that. A crash before the end changes nothing: the
-//! next start does the same again.
+//! Replay restores the missing bytes of the segments, syncs them, removes the WAL files, and syncs the removal. It is
+//! idempotent: after a crash, the next startup repeats it.
 //!
-//! | what is found | what it means |
+//! | finding | meaning |
 //! |---|---|
-//! | the newest round is not whole | a crash tore it, and nothing in it was acknowledged |
-//! | another round that is needed is missing or not whole | damage |
-//! | a segment is not there | retention or compaction removed it, or its partition left |
-//! | a segment ends before the bytes of a round begin | damage of that log: what came before them was durable |
+//! | the newest WAL write is incomplete | a crash tore it, and nothing in it was acknowledged |
+//! | another needed WAL write is missing or incomplete | damage |
+//! | a segment does not exist | retention or compaction removed it, or its partition left the broker |
+//! | a segment ends before a WAL write's bytes begin | damage to that log, since the preceding bytes were durable |
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,19 +24,20 @@ use crate::Halt;
 use crate::disk::{Disk, LogPath, OpenMode, Pin, read_file};
 use crate::log;
 
-/// The rings of the last start, whose bytes are in the segments again.
+/// The previous process's WAL files, after their bytes were restored to the segments.
 #[derive(Debug)]
 pub struct Replayed {
     wals: Vec<LogPath>,
     /// None for one that is not there.
     segments: BTreeMap<LogPath, Option<FileId>>,
     restored_bytes: u64,
-    /// Whether the next sync must cover the directory. A ring that the last start removed may come back until one has.
+    /// Whether the next sync must cover the directory. Until then, a WAL file that the previous process removed may
+    /// reappear.
     is_pending: bool,
 }
 
 impl Replayed {
-    /// Reads all rings, and writes to the segments what they lack.
+    /// Reads all WAL files, and restores the bytes that the segments lack.
     ///
     /// # Errors
     /// Damage, or an I/O error.
@@ -79,7 +80,7 @@ impl Replayed {
     /// That sync has ended.
     ///
     /// # Errors
-    /// A ring cannot be removed.
+    /// A WAL file cannot be removed.
     pub fn handle_synced(&mut self, disk: &mut dyn Disk) -> Result<(), Halt> {
         std::mem::take(&mut self.segments).into_values().flatten().for_each(|file| disk.close(file));
         self.is_pending = !self.wals.is_empty();
@@ -110,10 +111,10 @@ impl Replayed {
     }
 }
 
-/// The entries of the rounds that are needed, in order.
+/// The entries of the WAL writes that are still needed, in order.
 ///
 /// # Errors
-/// The number of a round that is missing.
+/// The number of a missing WAL write.
 fn needed(salt: u64, wal: &[u8]) -> Result<Vec<Entry<'_>>, u64> {
     let blocks = (0..wal.len()).step_by(BLOCK_BYTES as usize).map(|position| &wal[position..]);
     let writes: BTreeMap<_, _> =
@@ -148,8 +149,8 @@ fn unreleased(entries: Vec<Entry<'_>>) -> impl Iterator<Item = Entry<'_>> {
 
 /// Writes `bytes` to a file at `position`, which it reaches. Returns how many of them it lacked.
 ///
-/// Bytes that read right are written too. After a write to the medium has failed, Linux keeps them in the page cache and takes them for
-/// clean: no sync would write them, and the ring has the only durable copy.
+/// Bytes that already read correctly are written too. After a failed writeback Linux keeps them in the page cache as
+/// clean, so no fsync would write them, and the WAL has the only durable copy.
 fn restore_bytes(disk: &mut dyn Disk, file: FileId, position: u64, bytes: &[u8]) -> io::Result<u64> {
     let mut found = vec![0; bytes.len()];
     let read = disk.read_at(file, position, &mut found)?;
@@ -171,7 +172,7 @@ fn damaged(write: u64) -> Halt {
     ))
 }
 
-/// A ring's own name is never told: it has the salt.
+/// A WAL file's name contains the salt, so it never appears in a message.
 fn failed(action: &'static str, path: &LogPath) -> impl FnOnce(io::Error) -> Halt {
     move |error| Halt::Io { action, path: path.to_string(), error }
 }

@@ -1,4 +1,4 @@
-//! A ring and its replay, over segments that are plain bytes.
+//! The WAL and its replay, over segments of plain bytes.
 
 use highwater_base::ids::{FileId, PartitionId, PartitionIndex, ShardId, SyncToken, TopicId};
 
@@ -32,7 +32,7 @@ impl Shard {
         Self { file: disk.open(&segment(), OpenMode::New).unwrap(), wal: preallocating.into_ring(&mut disk), disk }
     }
 
-    /// Appends, and begins a round with that; none if it does not fit.
+    /// Appends, and begins a WAL write with those bytes; `None` if they do not fit.
     fn begin(&mut self, bytes: &[u8]) -> Option<Overwrite> {
         let position = self.disk.len(self.file).unwrap();
         self.disk.append(self.file, &[bytes]).unwrap();
@@ -42,10 +42,10 @@ impl Shard {
         write
     }
 
-    /// Returns the block at which the round lies.
+    /// Returns the block at which the write lies.
     fn end(&mut self, write: &Overwrite) -> usize {
         let position = write.position as usize;
-        self.ring_bytes()[position..][..write.bytes.len()].copy_from_slice(&write.bytes);
+        self.wal_bytes()[position..][..write.bytes.len()].copy_from_slice(&write.bytes);
         self.wal.end_round();
         self.wal.check();
         position / BLOCK
@@ -61,11 +61,11 @@ impl Shard {
         self.end(&write);
     }
 
-    fn ring_bytes(&mut self) -> &mut Vec<u8> {
+    fn wal_bytes(&mut self) -> &mut Vec<u8> {
         self.disk.bytes_mut(self.wal.path()).unwrap()
     }
 
-    /// What a start makes of the segment if a loss of power has left this of it.
+    /// The segment after a replay, if a power loss left these bytes of it.
     fn restore(&self, left: &[u8]) -> Result<Vec<u8>, String> {
         let mut disk = self.disk.clone();
         disk.put(&segment(), left.to_vec());
@@ -89,9 +89,9 @@ fn only_the_last_wal_write_may_be_torn() {
         let mut shard = Shard::new(8);
         assert_eq!([b"a", b"b", b"c"].map(|bytes| shard.write(bytes)), [Some(0), Some(1), Some(2)]);
         let mut restore_with_flip_in = |block: usize| {
-            shard.ring_bytes()[block * BLOCK + in_write] ^= 1;
+            shard.wal_bytes()[block * BLOCK + in_write] ^= 1;
             let restored = shard.restore(b"");
-            shard.ring_bytes()[block * BLOCK + in_write] ^= 1;
+            shard.wal_bytes()[block * BLOCK + in_write] ^= 1;
             restored
         };
         assert_eq!(restore_with_flip_in(2).unwrap(), b"ab");
@@ -142,7 +142,7 @@ fn what_was_released_does_not_come_back_over_what_took_its_place() {
     assert_eq!(shard.restore(b"old").unwrap(), b"older");
 }
 
-/// Without the salt, a record that lies at the start of a block could tell a start what to write into any segment.
+/// Without the salt, a record at the start of a block could make replay write anything into any segment.
 #[test]
 fn a_record_that_imitates_a_wal_write_is_ignored() {
     let mut forged = format::Draft::new(BLOCK);
@@ -150,7 +150,7 @@ fn a_record_that_imitates_a_wal_write_is_ignored() {
     let mut shard = Shard::new(8);
     shard.write(b"good");
     let forged = forged.finish(SALT + 1, 1, 1);
-    shard.ring_bytes()[BLOCK..][..forged.len()].copy_from_slice(&forged);
+    shard.wal_bytes()[BLOCK..][..forged.len()].copy_from_slice(&forged);
     assert_eq!(shard.restore(b"").unwrap(), b"good");
 }
 

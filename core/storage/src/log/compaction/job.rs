@@ -1,12 +1,14 @@
-//! One step of a compaction: what reads and decides, off the shard's thread, over pinned files.
+//! One step of a compaction, which runs off the shard's thread on pinned files.
 //!
-//! A step goes over whole batches for about as many bytes as it is given: it notes their keys, or it makes of them what
-//! stays. What it makes comes back in memory, and the log writes it.
+//! A step reads whole batches up to about its byte budget, and either indexes their keys or filters their records. It
+//! returns its output in memory, and the log writes it.
 //!
-//! Sources: KIP-280 is not followed (offsets decide, nothing else); KIP-534 (delete horizons), KIP-98 (empty batches stand
-//! for a producer's last sequences, all that it may repeat and not only the newest as in Kafka; markers stay as long as
-//! records of their transaction).
-//! Records of an aborted transaction go, and supersede nothing. No open one is met: compaction ends at the last stable offset.
+//! Records of an aborted transaction are dropped and supersede nothing. Open transactions do not occur, because
+//! compaction ends at the last stable offset.
+//!
+//! Sources: KIP-534 (delete horizons), KIP-98 (empty batches preserve a producer's last sequences: all that it may
+//! retry, not only the newest as in Kafka; a marker stays as long as records of its transaction do).
+//! Deliberately absent: KIP-280. Only offsets decide which record is newest.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -28,7 +30,7 @@ use crate::log::transactions::AbortedBatches;
 pub struct CompactionStep {
     /// From the first batch that was not looked at to the end of its segment.
     pub(super) slice: FileSlice,
-    /// What unseals its batches, if the topic is encrypted.
+    /// The keys that decrypt its batches, if the topic is encrypted.
     pub(super) keys: Option<PartitionKeys>,
     /// About how many bytes to read; one batch may be larger.
     pub(super) budget: u64,
@@ -76,7 +78,8 @@ pub(super) struct Rules {
     /// The batch that ends here is the last one of its segment, and stands for its offsets even if it is empty.
     pub last_offset: Offset,
     pub producers: Arc<LastOfProducers>,
-    /// The newest leader epoch whose first batch was met: it stays, so that who copies the log learns where epochs began.
+    /// The newest leader epoch whose first batch was seen. That batch stays, so that replicas learn where the epoch
+    /// began.
     pub epoch: i32,
     /// Where that batch begins.
     pub epoch_start: Offset,
@@ -181,7 +184,7 @@ enum Outcome {
 }
 
 impl Rules {
-    /// Takes note of the next batch's leader epoch.
+    /// Records the next batch's leader epoch.
     fn note_epoch(&mut self, header: &BatchHeader) {
         let is_there = Offset(header.last_offset()) >= self.start;
         if is_there && header.partition_leader_epoch > self.epoch && !planted::is(Bug::EpochStartsGuessed) {
@@ -272,8 +275,8 @@ impl Rules {
         Ok(self.outcome_of_emptied(codecs, header, &emptied))
     }
 
-    /// An empty batch stays where it is among its producer's last, where its leader epoch begins, or where readers need it to get
-    /// on.
+    /// An empty batch stays where it is among its producer's last, where its leader epoch begins, or where readers need
+    /// it to get on.
     fn outcome_of_emptied(&self, codecs: &mut Codecs, header: &BatchHeader, emptied: &Retained) -> Outcome {
         let last_offset = Offset(header.last_offset());
         let producer = (ProducerId(header.producer_id), ProducerEpoch(header.producer_epoch));
@@ -318,7 +321,7 @@ impl Source {
     }
 }
 
-/// How long the batch at the start of `chunk` is; none if even that is cut off.
+/// The length of the batch at the start of `chunk`; `None` if even its length field is incomplete.
 fn whole_len(chunk: &[u8]) -> Result<Option<usize>, BatchError> {
     if chunk.len() < BatchHeader::LEN {
         return Ok(None);

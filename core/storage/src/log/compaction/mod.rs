@@ -1,20 +1,21 @@
 //! Compaction: of each key only the newest record stays.
 //!
-//! A compaction goes over the closed segments twice. First it notes the newest offset of each key in the *dirty* part, which
-//! no compaction has been over, as far as a bounded map holds. Then it rewrites all segments from the log's start up to
-//! there, a few of them into one, without the records that a newer one supersedes. Reading and deciding are steps that run
-//! off the shard's thread; the log writes what comes back.
+//! A compaction makes two passes over the closed segments. The first records the newest offset of each key in the
+//! *dirty* (not yet compacted) part, as far as a bounded map allows. The second rewrites all segments from the log's
+//! start up to there without the superseded records, merging small segments. Reading and filtering run in steps off the
+//! shard's thread; the log writes their output.
 //!
 //! Invariants:
-//! * Nothing is rewritten that is written to, lies above the offset the owner names as stable, or is not covered by a
-//!   durable checkpoint.
-//! * Rewritten segments have files of their own. They take the others' place when they are durable; the next checkpoint
-//!   names them, all at once, and only when that is durable do the old files go. A crash leaves all old or all new ones.
-//! * A rewritten segment reaches from the first of the others' first offset to the last one's last: the batch that ends
-//!   there stays, be it empty. So there are no gaps between segments, and readers reach the log's end.
-//! * Older records of a key go no later than its tombstone: segments are rewritten in the order of their offsets.
-//! * A tombstone goes only when its owner says that every replica has it, or has been away for too long (`tombstones`).
-//! * The first batch of each leader epoch stays, be it empty (`history`).
+//! * The active segment is never rewritten, nor anything above the owner's stable offset or beyond the durable
+//!   checkpoint.
+//! * Rewritten segments are new files, and replace their sources once they are durable. The next checkpoint names them
+//!   all at once, and the old files are removed only when it is durable. A crash leaves all old or all new files.
+//! * A rewritten segment spans the whole offset range of its sources: its last batch stays, even if empty. So there are
+//!   no gaps between segments, and readers reach the log's end.
+//! * A key's older records are removed no later than its tombstone, because segments are rewritten in offset order.
+//! * A tombstone is removed only when the owner reports that every replica has it or has been absent for too long
+//!   (`tombstones`).
+//! * The first batch of each leader epoch stays, even if empty (`history`).
 //!
 //! Sources: Kafka's log cleaner, KIP-354 (maximum lag), KIP-534 (tombstones go after a horizon).
 //! Deliberately absent: a choice between logs, and throttling; those are the shard's.
@@ -83,13 +84,13 @@ pub enum CompactionProgress {
     Sync,
     /// It has ended.
     Done(Compacted),
-    /// It was given up: the log has changed, there is no room, or it was never begun.
+    /// It was abandoned: the log has changed, the disk is full, or it was never begun.
     Abandoned,
-    /// It was given up, and would be again: a batch is damaged.
+    /// It was abandoned because of a corrupt batch, and a retry would fail too.
     Damaged(String),
 }
 
-/// A compaction that is under way.
+/// A compaction in progress.
 #[derive(Debug)]
 pub(super) struct Compaction {
     limits: CompactionLimits,
@@ -178,7 +179,7 @@ impl Log {
     /// Takes the end of a step, or of a sync, and says how the compaction goes on.
     ///
     /// # Errors
-    /// An I/O error. A full disk is none: the compaction is given up, and the log is as it was.
+    /// An I/O error other than a full disk, which abandons the compaction and leaves the log unchanged.
     pub fn continue_compaction(
         &mut self,
         disk: &mut dyn Disk,
@@ -203,7 +204,7 @@ impl Log {
         }
     }
 
-    /// Gives up a compaction that is under way; the log stays as it was.
+    /// Gives up a compaction in progress; the log stays as it was.
     ///
     /// # Errors
     /// An I/O error.
@@ -304,7 +305,7 @@ impl Log {
         }));
     }
 
-    /// Does what needs no step. None if that was something.
+    /// Does the work that needs no step. Returns `None` if there was any.
     fn rewrite_on(&mut self, disk: &mut dyn Disk) -> io::Result<Option<CompactionProgress>> {
         let compaction = self.compaction.as_mut().expect("the caller looked");
         let Phase::Rewriting(rewriting) = &mut compaction.phase else { unreachable!("the caller looked") };

@@ -1,7 +1,7 @@
 //! The newest offset of each key in a part of a log, in bounded memory.
 //!
-//! Keys are remembered by 128 bits of SipHash, so a map takes 24 bytes for each key however long it is. Two of 2^64 keys
-//! collide by chance; to find such a pair on purpose takes as many attempts.
+//! Keys are remembered by 128 bits of SipHash, so a map takes 24 bytes for each key however long it is. Two of 2^64
+//! keys collide by chance; to find such a pair on purpose takes as many attempts.
 //!
 //! Invariants:
 //! * A map never has more bytes than it was allowed to, not even while it grows.
@@ -51,7 +51,7 @@ impl OffsetMap {
         self.end = self.end.max(end);
     }
 
-    /// Takes note of the record at `offset`, if there is room for its key.
+    /// Records the key of the record at `offset`, unless the map is full.
     pub fn insert(&mut self, key: &[u8], offset: Offset) -> bool {
         assert!(offset >= self.end, "records are noted in their order");
         if (self.taken + 1) * 4 > self.slots.len() * 3 && !self.grow() {
@@ -75,7 +75,7 @@ impl OffsetMap {
         (slot.offset != EMPTY.offset).then_some(Offset(slot.offset))
     }
 
-    /// Makes room for more keys. False if that is not allowed.
+    /// Grows the map. False if it is at its limit.
     fn grow(&mut self) -> bool {
         let wanted = (self.slots.len() * 2).clamp(SLOTS_MIN, self.slots_max);
         if wanted == self.slots.len() {

@@ -71,8 +71,8 @@ impl Log {
         self.config.compact && (self.awaits_checkpoint() || !is_durable)
     }
 
-    /// Closes the segment that is written to if its records have waited for `max.compaction.lag.ms`. Returns the next
-    /// one's first offset.
+    /// Closes the active segment if its records have waited for `max.compaction.lag.ms`. Returns the next one's first
+    /// offset.
     ///
     /// # Errors
     /// An I/O error.
@@ -93,8 +93,8 @@ impl Log {
     }
 }
 
-/// Neighbours that together are no larger than one segment may be, among those that begin below `end` and end at or below
-/// `until`.
+/// Neighbours that together are no larger than one segment may be, among those that begin below `end` and end at or
+/// below `until`.
 pub(super) fn groups(
     segments: &BTreeMap<Offset, Segment>,
     end: Offset,

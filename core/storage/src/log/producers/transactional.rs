@@ -1,8 +1,8 @@
-//! What a log knows of producers that write in transactions: which are open, and who may end them.
+//! The state of a log's transactional producers: which transactions are open, and which coordinator may end them.
 //!
-//! A marker that was sent again can arrive after the producer's next transaction has begun, and would end that one. Where each
-//! transaction has an epoch of its own, the epoch tells. Where not, the leader remembers the last decision that it has written. It
-//! need not write that down, since a coordinator's marker counts only in the leader epoch that it names.
+//! A retried marker can arrive after the producer's next transaction has begun, and would end that one. If each
+//! transaction has its own epoch, the epoch prevents this. Otherwise the leader remembers the last decision that it
+//! wrote. That needs no persistence, because a marker is valid only in the leader epoch that it names.
 //!
 //! Sources: KIP-98, KIP-664, KIP-890, KIP-1228.
 
@@ -56,7 +56,7 @@ impl Producers {
         self.states.get(&id)?.transaction_start
     }
 
-    /// The oldest open transaction, if its producer has been silent for so long.
+    /// The oldest open transaction, if its producer has been idle for so long.
     pub fn stalled(&self, silent_ms: i64) -> Option<(ProducerId, Offset)> {
         let (first, id) = self.open.first_key_value()?;
         (self.states[id].silent_ms > Some(silent_ms)).then_some((*id, *first))

@@ -246,8 +246,8 @@ fn more_keys_than_memory_take_several_rounds() {
     assert_eq!((closed.len(), keys.len()), (200, 200));
 }
 
-/// Found by the simulator: the segment that stands for several was cut where one of them had begun, and the next one could not
-/// be opened, because that name was still taken.
+/// A merged segment is truncated where one of its sources began. The next segment must open, although the source's file
+/// still has that name.
 #[test]
 fn a_segment_begins_where_one_was_that_compaction_has_replaced() {
     let mut disk = MemoryDisk::new();

@@ -1,4 +1,4 @@
-//! Bits that flip in what recovery does not read again: whoever reads it must notice.
+//! Bit flips in data that recovery does not read again must be detected on read.
 
 use highwater_wire::records::SoundBatches;
 
@@ -22,8 +22,8 @@ fn read_soundly(log: &Log, disk: &MemoryDisk) -> Result<Vec<u8>, String> {
     Ok(sound)
 }
 
-/// A log was opened with a flipped bit in a segment that its checkpoint covers, since that is not read again. A length that was
-/// wrong then hid the batches behind it: readers got nothing, for ever.
+/// A log was opened with a flipped bit in a segment that its checkpoint covers, since that is not read again. A length
+/// that was wrong then hid the batches behind it: readers got nothing, forever.
 #[test]
 fn a_bit_flip_below_the_checkpoint_is_detected_on_read() {
     let mut disk = MemoryDisk::new();

@@ -1,4 +1,4 @@
-//! An encrypted log tells its readers what its twin without keys does.
+//! An encrypted log returns the same as its unencrypted twin.
 
 use super::compaction::{compact_all, compacted, flush, put};
 use super::*;

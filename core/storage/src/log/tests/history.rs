@@ -1,11 +1,11 @@
-//! What a copy knows that its batches do not tell.
+//! The state that a replica cannot derive from its batches.
 
 use highwater_base::limits::EPOCHS_TOLD_MAX;
 
 use super::*;
 
-/// A log that was compacted before the first batch of each epoch had to stay: of the epochs given by where they began, none has
-/// a record before offset `left`, where one of the newest stands.
+/// A log that was compacted before the first batch of each epoch had to stay: of the epochs given by where they began,
+/// none has a record before offset `left`, where one of the newest stands.
 fn emptied(disk: &mut MemoryDisk, epochs: &[(i32, i64)], left: i64) -> Log {
     let mut log = Log::create(disk, dir(), small()).unwrap();
     append(&mut log, disk, &batch(3, 1000));
@@ -29,7 +29,7 @@ fn copy(log: &Log, disk: &MemoryDisk, copy: &mut Log, copys_disk: &mut MemoryDis
         }
         let read = log.read(disk, from, log.end_offset(), u64::MAX, true).unwrap();
         let history = History::from_wire(log.history(from, copy.latest_epoch()).into_wire());
-        copy.append_replicated(copys_disk, &resolve(&read), &history).unwrap();
+        copy.append_copies(copys_disk, &resolve(&read), &history).unwrap();
         copy.check();
         assert!(copy.end_offset() > from, "each fetch brings something");
     }

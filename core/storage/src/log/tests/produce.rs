@@ -1,4 +1,4 @@
-//! What a leader accepts, what it makes of it, and what it answers otherwise.
+//! The batches that a leader accepts, how it stores them, and the errors for the others.
 
 use highwater_wire::records::{ControlType, TimestampType, recompress, verify_crc};
 
@@ -100,7 +100,7 @@ fn batches_that_break_a_rule_are_refused_with_kafkas_error() {
             batch(1, 90_000_000),
         ),
         ("INVALID_PRODUCER_EPOCH: the batch has producer id 0 and the epoch -1", produced(0, -1, 0, 1)),
-        // The differential test found it: Kafka looks at the records first.
+        // Kafka checks the records first.
         (
             "INVALID_TIMESTAMP: 1 records are rejected, the first, number 0: its timestamp 90000000 is not between \
              -9223372036844775807 and 13600000",
@@ -339,8 +339,8 @@ fn append_at(log: &mut Log, disk: &mut MemoryDisk, batch: &Bytes, now: Now) -> A
     log.append_as_leader(disk, &mut Codecs::default(), EPOCH, batch, now).unwrap()
 }
 
-/// A producer sent events of last week. The answer was lost, and its next attempt stored them twice: by the time of its
-/// records it had been silent for days.
+/// A producer sent events of last week. The response was lost, and its next attempt stored them twice: by the time of
+/// its records it had been silent for days.
 #[test]
 fn producers_are_forgotten_by_when_they_wrote_not_by_the_time_of_their_records() {
     let mut disk = MemoryDisk::new();

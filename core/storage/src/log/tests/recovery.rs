@@ -31,7 +31,7 @@ fn written(config: &LogConfig, checkpoint: bool) -> Written {
     Written { disk, batches: headers(all.clone()), all, synced }
 }
 
-/// The end that is left when the log is cut at byte `at` of all its bytes.
+/// The end offset that remains when the log is torn at byte `at` of all its bytes.
 fn end_at(batches: &[BatchHeader], at: usize) -> Offset {
     let mut left = at;
     let whole = batches.iter().take_while(|header| {
@@ -147,8 +147,8 @@ fn nothing_that_was_recovered_counts_as_synced_until_it_is() {
     assert!(log.dirty(&disk).is_none(), "what is durable needs no sync");
 }
 
-/// The simulated disk found this: a torn end was cut off exactly at the recovery point, nobody synced that, the next batch
-/// opened a new segment, and power loss brought the torn end back in front of records that were synced by then.
+/// A torn write is truncated exactly at the recovery point, and the next batch opens a new segment. Unless the
+/// truncation is synced, power loss restores the torn bytes in front of synced records.
 #[test]
 fn a_truncation_at_the_recovery_point_is_in_the_first_sync() {
     let mut disk = MemoryDisk::new();
@@ -189,8 +189,8 @@ fn a_checkpoint_waits_until_what_it_covers_is_synced() {
     assert_eq!((log.synced_offset(), recovery.bytes_read), (Offset(6), 0));
 }
 
-/// The simulated disk found this: a batch opened a new segment and then found no room. All records were durable, the
-/// segment's file was not, and a checkpoint that named it survived a loss of power that the file did not.
+/// A batch opens a new segment and then finds the disk full. All records are durable but the segment's file is not, so
+/// a checkpoint that names it could survive a power loss that the file does not.
 #[test]
 fn a_checkpoint_waits_until_an_empty_segment_is_synced() {
     let mut disk = MemoryDisk::new();
@@ -267,7 +267,7 @@ fn an_index_that_was_made_again_with_another_interval_is_not_taken_for_the_one_o
     assert_eq!(read_all(&log, &disk), all);
 }
 
-/// A follower that begins anew begins with that batch. Found by the simulator (seed 906750).
+/// A follower that starts over begins with that batch.
 #[test]
 fn the_batch_that_holds_the_start_is_known_even_if_deleting_meets_a_full_disk() {
     let mut disk = MemoryDisk::new();
@@ -288,7 +288,7 @@ fn the_batch_that_holds_the_start_is_known_even_if_deleting_meets_a_full_disk() 
     }
 }
 
-/// Makes the directory what version 3 of checkpoints left, which had the leader epochs in a file of their own.
+/// Creates the directory what version 3 of checkpoints left, which had the leader epochs in a file of their own.
 fn as_of_version_3(disk: &mut MemoryDisk, log: &Log) {
     const FRONT_LEN: usize = 6;
     const CHECKSUM_LEN: usize = 4;
@@ -377,7 +377,7 @@ fn a_missing_segment_is_damage_below_the_recovery_point_and_a_torn_end_above() {
     }
 }
 
-/// Power was lost when a torn segment had just been cut off: the name of its index came back, and nobody ever removed it.
+/// Power loss just after a torn segment was removed can restore the name of its index.
 #[test]
 fn an_index_without_its_segment_is_removed() {
     let mut disk = written(&small(), true).disk;
@@ -464,8 +464,8 @@ fn open_twice(disk: &mut MemoryDisk, recovery_point: Offset, story: &str) {
     assert_eq!((again.start_offset(), again.end_offset()), held, "{story}");
 }
 
-/// Fuzzing found this: a leader epoch lies outside its batch's checksum, and once it had been overwritten by a high one,
-/// recovery took all that the leader appended for an older leader's leftovers.
+/// A leader epoch is outside its batch's checksum. If it is overwritten with a high one, recovery would mistake all
+/// later appends for an older leader's leftovers.
 #[test]
 fn a_leader_epoch_overwritten_anywhere_is_refused_or_opens_twice() {
     let written = written(&LogConfig::default(), false);
@@ -489,9 +489,9 @@ fn a_leader_epoch_overwritten_anywhere_is_refused_or_opens_twice() {
     );
 }
 
-/// Fuzzing found this: one file took the place of the leader epochs, so everything was read again, and another the place
-/// of a segment that the checkpoint knows. What it held reached the floor, the rest of the log was removed as torn off,
-/// and the next start found a segment of another length than the checkpoint says.
+/// One file replaces the leader epochs, so everything is read again, and another replaces a checkpointed segment. If
+/// its contents reach the floor, the rest of the log is removed as torn, and the next start finds a segment whose
+/// length differs from the checkpoint's.
 #[test]
 fn a_log_with_exchanged_files_is_refused_or_opens_twice() {
     for (checkpoint, recovery_point) in [(true, Offset(0)), (false, Offset(0)), (false, Offset(6))] {

@@ -121,8 +121,8 @@ fn deleted_records_are_gone_at_once_and_for_good() {
     assert_eq!(log.start_offset(), Offset(25));
 }
 
-/// After kill -9 the start that was found counted as durable, though the process before may have left it in the page cache:
-/// a follower told its leader, who told the client that the records were gone. Then power was lost.
+/// After kill -9 the start that was found counted as durable, though the process before may have left it in the page
+/// cache: a follower told its leader, who told the client that the records were gone. Then power was lost.
 #[test]
 fn a_start_that_is_found_is_durable_after_a_sync() {
     let (mut log, mut disk) = five(LogConfig::default());
@@ -177,8 +177,8 @@ fn a_segment_is_closed_when_its_records_span_too_much_time() {
     assert_eq!(append(&mut log, &mut disk, &batch(1, 2)).rolled, None);
 }
 
-/// A windowed changelog of Kafka Streams (`compact,delete`) grew without end: the first batch of a leader epoch stays, empty, and
-/// its segment, which held no timestamp any more, kept all that came later.
+/// A windowed changelog of Kafka Streams (`compact,delete`) grew without end: the first batch of a leader epoch stays,
+/// empty, and its segment, which held no timestamp any more, kept all that came later.
 #[test]
 fn what_compaction_has_emptied_keeps_nothing_that_is_too_old() {
     let mut disk = MemoryDisk::new();

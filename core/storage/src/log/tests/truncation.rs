@@ -1,4 +1,4 @@
-//! Cutting a log back.
+//! Truncating a log.
 
 use std::collections::BTreeSet;
 
@@ -45,7 +45,8 @@ fn a_follower_holds_what_its_leader_has() {
     assert!(matches!(copy.append_as_follower(&mut copy_disk, &again), Err(AppendError::CorruptMessage(_))));
 }
 
-/// A follower that found room for its new epoch but not for the batch behind a gap had an epoch beyond its end.
+/// A follower with disk space for its new epoch, but not for the batch after a gap, must not keep an epoch beyond its
+/// end.
 #[test]
 fn an_epoch_without_room_for_its_first_batch_is_forgotten() {
     let (leader, disk) = followed();
@@ -66,7 +67,7 @@ fn an_epoch_without_room_for_its_first_batch_is_forgotten() {
     assert_eq!(ends.len(), 2, "there was room for the batch, and there was not");
 }
 
-/// What a log knows of producers, but for how long they have been silent.
+/// What a log knows of producers, but for how long they have been idle.
 fn producers(log: &Log) -> producers::Producers {
     let mut producers = log.producers.clone();
     producers.expire(WallMs(0), 0, i64::MAX);
