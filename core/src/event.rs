@@ -1,5 +1,5 @@
-//! What a broker reports about itself: typed, without prose. `node` renders events as log lines and metrics, `sim` draws
-//! them on its timeline.
+//! The typed events that a broker reports. `node` renders them as log lines and metrics, and `sim` draws them on its
+//! timeline.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -19,77 +19,77 @@ use crate::metadata::Roster;
 use crate::outbox::CloseReason;
 use crate::txn::TxnEvent;
 
-/// Something worth knowing.
+/// An event that a shard reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// The shard has recovered its partitions and serves.
     Ready,
-    /// Nothing keeps the broker any more: the answer to [`Input::Leave`](crate::Input::Leave).
+    /// The broker is ready to shut down: the response to [`Input::Leave`](crate::Input::Leave).
     Left,
-    /// An empty data directory has become a cluster of its own.
+    /// A node with an empty data directory has bootstrapped a new cluster.
     ClusterFounded {
         /// The new cluster's id.
         cluster_id: String,
     },
-    /// The keys of the cluster's nodes are these now. The driver, which has the connections, lets in no others.
+    /// The roster of node keys has changed. The driver, which owns the connections, accepts no other keys.
     Roster(Arc<Roster>),
-    /// No file of this node holds a wrapped key any more that the metadata have retired up to an offset. Said again at every start.
+    /// No file of this node still holds a wrapped key that was retired up to an offset. Repeated at every startup.
     KeysErased {
         /// In the metadata log.
         offset: Offset,
     },
-    /// A node has sent messages for another cluster, or for a node that this one is not. Nothing came of them.
+    /// A node sent messages addressed to another cluster or another node. They were ignored.
     StrangerRefused {
-        /// What it calls itself.
+        /// The id that the sender claims.
         node: BrokerId,
-        /// The cluster that it believes to be in.
+        /// The sender's cluster id.
         cluster_id: String,
     },
-    /// The disk has not answered for as long as a silent broker is waited for.
+    /// The disk has been unresponsive for as long as a broker's session timeout.
     DiskHangs {
         /// Whether there are other brokers, which take over what they can.
         has_others: bool,
     },
-    /// The disk answers again.
+    /// The disk responds again.
     DiskAnswers,
-    /// Another broker of the cluster cannot be reached, or was lost. The broker goes on trying.
+    /// Another broker is unreachable, or the connection to it was lost. This broker keeps retrying.
     PeerUnreachable {
-        /// Where.
+        /// Its address.
         address: String,
-        /// What was said.
+        /// The error message.
         reason: String,
     },
-    /// The log of a replica is gone, although it held something when it was synced last. The replica does not count as complete
-    /// until it has copied another one. If there is none, the partition has no leader until somebody gives its records up.
+    /// A replica's log is missing, although it had records at its last sync. The replica counts as incomplete until it
+    /// has caught up with another. If there is none, the partition has no leader until an operator accepts the loss.
     ReplicaLost {
-        /// Whose log.
+        /// The partition.
         partition: PartitionId,
         /// The topic's name.
         topic: String,
         /// Whether the partition has other replicas.
         has_others: bool,
     },
-    /// Nobody can tell whether the data directory has what it had: it gets a new id, and none of its replicas counts as
-    /// complete before it is compared with others.
+    /// The data directory may have lost data. It gets a new id, and none of its replicas counts as complete until it
+    /// has been compared with others.
     DirectoryDoubted,
     /// The metadata log is gone: the node joins its cluster as a new member of the quorum.
     MembershipLost,
     /// A partition's log was opened.
     LogRecovered {
-        /// Whose log.
+        /// The partition.
         partition: PartitionId,
         /// The topic's name.
         topic: String,
         /// Bytes that were read and checked past the last checkpoint.
         bytes_read: u64,
-        /// Bytes of a torn tail that were cut off.
+        /// Bytes of a torn tail that were truncated.
         bytes_truncated: u64,
         /// The log's end afterwards.
         log_end_offset: Offset,
     },
     /// This broker leads a partition from now on.
     BecameLeader {
-        /// Which.
+        /// The partition.
         partition: PartitionId,
         /// The topic's name.
         topic: String,
@@ -98,7 +98,7 @@ pub enum Event {
     },
     /// This broker follows a partition from now on, in a new leader epoch.
     BecameFollower {
-        /// Which.
+        /// The partition.
         partition: PartitionId,
         /// The topic's name.
         topic: String,
@@ -107,16 +107,16 @@ pub enum Event {
         /// In which epoch.
         leader_epoch: LeaderEpoch,
     },
-    /// This broker has no replica of a partition any more: it is elsewhere now, or its topic was deleted.
+    /// This broker no longer has a replica of a partition, which was reassigned or deleted.
     ReplicaLeft {
-        /// Which.
+        /// The partition.
         partition: PartitionId,
         /// The topic's name.
         topic: String,
     },
     /// The in-sync replica set of a partition that this broker leads has changed.
     IsrChanged {
-        /// Whose.
+        /// The partition.
         partition: PartitionId,
         /// The topic's name.
         topic: String,
@@ -143,9 +143,9 @@ pub enum Event {
         /// Where it begins.
         first_offset: Offset,
     },
-    /// A follower's log was cut to where it agrees with its leader's.
+    /// A follower's log was truncated to the point where it diverges from the leader's.
     ReplicaTruncated {
-        /// Whose.
+        /// The partition.
         partition: PartitionId,
         /// The topic's name.
         topic: String,
@@ -154,18 +154,18 @@ pub enum Event {
         /// Where it ends now.
         to: Offset,
     },
-    /// A follower has nothing that its leader's log goes on from: it begins again where that starts.
+    /// A follower's log cannot be continued from the leader's, so it restarts at the leader's log start offset.
     ReplicaStartedOver {
-        /// Whose.
+        /// The partition.
         partition: PartitionId,
         /// The topic's name.
         topic: String,
         /// Where its log starts, and ends, now.
         at: Offset,
     },
-    /// What a leader has sent cannot be used.
+    /// The data that a leader sent is invalid.
     ReplicationFailed {
-        /// Whose.
+        /// The partition.
         partition: PartitionId,
         /// The topic's name.
         topic: String,
@@ -174,14 +174,14 @@ pub enum Event {
     },
     /// A segment was closed and a new one opened.
     SegmentRolled {
-        /// Whose.
+        /// The partition.
         partition: PartitionId,
         /// The new segment's first offset.
         base_offset: Offset,
     },
     /// A segment was removed because of its age or the log's size, or because its records were deleted.
     SegmentDeleted {
-        /// Whose.
+        /// The partition.
         partition: PartitionId,
         /// The removed segment's first offset.
         base_offset: Offset,
@@ -190,7 +190,7 @@ pub enum Event {
     },
     /// A log was compacted as far as its closed segments, its configuration and the bounds of memory let it.
     LogCompacted {
-        /// Whose.
+        /// The partition.
         partition: PartitionId,
         /// The topic's name.
         topic: String,
@@ -199,41 +199,41 @@ pub enum Event {
     },
     /// A log is not compacted any more: a batch in it is damaged.
     CompactionFailed {
-        /// Whose.
+        /// The partition.
         partition: PartitionId,
         /// The topic's name.
         topic: String,
         /// What is wrong.
         reason: String,
     },
-    /// Produces are refused because the file system is full, or too many files are open.
+    /// Produce requests are rejected because the disk is full or too many files are open.
     DiskFull {
         /// Which partition noticed first.
         partition: PartitionId,
-        /// What there is too little of.
+        /// The exhausted resource.
         reason: String,
     },
-    /// There is room again.
+    /// The disk has free space again.
     DiskHasRoom,
     /// A client's request took longer than `request.slow.ms`.
     SlowRequest {
-        /// What it asked.
+        /// The request's API.
         api: highwater_wire::ApiKey,
-        /// What the client calls itself.
+        /// The client id.
         client_id: String,
         /// How long it took.
         took: std::time::Duration,
-        /// Where the time went, if it wrote records.
+        /// The latency breakdown, if the request wrote records.
         parts: Option<crate::measure::Parts>,
     },
-    /// A shard's ring is filled: from now on one write makes small appends to all of its logs durable.
+    /// A shard's WAL is preallocated. From now on one write makes small appends to all of its logs durable.
     WritesAhead,
-    /// Segments had lost records with the page cache, and have got them back from what was written ahead.
+    /// Records that the segments lost with the page cache were restored from the WAL.
     Restored {
         /// How much that was.
         bytes: u64,
     },
-    /// A directory's partition has left this broker while that was down, or its topic was deleted: it is removed.
+    /// A directory was removed, because its partition was reassigned or deleted while this broker was down.
     OldDirectoryRemoved {
         /// Its path in the data directory.
         path: String,
@@ -252,17 +252,17 @@ pub enum Event {
         /// Records that it does not know, of share groups for example: it has skipped them.
         skipped: u64,
     },
-    /// Somebody was let in, kept out, or refused something.
+    /// An authentication succeeded or failed, or an operation was denied.
     Access(AccessEvent),
     /// Something has happened to a group.
     Group(GroupEvent),
-    /// The active controller has decided something, or refused somebody.
+    /// The active controller has made a decision or rejected a request.
     Controller(ControllerEvent),
     /// Something has happened in the quorum that keeps the metadata.
     Quorum(QuorumEvent),
     /// The core closed a connection.
     ConnectionClosed {
-        /// Which.
+        /// The connection.
         connection: ConnectionId,
         /// Why.
         reason: CloseReason,
@@ -287,46 +287,46 @@ impl From<TxnEvent> for Event {
     }
 }
 
-/// Who gets in, and who may not do what. None of these holds a secret.
+/// Authentication and authorization events. None of them holds a secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccessEvent {
-    /// A connection has logged in.
+    /// A connection has authenticated.
     LoggedIn {
-        /// As whom.
+        /// The authenticated principal.
         principal: Principal,
-        /// From where.
+        /// The client's address.
         peer: IpAddr,
-        /// How.
+        /// The SASL mechanism.
         mechanism: Mechanism,
     },
-    /// A connection is closed because it is not known who is there.
+    /// A connection is closed because authentication failed.
     KeptOut {
         /// The listener's name.
         listener: String,
-        /// From where it has come.
+        /// The client's address.
         peer: IpAddr,
-        /// What the client is not told.
+        /// The cause, which the client does not receive.
         reason: AuthenticationFailure,
     },
-    /// A request, or a part of it, is refused for want of a right.
+    /// A request, or a part of it, was denied.
     Refused {
-        /// Who has asked.
+        /// The caller.
         principal: Principal,
-        /// From where.
+        /// The client's address.
         peer: IpAddr,
-        /// By which API.
+        /// The request's API.
         api: ApiKey,
-        /// What is not allowed.
+        /// The denied operation.
         operation: Operation,
-        /// To what kind of thing.
+        /// The type of the resource.
         resource_type: ResourceType,
-        /// To which.
+        /// The name of the resource.
         resource: String,
     },
 }
 
 impl AccessEvent {
-    /// As much of a client's text as an event takes.
+    /// Shortens a client's text to the length that an event may hold.
     pub(crate) fn shortened(text: &str) -> String {
         const BYTES_MAX: usize = 256;
         text[..text.floor_char_boundary(BYTES_MAX)].to_owned()

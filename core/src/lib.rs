@@ -1,16 +1,17 @@
-//! Every decision of a Highwater broker, as state machines without input or output.
+//! Every decision of a Highwater broker, as sans-IO state machines.
 //!
 //! A *driver* owns the sockets, files, clocks and threads. It reads both clocks, passes one [`Input`] at a time to a
 //! shard's `handle`, and delivers the [`Outbox`] once after a batch of inputs. The Tokio node and the seeded simulator
 //! are both drivers; nothing in here can tell which one it runs under.
 //!
-//! This crate has the gateway, the partitions and the shards. It re-exports the crates below it, so a driver needs no other.
+//! This crate has the gateway, the partitions and the shards. It re-exports the crates below it, so a driver needs no
+//! other.
 //!
 //! Architecture invariants, for all of them:
 //! * No clock, thread, socket, file, global or entropy: everything arrives as an input, through [`Disk`] or as a seed.
 //! * Sorted containers only, so that a run is a function of its seed.
 //! * Every queue, buffer, loop and retry has a named maximum in [`limits`].
-//! * A broken invariant panics; a fault of the world is a value.
+//! * A broken invariant panics; an external fault is a value.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

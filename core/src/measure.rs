@@ -1,8 +1,9 @@
-//! What a shard can tell of its state and of its work, in numbers.
+//! A shard's metrics.
 //!
-//! A driver asks with [`Input::Measure`](crate::Input::Measure) and finds the answer in [`Outbox::measures`](crate::Outbox::measures).
-//! Asking changes nothing. What would take a shard long to walk through, the metadata and the groups, it hands over as a shared copy
-//! for another thread to count. A broker's measures are the [sum](Measures::add) of its shards'.
+//! A driver sends [`Input::Measure`](crate::Input::Measure) and finds the result in
+//! [`Outbox::measures`](crate::Outbox::measures). Measuring changes no state. The metadata and the groups are expensive
+//! to traverse, so the shard hands out shared snapshots for another thread to count. A broker's metrics are the
+//! [sum](Measures::add) of its shards'.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,11 +26,11 @@ pub struct Measures {
     pub requests: RequestTimes,
     /// From asking for a sync until it has ended.
     pub syncs: Histogram,
-    /// The same for the rounds that are written ahead.
+    /// The same for WAL writes.
     pub rounds: Histogram,
     /// What clients have written to the topics and read of them here.
     pub traffic: BTreeMap<TopicId, Traffic>,
-    /// The copies of partitions.
+    /// The local replicas.
     pub logs: Vec<LogMeasures>,
     /// The groups of each coordinator, as far as they are committed.
     pub groups: Vec<KnownGroups>,
@@ -37,14 +38,14 @@ pub struct Measures {
     pub image: Option<Arc<Image>>,
 }
 
-/// A number that says how things are now.
+/// A gauge: a current value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Gauge {
     /// Open connections of clients and of other brokers.
     Connections,
     /// Bytes of requests that are not answered yet.
     RequestBytesInProgress,
-    /// Copies of partitions, led or followed.
+    /// Replicas on this broker, leaders and followers.
     Replicas,
     /// Partitions that are led.
     Leaders,
@@ -59,22 +60,22 @@ pub enum Gauge {
 /// How long requests have taken.
 #[derive(Clone, Debug, Default)]
 pub struct RequestTimes {
-    /// From a request's first byte until its answer was made.
+    /// From a request's first byte until its response was made.
     pub by_api: BTreeMap<ApiKey, Histogram>,
-    /// From then until the socket had taken the answer. Only a driver knows that, and fills it in.
+    /// From then until the socket had taken the response. Only a driver knows that, and fills it in.
     pub sends: BTreeMap<ApiKey, Histogram>,
     /// The parts of produce requests that wrote something, in the order of [`Parts::NAMES`].
     pub produce_parts: [Histogram; Parts::NAMES.len()],
 }
 
-/// What a driver needs to time the sending of an answer.
+/// What a driver needs to time the sending of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Answered {
     /// What was asked.
     pub api: ApiKey,
-    /// When the input came that has led to the answer.
+    /// When the input came that has led to the response.
     pub at: Instant,
-    /// How long sending may take before the operator is told; none if that is not of interest.
+    /// The send time above which a response is reported as slow; `None` if it never is.
     pub slow_after: Option<Duration>,
 }
 
@@ -85,16 +86,16 @@ pub struct Traffic {
     pub records_in: u64,
     /// The bytes of their batches.
     pub bytes_in: u64,
-    /// Batches that were refused.
+    /// Batches that were rejected.
     pub refused: u64,
     /// Bytes that consumers were given.
     pub bytes_out: u64,
 }
 
-/// One copy of a partition.
+/// The metrics of one replica.
 #[derive(Clone, Copy, Debug)]
 pub struct LogMeasures {
-    /// Of which partition.
+    /// The partition.
     pub partition: PartitionId,
     /// The first offset that can be read.
     pub start: Offset,
@@ -106,7 +107,7 @@ pub struct LogMeasures {
     pub bytes: u64,
 }
 
-/// How often something took how long.
+/// A histogram of durations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Histogram {
     /// How often it was within each of [`Self::BOUNDS_US`] and not within the one before; last, beyond all.

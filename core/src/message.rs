@@ -1,7 +1,7 @@
-//! What the shards of one broker say to each other.
+//! The messages between the shards of one broker.
 //!
-//! A gateway asks the shards that own partitions, and the controller; every ask carries a [`Ticket`] that the answer
-//! repeats. Asks for the gateway's own shard take the same road without leaving it.
+//! A gateway sends requests to the partition owners and to the controller. Each carries a [`Ticket`] that the response
+//! repeats. Requests to the gateway's own shard take the same path without leaving it.
 
 use std::sync::Arc;
 
@@ -33,39 +33,39 @@ pub enum ShardMessage {
     },
     /// The sender has stopped, and all that it had is durable.
     Stopped,
-    /// The clients of the sender have used so much of their quotas since it last told.
+    /// The quota usage of the sender's clients since its last report.
     QuotaUsed(crate::gateway::QuotaUse),
-    /// The sender's connection to this broker, which leads something that the sender follows, broke.
+    /// The sender suspects this broker: its connection to it, as a follower, broke.
     Doubted(BrokerId),
     /// Asks the controller to decide something.
     ControllerRequest {
-        /// Comes back with the answer.
+        /// Returned with the response.
         asker: Asker,
         /// What to decide.
         request: Box<ControllerRequest>,
-        /// Whether another broker has passed it on, believing that this one is the active controller.
+        /// Whether another broker has forwarded it, assuming that this one is the active controller.
         is_forwarded: bool,
     },
-    /// The answer to a request in an envelope that came to the wrong broker.
+    /// The response to a request in an envelope that came to the wrong broker.
     NotController {
         /// The request's ticket.
         ticket: Ticket,
     },
     /// Asks this node's member of the metadata quorum, for another node.
     QuorumRequest {
-        /// Comes back with the answer.
+        /// Returned with the response.
         ticket: Ticket,
         /// What the other node wants.
         request: Box<QuorumRequest>,
     },
-    /// The answer to a [`ShardMessage::QuorumRequest`].
+    /// The response to a [`ShardMessage::QuorumRequest`].
     QuorumResponse {
         /// The request's ticket.
         ticket: Ticket,
-        /// The answer, of the same kind as the request.
+        /// The response, of the same kind as the request.
         response: Box<AnyResponse>,
     },
-    /// The answer to a [`ControllerRequest`]: its decision is durable, and every shard has adopted it.
+    /// The response to a [`ControllerRequest`]: its decision is durable, and every shard has adopted it.
     ControllerResponse {
         /// Who asked.
         asker: Asker,
@@ -74,44 +74,44 @@ pub enum ShardMessage {
     },
     /// Asks the owner of some partitions to do something with them.
     PartitionRequest {
-        /// Comes back with the answer.
+        /// Returned with the response.
         ticket: Ticket,
         /// What to do.
         request: PartitionRequest,
     },
     /// Asks a group coordinator.
     GroupRequest {
-        /// Comes back with the answer.
+        /// Returned with the response.
         ticket: Ticket,
         /// The partition of `__consumer_offsets` that the coordinator is for.
         partition: PartitionId,
         /// Who asks what.
         ask: GroupAsk,
     },
-    /// The answer to a [`ShardMessage::GroupRequest`]: what it tells is committed.
+    /// The response to a [`ShardMessage::GroupRequest`]: what it tells is committed.
     GroupResponse {
         /// The request's ticket.
         ticket: Ticket,
-        /// The answer.
+        /// The response.
         response: Box<GroupResponse>,
     },
-    /// Asks a coordinator of transactions.
+    /// Asks a transaction coordinator.
     TxnRequest {
-        /// Comes back with the answer.
+        /// Returned with the response.
         ticket: Ticket,
         /// The partition of `__transaction_state` that the coordinator is for.
         partition: PartitionId,
         /// About which id, and what.
         ask: Box<(TransactionalId, TxnCall)>,
     },
-    /// The answer to a [`ShardMessage::TxnRequest`]: what it tells is committed.
+    /// The response to a [`ShardMessage::TxnRequest`]: what it tells is committed.
     TxnResponse {
         /// The request's ticket.
         ticket: Ticket,
-        /// The answer.
+        /// The response.
         response: TxnResponse,
     },
-    /// The answer to a [`PartitionRequest`], or one of several to [`PartitionRequest::Probe`].
+    /// The response to a [`PartitionRequest`], or one of several to [`PartitionRequest::Probe`].
     PartitionResponse {
         /// The request's ticket.
         ticket: Ticket,
@@ -134,7 +134,7 @@ pub enum QuorumRequest {
 pub enum Acks {
     /// 0: never; the batch is written without a reply.
     None,
-    /// 1: when the leader's copy counts, which by default means synced.
+    /// 1: when the leader has it, which by default means durably.
     Leader,
     /// −1: when every member of the in-sync replica set has it.
     All,
@@ -165,8 +165,8 @@ pub enum PartitionRequest {
         targets: Vec<FetchTarget>,
         /// Whether to answer again after a change.
         watch: bool,
-        /// Given where these are all partitions of a fetch: then the answer is [`PartitionResponse::Read`] as soon as there
-        /// is enough, and the last one.
+        /// Given where these are all partitions of a fetch: then the response is [`PartitionResponse::Read`] as soon as
+        /// there is enough, and the last one.
         budget: Option<FetchBudget>,
     },
     /// Forget the watch of the probe with the same ticket. Not answered.
@@ -197,7 +197,7 @@ pub enum PartitionRequest {
     DescribeLogDirs,
 }
 
-/// Answers to [`PartitionRequest`]s: outcomes in the order of the request's partitions.
+/// Responses to [`PartitionRequest`]s: outcomes in the order of the request's partitions.
 #[derive(Debug)]
 pub enum PartitionResponse {
     /// To `Produce` and `WriteMarkers`.
@@ -218,12 +218,12 @@ pub enum PartitionResponse {
     LogDirs {
         /// Bytes of each log that the shard has open.
         sizes: Vec<(PartitionId, u64)>,
-        /// The room on the disk, if that can be told.
+        /// The disk space, if it is known.
         space: Option<Space>,
     },
 }
 
-/// What became of one batch.
+/// The outcome of one batch.
 pub type ProduceOutcome = Result<Produced, ProduceRefusal>;
 
 /// An accepted batch.
@@ -239,11 +239,11 @@ pub struct Produced {
     pub taken_at: Instant,
     /// When the shard was done with the input that brought it; when it was taken, if it was answered before that.
     pub written_at: Instant,
-    /// When the leader's own copy counted; when it was taken, if its answer did not wait for that.
+    /// When the leader's replica had it; the time it was taken, if the response did not wait for that.
     pub counted_at: Instant,
 }
 
-/// A refused batch.
+/// A rejected batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProduceRefusal {
     /// Kafka's error code.
@@ -290,15 +290,15 @@ pub struct FetchTarget {
 /// How much a fetch wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchBudget {
-    /// Bytes of records that are worth an answer.
+    /// Bytes of records that are worth a response.
     pub min_bytes: u64,
     /// Bytes of records that it gets at most, but for the first batch.
     pub max_bytes: u64,
 }
 
 impl FetchBudget {
-    /// Whether a fetch is to be answered, given what each partition may give it and what was found there: there is enough,
-    /// or something must be told at once.
+    /// Whether a fetch is to be answered, given what each partition may give it and what was found there: there is
+    /// enough, or something must be told at once.
     pub fn is_met(&self, found: impl IntoIterator<Item = (u64, ProbeOutcome)>) -> bool {
         let mut total = 0_u64;
         for (bytes_max, outcome) in found {
@@ -335,9 +335,9 @@ pub enum ProbeOutcome {
     Bytes(u64),
     /// The same, and the reader, a replica, does not know the high watermark yet: it should soon.
     Watermark(u64),
-    /// The same, and the reader, a replica, is called, or can delete records: there is nothing to wait for.
+    /// The same, and the replica must respond to a leadership check or can delete records, so the fetch does not wait.
     News(u64),
-    /// Reading will answer an error or a divergence: there is nothing to wait for.
+    /// The read will return an error or a divergence, so the fetch does not wait.
     Refused,
 }
 
@@ -352,9 +352,9 @@ pub struct ReadOutcome {
     pub last_stable_offset: Offset,
     /// The first offset that can be read.
     pub log_start_offset: Offset,
-    /// Where the reader's history and the leader's part (KIP-595).
+    /// The point where the reader's log diverges from the leader's (KIP-595).
     pub diverging_epoch: Option<(LeaderEpoch, Offset)>,
-    /// From whom the reader had better read (KIP-392).
+    /// The preferred read replica (KIP-392).
     pub preferred_replica: Option<BrokerId>,
     /// What a replica must know beside them.
     pub history: History,
@@ -377,7 +377,7 @@ pub struct ListOffsetsTarget {
     pub isolation: Isolation,
 }
 
-/// An answer to [`ListOffsetsTarget`]; all −1 if there is no such record.
+/// A response to [`ListOffsetsTarget`]; all −1 if there is no such record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListedOffset {
     /// The record's timestamp, or −1.

@@ -1,8 +1,8 @@
-//! The boundary: what a driver puts in and what it carries out.
+//! The boundary of the core: the inputs that a driver passes in, and the effects that it performs.
 //!
-//! The driver's loop is the same in every world: take a batch of inputs, `handle` each, then [`Input::Timeout`] for as
-//! long as `poll_timeout` is due, then deliver the outbox once. A shard that has unsynced bytes is due at once, or soon
-//! where more is on its way, which is what makes one sync cover a whole batch (group commit).
+//! Every driver runs the same loop: take a batch of inputs, `handle` each, pass [`Input::Timeout`] while `poll_timeout`
+//! is due, then deliver the outbox once. A shard with unsynced bytes is due at once, or shortly if more are expected,
+//! so one sync covers a whole batch (group commit).
 
 use std::io;
 use std::net::IpAddr;
@@ -28,12 +28,12 @@ use crate::txn::TxnRecord;
 
 /// A machine that a driver can run: the controller's shard and the shards that own partitions.
 pub trait Machine {
-    /// Takes one input and adds its effects to `out`. Never fails: a fault of the world that cannot be answered halts
-    /// the broker through [`Outbox::halt`].
+    /// Handles one input and adds its effects to `out`. Never fails: an unrecoverable fault halts the broker through
+    /// [`Outbox::halt`].
     fn handle(&mut self, now: Now, input: Input, out: &mut Outbox);
 
-    /// Is told when the last input had been handled. Only what is measured depends on it, so a driver whose time stands still
-    /// meanwhile need not tell.
+    /// Reports when the last input finished. Only metrics depend on it, so a driver with simulated time may omit the
+    /// call.
     fn note_handled(&mut self, _now: Instant) {}
 
     /// When [`Input::Timeout`] is due next, and for what; `None` if only another input can bring work.
@@ -65,7 +65,7 @@ pub enum Input {
         /// What it found.
         output: Box<JobOutput>,
     },
-    /// The driver has read the keys that sign the bearer tokens of a listener. Only data shards are told.
+    /// The driver has read the keys that sign a listener's bearer tokens. Sent to data shards only.
     SigningKeys {
         /// The listener's name.
         listener: String,
@@ -76,14 +76,13 @@ pub enum Input {
     Timeout,
     /// The driver wants [`Outbox::measures`]. Nothing else comes of it.
     Measure,
-    /// For so long the disk has kept a thread of this process waiting, in one call; for no time, once it answers again. Only the
-    /// controller's shard is told, several times in a session of a broker.
+    /// How long a single disk call has blocked a thread of this process; zero once the disk responds again. Sent to the
+    /// controller's shard only, several times per broker session timeout.
     DiskWait(Duration),
-    /// The process is about to be asked to stop, which only the controller's shard is told: others take over what this
-    /// broker leads. Answered by [`Event::Left`].
+    /// A controlled shutdown begins: other brokers take over this one's leaderships. Sent to the controller's shard
+    /// only, and confirmed by [`Event::Left`].
     Leave,
-    /// The process is asked to stop: refuse what is new, finish what was accepted, checkpoint, sync, then halt with
-    /// [`Halt::Stopped`].
+    /// Shut down: reject new work, finish accepted work, checkpoint, sync, then halt with [`Halt::Stopped`].
     Stop,
 }
 
@@ -96,13 +95,13 @@ pub enum ConnectionInput {
         listener: usize,
         /// The other end.
         peer: IpAddr,
-        /// The subject of the certificate that the other end has proved to be its own, as RFC 2253 writes it. A connection with
-        /// TLS is opened when its handshake has ended.
+        /// The subject of the certificate that the other end has proved to be its own, as RFC 2253 writes it. A
+        /// connection with TLS is opened when its handshake has ended.
         certificate: Option<String>,
     },
     /// One whole request frame, without its length prefix, and when its first byte was read, if the driver knows.
     Frame(Bytes, Option<Instant>),
-    /// The connection is gone, whoever closed it. Nothing follows.
+    /// The connection was closed by either end. Nothing follows.
     Closed,
 }
 
@@ -138,9 +137,9 @@ pub struct Outbox {
     pub flow: Vec<(ConnectionId, Flow)>,
     /// The broker must stop; the first reason counts.
     pub halt: Option<Halt>,
-    /// What people and metrics may want to know.
+    /// Events for logs and metrics.
     pub events: Vec<Event>,
-    /// One answer for each [`Input::Measure`].
+    /// One response for each [`Input::Measure`].
     pub measures: Vec<Measures>,
 }
 
@@ -213,7 +212,8 @@ pub enum Flow {
     Pause,
     /// Read again.
     Resume,
-    /// The client has logged in: its requests may be larger than [`LOGIN_REQUEST_BYTES_MAX`](crate::limits::LOGIN_REQUEST_BYTES_MAX).
+    /// The client has authenticated, so its requests may exceed
+    /// [`LOGIN_REQUEST_BYTES_MAX`](crate::limits::LOGIN_REQUEST_BYTES_MAX).
     LoggedIn,
     /// Send what is queued, then close.
     Close(CloseReason),
@@ -225,7 +225,7 @@ pub enum CloseReason {
     /// The frame is not a request.
     #[error("malformed request: {0}")]
     Malformed(String),
-    /// An API or version that is not served; the protocol has no answer for that.
+    /// An API or version that is not served; the protocol has no response for that.
     #[error("API key {key} version {version} is not served")]
     Unsupported {
         /// The request's API key.
@@ -233,10 +233,10 @@ pub enum CloseReason {
         /// Its version.
         version: i16,
     },
-    /// A produce request with `acks=0` failed, and closing is the only answer it can get.
+    /// A produce request with `acks=0` failed, and closing is the only response it can get.
     #[error("a produce request with acks=0 failed: {0}")]
     UnansweredError(String),
-    /// It is not known who is there.
+    /// Authentication failed.
     #[error("it is kept out: {0}")]
     Login(AuthenticationFailure),
     /// Too many connections come from its address.
@@ -250,11 +250,11 @@ pub enum CloseReason {
 /// Work that reads a disk or takes its time, off the shard's thread.
 #[derive(Debug)]
 pub enum Job {
-    /// Look for a timestamp in a sealed segment.
+    /// Look for a timestamp in a closed segment.
     FindTimestamp(crate::log::TimestampSearch),
     /// Read a part of a group coordinator's log, which lies in these slices.
     LoadGroups(Vec<FileSlice>),
-    /// The same for a coordinator of transactions.
+    /// The same for a transaction coordinator.
     LoadTransactions(Vec<FileSlice>),
     /// A step of a log's compaction.
     Compact(crate::log::CompactionStep),
@@ -265,15 +265,15 @@ pub enum Job {
 /// What a job found.
 #[derive(Debug)]
 pub enum JobOutput {
-    /// The answer to [`Job::FindTimestamp`].
+    /// The response to [`Job::FindTimestamp`].
     FoundTimestamp(io::Result<Option<crate::log::TimestampAndOffset>>),
-    /// The answer to [`Job::LoadGroups`].
+    /// The response to [`Job::LoadGroups`].
     GroupsLoaded(Result<Replay<GroupRecord>, ReplayError>),
-    /// The answer to [`Job::LoadTransactions`].
+    /// The response to [`Job::LoadTransactions`].
     TransactionsLoaded(Result<Replay<TxnRecord>, ReplayError>),
     /// The end of [`Job::Compact`].
     Compacted(crate::log::CompactionStepDone),
-    /// The answer to [`Job::CheckLogin`].
+    /// The response to [`Job::CheckLogin`].
     LoginChecked(Step),
 }
 

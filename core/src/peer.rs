@@ -1,17 +1,17 @@
 //! A shard's connections to other brokers of the cluster.
 //!
-//! Whoever in the shard wants something of another broker gives [`Peers`] a request and a purpose; the answer, or its
-//! loss, comes back with the purpose. Nothing else in the core knows of outgoing connections. They go to the other
-//! broker's internal listener, where they are connections of a gateway like any other.
+//! A component passes [`Peers`] a request and a purpose, which is returned with the response or the request's loss.
+//! Nothing else in the core knows of outgoing connections. They go to the other broker's internal listener, whose
+//! gateway serves them like any other.
 //!
-//! Answers of one connection come in the order of the requests, so requests that wait for different things need
-//! [`Peers`] of their own.
+//! Responses on one connection arrive in request order, so requests that wait for different things need separate
+//! [`Peers`].
 //!
 //! Invariants:
 //! * Every request is answered or lost, exactly once, in bounded time.
 //! * A request is lost with the connection that it was sent on, or with the attempt to make one.
 //!
-//! Deliberately absent: retrying. Whoever asks knows whether that is safe.
+//! Deliberately absent: retries. Only the caller knows whether they are safe.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -34,16 +34,16 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 /// The longest wait after failures: a broker that is back is found again within it.
 const RETRY_BACKOFF_MAX: Duration = Duration::from_millis(500);
 
-/// Whom a request is for.
+/// The recipient of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Peer {
     /// A broker of the cluster.
     Broker(BrokerId),
-    /// Whoever answers at one of the addresses that a node was given to find the cluster.
+    /// Any node that is reachable at a bootstrap address.
     Anyone,
 }
 
-/// What has become of a request.
+/// The outcome of a request.
 #[derive(Debug)]
 pub enum PeerEvent<P> {
     /// It was answered.
@@ -52,10 +52,10 @@ pub enum PeerEvent<P> {
     Lost {
         /// What it was for.
         purpose: P,
-        /// Why, for people.
+        /// The cause, for logs.
         reason: String,
     },
-    /// The connection to a broker broke that had worked: a hint that it has stopped.
+    /// An established connection to a broker broke, which suggests that the broker has stopped.
     Broken(BrokerId),
 }
 
@@ -75,9 +75,9 @@ pub struct PeersConfig {
     pub client_id: String,
     /// Where to look for the cluster; may be empty.
     pub bootstrap: Vec<Address>,
-    /// What to log in with, where the listener between nodes has SASL.
+    /// The credentials, if the inter-node listener uses SASL.
     pub login: Option<Login>,
-    /// How long an answer may take.
+    /// How long a response may take.
     pub request_timeout: Duration,
     /// Where the jitter of retries comes from.
     pub seed: u64,
@@ -86,7 +86,7 @@ pub struct PeersConfig {
 }
 
 impl<P> Peers<P> {
-    /// Nobody is connected yet.
+    /// No connections yet.
     pub fn new(config: PeersConfig) -> Self {
         Self {
             network: Network::new(NetworkConfig {
@@ -143,7 +143,7 @@ impl<P> Peers<P> {
         self.drive(now, out)
     }
 
-    /// Gives up everything that a broker was asked: it is no longer the one to ask.
+    /// Abandons all requests to a broker that is no longer the right recipient.
     pub fn abandon(&mut self, now: Instant, broker: BrokerId, out: &mut Outbox) -> Vec<PeerEvent<P>> {
         const REASON: &str = "somebody else is asked from now on";
         let arrival = self.network.hang_up(now, broker, REASON, &mut self.effects);
@@ -154,7 +154,7 @@ impl<P> Peers<P> {
         events
     }
 
-    /// Gives up every connection: those who answered were of no help, and others are to be asked first.
+    /// Closes every connection, because those nodes could not help. Others are tried first.
     pub fn look_elsewhere(&mut self, now: Instant, out: &mut Outbox) -> Vec<PeerEvent<P>> {
         let arrivals = self.network.hang_up_everywhere(now, "somebody else may know more", &mut self.effects);
         let mut events = self.events_of(arrivals);
@@ -162,7 +162,7 @@ impl<P> Peers<P> {
         events
     }
 
-    /// Takes what happened on a connection. One that is not of these is nobody's here: nothing comes of it.
+    /// Handles an input of a connection. Inputs of unknown connections are ignored.
     pub fn handle(&mut self, now: Instant, id: ConnectionId, input: PeerInput, out: &mut Outbox) -> Vec<PeerEvent<P>> {
         let arrival = match input {
             PeerInput::Connected => {
@@ -192,7 +192,7 @@ impl<P> Peers<P> {
         if self.wake_at.is_none_or(|at| at > now) { Vec::new() } else { self.drive(now, out) }
     }
 
-    /// How many requests wait for a connection to somebody.
+    /// The number of requests that wait for a connection.
     pub fn waiting(&self, peer: Peer) -> usize {
         self.waiting.get(&peer).map_or(0, VecDeque::len)
     }
@@ -400,7 +400,8 @@ mod tests {
         assert_eq!(net.effects(), ["100 closes"]);
     }
 
-    /// A snapshot of the metadata that takes longer than a request may wait was dropped and asked for again without end.
+    /// A metadata snapshot may take longer than the request timeout, and must not be dropped and requested again
+    /// forever.
     #[test]
     fn an_answer_that_is_on_its_way_is_waited_for() {
         let mut net = Net::new();
@@ -414,8 +415,8 @@ mod tests {
         assert_eq!(net.hear(100, PeerInput::Frame(answer)), ["who: answered"]);
     }
 
-    /// Found by the simulator: another request came just when the time was up, its deadline was forgotten, and the broker was
-    /// never connected to again.
+    /// A request that arrives just as a deadline expires must not erase that deadline, or the broker is never
+    /// reconnected.
     #[test]
     fn time_runs_out_whatever_happens_first() {
         let mut net = Net::new();

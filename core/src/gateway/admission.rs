@@ -1,4 +1,4 @@
-//! Where connections come in and frames become requests: who is let in, who must wait, who is shown out.
+//! Connection admission: accepts, throttles and closes connections, and decodes their frames into requests.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ impl Gateway {
         self.authenticator.set_signing_keys(listener, keys);
     }
 
-    /// Takes what the slow part of a login has found.
+    /// Handles the result of an expensive credential check.
     pub fn handle_login_checked(&mut self, now: Now, job: JobId, step: Step, out: &mut Outbox) {
         self.authenticator.handle_checked(out);
         let ticket = Ticket(job.0);
@@ -62,7 +62,7 @@ impl Gateway {
         }
     }
 
-    /// Finds out who is there, or begins to; returns how long the connection must wait for the quota of its address.
+    /// Identifies the client or begins authentication. Returns the delay that the quota of its address imposes.
     fn admit_connection(
         &mut self,
         now: Instant,
@@ -128,7 +128,8 @@ impl Gateway {
         }
     }
 
-    /// Charges a request to its caller's quotas. The answer says how long to pause, and for so long nothing is read.
+    /// Charges a request to its caller's quotas. The response carries the throttle time, for which the connection is
+    /// muted.
     pub(super) fn charge(
         &mut self,
         now: Instant,
@@ -147,7 +148,7 @@ impl Gateway {
         self.mute(now, id, pause, out);
     }
 
-    /// Gives up logins that take too long, and reads those again that have paused.
+    /// Closes connections whose authentication has timed out, and unmutes those whose throttle time has passed.
     pub(super) fn handle_alarms(&mut self, now: Instant, out: &mut Outbox) {
         while let Some(id) = self.authenticator.take_overdue(now) {
             self.close(id, CloseReason::Login(AuthenticationFailure::Unfinished), out);
@@ -170,7 +171,7 @@ impl Gateway {
         }
     }
 
-    /// Closes a connection once it has its answers, and tells the operator why.
+    /// Closes a connection after its pending responses, and reports the reason.
     pub(super) fn close(&mut self, id: ConnectionId, reason: CloseReason, out: &mut Outbox) {
         let connection = self.connections.get_mut(&id).expect(IS_THERE);
         out.events.push(match reason.clone() {
@@ -189,7 +190,7 @@ const IS_THERE: &str = "calls and alarms end with their connection";
 /// A frame that can be answered.
 enum Decoded {
     Request(Box<AnyRequest>),
-    /// ApiVersions in a version that does not exist: answered all the same, so that the client can step down.
+    /// ApiVersions in an unknown version. It still gets a response, so that the client can fall back.
     UnsupportedApiVersions,
 }
 
@@ -212,7 +213,7 @@ fn decode(frame: &Bytes, principal: &Principal) -> Result<(RequestHeader, Decode
     Ok((header, Decoded::Request(request.into())))
 }
 
-/// The request that a bare message of a login stands for.
+/// The SaslAuthenticate request that is equivalent to a raw SASL message.
 fn bare(frame: &Bytes) -> (RequestHeader, Decoded) {
     let header = RequestHeader { api: ApiKey::SaslAuthenticate, version: 0, correlation_id: 0, client_id: None };
     (header, Decoded::Request(Box::new(SaslAuthenticateRequest { auth_bytes: frame.clone() }.into())))

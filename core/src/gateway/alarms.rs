@@ -1,4 +1,4 @@
-//! At most one point in time for each connection, the earliest first.
+//! A queue of deadlines, at most one per connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 

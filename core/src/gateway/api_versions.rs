@@ -1,6 +1,6 @@
-//! Which APIs are served, and how clients are told.
+//! ApiVersions: the APIs that are served and advertised.
 //!
-//! Clients switch features on by what is advertised, so nothing is advertised that does not work.
+//! Clients enable features by what is advertised, so only working APIs are advertised.
 //!
 //! Source: KIP-511, KIP-584 (features).
 
@@ -23,21 +23,21 @@ pub fn served(api: ApiKey) -> Option<RangeInclusive<i16>> {
     served_to(Asker::Clients, api)
 }
 
-/// The versions of an API that are served to whoever it is. Brokers get everything.
+/// The versions of an API that are served to this caller. Brokers get all of them.
 pub(super) fn served_to(asker: Asker, api: ApiKey) -> Option<RangeInclusive<i16>> {
     let may_ask = asker == Asker::Brokers || api.asker() == Asker::Clients;
     may_ask.then(|| api.versions())
 }
 
-/// The versions that clients are told of, but for APIs of our own, which only our own client hears of. Produce is advertised from 0, as Kafka does: librdkafka up to 2.11 gives up
-/// compression where it is not, and never sends those versions.
+/// The advertised versions. Highwater's own APIs are advertised only to its own client. Produce is advertised from 0,
+/// as in Kafka: otherwise librdkafka up to 2.11 disables compression, although it never sends those versions.
 pub fn advertised(api: ApiKey) -> Option<RangeInclusive<i16>> {
     let served = served(api)?;
     let first = if api == ApiKey::Produce { 0 } else { *served.start() };
     Some(first..=*served.end())
 }
 
-/// The answer to a request in a version that is served.
+/// The response to a request in a version that is served.
 pub(super) fn respond(request: &ApiVersionsRequest, context: &Context<'_>) -> ApiVersionsResponse {
     if context.version >= 3
         && !(is_software_name(&request.client_software_name) && is_software_name(&request.client_software_version))
@@ -45,7 +45,7 @@ pub(super) fn respond(request: &ApiVersionsRequest, context: &Context<'_>) -> Ap
         return ApiVersionsResponse { error_code: ErrorCode::InvalidRequest.code(), ..Default::default() };
     }
     let is_own = request.client_software_name == OWN_SOFTWARE;
-    // By the listener: a node asks this before it has logged in.
+    // Decided by the listener, because a node sends this before it authenticates.
     let row = |api: ApiKey| match context.config.is_internal(context.caller.listener) {
         true => internal_row(api),
         false => row(api).filter(|_| is_own || !api.is_private()),
@@ -59,7 +59,7 @@ pub(super) fn respond(request: &ApiVersionsRequest, context: &Context<'_>) -> Ap
     }
 }
 
-/// The answer, in version 0, to a request in a version that does not exist: exactly the row that the client needs to
+/// The response, in version 0, to a request in a version that does not exist: exactly the row that the client needs to
 /// ask again.
 pub(super) fn unsupported_version() -> ApiVersionsResponse {
     ApiVersionsResponse {

@@ -1,7 +1,7 @@
-//! What the caller of a request may do. Each API asks here for what it needs, part by part, before it looks at anything else: a user
-//! without the right cannot tell whether a topic exists.
+//! Authorization of a request's caller. Each API checks its permissions here, part by part, before anything else, so an
+//! unauthorized user cannot learn whether a topic exists.
 //!
-//! Source: KIP-430 (authorized operations). A test walks through every API and version as a user without rights.
+//! Source: KIP-430 (authorized operations). A test calls every API and version as a user without ACLs.
 
 use highwater_security::acl::{Operation, Resource, ResourceType};
 use highwater_wire::ErrorCode;
@@ -16,7 +16,8 @@ pub(super) const BROKER_CONFIGS: i8 = 4;
 pub(super) const GROUP_CONFIGS: i8 = 32;
 
 impl Context<'_> {
-    /// Whether the caller may do something. A no is not reported: it only leaves something out of a list, or another right would do too.
+    /// Whether an operation is allowed. A denial is not reported: it only filters a list, or another permission may
+    /// suffice.
     pub(super) fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let Some(authorizer) = self.image.authorizer() else { return true };
         authorizer.decide(self.caller.principal(), self.caller.peer, operation, resource).is_allowed()
@@ -28,7 +29,7 @@ impl Context<'_> {
         authorizer.allows_some(self.caller.principal(), self.caller.peer, Operation::Write, ResourceType::Topic)
     }
 
-    /// Refuses what the caller may not do, and tells the operator.
+    /// Requires a permission, and reports a denial as an event.
     ///
     /// # Errors
     /// Kafka's code for that kind of resource.

@@ -1,4 +1,4 @@
-//! A request that is being served, and what serving one may do.
+//! A request in progress, and the context in which its handler runs.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -50,17 +50,17 @@ pub(super) struct Caller {
     pub(super) peer: IpAddr,
     /// Who is at the other end.
     pub(super) identity: Identity,
-    /// Whether it still waits for the answer to something that it has asked before.
+    /// Whether an earlier request of the connection is still in progress.
     pub(super) is_behind: bool,
-    /// What it was refused and the operator has not been told yet. Rights are asked for from code that only looks.
+    /// Denials that are not reported yet. A cell, because authorization runs in read-only code.
     pub(super) denials: RefCell<Vec<AccessEvent>>,
-    /// How long it must pause for the partitions that it has made or deleted.
+    /// The throttle time for the partitions that it has created or deleted.
     pub(super) pause: Cell<Duration>,
     /// When the gateway got its request.
     pub(super) began: Instant,
     /// How long the request had been arriving by then.
     pub(super) read: Duration,
-    /// Where its time went, if the request wrote records.
+    /// The latency breakdown, if the request wrote records.
     pub(super) parts: Cell<Option<Parts>>,
 }
 
@@ -102,17 +102,17 @@ impl Caller {
     }
 }
 
-/// What has become of a request.
+/// The outcome of a request.
 pub(super) enum Outcome {
-    /// It is answered.
+    /// A response is sent.
     Answer(Box<Answer>),
-    /// It is answered, and then the connection is closed.
+    /// A response is sent, and then the connection is closed.
     Last(Box<AnyResponse>, CloseReason),
-    /// It was a message of a login without Kafka's header, and so is the answer.
+    /// A raw SASL message without Kafka's header is sent, in response to one.
     Bare(Vec<u8>),
-    /// It is done, and the protocol wants no answer.
+    /// The request is complete, and the protocol has no response.
     Silent,
-    /// It cannot be answered: the connection is closed.
+    /// No response is possible, so the connection is closed.
     Close(CloseReason),
 }
 
@@ -159,7 +159,7 @@ impl Answer {
         self.records.iter().flatten().map(|slice| slice.len).sum()
     }
 
-    /// The answer as a frame.
+    /// The response as a frame.
     fn into_reply(self, version: i16, correlation_id: i32) -> Reply {
         let encoded = self.response.encode_frame(version, correlation_id);
         let encoded = encoded.expect("the gateway makes only responses that the version can represent");
@@ -201,19 +201,19 @@ pub(super) struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    /// The name of the listener that the client came through: decides the addresses that it is told.
+    /// The name of the client's listener, which determines the addresses advertised to it.
     pub(super) fn listener_name(&self) -> &'a str {
         &self.config.listeners[self.caller.listener].name
     }
 
-    /// Asks the owner of some partitions. The answer comes to this call.
+    /// Asks the owner of some partitions. The response comes to this call.
     pub(super) fn ask(&mut self, shard: ShardId, request: PartitionRequest) -> Ticket {
         let ticket = self.tickets.issue(self.call);
         self.out.shards.push((shard, ShardMessage::PartitionRequest { ticket, request }));
         ticket
     }
 
-    /// Asks the group coordinator in a partition. The answer comes to this call.
+    /// Asks the group coordinator in a partition. The response comes to this call.
     pub(super) fn ask_group(&mut self, shard: ShardId, partition: PartitionId, call: GroupCall) -> Ticket {
         let ticket = self.tickets.issue(self.call);
         let ask = GroupAsk { client: self.caller.client(), is_behind: self.caller.is_behind, call: Box::new(call) };
@@ -221,7 +221,7 @@ impl<'a> Context<'a> {
         ticket
     }
 
-    /// Asks the coordinator of transactions in a partition. The answer comes to this call.
+    /// Asks the transaction coordinator in a partition. The response comes to this call.
     pub(super) fn ask_txn(&mut self, partition: PartitionId, id: &str, call: TxnCall) -> Ticket {
         let ticket = self.tickets.issue(self.call);
         let message = ShardMessage::TxnRequest { ticket, partition, ask: Box::new((id.into(), call)) };
@@ -236,7 +236,7 @@ impl<'a> Context<'a> {
         led.map(|(index, _)| PartitionId { topic: topic.id, index }).collect()
     }
 
-    /// Asks the controller. The answer comes to this call.
+    /// Asks the controller. The response comes to this call.
     pub(super) fn ask_controller(&mut self, request: ControllerRequest) {
         let ticket = self.tickets.issue(self.call);
         let is_forwarded = self.caller.is_node();
@@ -245,7 +245,7 @@ impl<'a> Context<'a> {
         self.out.shards.push((ShardId::CONTROLLER, message));
     }
 
-    /// Asks this node's member of the quorum. The answer comes to this call.
+    /// Asks this node's member of the quorum. The response comes to this call.
     pub(super) fn ask_quorum(&mut self, request: QuorumRequest) {
         let ticket = self.tickets.issue(self.call);
         self.out.shards.push((ShardId::CONTROLLER, ShardMessage::QuorumRequest { ticket, request: Box::new(request) }));
@@ -257,7 +257,7 @@ impl<'a> Context<'a> {
     }
 }
 
-/// Which call each outstanding question belongs to.
+/// Maps each outstanding request to another shard to its call.
 #[derive(Debug, Default)]
 pub(super) struct Tickets {
     calls: BTreeMap<Ticket, CallId>,
@@ -273,12 +273,12 @@ impl Tickets {
         ticket
     }
 
-    /// The call that an answer belongs to, if it still wants it.
+    /// The call that a response belongs to, if it still wants it.
     pub(super) fn call(&self, ticket: Ticket) -> Option<CallId> {
         self.calls.get(&ticket).copied()
     }
 
-    /// Expects no more answers.
+    /// Expects no more responses.
     pub(super) fn redeem(&mut self, ticket: Ticket) {
         self.calls.remove(&ticket);
     }

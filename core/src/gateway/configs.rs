@@ -1,4 +1,5 @@
-//! DescribeConfigs: every key of a topic, group or broker with its value, its type, where the value is from, and what it does.
+//! DescribeConfigs: every key of a topic, group or broker with its value, its type, where the value is from, and what
+//! it does.
 //!
 //! Sources: KIP-133, KIP-226 (synonyms), KIP-569 (types and documentation).
 
@@ -14,7 +15,7 @@ use super::call::Context;
 use crate::config::describe::{Detail, all_brokers_rows, broker_rows, group_rows, topic_rows};
 use crate::controller::check_topic_name;
 
-/// Answers DescribeConfigs.
+/// Handles DescribeConfigs.
 pub(super) fn describe(context: &Context<'_>, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
     let describe = |resource: &DescribeConfigsResource| {
         let detail = Detail {

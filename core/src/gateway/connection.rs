@@ -1,4 +1,4 @@
-//! One client connection: its answers leave in the order of its requests, whatever order they are made in.
+//! One client connection. Responses are sent in request order, whatever order they complete in.
 //!
 //! Invariants, asserted by [`Connection::check`]:
 //! * The first slot of the queue is never ready: it would have been sent.
@@ -13,7 +13,7 @@ use crate::ids::ConnectionId;
 use crate::limits;
 use crate::outbox::{CloseReason, Flow, Outbox, Reply};
 
-/// A place in the order of a connection's answers.
+/// A place in the order of a connection's responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Slot(u64);
 
@@ -21,11 +21,11 @@ pub(super) struct Slot(u64);
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) id: ConnectionId,
-    /// Which listener accepted it: decides the addresses that the client is told.
+    /// The listener that accepted it, which determines the addresses advertised to the client.
     pub(super) listener: usize,
     /// Where the other end is.
     pub(super) peer: IpAddr,
-    /// Who is there; none where that is for a login to say.
+    /// The client's identity; `None` if SASL determines it.
     pub(super) identity: Option<Identity>,
     first: u64,
     queue: VecDeque<Pending>,
@@ -48,7 +48,7 @@ struct Pending {
 enum State {
     Waiting,
     Answered(Reply),
-    /// Done, and the protocol wants no answer (`acks=0`).
+    /// Done, and the protocol wants no response (`acks=0`).
     Silent,
 }
 
@@ -79,7 +79,7 @@ impl Connection {
         !self.queue.is_empty()
     }
 
-    /// Takes note of a request of `bytes` bytes; pauses the connection when it has too much in progress.
+    /// Records a request of `bytes` bytes; pauses the connection when it has too much in progress.
     pub(super) fn begin(&mut self, bytes: usize, out: &mut Outbox) -> Slot {
         let slot = Slot(self.first + self.queue.len() as u64);
         self.queue.push_back(Pending { request_bytes: bytes, state: State::Waiting });
@@ -105,7 +105,7 @@ impl Connection {
         self.adjust_flow(out);
     }
 
-    /// Answers a request; `None` if the protocol wants no answer.
+    /// Completes a request; `None` if the protocol has no response.
     pub(super) fn finish(&mut self, slot: Slot, reply: Option<Reply>, out: &mut Outbox) {
         let index = slot.0.checked_sub(self.first).expect("a request is answered once");
         let pending = self.queue.get_mut(index as usize).expect("slots are given out in order");
@@ -157,7 +157,7 @@ impl Connection {
             || self.bytes_in_progress > limits::CONNECTION_REQUEST_BYTES_MAX / part
     }
 
-    /// Asserts the invariants in the module's head.
+    /// Asserts the invariants in the module's documentation.
     pub(super) fn check(&self) {
         let first = self.queue.front();
         assert!(first.is_none_or(|pending| matches!(pending.state, State::Waiting)), "ready answers are sent");

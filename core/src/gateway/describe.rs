@@ -1,4 +1,4 @@
-//! Answers that need nothing but the metadata image.
+//! Requests that are served from the metadata image alone.
 //!
 //! Sources: KIP-430 (authorized operations), KIP-516 (topic ids), KIP-700 and KIP-919 (DescribeCluster), KIP-966
 //! (DescribeTopicPartitions). Lists leave out the topics that the caller may not see.
@@ -31,7 +31,7 @@ const BROKERS: i8 = 1;
 /// The `endpoint_type` that asks for controllers.
 const CONTROLLERS: i8 = 2;
 
-/// Answers Metadata, all topics that are missing having been created as far as they may be.
+/// Handles Metadata, after missing topics were created as far as that is allowed.
 pub(super) fn metadata(context: &Context<'_>, request: &MetadataRequest) -> MetadataResponse {
     let image = context.image;
     // Version 0 has no null: nothing named means all.
@@ -50,7 +50,7 @@ pub(super) fn metadata(context: &Context<'_>, request: &MetadataRequest) -> Meta
     };
     if request.include_topic_authorized_operations {
         for topic in topics.iter_mut().filter(|topic| topic.error_code != ErrorCode::TopicAuthorizationFailed.code()) {
-            // Of an id that no topic has, nobody knows who may do what.
+            // Permissions cannot be evaluated for an unknown topic id.
             topic.topic_authorized_operations =
                 topic.name.as_deref().map_or(NOT_ASKED, |name| context.operations(Resource::topic(name)));
         }
@@ -114,7 +114,7 @@ fn metadata_topic(image: &Image, topic: &Topic) -> MetadataResponseTopic {
     }
 }
 
-/// Answers DescribeCluster.
+/// Handles DescribeCluster.
 pub(super) fn cluster(context: &Context<'_>, request: &DescribeClusterRequest) -> DescribeClusterResponse {
     let rejection = match request.endpoint_type {
         BROKERS => None,
@@ -139,7 +139,7 @@ pub(super) fn cluster(context: &Context<'_>, request: &DescribeClusterRequest) -
     }
 }
 
-/// Answers DescribeTopicPartitions: topics by name, from the cursor on, until the limit of partitions is reached.
+/// Handles DescribeTopicPartitions: topics by name, from the cursor up to the partition limit.
 pub(super) fn topic_partitions(
     context: &Context<'_>,
     request: &DescribeTopicPartitionsRequest,
@@ -235,8 +235,8 @@ pub(super) fn endpoint(context: &Context<'_>, broker: &Broker) -> Option<(i32, S
     Some((broker.id.0, endpoint.host.clone(), endpoint.port as i32, broker.rack.clone()))
 }
 
-/// Whom clients are to take for the controller. Every broker passes on what only the active one can decide, so it is this
-/// one, unless clients are not told of it because it is fenced.
+/// The controller id to advertise. Every broker forwards controller requests, so it is this broker, unless it is fenced
+/// and therefore not listed.
 fn controller_id(context: &Context<'_>) -> i32 {
     let is_told = |broker: &&Broker| !broker.is_fenced && endpoint(context, broker).is_some();
     let own = context.image.broker(context.config.node_id).filter(is_told);

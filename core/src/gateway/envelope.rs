@@ -1,7 +1,7 @@
-//! Another broker's gateway passes a client's request on to the active controller.
+//! Envelope: a client's request that another broker forwards to the active controller.
 //!
-//! The envelope's answer says from which image on it is true, so that the other broker can let its client wait until its
-//! own shards work by that image.
+//! The response names the image from which its result holds, so that the forwarding broker can delay the client's
+//! response until its own shards have adopted that image.
 //!
 //! Source: KIP-590.
 
@@ -22,19 +22,19 @@ impl EnvelopeCall {
     /// Opens the envelope, and asks the controller.
     ///
     /// # Errors
-    /// The answer, if there is nothing in it that the controller could decide.
+    /// The response, if the envelope holds no request that the controller handles.
     pub(super) fn begin(context: &mut Context<'_>, envelope: &EnvelopeRequest) -> Result<Self, Outcome> {
         let (header, request) = open(envelope).ok_or_else(|| Outcome::from(refused(ErrorCode::InvalidRequest)))?;
         if context.image.offset() < Offset(0) {
-            // This broker has just started, and could not say from which image on the answer is true. Nothing is decided yet: whoever
-            // asks passes the request on again.
+            // This broker has just started and cannot name the image yet. Nothing was decided, so the sender forwards
+            // the request again.
             return Err(refused(ErrorCode::NotController).into());
         }
         context.ask_controller(request);
         Ok(Self { version: header.version, correlation_id: header.correlation_id, answer: None })
     }
 
-    /// Takes the controller's answer.
+    /// Takes the controller's response.
     pub(super) fn handle_controller(&mut self, response: ControllerResponse) {
         self.answer = Some(Ok(response.into()));
     }
@@ -44,12 +44,12 @@ impl EnvelopeCall {
         self.answer = Some(Err(ErrorCode::NotController));
     }
 
-    /// Whether the controller has answered.
+    /// Whether the controller has responded.
     pub(super) fn is_complete(&self) -> bool {
         self.answer.is_some()
     }
 
-    /// The answer to a complete request.
+    /// The response to a complete request.
     pub(super) fn end(self, context: &Context<'_>) -> EnvelopeResponse {
         let response = match self.answer.expect("only complete requests end") {
             Ok(response) => response,

@@ -1,16 +1,16 @@
 //! Fetch: a long poll over partitions that several shards may own.
 //!
-//! First the owners are asked how much there is. When that is enough, or something failed, or time is up, the answer's
-//! byte budget is shared out in the request's order and the owners are asked for records. Until then the owners tell of
-//! changes. A shard that owns every partition of a fetch answers alone once there are enough bytes.
+//! The gateway first probes the owning shards for the available bytes, and they report changes from then on. When there
+//! is enough, a partition has an error, or the wait expires, it divides the byte budget in request order and reads the
+//! records. A shard that owns every partition of a fetch reads without that second step once there are enough bytes.
 //!
-//! A partition that the metadata does not have is refused when the others are answered, so that a consumer which names one
-//! still waits for records. A replica is told at once: its leader may have heard of a new partition a moment later than it.
+//! For a consumer, the error of an unknown partition is returned together with the other partitions, so the fetch still
+//! waits for records. A replica gets it at once, because its leader may learn of a new partition slightly later.
 //!
 //! Invariants:
-//! * What is granted never exceeds the request's maximum, as far as is known when it is; where the first batch takes more
-//!   than its grant, the others get less.
-//! * A probe that watches is unwatched before its call ends.
+//! * The grants never exceed the request's maximum, by the sizes known at the time. If the first batch exceeds its
+//!   grant, the others get less.
+//! * A watching probe is cancelled before its call ends.
 //!
 //! Sources: KIP-74 (response size), KIP-227 (sessions), KIP-320 and KIP-595 (epochs).
 
@@ -39,10 +39,10 @@ use crate::time::{Instant, WallMs};
 /// The first version that names topics by id (KIP-516).
 const TOPIC_ID_VERSION: i16 = 13;
 
-/// The first version that tells who leads a partition instead (KIP-595).
+/// The first version that returns the current leader (KIP-595).
 const CURRENT_LEADER_VERSION: i16 = 12;
 
-/// The first version that tells where that leader is (KIP-951).
+/// The first version that returns that leader's address (KIP-951).
 const NODE_ENDPOINTS_VERSION: i16 = 16;
 
 /// The first version whose consumers know of followers (KIP-392).
@@ -90,12 +90,12 @@ impl FetchCall {
     /// Joins the request with its session and asks the owners how much there is.
     ///
     /// # Errors
-    /// The answer, where the session refuses the request.
+    /// The response, where the session rejects the request.
     pub(super) fn begin(context: &mut Context<'_>, request: FetchRequest) -> Result<Self, Outcome> {
         let refuse = |code: ErrorCode| Outcome::from(FetchResponse { error_code: code.code(), ..Default::default() });
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(limits::FETCH_WAIT_MAX);
         let max_bytes = u64::try_from(request.max_bytes).unwrap_or(0).min(u64::from(context.config.fetch_max_bytes));
-        // A larger answer would be followed by a pause in which a consumer's session runs out.
+        // A larger response would be followed by a pause in which a consumer's session runs out.
         let max_bytes =
             fetch_rate(context.image.access(), context.caller).map_or(max_bytes, |rate| max_bytes.min(rate));
         let min_bytes = u64::try_from(request.min_bytes).unwrap_or(0).min(max_bytes);
@@ -115,7 +115,7 @@ impl FetchCall {
         let row = |(key, wanted)| row(context, key, wanted, isolation, replica.as_ref(), rack);
         let rows: Vec<Row> = wanted.into_iter().map(row).collect();
         let deadline = (!wait.is_zero()).then(|| context.now.mono + wait);
-        // Who does not wait takes what there is.
+        // A fetch that does not wait takes whatever is available.
         let budget = FetchBudget { min_bytes: if deadline.is_some() { min_bytes } else { 0 }, max_bytes };
         let unknown = if replica.is_some() { ProbeOutcome::Refused } else { ProbeOutcome::Bytes(0) };
         let found = rows.iter().map(|row| row.target.err().map(|_| unknown)).collect();
@@ -163,7 +163,7 @@ impl FetchCall {
         self.deadline.filter(|_| matches!(self.phase, Phase::Probing { .. }))
     }
 
-    /// Reads if there is enough, if something must be told at once, or if time is up.
+    /// Reads if there is enough, if something must be reported at once, or if the wait has expired.
     fn maybe_read(&mut self, context: &mut Context<'_>) {
         let Phase::Probing { found, .. } = &self.phase else { return };
         let Some(known) = found.iter().copied().collect::<Option<Vec<ProbeOutcome>>>() else { return };
@@ -255,7 +255,7 @@ impl FetchCall {
         ask_for(context, gather, grants, |_| None);
     }
 
-    /// Whether everything that is needed for the answer has come.
+    /// Whether everything that is needed for the response has come.
     pub(super) fn is_complete(&self) -> bool {
         matches!(&self.phase, Phase::Reading { gather, .. } if gather.is_complete())
     }
@@ -268,7 +268,7 @@ impl FetchCall {
         }
     }
 
-    /// The answer to a complete fetch.
+    /// The response to a complete fetch.
     pub(super) fn end(self, context: &mut Context<'_>) -> Answer {
         let Phase::Reading { gather, .. } = self.phase else { unreachable!("only complete fetches end") };
         let mut builder = ResponseBuilder::new(self.session, self.isolation);
@@ -281,7 +281,7 @@ impl FetchCall {
     }
 }
 
-/// Collects the rows of one answer.
+/// Collects the rows of one response.
 struct ResponseBuilder {
     response: FetchResponse,
     records: Vec<Vec<FileSlice>>,

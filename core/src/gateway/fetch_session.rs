@@ -1,4 +1,4 @@
-//! Incremental fetch sessions: a reader names its partitions once and is told only what changed.
+//! Incremental fetch sessions: a reader lists its partitions once, and then receives only changes.
 //!
 //! A session lives in the gateway of one shard, not in a connection. One that is not known (evicted, or made on another
 //! shard) costs its reader one full fetch.
@@ -32,8 +32,8 @@ pub(super) struct Wanted {
 }
 
 impl Wanted {
-    /// Whether a replica, which says what it knows, does not know this: it may have been told together with a divergence, or
-    /// before it cut its log (KIP-1166).
+    /// Whether a replica's reported high watermark is behind this one. It may have received it with a divergence, or
+    /// before it truncated its log (KIP-1166).
     fn lacks(&self, last_sent: LastSent) -> bool {
         const NOT_SAID: Offset = Offset(i64::MAX);
         let is_behind = self.log_start_offset < last_sent.log_start_offset.min(self.high_watermark);
@@ -41,7 +41,7 @@ impl Wanted {
     }
 }
 
-/// What a reader was told of one partition.
+/// The state of one partition that was last sent to the reader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct LastSent {
     high_watermark: Offset,
@@ -79,12 +79,12 @@ pub(super) struct FetchSessions {
     next_id: i32,
 }
 
-/// A request's place in the life of a session.
+/// A request's role in its session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SessionUse {
     /// Every partition is named and answered.
     Full {
-        /// The session that the answer opens, or 0.
+        /// The session that the response opens, or 0.
         id: i32,
     },
     /// Only changes are named and answered.
@@ -110,7 +110,7 @@ const FINAL_EPOCH: i32 = -1;
 const EVICTION_AGE_MIN: Duration = Duration::from_secs(120);
 
 impl FetchSessions {
-    /// No sessions, with room for `slots`.
+    /// An empty cache with `slots` slots.
     pub(super) fn new(shard: ShardId, slots: usize) -> Self {
         Self { shard, slots, sessions: BTreeMap::new(), next_id: 0 }
     }
@@ -212,32 +212,32 @@ impl FetchSessions {
         true
     }
 
-    /// Whether an incremental answer must name a partition, given what it would say of it; remembers that it said so.
+    /// Whether an incremental response must include a partition with this outcome. Records it as sent.
     pub(super) fn tell(&mut self, used: SessionUse, key: &PartitionKey, outcome: &ReadOutcome) -> bool {
         let (SessionUse::Full { id } | SessionUse::Incremental { id }) = used;
         let is_full = matches!(used, SessionUse::Full { .. });
-        // Whoever has closed a session, or will hear that it is gone, has no use for what is new in it.
+        // A reader whose session is closed or evicted has no use for its changes.
         let Some(session) = self.sessions.get_mut(&id) else { return is_full };
         let Some(entry) = session.partitions.get_mut(key) else { return is_full };
         let last_sent = LastSent { high_watermark: outcome.high_watermark, log_start_offset: outcome.log_start_offset };
         let (failed, records) = (outcome.code != ErrorCode::None, !outcome.records.is_empty());
-        // A reader must hear of a divergence until it has cut its log back, and of a closer replica until it reads there.
+        // A divergence is repeated until the reader truncates, and a preferred replica until it fetches from there.
         let is_sent_away = outcome.diverging_epoch.is_some() || outcome.preferred_replica.is_some();
         let news = records
             || failed
             || is_sent_away
             || entry.last_sent != Some(last_sent)
             || entry.wanted.lacks(last_sent) && !planted::is(Bug::LackNotTold);
-        // A failure is told again until it is over.
+        // An error is repeated until it clears.
         entry.last_sent = (!failed || planted::is(Bug::FailureToldOnce)).then_some(last_sent);
-        // As in Kafka, where the answer that opens a session moves nothing.
+        // As in Kafka, where the response that opens a session moves nothing.
         if records && !is_full {
             session.move_to_end(key);
         }
         is_full || news
     }
 
-    /// Asserts the invariants in the module's head.
+    /// Asserts the invariants in the module's documentation.
     pub(super) fn check(&self) {
         assert!(self.sessions.len() <= self.slots, "sessions are evicted before new ones are made");
         for session in self.sessions.values() {
@@ -350,7 +350,7 @@ mod tests {
         assert!(sessions.tell(used, &key(0), &outcome(4)), "the end of a failure is news");
     }
 
-    /// The differential test found it: a reader whose log had diverged was told so once, or never.
+    /// A reader whose log has diverged gets the divergence in every response.
     #[test]
     fn a_divergence_is_told_for_as_long_as_it_lasts() {
         let mut sessions = FetchSessions::new(ShardId(1), 10);
@@ -363,7 +363,8 @@ mod tests {
         assert!(!sessions.tell(used, &key(0), &outcome(3)), "and no longer");
     }
 
-    /// A Java consumer closes its session while a fetch of it waits, and took all partitions in the answer for an invalid one.
+    /// A Java consumer closes its session while a fetch of it waits, and took all partitions in the response for an
+    /// invalid one.
     #[test]
     fn a_session_that_was_closed_meanwhile_tells_nothing() {
         let mut sessions = FetchSessions::new(ShardId(1), 10);
@@ -374,8 +375,8 @@ mod tests {
         assert!(sessions.tell(SessionUse::Full { id }, &key(0), &outcome(3)), "a full fetch is answered in full");
     }
 
-    /// A follower was told the high watermark together with a divergence, and took note of the divergence. It went on asking,
-    /// was answered at once since there was news for it, and never told.
+    /// A follower was told the high watermark together with a divergence, and took note of the divergence. It went on
+    /// asking, was answered at once since there was news for it, and never told.
     #[test]
     fn a_replica_is_told_the_high_watermark_until_it_knows_it() {
         let mut sessions = FetchSessions::new(ShardId(1), 10);
@@ -409,7 +410,7 @@ mod tests {
         assert_eq!(order.iter().map(|((_, index), _)| *index).collect::<Vec<_>>(), [1, 0]);
     }
 
-    /// The differential test found it: the answer that opens a session leaves the order as it was asked for.
+    /// The response that opens a session keeps the requested order.
     #[test]
     fn a_partition_that_got_records_when_its_session_was_opened_keeps_its_place() {
         let mut sessions = FetchSessions::new(ShardId(1), 10);

@@ -1,4 +1,4 @@
-//! FindCoordinator: who coordinates a group or a transactional id. The topics that coordinators need are made on first use.
+//! FindCoordinator, for groups and transactional ids. The coordinators' internal topics are created on first use.
 //!
 //! Sources: KIP-98, KIP-699 (several keys at once). Deliberately absent: coordinators of share groups.
 
@@ -15,7 +15,7 @@ use crate::metadata::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, coordinator_part
 /// The first version that asks for several keys.
 const SEVERAL_KEYS_VERSION: i16 = 4;
 
-/// A request that waits for the topic to be made.
+/// A request that waits for the internal topic to be created.
 pub(super) struct FindCoordinatorCall {
     request: FindCoordinatorRequest,
     is_made: bool,
@@ -25,7 +25,7 @@ impl FindCoordinatorCall {
     /// Asks the controller for the topic, if there is none yet.
     ///
     /// # Errors
-    /// The answer, if there is nothing to wait for.
+    /// The response, if there is nothing to wait for.
     pub(super) fn begin(context: &mut Context<'_>, request: FindCoordinatorRequest) -> Result<Self, Outcome> {
         let keys = if context.version < SEVERAL_KEYS_VERSION {
             std::slice::from_ref(&request.key)
@@ -44,24 +44,24 @@ impl FindCoordinatorCall {
         Ok(Self { request, is_made: false })
     }
 
-    /// Takes note that the controller has made the topic, or has said why not: then clients try again.
+    /// Handles the controller's response to the topic's creation. After an error, clients retry.
     pub(super) fn handle_controller(&mut self, response: &ControllerResponse) {
         assert!(matches!(response, ControllerResponse::CreateTopics(_)), "a topic was to be made: {response:?}");
         self.is_made = true;
     }
 
-    /// Whether the controller has answered.
+    /// Whether the controller has responded.
     pub(super) fn is_complete(&self) -> bool {
         self.is_made
     }
 
-    /// The answer to a complete request.
+    /// The response to a complete request.
     pub(super) fn end(&self, context: &Context<'_>) -> AnyResponse {
         respond(context, &self.request)
     }
 }
 
-/// A topic of coordinators, as it is made on first use; none for any other name.
+/// The definition of a coordinator's internal topic; `None` for any other name.
 pub(super) fn coordinator_topic(config: &BrokerConfig, image: &Image, name: &str) -> Option<CreatableTopic> {
     let (_, config) = coordinator_topics(config).into_iter().find(|(topic, _)| *topic == name)?;
     let brokers = i16::try_from(image.brokers().count()).unwrap_or(i16::MAX).max(1);
@@ -69,7 +69,7 @@ pub(super) fn coordinator_topic(config: &BrokerConfig, image: &Image, name: &str
     let configs = [("cleanup.policy", "compact"), ("segment.bytes", &segment_bytes)];
     let own: &[_] = match name {
         OFFSETS_TOPIC => &[("compression.type", "producer")],
-        // A coordinator that lacked a decision could make the other one.
+        // A coordinator that had lost a decision could make the opposite one.
         _ => &[("compression.type", "uncompressed"), ("unclean.leader.election.enable", "false")],
     };
     let configs = configs

@@ -1,5 +1,5 @@
-//! Requests that the controller decides. It trusts its brokers, so the broker that was asked passes on only what the client may do, and
-//! what its quota has room for. The rest is refused here, and both parts make one answer.
+//! Forwarding of requests to the controller. The controller trusts its brokers, so the receiving broker forwards only
+//! the parts that the client's ACLs and quota allow. It rejects the rest itself, and merges both into one response.
 
 use highwater_security::acl::{Operation, Resource, ResourceType};
 use highwater_wire::create_topics::CreatableTopicResult;
@@ -16,18 +16,18 @@ use crate::ids::TopicId;
 use crate::limits::CREATED_PARTITIONS_MAX;
 use crate::metadata::Topic;
 
-/// The first versions of CreateTopics, CreatePartitions and DeleteTopics that can be refused for a quota (KIP-599).
+/// The first versions of CreateTopics, CreatePartitions and DeleteTopics that can be rejected for a quota (KIP-599).
 const STRICT_VERSIONS: (i16, i16, i16) = (6, 3, 5);
 
 /// A request that waits for the controller.
 pub(super) struct ControllerCall {
     answer: Option<ControllerResponse>,
-    /// The answers for the parts that were not passed on.
+    /// The responses for the parts that were not forwarded.
     withheld: Vec<ControllerResponse>,
 }
 
 impl ControllerCall {
-    /// Passes on what may be.
+    /// Forwards the permitted parts.
     pub(super) fn begin(context: &mut Context<'_>, mut request: ControllerRequest) -> Self {
         let screened = screen(context, &mut request);
         match screened.and_then(|withheld| check_understood(context, &request).map(|()| withheld)) {
@@ -39,17 +39,17 @@ impl ControllerCall {
         }
     }
 
-    /// Takes the answer.
+    /// Handles the response.
     pub(super) fn handle_controller(&mut self, response: ControllerResponse) {
         self.answer = Some(response);
     }
 
-    /// Whether the controller has answered.
+    /// Whether the controller has responded.
     pub(super) fn is_complete(&self) -> bool {
         self.answer.is_some()
     }
 
-    /// The answer to a complete request.
+    /// The response to a complete request.
     pub(super) fn end(self, context: &Context<'_>) -> AnyResponse {
         use ControllerResponse as Answer;
         let mut answer = self.answer.expect("only complete requests end");
@@ -72,10 +72,10 @@ impl ControllerCall {
     }
 }
 
-/// Takes the parts out of a request that are refused, and returns their answers.
+/// Removes the rejected parts from a request, and returns their responses.
 ///
 /// # Errors
-/// It is refused as a whole.
+/// The whole request is rejected.
 fn screen(context: &mut Context<'_>, request: &mut ControllerRequest) -> Result<Vec<ControllerResponse>, ApiError> {
     use ControllerRequest as Asked;
     let operation = match request {
@@ -127,7 +127,7 @@ fn screen(context: &mut Context<'_>, request: &mut ControllerRequest) -> Result<
     Ok(Vec::new())
 }
 
-/// A controller of an older version would hang up on an API that it does not know, and the client would never hear why.
+/// An older controller would close the connection on an unknown API, and the client would never learn why.
 fn check_understood(context: &Context<'_>, request: &ControllerRequest) -> Result<(), ApiError> {
     use ControllerRequest as Asked;
     match request {
@@ -143,7 +143,7 @@ fn check_understood(context: &Context<'_>, request: &ControllerRequest) -> Resul
     }
 }
 
-/// Takes the rows out that `check` refuses, and answers each as a request of its own.
+/// Removes the rows that `check` rejects, and builds a separate response for each.
 fn withhold<T>(
     rows: &mut Vec<T>,
     mut check: impl FnMut(&T) -> Result<(), ErrorCode>,
@@ -159,7 +159,7 @@ fn withhold<T>(
     answers
 }
 
-/// Whether the caller may make a topic, by a rule about all topics or about this one.
+/// Whether the caller may create a topic, by a permission on the cluster or on this topic.
 pub(super) fn require_creation(context: &Context<'_>, name: &str) -> Result<(), ErrorCode> {
     if context.may(Operation::Create, Resource::CLUSTER) {
         Ok(())
@@ -216,7 +216,7 @@ fn screen_deletion(context: &mut Context<'_>, request: &mut DeleteTopicsRequest)
 }
 
 fn check_deletion(context: &mut Context<'_>, wanted: &DeleteTopicState) -> Result<(), ErrorCode> {
-    // The controller refuses a row with both a name and an id, or with neither, whoever asks.
+    // The controller rejects a row with both a name and an id, or with neither, for any caller.
     if wanted.name.is_some() != (wanted.topic_id == Uuid::ZERO) {
         return Ok(());
     }
@@ -226,7 +226,7 @@ fn check_deletion(context: &mut Context<'_>, wanted: &DeleteTopicState) -> Resul
         None => image.topic_by_id(TopicId(wanted.topic_id.0)),
     };
     if !context.may(Operation::Delete, Resource::CLUSTER) {
-        // The controller may know a topic that this broker does not know yet: nobody has checked the right to that one.
+        // The controller may know a topic that this broker does not know yet, and for which no permission was checked.
         if let Some(name) = &wanted.name {
             context.require(Operation::Describe, Resource::topic(name))?;
         }
@@ -245,7 +245,7 @@ fn maybe_name(context: &Context<'_>, row: &mut DeletableTopicResult) {
     }
 }
 
-/// Whoever may make a topic need not be allowed to read its configuration.
+/// Permission to create a topic does not imply permission to read its configuration.
 fn maybe_hide_configs(context: &Context<'_>, topic: &mut CreatableTopicResult) {
     if topic.error_code == ErrorCode::None.code()
         && !context.may(Operation::DescribeConfigs, Resource::topic(&topic.name))
@@ -260,7 +260,8 @@ fn maybe_hide_configs(context: &Context<'_>, topic: &mut CreatableTopicResult) {
     }
 }
 
-/// Charges partitions that are made or deleted. A client that is in debt is refused if its version can hear that, and else must pause.
+/// Charges created or deleted partitions. A client over its quota is rejected if its version supports that, and
+/// throttled otherwise.
 fn charge(context: &mut Context<'_>, partitions: usize, strict_version: i16) -> Result<(), ErrorCode> {
     let (now, access, caller) = (context.now.mono, context.image.access(), context.caller);
     let debt = context.throttle.charge_mutations(now, access, caller, 0);
@@ -285,7 +286,7 @@ fn screen_token(context: &Context<'_>, request: &mut CreateDelegationTokenReques
     Ok(())
 }
 
-/// Tells the controller who asks about a token, whatever the client has put there.
+/// Sets the requester of a token request, overriding any value from the client.
 fn sign(context: &Context<'_>, requester: &mut String) -> Result<(), ApiError> {
     *requester = context.caller.principal().name().map(ToString::to_string).unwrap_or_default();
     token_requester(context)?;

@@ -1,4 +1,4 @@
-//! One request, several shards: collects their answers into the request's own order.
+//! One request, several shards: collects their responses into the request's own order.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! DescribeLogDirs: the sizes of all logs, from every shard.
 //!
-//! Sources: KIP-113, KIP-827 (room on the disk).
+//! Sources: KIP-113, KIP-827 (free disk space).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ impl LogDirsCall {
     /// Asks every shard.
     ///
     /// # Errors
-    /// The answer to a caller without the right.
+    /// The response for an unauthorized caller.
     pub(super) fn begin(context: &mut Context<'_>, request: DescribeLogDirsRequest) -> Result<Self, Outcome> {
         let refuse = |code: ErrorCode| DescribeLogDirsResponse { error_code: code.code(), ..Default::default() };
         context.require(Operation::Describe, Resource::CLUSTER).map_err(refuse)?;
@@ -52,12 +52,12 @@ impl LogDirsCall {
         self.missing -= 1;
     }
 
-    /// Whether every shard has answered.
+    /// Whether every shard has responded.
     pub(super) fn is_complete(&self) -> bool {
         self.missing == 0
     }
 
-    /// The answer to a complete request.
+    /// The response to a complete request.
     pub(super) fn end(self, context: &Context<'_>) -> DescribeLogDirsResponse {
         let mut topics: BTreeMap<String, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
         for (partition, size) in self.sizes {

@@ -1,4 +1,4 @@
-//! Metadata, with the topics that are made on first use.
+//! Metadata, including automatic topic creation.
 
 use std::collections::BTreeMap;
 
@@ -23,12 +23,12 @@ pub(super) struct MetadataCall {
     wait: Option<Wait>,
 }
 
-/// What an answer waits for, and until when.
+/// What a response waits for, and until when.
 #[derive(Clone, Copy)]
 enum Wait {
     /// For topics to be created. Other topics must not wait until there is a controller.
     Creation(Instant),
-    /// For the controller's word on a leader (`suspected`).
+    /// For the controller's decision on a suspected leader (`suspected_brokers`).
     Leader(Instant),
 }
 
@@ -40,7 +40,7 @@ impl MetadataCall {
     /// Asks the controller for the topics that are named, are missing, and may be created on first use.
     ///
     /// # Errors
-    /// The answer to a request that uses topic ids too early.
+    /// The response to a request that uses topic ids too early.
     pub(super) fn begin(context: &mut Context<'_>, request: MetadataRequest) -> Result<Self, Outcome> {
         let named = |topic: &MetadataRequestTopic| topic.name.is_some() && topic.topic_id == Uuid::ZERO;
         if context.version < TOPIC_ID_VERSION && !request.topics.iter().flatten().all(named) {
@@ -64,7 +64,7 @@ impl MetadataCall {
         Ok(Self { request, refused, wait })
     }
 
-    /// Takes the controller's word on the topics that were missing.
+    /// Handles the controller's response for the missing topics.
     pub(super) fn handle_controller(&mut self, response: ControllerResponse) {
         let ControllerResponse::CreateTopics(response) = response else {
             unreachable!("topics were to be created: {response:?}")
@@ -100,7 +100,7 @@ impl MetadataCall {
         self.wait.is_none()
     }
 
-    /// The answer to a complete request.
+    /// The response to a complete request.
     pub(super) fn end(self, context: &Context<'_>) -> MetadataResponse {
         let mut response = describe::metadata(context, &self.request);
         for topic in &mut response.topics {
@@ -124,7 +124,7 @@ fn refuse_all(request: MetadataRequest) -> MetadataResponse {
     MetadataResponse { topics, ..Default::default() }
 }
 
-/// A topic as it is made on first use.
+/// The definition of an automatically created topic.
 fn new_topic(context: &Context<'_>, name: String) -> CreatableTopic {
     if let Some(topic) = coordinator_topic(context.config, context.image, &name) {
         return topic;

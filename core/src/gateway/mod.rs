@@ -1,5 +1,5 @@
-//! Kafka connections: frames become requests, requests become questions to the shards that know, answers become frames
-//! in the order of the requests.
+//! The gateway serves Kafka connections: it decodes frames into requests, routes them to the responsible shards, and
+//! sends the responses in request order.
 //!
 //! Invariants, asserted by [`Gateway::check`]:
 //! * Every call belongs to a live connection, or to the shard itself.
@@ -72,7 +72,7 @@ pub struct Gateway {
     shards: u16,
     config: Arc<BrokerConfig>,
     image: Arc<Image>,
-    /// Whether the image is a committed one: before, nobody is served but other brokers.
+    /// Whether the image is a committed one. Until then only other brokers are served.
     is_adopted: bool,
     connections: BTreeMap<ConnectionId, Connection>,
     calls: BTreeMap<CallId, Box<Call>>,
@@ -89,7 +89,7 @@ pub struct Gateway {
     bytes_in_progress: usize,
     /// Connections that are not read until that is less.
     held: BTreeSet<ConnectionId>,
-    /// Answers to the shard itself that it has not taken yet.
+    /// Responses to the shard itself that it has not taken yet.
     own_answers: Vec<(Ticket, AnyResponse)>,
     stopping: bool,
 }
@@ -103,7 +103,7 @@ struct Call {
     deadline: Option<Instant>,
 }
 
-/// Where a request's answer goes.
+/// Where a request's response goes.
 #[derive(Clone, Copy)]
 enum Sender {
     Connection(ConnectionId, Slot),
@@ -111,7 +111,8 @@ enum Sender {
 }
 
 impl Gateway {
-    /// The gateway of `shard`, one of `shards` data shards. It serves nothing before it has an image. The nonces of logins come from `seed`.
+    /// The gateway of `shard`, one of `shards` data shards. It serves nothing before it has an image. SASL nonces are
+    /// derived from `seed`.
     pub fn new(shard: ShardId, shards: u16, config: Arc<BrokerConfig>, seed: &[u8]) -> Self {
         let slots = (config.max_incremental_fetch_session_cache_slots as usize).div_ceil(usize::from(shards));
         Self {
@@ -158,7 +159,7 @@ impl Gateway {
         }
     }
 
-    /// Takes a sign that a broker has died.
+    /// Handles a sign that a broker has failed.
     pub fn handle_doubt(&mut self, now: Now, broker: BrokerId) {
         self.suspected.raise(now.mono, broker);
     }
@@ -176,17 +177,18 @@ impl Gateway {
         }
     }
 
-    /// Serves a request of the shard itself as it would another broker's. The answer comes out of [`Self::take_own_answer`].
+    /// Serves a request of the shard itself as it would another broker's. The response comes out of
+    /// [`Self::take_own_answer`].
     pub fn handle_own(&mut self, now: Now, ticket: Ticket, request: AnyRequest, out: &mut Outbox) {
         self.begin(now, Sender::Shard(ticket), Caller::own(now.mono, request.key()), request, out);
     }
 
-    /// An answer to such a request.
+    /// A response to such a request.
     pub fn take_own_answer(&mut self) -> Option<(Ticket, AnyResponse)> {
         self.own_answers.pop()
     }
 
-    /// Takes an answer of a shard that owns partitions.
+    /// Handles a response of a shard that owns partitions.
     pub fn handle_partitions(&mut self, now: Now, ticket: Ticket, response: PartitionResponse, out: &mut Outbox) {
         // A client that went away leaves answers without a call.
         let Some(call) = self.tickets.call(ticket) else { return };
@@ -196,35 +198,35 @@ impl Gateway {
         self.advance(now, call, out, |work, context| work.handle_partitions(context, ticket, response));
     }
 
-    /// Takes an answer of a group coordinator.
+    /// Handles a response of a group coordinator.
     pub fn handle_group(&mut self, now: Now, ticket: Ticket, response: GroupResponse, out: &mut Outbox) {
         let Some(call) = self.tickets.call(ticket) else { return };
         self.tickets.redeem(ticket);
         self.advance(now, call, out, |work, _| work.handle_group(ticket, response));
     }
 
-    /// Takes an answer of a coordinator of transactions.
+    /// Handles a response of a transaction coordinator.
     pub fn handle_txn(&mut self, now: Now, ticket: Ticket, response: TxnResponse, out: &mut Outbox) {
         let Some(call) = self.tickets.call(ticket) else { return };
         self.tickets.redeem(ticket);
         self.advance(now, call, out, |work, _| work.handle_txn(ticket, response));
     }
 
-    /// Takes an answer of the controller.
+    /// Handles a response of the controller.
     pub fn handle_controller(&mut self, now: Now, ticket: Ticket, response: ControllerResponse, out: &mut Outbox) {
         let Some(call) = self.tickets.call(ticket) else { return };
         self.tickets.redeem(ticket);
         self.advance(now, call, out, |work, context| work.handle_controller(context, response));
     }
 
-    /// This broker is not the active controller, as another one believed.
+    /// The request was forwarded here, but this broker is not the active controller.
     pub fn handle_not_controller(&mut self, now: Now, ticket: Ticket, out: &mut Outbox) {
         let Some(call) = self.tickets.call(ticket) else { return };
         self.tickets.redeem(ticket);
         self.advance(now, call, out, |work, _| work.handle_not_controller());
     }
 
-    /// Takes an answer of this node's member of the quorum.
+    /// Handles a response of this node's member of the quorum.
     pub fn handle_quorum(&mut self, now: Now, ticket: Ticket, response: Box<AnyResponse>, out: &mut Outbox) {
         let Some(call) = self.tickets.call(ticket) else { return };
         self.tickets.redeem(ticket);
@@ -239,7 +241,7 @@ impl Gateway {
         [request, login, quota].into_iter().flatten().min()
     }
 
-    /// Answers what has waited long enough.
+    /// Completes the requests whose deadline has passed.
     pub fn handle_timeout(&mut self, now: Now, out: &mut Outbox) {
         self.handle_alarms(now.mono, out);
         while let Some(&(deadline, call)) = self.deadlines.first() {
@@ -250,7 +252,7 @@ impl Gateway {
         }
     }
 
-    /// Answers what is in progress, takes nothing new, closes every connection.
+    /// Completes the requests in progress, accepts no new ones, and closes every connection.
     pub fn handle_stop(&mut self, now: Now, out: &mut Outbox) {
         self.stopping = true;
         for (_, call) in self.deadlines.clone() {
@@ -292,7 +294,7 @@ impl Gateway {
         }
     }
 
-    /// A client that went away wants no answers.
+    /// A client that went away wants no responses.
     fn handle_closed(&mut self, now: Now, id: ConnectionId, out: &mut Outbox) {
         let connection = self.connections.remove(&id);
         self.held.remove(&id);
@@ -312,7 +314,7 @@ impl Gateway {
         }
     }
 
-    /// Lets a call go on, then answers it if that completes it.
+    /// Advances a call, and responds if that completes it.
     fn advance(&mut self, now: Now, id: CallId, out: &mut Outbox, step: impl FnOnce(&mut Work, &mut Context<'_>)) {
         let mut call = self.calls.remove(&id).expect("tickets and deadlines end with their call");
         let mut context = self.context(now, id, &call.caller, out);
@@ -320,7 +322,7 @@ impl Gateway {
         self.settle(now, id, call, out);
     }
 
-    /// Answers a call that is complete, keeps one that is not.
+    /// Responds to a complete call, or keeps an incomplete one.
     fn settle(&mut self, now: Now, id: CallId, mut call: Box<Call>, out: &mut Outbox) {
         let deadline = call.work.deadline();
         if deadline != call.deadline {
@@ -364,7 +366,7 @@ impl Gateway {
         self.free(freed, out);
     }
 
-    /// Takes note that requests were answered; reads everybody again once enough were.
+    /// Releases the bytes of completed requests, and resumes all connections once enough are free.
     fn free(&mut self, bytes: usize, out: &mut Outbox) {
         self.bytes_in_progress -= bytes;
         if self.bytes_in_progress as u64 > self.config.queued_max_unsynced_bytes / 2 {

@@ -1,4 +1,4 @@
-//! Who leads a partition, told to a client that has asked somebody else: it need not ask for metadata first.
+//! Leader hints for a client that contacted the wrong broker, which save it a Metadata request.
 //!
 //! Source: KIP-951.
 
@@ -8,7 +8,7 @@ use super::call::Context;
 use super::describe;
 use crate::ids::{BrokerId, PartitionId};
 
-/// The leaders that one answer names.
+/// The leaders that one response names.
 #[derive(Default)]
 pub(super) struct NewLeaders(BTreeSet<BrokerId>);
 

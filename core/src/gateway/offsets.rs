@@ -1,5 +1,4 @@
-//! ListOffsets, OffsetForLeaderEpoch and DeleteRecords: one question to each partition, the answers in the request's
-//! order.
+//! ListOffsets, OffsetForLeaderEpoch and DeleteRecords: one query per partition, with the results in request order.
 
 use std::time::Duration;
 
@@ -121,7 +120,7 @@ impl OffsetsCall {
             if topic.is_internal() {
                 return Err(ErrorCode::InvalidTopicException);
             }
-            // A topic of neither policy keeps its records for ever, unless it is told otherwise.
+            // A topic of neither policy keeps its records forever, unless it is told otherwise.
             let policy = topic.config.cleanup_policy;
             if policy.compact && !policy.delete {
                 return Err(ErrorCode::PolicyViolation);
@@ -152,7 +151,7 @@ impl OffsetsCall {
         }
     }
 
-    /// Whether every shard has answered.
+    /// Whether every shard has responded.
     pub(super) fn is_complete(&self) -> bool {
         match &self.0 {
             Kind::List(asked) => asked.gather.is_complete(),
@@ -161,7 +160,7 @@ impl OffsetsCall {
         }
     }
 
-    /// The answer to a complete request.
+    /// The response to a complete request.
     pub(super) fn end(self, version: i16) -> AnyResponse {
         match self.0 {
             Kind::List(asked) => {
@@ -185,7 +184,7 @@ impl OffsetsCall {
 }
 
 impl<T> Asked<T> {
-    /// Sends each partition's question to its owner, unless `check` refuses it before anybody looks for the partition.
+    /// Sends each partition's query to its owner, unless `check` rejects it before the partition is looked up.
     fn begin<P, Q>(
         context: &mut Context<'_>,
         topics: impl Iterator<Item = (String, Vec<P>)>,
@@ -240,8 +239,8 @@ fn is_known_timestamp(timestamp: i64, version: i16) -> bool {
     since.map_or(timestamp >= EARLIEST_TIMESTAMP, |since| version >= since)
 }
 
-/// The leader's epoch as a client believes it to be, where −1 stands for "not known". What is below that was an epoch once,
-/// as Kafka sees it, other than in a fetch.
+/// The leader's epoch as a client believes it to be, where −1 stands for "not known". What is below that was an epoch
+/// once, as Kafka sees it, other than in a fetch.
 fn believed_epoch(value: i32) -> Option<LeaderEpoch> {
     (value != -1).then_some(LeaderEpoch(value))
 }

@@ -1,4 +1,4 @@
-//! Produce: routes batches to the shards that own their partitions and answers when all of them have.
+//! Produce: routes batches to the shards that own their partitions, and responds when all have reported.
 //!
 //! Deliberately absent: looking into batches; the owner of the partition validates them.
 
@@ -33,7 +33,7 @@ const TOPIC_ID_VERSION: i16 = 13;
 /// that do not know it.
 const ZSTD_VERSION: i16 = 7;
 
-/// The first version that tells who leads a partition instead, and where that leader is (KIP-951).
+/// The first version that returns the current leader, and where that leader is (KIP-951).
 const CURRENT_LEADER_VERSION: i16 = 10;
 
 /// The first version that knows TRANSACTION_ABORTABLE.
@@ -47,14 +47,14 @@ pub(super) struct ProduceCall {
     /// Topics and partitions as the client named them.
     named: Vec<(TopicRef, Vec<i32>)>,
     acks: Acks,
-    /// Whether the answer is to say where the time went.
+    /// Whether the response is to say where the time went.
     wants_parts: bool,
     gather: Gather<ProduceOutcome>,
 }
 
 impl ProduceCall {
-    /// Sends the batches to their owners. Where `acks` means nothing, nothing is sent, but partitions that do not exist
-    /// are still told so.
+    /// Sends the batches to their owners. With an invalid `acks` nothing is sent, but unknown partitions still get
+    /// their own error.
     pub(super) fn begin(context: &mut Context<'_>, request: ProduceRequest) -> Self {
         let (acks, is_valid) = match request.acks {
             0 => (Acks::None, true),
@@ -98,13 +98,12 @@ impl ProduceCall {
         self.gather.place(ticket, outcomes);
     }
 
-    /// Whether every shard has answered.
+    /// Whether every shard has responded.
     pub(super) fn is_complete(&self) -> bool {
         self.gather.is_complete()
     }
 
-    /// What has become of a complete request. A failure that `acks=0` leaves unanswered closes the connection, since
-    /// nothing else can tell the client.
+    /// The outcome of a complete request. With `acks=0` a failure closes the connection, the only way to signal it.
     pub(super) fn end(self, context: &Context<'_>) -> Outcome {
         let mut outcomes = self.gather.finish().into_iter();
         let parts = parts(context, outcomes.as_slice());
@@ -141,7 +140,7 @@ impl ProduceCall {
     }
 }
 
-/// Where the time of a request went that ends now; none if it wrote nothing.
+/// The latency breakdown of a request that ends now; `None` if it wrote nothing.
 fn parts(context: &Context<'_>, outcomes: &[ProduceOutcome]) -> Option<Parts> {
     let last = |step: fn(&Produced) -> Instant| outcomes.iter().flatten().map(step).max();
     let (taken_at, written_at) = (last(|batch| batch.taken_at)?, last(|batch| batch.written_at)?);
@@ -160,7 +159,7 @@ fn wait(timeout_ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0)).min(limits::REPLICATION_WAIT_MAX)
 }
 
-/// A batch of a transaction needs the right to its id, and so must come with one.
+/// A transactional batch needs permission on its transactional id, so the request must name one.
 fn require_transaction(context: &Context<'_>, request: &ProduceRequest) -> Result<(), ErrorCode> {
     let mut batches = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
     let is_transactional = |data: &PartitionProduceData| matches!(&data.records, Records::Inline(batch) if BatchHeader::parse(batch).is_ok_and(|header| header.is_transactional()));

@@ -10,11 +10,11 @@ use super::call::Context;
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::ids::ProducerId;
 
-/// Ids of this shard's block that nobody has got yet.
+/// The unused ids of this shard's block.
 #[derive(Debug, Default)]
 pub(super) struct ProducerIds(Range<i64>);
 
-/// Takes an unused id. None if a block had to be asked for: its answer goes to [`take_from_block`].
+/// Takes an unused id. None if a block had to be asked for: its response goes to [`take_from_block`].
 pub(super) fn take(context: &mut Context<'_>) -> Option<Result<ProducerId, ErrorCode>> {
     if let Some(id) = context.producer_ids.0.next() {
         return Some(Ok(ProducerId(id)));
@@ -44,7 +44,7 @@ fn block(response: &AllocateProducerIdsResponse) -> Result<Range<i64>, ErrorCode
     let ids = response.producer_id_start..response.producer_id_start.saturating_add(response.producer_id_len.into());
     match ErrorCode::try_from(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
         ErrorCode::None if !ids.is_empty() => Ok(ids),
-        // What is between the broker and the controller; it passes.
+        // A transient error between the broker and the controller.
         ErrorCode::None | ErrorCode::NotController | ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered => {
             Err(ErrorCode::CoordinatorNotAvailable)
         }

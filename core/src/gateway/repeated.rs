@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A topic's name and what is asked of its partitions.
 type TopicOf<P> = (String, Vec<P>);
 
-/// Puts the partitions of each topic together, one row for each and what is asked last of it; and tells which were named
-/// more than once.
+/// Puts the partitions of each topic together, one row for each and what is asked last of it; and tells which were
+/// named more than once.
 pub(super) fn merged<P>(
     topics: impl Iterator<Item = (String, Vec<P>)>,
     index_of: impl Fn(&P) -> i32,

@@ -1,8 +1,9 @@
-//! Brokers that have probably just died, while the metadata still say that they lead.
+//! Suspected brokers: those that have probably just failed, while the metadata still lists them as leaders.
 //!
-//! A client loses its connection to a killed leader at the same moment as that leader's followers do, and asks for metadata at once.
-//! The controller needs some tens of milliseconds more. A client that is told of the old leader believes it, and asks again only after
-//! seconds. So the answer waits until the image has another leader. If the broker lives after all, the wait ends by time.
+//! A client loses its connection to a killed leader at the same moment as the followers do, and requests metadata at
+//! once. The controller needs some tens of milliseconds more. A client that receives the old leader refreshes again
+//! only after seconds, so the response is delayed until the image has a new leader. If the broker is alive after all,
+//! the wait times out.
 
 use std::collections::BTreeMap;
 
@@ -14,25 +15,26 @@ use crate::limits::LEADER_DOUBT_MAX;
 use crate::metadata::{Image, Topic};
 use crate::time::Instant;
 
-/// Until when each broker is in doubt.
+/// The time until which each broker is suspected.
 #[derive(Debug, Default)]
 pub(super) struct SuspectedBrokers(BTreeMap<BrokerId, Instant>);
 
 impl SuspectedBrokers {
-    /// A connection to a broker broke. More of that does not prolong a doubt, so a bad link cannot keep answers waiting for ever.
+    /// Suspects a broker whose connection broke. Repeats do not extend the time, so a bad link cannot delay responses
+    /// forever.
     pub(super) fn raise(&mut self, now: Instant, broker: BrokerId) {
         self.0.retain(|_, until| *until > now);
         self.0.entry(broker).or_insert(now + LEADER_DOUBT_MAX);
     }
 
-    /// The image says what has become of some of them. Returns whether there was any doubt.
+    /// Drops the brokers that the image has fenced. Returns whether any broker was suspected.
     pub(super) fn settle(&mut self, image: &Image) -> bool {
         let was_any = !self.0.is_empty();
         self.0.retain(|broker, _| image.is_unfenced(*broker));
         was_any
     }
 
-    /// Until when an answer would name a leader that is in doubt; none if it does not now.
+    /// The time until which a response would name a suspected leader; `None` if it names none.
     pub(super) fn last(&self, now: Instant, image: &Image, request: &MetadataRequest) -> Option<Instant> {
         self.0.values().find(|until| **until > now)?;
         let named = |topic: &MetadataRequestTopic| match topic.topic_id {

@@ -1,12 +1,12 @@
-//! Holds clients to their [quotas](crate::metadata::quota): a request is answered first, with how long to pause, and then its
-//! connection is not read for that long.
+//! Enforces client [quotas](crate::metadata::quota). The response is sent first, with the throttle time, and then the
+//! connection is muted for that long.
 //!
-//! An account says until when its use is paid for. With 1 MB/s, a request of 3 MB pays from a second ago, which is the burst that is
-//! allowed, until two seconds from now: that is the pause. A quota is the broker's, not a shard's, so shards tell each other what
-//! their clients have used, a little later.
+//! An account stores the time until which its usage is paid for. At 1 MB/s, a request of 3 MB covers the time from one
+//! second ago, the allowed burst, until two seconds from now, so the throttle time is two seconds. A quota applies per
+//! broker, so shards exchange their clients' usage after a short delay.
 //!
-//! Sources: KIP-219 (answer first), KIP-599 (changes of metadata are refused instead).
-//! Deliberately absent: measuring the time of a request. The core has no clock for it, so a request costs by its size.
+//! Sources: KIP-219 (respond first), KIP-599 (metadata changes are rejected instead).
+//! Deliberately absent: measuring a request's time. The core has no clock, so the cost is estimated from the size.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -28,7 +28,7 @@ use crate::time::Instant;
 
 /// What every request costs of a core, in seconds.
 const REQUEST_COST: f64 = 20e-6;
-/// And each byte of it and of the records in its answer.
+/// And each byte of it and of the records in its response.
 const BYTE_COST: f64 = 1e-9;
 /// How long a shard gathers what its clients use before it tells the others.
 const SHARE_DELAY: Duration = Duration::from_millis(20);
@@ -65,7 +65,8 @@ impl Throttle {
         }
     }
 
-    /// Charges a request that is being answered with so many bytes of records, and returns how long its client must pause.
+    /// Charges a request that is being answered with so many bytes of records, and returns how long its client must
+    /// pause.
     pub(super) fn charge_request(
         &mut self,
         now: Instant,
@@ -84,7 +85,7 @@ impl Throttle {
         bytes.max(self.charge(now, quota_of(access, caller, QuotaKind::RequestTime), percent))
     }
 
-    /// Charges partitions that are made or deleted; with none, only looks.
+    /// Charges created or deleted partitions. With none, it only checks the quota.
     pub(super) fn charge_mutations(
         &mut self,
         now: Instant,
@@ -95,7 +96,7 @@ impl Throttle {
         self.charge(now, quota_of(access, caller, QuotaKind::Mutations), partitions as f64)
     }
 
-    /// Charges a new connection, and returns how long it must wait. None if it is refused, and then it costs nothing.
+    /// Charges a new connection, and returns its delay. `None` if it is rejected, which costs nothing.
     pub(super) fn charge_connection(&mut self, now: Instant, access: &Access, peer: IpAddr) -> Option<Duration> {
         let kind = QuotaKind::Connections;
         let rate =
@@ -111,18 +112,18 @@ impl Throttle {
         }
     }
 
-    /// Forgets all debts: they were reckoned by quotas that have changed.
+    /// Resets all accounts, because the quotas have changed.
     pub(super) fn forgive(&mut self) {
         self.accounts.clear();
         self.unshared.0.clear();
     }
 
-    /// When there is something to tell, or somebody to read again.
+    /// When usage must be shared or a connection unmuted.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         self.share_at.into_iter().chain(self.muted.first()).min()
     }
 
-    /// Tells the other shards, if it is time.
+    /// Sends the usage to the other shards, if that is due.
     pub(super) fn maybe_share(&mut self, now: Instant, out: &mut Outbox) {
         if self.share_at.take_if(|at| *at <= now).is_some() {
             let used = std::mem::take(&mut self.unshared);
@@ -163,8 +164,8 @@ pub(super) fn fetch_rate(access: &Access, caller: &Caller) -> Option<u64> {
     quota_of(access, caller, QuotaKind::FetchedBytes).map(|(_, rate)| rate as u64)
 }
 
-/// The most specific quota for a caller, and the account that it goes on: the user counts more than the client id, a name more than
-/// the default. Nodes have none.
+/// The most specific quota for a caller, and the account that it goes on: the user counts more than the client id, a
+/// name more than the default. Nodes have none.
 fn quota_of(access: &Access, caller: &Caller, kind: QuotaKind) -> Option<(Account, f64)> {
     let user = Whom::Named(Arc::clone(caller.principal().name().filter(|_| access.has_quotas())?));
     let client_id = caller.client_id.as_deref().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! How long requests take, from their first byte until the gateway has the answer. The driver times the sending.
+//! Request latency, from the first byte until the gateway has the response. The driver times the sending.
 
 use highwater_wire::ApiKey;
 
@@ -16,7 +16,8 @@ impl Gateway {
         measures.requests.clone_from(&self.requests);
     }
 
-    /// Counts a request that is answered now, and reports it if it was slow. Returns what the driver times its answer by.
+    /// Counts a request that is answered now, and reports it if it was slow. Returns what the driver times its response
+    /// by.
     pub(super) fn note_time(&mut self, now: Instant, caller: &Caller, out: &mut Outbox) -> Answered {
         let (api, took, parts) = (caller.api, caller.read + (now - caller.began), caller.parts.get());
         self.requests.note(api, took, parts);

@@ -1,4 +1,4 @@
-//! How requests name topics, and what the metadata says of those names.
+//! Resolves the topics that requests name against the metadata.
 
 use highwater_security::acl::{Operation, Resource};
 use highwater_wire::{ErrorCode, Uuid};
@@ -22,7 +22,7 @@ impl TopicRef {
         if by_id { Self::Id(TopicId(id.0)) } else { Self::Name(name) }
     }
 
-    /// The two fields of the answer, one of which is empty.
+    /// The two fields of the response, one of which is empty.
     pub(super) fn into_wire(self) -> (String, Uuid) {
         match self {
             Self::Name(name) => (name, Uuid::ZERO),

@@ -1,4 +1,4 @@
-//! What serving each API takes: dispatch only.
+//! Dispatches each API to its handler.
 
 use highwater_security::sasl::Step;
 use highwater_wire::{AnyRequest, AnyResponse};
@@ -46,7 +46,7 @@ impl Work {
     /// Begins to serve a request.
     ///
     /// # Errors
-    /// What has become of it, where nothing has to be waited for.
+    /// The outcome of a request that completes at once.
     pub(super) fn begin(context: &mut Context<'_>, request: AnyRequest) -> Result<Self, Outcome> {
         Ok(match request {
             AnyRequest::ApiVersions(request) => {
@@ -124,7 +124,7 @@ impl Work {
         })
     }
 
-    /// Takes an answer of a shard that owns partitions.
+    /// Handles a response of a shard that owns partitions.
     pub(super) fn handle_partitions(&mut self, context: &mut Context<'_>, ticket: Ticket, response: PartitionResponse) {
         match (self, response) {
             (Self::Produce(call), PartitionResponse::Produced(outcomes)) => call.place(ticket, outcomes),
@@ -138,19 +138,19 @@ impl Work {
         }
     }
 
-    /// Takes an answer of a group coordinator.
+    /// Handles a response of a group coordinator.
     pub(super) fn handle_group(&mut self, ticket: Ticket, response: GroupResponse) {
         let Self::Groups(call) = self else { unreachable!("no coordinator was asked: {response:?}") };
         call.place(ticket, response);
     }
 
-    /// Takes an answer of a coordinator of transactions.
+    /// Handles a response of a transaction coordinator.
     pub(super) fn handle_txn(&mut self, ticket: Ticket, response: TxnResponse) {
         let Self::Transactions(call) = self else { unreachable!("no coordinator was asked: {response:?}") };
         call.place(ticket, response);
     }
 
-    /// Takes an answer of the controller.
+    /// Handles a response of the controller.
     pub(super) fn handle_controller(&mut self, context: &mut Context<'_>, response: ControllerResponse) {
         match self {
             Self::Metadata(call) => call.handle_controller(response),
@@ -172,19 +172,19 @@ impl Work {
         }
     }
 
-    /// Takes an answer of this node's member of the quorum.
+    /// Handles a response of this node's member of the quorum.
     pub(super) fn handle_quorum(&mut self, response: Box<AnyResponse>) {
         let Self::Quorum(answer) = self else { unreachable!("the quorum was not asked: {response:?}") };
         *answer = Some(response);
     }
 
-    /// Takes what the slow part of a login has found.
+    /// Handles the result of an expensive credential check.
     pub(super) fn handle_login_checked(&mut self, context: &mut Context<'_>, step: Step) {
         let Self::Login(call) = self else { unreachable!("only logins are checked") };
         call.handle_checked(context, step);
     }
 
-    /// This broker is not the active controller, as another one believed.
+    /// The request was forwarded here, but this broker is not the active controller.
     pub(super) fn handle_not_controller(&mut self) {
         let Self::Envelope(call) = self else { unreachable!("only envelopes are told so") };
         call.handle_not_controller();
@@ -250,7 +250,7 @@ impl Work {
         }
     }
 
-    /// What has become of a complete request.
+    /// The outcome of a complete request.
     pub(super) fn end(self, context: &mut Context<'_>) -> Outcome {
         match self {
             Self::Produce(call) => call.end(context),
@@ -270,7 +270,7 @@ impl Work {
         }
     }
 
-    /// Stops what goes on elsewhere for a request that nobody waits for any more.
+    /// Cancels the work on other shards for an abandoned request.
     pub(super) fn cancel(&self, context: &mut Context<'_>) {
         if let Self::Fetch(call) = self {
             call.cancel(context);

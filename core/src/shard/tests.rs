@@ -24,7 +24,7 @@ use crate::partition::directory;
 use crate::replicated::{Origin, StateMachine};
 use crate::time::WallMs;
 
-/// Asks, lets everything be synced, and returns the answer.
+/// Asks, lets everything be synced, and returns the response.
 macro_rules! ask {
     ($world:expr, $api:ident, $request:expr, $version:expr) => {{
         $world.send($request, $version);
@@ -66,7 +66,7 @@ struct World {
     halt: Option<Halt>,
     /// Jobs that run when a test says so, if it wants to say so.
     held_jobs: Option<Vec<(JobId, Job)>>,
-    /// Whether nobody decides about the metadata.
+    /// Whether no controller is active.
     lacks_controller: bool,
 }
 
@@ -323,7 +323,7 @@ fn records_len(response: &FetchResponse) -> usize {
     response.responses.iter().flat_map(|topic| &topic.partitions).map(|row| row.records.len()).sum()
 }
 
-/// The differential test found it: a reader that allows a partition no bytes still gets the first batch.
+/// A reader that allows a partition no bytes still gets the first batch.
 #[test]
 fn the_first_batch_is_returned_whatever_the_limits() {
     let mut world = World::new();
@@ -334,8 +334,7 @@ fn the_first_batch_is_returned_whatever_the_limits() {
     assert!(records_len(&world.fetched()) > 0);
 }
 
-/// The differential test found it: the first batch, read in spite of its partition's limit, was not counted, and the
-/// answer was larger than was asked for.
+/// The first batch is read despite its partition's limit, and counts towards the limit of the response.
 #[test]
 fn what_the_first_batch_takes_beyond_its_limit_is_missing_from_the_others() {
     let mut world = World::new();
@@ -351,7 +350,7 @@ fn what_the_first_batch_takes_beyond_its_limit_is_missing_from_the_others() {
     }
 }
 
-/// The differential test found it: a topic cannot ask for more replicas in sync than it has.
+/// A topic cannot require more in-sync replicas than it has replicas.
 #[test]
 fn a_topic_with_fewer_replicas_than_must_be_in_sync_is_written_to() {
     let mut world = World::new();
@@ -361,7 +360,7 @@ fn a_topic_with_fewer_replicas_than_must_be_in_sync_is_written_to() {
     assert_eq!(world.produced()[0].responses[0].partition_responses[0].error_code, 0);
 }
 
-/// The differential test found it: `acks` that mean nothing are told only of partitions that exist.
+/// Invalid `acks` are reported only for partitions that exist.
 #[test]
 fn a_partition_that_does_not_exist_is_told_before_acks_that_mean_nothing() {
     let mut world = World::new();
@@ -371,7 +370,7 @@ fn a_partition_that_does_not_exist_is_told_before_acks_that_mean_nothing() {
     }
 }
 
-/// The differential test found it: Kafka tells a producer where the log begins unless its bytes are no batch at all.
+/// Kafka returns the log start offset to a producer unless its bytes are no batch at all.
 #[test]
 fn a_refused_batch_is_told_where_the_log_begins() {
     let mut world = World::new();
@@ -758,7 +757,8 @@ fn the_batch_behind_one_that_found_no_room_is_not_out_of_order() {
     assert_eq!([1, 2].map(|sequence| send(&mut world, sequence)), [ErrorCode::None; 2]);
 }
 
-/// Followers of idle partitions gave their connections up all the time where `replica.fetch.wait.max.ms` was above ten seconds.
+/// Followers of idle partitions gave their connections up all the time where `replica.fetch.wait.max.ms` was above ten
+/// seconds.
 #[test]
 fn a_follower_waits_longer_for_its_leader_than_it_lets_it_wait_for_bytes() {
     let config = BrokerConfig::from_pairs([("replica.fetch.wait.max.ms", "60000", "test")]).unwrap();

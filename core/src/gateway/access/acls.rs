@@ -1,4 +1,4 @@
-//! DescribeAcls, and ExplainAccess, which names what decides.
+//! DescribeAcls, and ExplainAccess, which names the ACL that decides an operation.
 
 use std::net::IpAddr;
 
@@ -13,10 +13,10 @@ use highwater_wire::{
 use crate::controller::{ApiError, acl_filter};
 use crate::gateway::call::Context;
 
-/// What clients are told with SECURITY_DISABLED.
+/// The message that accompanies SECURITY_DISABLED.
 pub(in crate::gateway) const NO_AUTHORIZER: &str = "this broker has no authorizer: everybody may do everything";
 
-/// Answers DescribeAcls.
+/// Handles DescribeAcls.
 pub(in crate::gateway) fn describe_acls(context: &Context<'_>, request: DescribeAclsRequest) -> DescribeAclsResponse {
     let resources = matching(context, request);
     let (error_code, error_message) = ApiError::on_wire(resources.as_ref().err());
@@ -55,7 +55,7 @@ fn matching(context: &Context<'_>, request: DescribeAclsRequest) -> Result<Vec<D
     Ok(resources.collect())
 }
 
-/// Answers ExplainAccess. It tells no more than DescribeAcls does, and needs the same right.
+/// Handles ExplainAccess. It reveals no more than DescribeAcls, and needs the same permission.
 pub(in crate::gateway) fn explain(context: &Context<'_>, request: &ExplainAccessRequest) -> ExplainAccessResponse {
     match verdict(context, request) {
         Ok((is_allowed, reason)) => ExplainAccessResponse { is_allowed, reason: Some(reason), ..Default::default() },

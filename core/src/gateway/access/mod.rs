@@ -1,4 +1,4 @@
-//! What is told about users, rules, tokens and quotas, from the metadata image.
+//! The Describe APIs for users, ACLs, delegation tokens and quotas, served from the metadata image.
 
 mod acls;
 mod quotas;

@@ -15,7 +15,7 @@ const NAMED: i8 = 0;
 const DEFAULT: i8 = 1;
 const ANY: i8 = 2;
 
-/// Answers it.
+/// Handles DescribeClientQuotas.
 pub(in crate::gateway) fn describe_quotas(
     context: &Context<'_>,
     request: &DescribeClientQuotasRequest,

@@ -1,4 +1,4 @@
-//! DescribeDelegationToken, and who may ask about tokens at all.
+//! DescribeDelegationToken, and the check of which callers may use the token APIs.
 
 use highwater_security::Principal;
 use highwater_security::acl::{Operation, Resource, ResourceType};
@@ -13,7 +13,7 @@ use crate::metadata::record::Token;
 /// The user who asks about tokens.
 ///
 /// # Errors
-/// The caller has not said who it is, or has shown a token: with that it could make itself the next one, for ever.
+/// The caller is unauthenticated, or authenticated with a token, with which it could obtain new tokens indefinitely.
 pub(in crate::gateway) fn token_requester<'a>(context: &Context<'a>) -> Result<&'a str, ErrorCode> {
     let identity = &context.caller.identity;
     let name =
@@ -21,7 +21,7 @@ pub(in crate::gateway) fn token_requester<'a>(context: &Context<'a>) -> Result<&
     name.map(|name| &**name).ok_or(ErrorCode::DelegationTokenRequestNotAllowed)
 }
 
-/// Answers DescribeDelegationToken.
+/// Handles DescribeDelegationToken.
 pub(in crate::gateway) fn describe_tokens(
     context: &Context<'_>,
     request: &DescribeDelegationTokenRequest,

@@ -1,4 +1,4 @@
-//! DescribeUserScramCredentials: who has a password, and nothing of it.
+//! DescribeUserScramCredentials: lists the users with a password, without any secret.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::controller::ApiError;
 use crate::gateway::call::Context;
 use crate::metadata::Access;
 
-/// Answers it.
+/// Handles DescribeUserScramCredentials.
 pub(in crate::gateway) fn describe_users(
     context: &Context<'_>,
     request: &DescribeUserScramCredentialsRequest,

@@ -1,4 +1,4 @@
-//! Whom a listener knows: the users and tokens of the metadata or, between nodes, the one login of the configuration.
+//! A listener's accounts: the users and tokens in the metadata or, between nodes, the configured credentials.
 
 use std::sync::Arc;
 
@@ -51,7 +51,7 @@ impl Accounts for ListenerAccounts<'_> {
         Some((Arc::clone(&bearer.rules), self.signing_keys.clone()?))
     }
 
-    /// The founder's raft id is random, the same on all brokers, and unknown to whoever is not in.
+    /// The first node's Raft id is random, the same on all brokers, and unknown to unauthenticated clients.
     fn salt(&self, name: &str, hash: Hash) -> Vec<u8> {
         let founder = self.image.founder().map_or(0, |founder| founder.0);
         let seed = format!("{}:{founder}:{}", self.image.cluster_id(), hash.code());

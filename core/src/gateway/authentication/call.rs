@@ -16,10 +16,10 @@ use crate::limits::LOGIN_WAIT_MAX;
 use crate::outbox::{CloseReason, Flow};
 use crate::time::Instant;
 
-/// The first version of SaslHandshake after which the login goes on in SaslAuthenticate.
+/// The first version of SaslHandshake that is followed by SaslAuthenticate rather than raw SASL messages.
 const FRAMED_VERSION: i16 = 1;
 
-/// Answers SaslHandshake.
+/// Handles SaslHandshake.
 pub(in crate::gateway) fn handshake(context: &mut Context<'_>, request: &SaslHandshakeRequest) -> Outcome {
     let enabled = &context.config.access.logins[context.listener_name()].mechanisms;
     let answer = |code: ErrorCode| SaslHandshakeResponse {
@@ -53,7 +53,7 @@ pub(in crate::gateway) struct AuthenticationCall {
 
 enum Phase {
     Checking(Ticket),
-    /// The client hears of its failure only then, so that it cannot try passwords as fast as it can connect.
+    /// The failure is reported only at this time, which limits the rate of password guesses.
     Delaying(Instant, AuthenticationFailure),
     Ended(Outcome),
 }
@@ -62,7 +62,7 @@ impl AuthenticationCall {
     /// Takes the client's message.
     ///
     /// # Errors
-    /// The answer, where no login is under way.
+    /// The response, if no authentication is in progress.
     pub fn begin(context: &mut Context<'_>, request: &SaslAuthenticateRequest) -> Result<Self, Outcome> {
         let under_way = session(context).map(|(_, session)| &mut session.stage);
         let under_way = under_way.filter(|stage| matches!(stage, Stage::Exchanging(..)));
@@ -96,7 +96,7 @@ impl AuthenticationCall {
         }
     }
 
-    /// Tells it, and nothing of the reason.
+    /// Sends the failure, without its cause.
     pub fn handle_deadline(&mut self) {
         let Phase::Delaying(_, failure) = &self.phase else { unreachable!("only a failure waits for time to pass") };
         let reason = CloseReason::Login(failure.clone());
@@ -112,7 +112,7 @@ impl AuthenticationCall {
         matches!(self.phase, Phase::Ended(_))
     }
 
-    /// What has become of a complete request.
+    /// The outcome of a complete request.
     pub fn end(self) -> Outcome {
         let Phase::Ended(outcome) = self.phase else { unreachable!("only complete requests end") };
         outcome
@@ -156,7 +156,7 @@ impl Method {
         }
     }
 
-    /// Lets a connection in, and returns for how long.
+    /// Marks a connection as authenticated, and returns its session lifetime.
     fn admit(self, context: &mut Context<'_>, identity: Identity) -> Result<Option<Duration>, AuthenticationFailure> {
         let now = context.now;
         let left =

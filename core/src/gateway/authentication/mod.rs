@@ -1,4 +1,4 @@
-//! Who is at the other end of a connection: by its listener, by its certificate, or by SASL.
+//! Authentication of a connection: by its listener, by its certificate, or by SASL.
 //!
 //! ```text
 //! Choosing ──SaslHandshake──▶ Exchanging ──SaslAuthenticate──▶ Judging ──▶ In ──SaslHandshake──▶ Exchanging …
@@ -6,11 +6,12 @@
 //! ```
 //!
 //! Invariants:
-//! * Until a connection is `In` it is answered nothing but ApiVersions and the login, a few small requests, for a limited time.
-//! * A connection that logs in again stays the same principal.
-//! * One slow check runs at a time, off the shard's thread: a flood of passwords delays other passwords, and nothing else.
+//! * Until a connection is `In`, it may send only a few small ApiVersions and SASL requests, for a limited time.
+//! * Reauthentication cannot change the principal.
+//! * One expensive check runs at a time, off the shard's thread, so a flood of passwords delays only other
+//!   authentications.
 //!
-//! Sources: KIP-43, KIP-152, KIP-306 (delayed failures), KIP-368 (logging in again).
+//! Sources: KIP-43, KIP-152, KIP-306 (delayed failures), KIP-368 (reauthentication).
 
 mod accounts;
 mod call;
@@ -31,10 +32,10 @@ use crate::limits::{LOGIN_REQUESTS_MAX, LOGIN_WAIT_MAX};
 use crate::outbox::{Job, Outbox};
 use crate::time::Instant;
 
-/// The connections of one shard that log in by SASL.
+/// The SASL state of one shard's connections.
 pub(super) struct Authenticator {
     sessions: BTreeMap<ConnectionId, Session>,
-    /// When those that are not in yet are given up.
+    /// The deadlines of unfinished authentications.
     deadlines: Alarms,
     /// Slow checks that have not begun, the oldest first.
     checks: BTreeMap<Ticket, Check>,
@@ -46,7 +47,7 @@ pub(super) struct Authenticator {
 
 struct Session {
     stage: Stage,
-    /// Who has logged in last, and how.
+    /// The result of the last successful authentication.
     admitted: Option<(Identity, Mechanism)>,
     /// Since it was last `In`.
     requests: u8,
@@ -59,7 +60,7 @@ enum Stage {
     In { until: Option<Instant> },
 }
 
-/// How a connection has chosen to log in.
+/// The mechanism and framing that a connection has chosen.
 #[derive(Clone, Copy)]
 struct Method {
     mechanism: Mechanism,
@@ -67,39 +68,39 @@ struct Method {
     is_bare: bool,
 }
 
-/// Why a connection is not let in, or not any more.
+/// The reason why authentication or reauthentication failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthenticationFailure {
-    /// It has asked for something before it was in.
+    /// The client sent another request before authenticating.
     #[error("it asks for {0} before it has logged in: the listener needs SASL")]
     OutOfTurn(ApiKey),
-    /// It takes too long, or too many requests.
+    /// Authentication took too long, or too many requests.
     #[error("it has not logged in within {} s and {LOGIN_REQUESTS_MAX} requests", LOGIN_WAIT_MAX.as_secs())]
     Unfinished,
-    /// It has not logged in again in time.
+    /// The client did not reauthenticate in time.
     #[error("its session has expired")]
     Expired,
-    /// It wants a mechanism that it cannot have.
+    /// The requested mechanism is not available.
     #[error("the mechanism {0:?} is not in sasl.enabled.mechanisms, or not the one that it has used before")]
     Mechanism(String),
-    /// It has not proved who it is.
+    /// The credentials are invalid.
     #[error("{0}: {1}")]
     Unproven(Mechanism, highwater_security::sasl::Failure),
-    /// It has logged in again as somebody else.
+    /// The client reauthenticated as another principal.
     #[error("it was {0}, and logs in again as {1}")]
     OtherPrincipal(Principal, Principal),
-    /// Its certificate names no user.
+    /// The certificate maps to no principal.
     #[error("ssl.principal.mapping.rules make no user's name of the certificate {0:?}")]
     Unmapped(String),
-    /// It has come to the listener of the nodes with the certificate of a user.
+    /// The client presented a user's certificate on the inter-node listener.
     #[error("{0} is not in super.users, as whoever uses the listener between nodes must be")]
     NoNode(Principal),
 }
 
-/// Who is at the other end of a connection without SASL.
+/// The identity of a connection without SASL.
 ///
 /// # Errors
-/// Its certificate does not let it in.
+/// Its certificate is not accepted.
 pub(super) fn identify(
     config: &BrokerConfig,
     listener: usize,
@@ -125,7 +126,7 @@ pub(super) fn identify(
 }
 
 impl Authenticator {
-    /// Nobody is there yet. The seed is secret, and another one at every start.
+    /// No connections yet. The seed is secret, and differs at every startup.
     pub(super) fn new(seed: &[u8]) -> Self {
         Self {
             sessions: BTreeMap::new(),
@@ -154,13 +155,13 @@ impl Authenticator {
         self.signing_keys.insert(listener, keys);
     }
 
-    /// Who a connection has logged in as; nobody until then.
+    /// The identity that a connection has authenticated as, if it has.
     pub(super) fn identity(&self, id: ConnectionId) -> Identity {
         let admitted = self.sessions.get(&id).and_then(|session| session.admitted.as_ref());
         admitted.map_or_else(|| Identity::of(Principal::anonymous()), |(identity, _)| identity.clone())
     }
 
-    /// Whether a connection's next frame is a message of its login, and no request.
+    /// Whether a connection's next frame is a raw SASL message rather than a request.
     pub(super) fn expects_bare(&self, id: ConnectionId) -> bool {
         matches!(
             self.sessions.get(&id),
@@ -184,12 +185,12 @@ impl Authenticator {
         }
     }
 
-    /// When the next connection has had its time.
+    /// The earliest authentication deadline.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         self.deadlines.first()
     }
 
-    /// A connection that has had its time.
+    /// A connection whose authentication has timed out.
     pub(super) fn take_overdue(&mut self, now: Instant) -> Option<ConnectionId> {
         self.deadlines.take_due(now)
     }

@@ -1,4 +1,4 @@
-//! Groups as administrators see them: described, listed, deleted, whichever coordinators they belong to.
+//! The admin APIs that describe, list and delete groups across coordinators.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use crate::group::{GroupCall, GroupResponse};
 use crate::ids::PartitionId;
 use crate::metadata::OFFSETS_TOPIC;
 
-/// Where the answer for each group of the request stands: in which coordinator's answer, at which place.
+/// Where the response for each group of the request stands: in which coordinator's response, at which place.
 pub(super) struct Order {
     rows: Vec<(usize, usize)>,
     /// Whether the client has asked what it may do to each group.
@@ -101,13 +101,13 @@ impl Order {
         if is_told { context.operations(Resource::group(group)) } else { i32::MIN }
     }
 
-    /// One answer for each group of the request, in its order.
+    /// One response for each group of the request, in its order.
     fn restore<T: Default>(&self, mut parts: Vec<Vec<T>>) -> Vec<T> {
         self.rows.iter().map(|&(part, place)| std::mem::take(&mut parts[part][place])).collect()
     }
 }
 
-/// The answer to DescribeGroups.
+/// The response to DescribeGroups.
 pub(super) fn described(context: &Context<'_>, order: &Order, answers: Vec<GroupResponse>) -> AnyResponse {
     let parts = answers.into_iter().map(|answer| match answer {
         GroupResponse::DescribeGroups(groups) => groups,
@@ -120,7 +120,7 @@ pub(super) fn described(context: &Context<'_>, order: &Order, answers: Vec<Group
     DescribeGroupsResponse { groups, ..Default::default() }.into()
 }
 
-/// The answer to ConsumerGroupDescribe.
+/// The response to ConsumerGroupDescribe.
 pub(super) fn consumers_described(context: &Context<'_>, order: &Order, answers: Vec<GroupResponse>) -> AnyResponse {
     let parts = answers.into_iter().map(|answer| match answer {
         GroupResponse::ConsumerGroupDescribe(groups) => groups,
@@ -146,7 +146,7 @@ pub(super) fn consumers_described(context: &Context<'_>, order: &Order, answers:
     ConsumerGroupDescribeResponse { groups, ..Default::default() }.into()
 }
 
-/// The answer to DeleteGroups.
+/// The response to DeleteGroups.
 pub(super) fn deleted(order: &Order, answers: Vec<GroupResponse>) -> AnyResponse {
     let parts = answers.into_iter().map(|answer| match answer {
         GroupResponse::DeleteGroups(results) => results,
@@ -156,7 +156,7 @@ pub(super) fn deleted(order: &Order, answers: Vec<GroupResponse>) -> AnyResponse
     DeleteGroupsResponse { results, ..Default::default() }.into()
 }
 
-/// The answer to ListGroups: all that the caller may see, or why some of it is missing.
+/// The response to ListGroups: all that the caller may see, or why some of it is missing.
 pub(super) fn listed(context: &Context<'_>, answers: Vec<GroupResponse>) -> AnyResponse {
     let mut response = ListGroupsResponse::default();
     for answer in answers {

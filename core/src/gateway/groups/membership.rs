@@ -1,4 +1,4 @@
-//! Joining, syncing, keeping and leaving a group: one coordinator, one answer.
+//! The APIs that join, sync, heartbeat and leave a group. Each involves one coordinator.
 
 use highwater_security::acl::{Operation, Resource};
 use highwater_wire::heartbeat::HeartbeatRequest;
@@ -85,7 +85,7 @@ impl GroupsCall {
     }
 }
 
-/// The answer of the only coordinator.
+/// The response of the only coordinator.
 pub(super) fn only(answer: GroupResponse, version: i16) -> AnyResponse {
     match answer {
         GroupResponse::JoinGroup(mut response) => {

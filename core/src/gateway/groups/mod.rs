@@ -1,7 +1,7 @@
-//! Requests about groups: found, routed to the coordinators that know, gathered in the request's order.
+//! Group requests: routes them to their coordinators, and gathers the results in request order.
 //!
-//! A group belongs to the partition of `__consumer_offsets` that its id hashes to, as in Kafka, and is coordinated by the
-//! shard that leads it. One request becomes one question for each coordinator that it concerns.
+//! As in Kafka, a group belongs to the partition of `__consumer_offsets` that its id hashes to. The shard that leads
+//! that partition coordinates it. A request becomes one message for each coordinator involved.
 //!
 //! Sources: KIP-699 (several groups at once), KIP-709, KIP-848.
 
@@ -27,9 +27,9 @@ pub(super) struct GroupsCall {
     assemble: Assemble,
 }
 
-/// How the coordinators' answers become the answer to the request.
+/// How the coordinators' answers become the response to the request.
 enum Assemble {
-    /// The only answer is the answer.
+    /// The single coordinator's response is returned unchanged.
     Only,
     Leave,
     Commit(offsets::Commit),
@@ -67,17 +67,17 @@ impl GroupsCall {
         }
     }
 
-    /// Takes the answer of one coordinator.
+    /// Handles the response of one coordinator.
     pub(in crate::gateway) fn place(&mut self, ticket: Ticket, response: GroupResponse) {
         self.answers.place(ticket, vec![response]);
     }
 
-    /// Whether every coordinator has answered.
+    /// Whether every coordinator has responded.
     pub(in crate::gateway) fn is_complete(&self) -> bool {
         self.answers.is_complete()
     }
 
-    /// The answer to a complete request.
+    /// The response to a complete request.
     pub(in crate::gateway) fn end(self, context: &Context<'_>) -> AnyResponse {
         let version = context.version;
         let mut answers = self.answers.finish();

@@ -31,24 +31,24 @@ const TOPIC_ID_VERSION: i16 = 10;
 /// The first version of OffsetFetch that names several groups.
 const SEVERAL_GROUPS_VERSION: i16 = 8;
 
-/// The first version of OffsetFetch whose answer has an error of its own, besides those of its partitions.
+/// The first version of OffsetFetch whose response has an error of its own, besides those of its partitions.
 const GROUP_ERROR_VERSION: i16 = 2;
 
-/// The partitions that are not in the metadata, answered.
+/// The results for partitions that are not in the metadata.
 pub(super) struct Commit(Vec<OffsetCommitResponseTopic>);
 
-/// For each group, the topics that are not in the metadata, answered.
+/// For each group, the results for topics that are not in the metadata.
 pub(super) struct Fetch(Vec<Unknown>);
 
-/// What was asked of one group in vain.
+/// The parts of one group's request that could not be resolved.
 #[derive(Default)]
 struct Unknown {
     topics: Vec<OffsetFetchResponseTopics>,
-    /// What the answer of the first version must name, if the group as a whole fails.
+    /// What the response of the first version must name, if the group as a whole fails.
     asked: Vec<(String, Vec<i32>)>,
 }
 
-/// The partitions that are not in the metadata, answered.
+/// The results for partitions that are not in the metadata.
 pub(super) struct Delete(Vec<OffsetDeleteResponseTopic>);
 
 impl GroupsCall {
@@ -146,7 +146,7 @@ impl GroupsCall {
 }
 
 impl Commit {
-    /// The answer, from what the coordinator says of the other topics, if it was asked.
+    /// The response, from what the coordinator says of the other topics, if it was asked.
     pub(super) fn end(self, answer: Option<GroupResponse>) -> OffsetCommitResponse {
         let answered = match answer {
             None => Vec::new(),
@@ -164,7 +164,7 @@ impl Commit {
 }
 
 impl Fetch {
-    /// The answer, from what each group's coordinator says.
+    /// The response, from what each group's coordinator says.
     pub(super) fn end(self, context: &Context<'_>, answers: Vec<GroupResponse>) -> AnyResponse {
         let version = context.version;
         let groups = answers.into_iter().zip(self.0).map(|(answer, unknown)| {
@@ -190,7 +190,7 @@ impl Fetch {
 }
 
 impl Delete {
-    /// The answer, from what the coordinator says of the other topics.
+    /// The response, from what the coordinator says of the other topics.
     pub(super) fn end(self, answer: GroupResponse) -> AnyResponse {
         let GroupResponse::OffsetDelete(mut response) = answer else {
             unreachable!("not an answer to what was asked: {answer:?}")
@@ -235,8 +235,8 @@ fn only_group(request: OffsetFetchRequest) -> OffsetFetchRequestGroup {
     OffsetFetchRequestGroup { group_id: request.group_id, topics, ..Default::default() }
 }
 
-/// What to ask a group's coordinator, and the answer for topics that the caller may not see and for ids that no topic has. A name that no topic has is asked
-/// all the same: the group may have read the topic once.
+/// What to ask a group's coordinator, and the response for topics that the caller may not see and for ids that no topic
+/// has. A name that no topic has is asked all the same: the group may have read the topic once.
 fn resolve_group(context: &Context<'_>, mut group: OffsetFetchRequestGroup) -> (OffsetFetchRequestGroup, Unknown) {
     let by_id = context.version >= TOPIC_ID_VERSION;
     let mut unknown = Unknown::default();

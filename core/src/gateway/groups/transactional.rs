@@ -1,4 +1,4 @@
-//! TxnOffsetCommit, in the words of OffsetCommit.
+//! TxnOffsetCommit, translated to OffsetCommit.
 
 use highwater_wire::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use highwater_wire::txn_offset_commit::{TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic};
@@ -53,7 +53,7 @@ impl GroupsCall {
     }
 }
 
-/// The answer, with the errors that its version knows.
+/// The response, with the errors that its version knows.
 pub(super) fn committed(response: OffsetCommitResponse, version: i16) -> TxnOffsetCommitResponse {
     let known = |code| match ErrorCode::try_from(code) {
         Ok(ErrorCode::CoordinatorLoadInProgress) if version < LOADING_VERSION => {

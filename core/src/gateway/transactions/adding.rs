@@ -17,14 +17,14 @@ use crate::txn::{PartitionNames, TxnAnswer, TxnCall, TxnResponse};
 /// The first version in which brokers ask.
 const BROKERS_VERSION: i16 = 4;
 
-/// The answer for one transaction, with the errors of the partitions that cannot be in any.
+/// The response for one transaction, with the errors of the partitions that cannot be in any.
 pub(super) type Adding = AddPartitionsToTxnResult;
 
 impl TransactionsCall {
     /// Adds partitions to transactions, all of one transaction or none; or says whether those have them.
     ///
     /// # Errors
-    /// The answer to a client that asks as only brokers may.
+    /// The response to a client that asks as only brokers may.
     pub(in crate::gateway) fn add_partitions(
         context: &mut Context<'_>,
         request: AddPartitionsToTxnRequest,
@@ -80,7 +80,7 @@ impl TransactionsCall {
     }
 }
 
-/// The answer, from what each transaction's coordinator says.
+/// The response, from what each transaction's coordinator says.
 pub(super) fn added(mut results: Vec<Adding>, answers: &[TxnResponse], version: i16) -> AddPartitionsToTxnResponse {
     for (result, answer) in results.iter_mut().zip(answers) {
         for topic in &mut result.topic_results {

@@ -1,4 +1,4 @@
-//! Requests to coordinators of transactions: one question for each transactional id, gathered in the request's order.
+//! Requests to transaction coordinators: one message per transactional id, with the results in request order.
 //!
 //! Sources: KIP-98, KIP-588 (PRODUCER_FENCED), KIP-890.
 
@@ -96,17 +96,17 @@ impl TransactionsCall {
         self.go_on(context, spare.map(Some));
     }
 
-    /// Takes the answer of one coordinator.
+    /// Handles the response of one coordinator.
     pub(super) fn place(&mut self, ticket: Ticket, response: TxnResponse) {
         self.answers.place(ticket, vec![response]);
     }
 
-    /// Whether every coordinator has answered.
+    /// Whether every coordinator has responded.
     pub(super) fn is_complete(&self) -> bool {
         !self.awaits_producer_id && self.answers.is_complete()
     }
 
-    /// The answer to a complete request.
+    /// The response to a complete request.
     pub(super) fn end(self, context: &Context<'_>) -> AnyResponse {
         let knows_fenced =
             context.version >= if matches!(self.asked, Asked::Init(_)) { INIT_FENCED_VERSION } else { FENCED_VERSION };
@@ -169,7 +169,7 @@ impl TransactionsCall {
     }
 }
 
-/// Asks the coordinator of a transactional id for the answer at `index`.
+/// Asks the coordinator of a transactional id for the response at `index`.
 fn ask(answers: &mut Gather<TxnResponse>, index: usize, context: &mut Context<'_>, id: &str, call: TxnCall) {
     match coordinator_partition(context.image, TRANSACTIONS_TOPIC, id) {
         _ if id.is_empty() => answers.set(index, Err(ErrorCode::InvalidRequest)),

@@ -1,4 +1,4 @@
-//! What partitions are asked about transactions: WriteTxnMarkers and DescribeProducers.
+//! The transaction APIs that address partitions: WriteTxnMarkers and DescribeProducers.
 
 use highwater_security::acl::{Operation, Resource};
 use highwater_wire::describe_producers::{PartitionResponse, ProducerState, TopicResponse};
@@ -52,7 +52,7 @@ impl MarkersCall {
         Self { outcomes: spread(context, targets, PartitionRequest::WriteMarkers), markers }
     }
 
-    /// The answer to a complete request.
+    /// The response to a complete request.
     pub fn end(self) -> WriteTxnMarkersResponse {
         let mut codes = self
             .outcomes
@@ -90,7 +90,7 @@ impl ProducersCall {
         Self { outcomes: spread(context, targets, PartitionRequest::DescribeProducers), partitions }
     }
 
-    /// The answer to a complete request.
+    /// The response to a complete request.
     pub fn end(self) -> DescribeProducersResponse {
         let mut outcomes = self.outcomes.finish().into_iter();
         let topics = self.partitions.topics().map(|(name, indexes)| {
@@ -126,7 +126,7 @@ fn find(context: &Context<'_>, name: (&str, i32)) -> Result<PartitionId, ErrorCo
     context.image.partition_named(name).map(|(id, _)| id).ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
-/// Asks the owner of each target that is not refused already.
+/// Asks the owner of each target that is not rejected already.
 fn spread<T, O, E: From<ErrorCode>>(
     context: &mut Context<'_>,
     targets: Vec<Result<(PartitionId, T), ErrorCode>>,

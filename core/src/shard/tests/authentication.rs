@@ -1,4 +1,4 @@
-//! Who gets in.
+//! Authentication.
 
 use highwater_security::sasl::Mechanism;
 use highwater_wire::{ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};

@@ -1,4 +1,4 @@
-//! Who may do what.
+//! Authorization.
 
 use std::collections::BTreeSet;
 
@@ -22,8 +22,8 @@ const GROUP: ErrorCode = ErrorCode::GroupAuthorizationFailed;
 const CLUSTER: ErrorCode = ErrorCode::ClusterAuthorizationFailed;
 const TRANSACTION: ErrorCode = ErrorCode::TransactionalIdAuthorizationFailed;
 
-/// What a user without any right is refused with; nothing where an API needs none, or only leaves things out. An API that is added
-/// does not compile without its line.
+/// The errors for a user without ACLs; none if an API needs no permission or only filters its results. A new API does
+/// not compile without its line.
 fn denial_codes(api: ApiKey, version: i16) -> &'static [ErrorCode] {
     use ApiKey::*;
     match api {
@@ -66,7 +66,7 @@ fn denial_codes(api: ApiKey, version: i16) -> &'static [ErrorCode] {
     }
 }
 
-/// What a request is refused with before anybody asks for a right. None of these tells whether a named thing exists.
+/// The errors that precede authorization. None of them reveals whether a named resource exists.
 const MALFORMED: [ErrorCode; 8] = [
     ErrorCode::InvalidRequest,
     ErrorCode::InvalidTopicException,
@@ -78,7 +78,7 @@ const MALFORMED: [ErrorCode; 8] = [
     ErrorCode::InvalidPrincipalType,
 ];
 
-/// The error codes of an answer's innermost rows, and those above them that are not 0.
+/// The error codes of a response's innermost rows, and those above them that are not 0.
 fn codes(tree: &Tree, depth: usize) -> Vec<i64> {
     match tree {
         Tree::List(rows) => rows.iter().flat_map(|row| codes(row, depth + 1)).collect(),
@@ -96,7 +96,7 @@ fn codes(tree: &Tree, depth: usize) -> Vec<i64> {
     }
 }
 
-/// A random request that gets as far as a right is asked for.
+/// A random request that reaches an authorization check.
 fn draw(api: ApiKey, version: i16, seed: u64, topic: Uuid) -> AnyRequest {
     let words = ["t", "g"].map(str::to_owned);
     let mut source = Source::new(seed, version).with_words(words).with_ids([topic]).with_records([batch(&["a"])]);

@@ -1,4 +1,4 @@
-//! When a follower that waits for records hears of a new high watermark.
+//! When a waiting follower receives a new high watermark.
 
 use highwater_wire::Uuid;
 use highwater_wire::fetch::ReplicaState;
@@ -24,7 +24,7 @@ fn world(pairs: &[(&str, &str)]) -> World {
     world
 }
 
-/// The high watermark in the answer to the follower, and whether records came with it.
+/// The high watermark in the response to the follower, and whether records came with it.
 fn told(world: &mut World) -> (i64, bool) {
     let row = world.fetched().responses.remove(0).partitions.remove(0);
     (row.high_watermark, !row.records.is_empty())

@@ -1,4 +1,4 @@
-//! A disk without a free byte: what deletes goes on, and there is room again.
+//! On a completely full disk, deletions still succeed and free space.
 
 use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use highwater_wire::delete_topics::DeleteTopicsRequest;
@@ -42,7 +42,7 @@ fn pass(world: &mut World) {
     }
 }
 
-/// Retention began by writing a new file, for which there was no room: the disk stayed full for good.
+/// Retention starts by writing a new file. Without the reserve that fails, and the disk stays full forever.
 #[test]
 fn expired_segments_go_however_little_is_free() {
     let mut world = world();
@@ -78,7 +78,7 @@ fn the_logs_of_a_deleted_topic_go_on_a_full_disk() {
     assert!(world.halt.is_none());
 }
 
-/// What a start makes room for and does not use, others take before the next one.
+/// Other processes take the space that one startup releases and does not use.
 #[test]
 fn a_broker_starts_on_a_full_disk_again_and_again_and_serves_what_it_has() {
     let mut world = world();

@@ -1,4 +1,4 @@
-//! Group coordinators in their shard: when they begin, what their answers wait for, how they end.
+//! Group coordinators in their shard: loading, what their responses wait for, and unloading.
 
 use highwater_wire::delete_groups::DeleteGroupsRequest;
 use highwater_wire::describe_groups::DescribeGroupsRequest;
@@ -43,7 +43,7 @@ fn find(world: &mut World, group: &str) -> FindCoordinatorResponse {
     }
 }
 
-/// A commit by somebody who is in no group.
+/// A commit from outside any group.
 pub(super) fn commit(group: &str, offset: i64) -> OffsetCommitRequest {
     let partition = OffsetCommitRequestPartition { committed_offset: offset, ..Default::default() };
     let topic = OffsetCommitRequestTopic { name: "t".to_owned(), partitions: vec![partition], ..Default::default() };
@@ -205,8 +205,7 @@ fn records_of_kinds_that_are_not_known_are_skipped_and_counted() {
     assert_eq!(committed(&mut world), Some(ErrorCode::None));
 }
 
-/// Seed 151 of the simulator's groups: an epoch that began on a full disk had no coordinator, however much room there was
-/// later.
+/// An epoch that begins on a full disk must get its coordinator once there is space again.
 #[test]
 fn a_coordinator_begins_on_a_full_disk_and_writes_when_there_is_room() {
     let mut world = world_with_commit().restart_on(|disk| disk.set_capacity(disk.used()));
@@ -221,8 +220,8 @@ fn a_coordinator_begins_on_a_full_disk_and_writes_when_there_is_room() {
     assert_eq!(fetched(&mut world, "g"), Ok(9));
 }
 
-/// A topic was made while a group's commits met a full disk. Each of them put off that the coordinator heard of the topic, too: when
-/// there was room, a commit for it was acknowledged, and not to be found.
+/// A topic is created while a group's commits fail on a full disk. The coordinator must still learn of it, or a later
+/// commit for it is acknowledged and lost.
 #[test]
 fn a_coordinator_on_a_full_disk_hears_of_new_topics() {
     let mut world = world_with_commit();
@@ -364,7 +363,7 @@ fn a_stop_answers_who_waits_for_members() {
     assert!(matches!(world.halt, Some(Halt::Stopped)));
 }
 
-/// The differential test found it: a group that does not exist is told before topics that do not exist either.
+/// An unknown group is reported before unknown topics.
 #[test]
 fn deleting_offsets_of_nothing_tells_whether_the_group_exists() {
     let mut world = world();
@@ -375,7 +374,7 @@ fn deleting_offsets_of_nothing_tells_whether_the_group_exists() {
     assert_eq!((response.error_code, response.topics.len()), (ErrorCode::GroupIdNotFound.code(), 0));
 }
 
-/// The differential test found it: from version 5 on, a member that leaves its protocol out agrees with no group.
+/// From version 5 on, a member that omits its protocol matches no group.
 #[test]
 fn a_sync_must_name_its_protocol_from_version_5_on() {
     let mut world = world();

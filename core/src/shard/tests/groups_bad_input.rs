@@ -1,4 +1,4 @@
-//! Requests about groups that ask for too much, or come from who may not ask.
+//! Group requests that are too large, or come from a caller that may not send them.
 
 use highwater_wire::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use highwater_wire::delete_groups::DeleteGroupsRequest;
@@ -10,7 +10,7 @@ use highwater_wire::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use super::groups::{commit, committed, fetched, join_alone, world};
 use super::*;
 
-/// The error of each partition, as the last answer to a commit has them.
+/// The error of each partition, as the last response to a commit has them.
 fn commit_rows(world: &mut World) -> Vec<(String, Vec<(i32, ErrorCode)>)> {
     let Some(AnyResponse::OffsetCommit(response)) = world.answers.pop() else { panic!("no answer") };
     let code = |code| ErrorCode::try_from(code).unwrap();
@@ -147,8 +147,8 @@ fn a_regular_expression_that_blows_up_is_refused_and_one_that_is_only_long_is_no
     }
 }
 
-/// The differential test found both: what a request lacks is told before what is wrong with the group that it names, and a
-/// group that is named twice is deleted, and answered, once.
+/// An invalid request is reported before any error of its group, and a group that is named twice is deleted and
+/// reported once.
 #[test]
 fn a_request_is_checked_before_its_group() {
     let mut world = world();

@@ -1,4 +1,4 @@
-//! What comes over the listener for other brokers is no more to be trusted than what clients send.
+//! Input on the inter-node listener is validated as strictly as a client's.
 
 use super::*;
 

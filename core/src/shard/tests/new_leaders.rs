@@ -1,4 +1,4 @@
-//! A client that asks the wrong broker is told who leads, and where (KIP-951). Nobody is told of a leader that is in doubt.
+//! A client at the wrong broker receives the leader and its address (KIP-951). A suspected leader is not returned.
 
 use highwater_wire::create_topics::CreatableReplicaAssignment;
 use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic};
@@ -70,7 +70,7 @@ fn a_consumer_at_the_wrong_broker_is_told_who_leads() {
     assert_eq!((response.node_endpoints[0].node_id, response.node_endpoints[0].port), (2, 9099));
 }
 
-/// Asks who leads a topic's first partition, while broker 2 is in doubt.
+/// Requests the leader of a topic's first partition while broker 2 is suspected.
 fn ask_while_suspected(world: &mut World, topic: &str) {
     world.handle(Input::Shard(SHARD, ShardMessage::Doubted(BrokerId(2))));
     let topics = Some(vec![MetadataRequestTopic { name: Some(topic.to_owned()), ..Default::default() }]);

@@ -1,4 +1,4 @@
-//! Who must pause, and for how long.
+//! Which clients are throttled, and for how long.
 
 use highwater_wire::alter_client_quotas::{OpData, QuotaChange};
 use highwater_wire::describe_client_quotas::EntityData;

@@ -1,6 +1,6 @@
-//! Whatever a well-formed request asks for, in whichever version, it is answered and nothing breaks.
+//! Every well-formed request, in every version, gets a response and breaks nothing.
 //!
-//! The answers need not be good: that they can be encoded in the version asked for, come in order and come at all is
+//! The responses need not be good: that they can be encoded in the version asked for, come in order and come at all is
 //! what this shows. Names and ids are often those of a topic that exists.
 
 use highwater_wire::Uuid;
@@ -55,7 +55,7 @@ fn every_request_of_every_version_is_answered() {
 }
 
 /// Requests have topic ids from version 10 on, responses without names only from version 12 on: an unknown id could not
-/// be answered, and the attempt ended the broker. Kafka refuses ids in those two versions.
+/// be answered, and the attempt ended the broker. Kafka rejects ids in those two versions.
 #[test]
 fn metadata_by_id_is_refused_where_the_response_must_have_names() {
     let mut world = World::new();

@@ -1,4 +1,4 @@
-//! A broker with users and rules, for the tests of logins, rights, tokens and quotas.
+//! A broker with users and ACLs, for the tests of authentication, authorization, tokens and quotas.
 //!
 //! Listener 0 is `SSL`, where a client is who its certificate says; listener 1 has SASL. `root` is a super user.
 
@@ -83,7 +83,7 @@ impl World {
         assert_eq!(ask!(self, AlterUserScramCredentials, request, 0).results[0].error_code, 0);
     }
 
-    /// Logs in on the connection that there is, and returns the last answer if it has come.
+    /// Authenticates on the current connection, and returns the last response if it has arrived.
     pub(super) fn log_in(&mut self, login: &Login) -> Option<SaslAuthenticateResponse> {
         let handshake = ask!(self, SaslHandshake, SaslHandshakeRequest { mechanism: login.mechanism.to_string() }, 1);
         assert_eq!(handshake.error_code, 0);

@@ -1,8 +1,8 @@
-//! What a producer notices of a shard that writes ahead.
+//! The WAL, as a producer sees it.
 
 use super::*;
 
-/// A broker whose ring of eight blocks is filled, with two records in each partition of `t`.
+/// A broker whose WAL of eight blocks is preallocated, with two records in each partition of `t`.
 fn world() -> World {
     let mut world = World::with(MemoryDisk::new(), &[("log.write.ahead.bytes", "32768")]);
     world.controller_decides(Request::Found { cluster_id: "test".to_owned(), founder: None });
