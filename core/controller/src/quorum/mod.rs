@@ -27,7 +27,6 @@ mod erasure;
 mod files;
 mod inputs;
 mod journal;
-mod look;
 mod members;
 mod open;
 #[cfg(planted)]
@@ -36,6 +35,7 @@ mod pump;
 mod store;
 #[cfg(test)]
 mod tests;
+mod view;
 mod wire;
 
 use std::collections::VecDeque;
@@ -54,12 +54,12 @@ use highwater_base::time::{Instant, Now};
 use highwater_storage::disk::{Disk, LogPath};
 use highwater_storage::log::Recovery;
 use journal::{Journal, Write};
-pub use look::{EntryView, QuorumView};
 pub use members::{Member, MemberChange, MemberChangeError, Members};
 pub use open::OpenQuorumError;
 use raft::eraftpb::{self, Entry, EntryType};
 use raft::{RawNode, StateRole};
 use store::Store;
+pub use view::{EntryView, QuorumView};
 
 /// Ticks of silence from the leader after which somebody else wants to lead; up to twice as many, by lot.
 const ELECTION_TICKS: usize = 10;

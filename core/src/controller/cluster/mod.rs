@@ -9,7 +9,7 @@
 mod forward;
 mod joining;
 mod lifecycle;
-mod raft_lane;
+mod raft_transport;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use rand_chacha::rand_core::Rng;
 use self::forward::{ForwardEvent, Forwarder};
 use self::joining::{Hint, Joining};
 use self::lifecycle::Lifecycle;
-use self::raft_lane::{LaneEvents, RaftLane};
+use self::raft_transport::{LaneEvents, RaftLane};
 use super::QuorumHost;
 use super::Request;
 use super::quorum::{Member, Quorum};

@@ -4,7 +4,7 @@
 mod bad_input;
 mod net;
 mod oracle;
-mod stories;
+mod scenarios;
 
 use net::{Faults, Net};
 
@@ -38,9 +38,9 @@ mod planted_bugs {
     fn search(bug: Bug) -> Option<String> {
         let world = |seed: u64| failure(|| run(seed, if seed.is_multiple_of(2) { 3 } else { 5 }, Faults::all()));
         let story: fn() = match bug {
-            Bug::MessagesBeforeTerm => stories::a_leader_tells_nobody_of_a_term_that_it_may_forget,
-            Bug::SnapshotCountsUnsynced => stories::what_a_snapshot_covers_stays_until_the_snapshot_is_durable,
-            Bug::NoCheckQuorum => stories::a_leader_that_nobody_hears_steps_down_and_another_one_leads,
+            Bug::MessagesBeforeTerm => scenarios::a_leader_tells_nobody_of_a_term_that_it_may_forget,
+            Bug::SnapshotCountsUnsynced => scenarios::what_a_snapshot_covers_stays_until_the_snapshot_is_durable,
+            Bug::NoCheckQuorum => scenarios::a_leader_that_nobody_hears_steps_down_and_another_one_leads,
 
             _ => return (0..3000).find_map(|seed| Some(format!("{} worlds: {}", seed + 1, world(seed)?))),
         };
