@@ -47,7 +47,7 @@ macro_rules! define_messages {
             }
 
             /// Whether a client may ask for it.
-            pub fn is_clients(&self) -> bool {
+            pub fn is_client_api(&self) -> bool {
                 self.api().asker() == Asker::Clients
             }
 
@@ -108,7 +108,7 @@ with_apis!(define_messages);
 
 impl ControllerRequest {
     /// Whether it is for new things, which need room; everything else may make some, or must go on without any.
-    pub fn makes_more(&self) -> bool {
+    pub fn needs_disk_space(&self) -> bool {
         matches!(
             self,
             Self::CreateTopics(_)
@@ -122,7 +122,7 @@ impl ControllerRequest {
 impl ControllerResponse {
     /// Whether it answers a heartbeat and promises nothing: then it waits for nothing. A broker that is told that it may go
     /// does go, so the decisions behind that must stand.
-    pub fn is_mere_heartbeat(&self) -> bool {
+    pub fn is_plain_heartbeat(&self) -> bool {
         matches!(self, Self::BrokerHeartbeat(response) if !response.should_shut_down)
     }
 }

@@ -26,11 +26,11 @@ const UNKNOWN: i64 = -1;
 pub(super) struct Followers {
     /// When this member began to listen.
     since: Instant,
-    heard: BTreeMap<RaftId, Heard>,
+    contact: BTreeMap<RaftId, LastContact>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Heard {
+struct LastContact {
     last: WallMs,
     at: Instant,
     /// When the follower last had all that the leader had.
@@ -39,30 +39,30 @@ struct Heard {
 
 impl Followers {
     /// Takes note of a message of another member, which has been taken.
-    pub fn heard_of(&mut self, quorum: &Quorum, member: RaftId, now: Now) {
+    pub fn record_contact(&mut self, quorum: &Quorum, member: RaftId, now: Now) {
         let is_follower = quorum.leading_term().is_some() && quorum.members().member(member).is_some();
         if !is_follower {
             return;
         }
         let is_caught_up = matched(quorum, member).is_some_and(|matched| matched >= quorum.last_index());
-        let before = self.heard.get(&member).and_then(|heard| heard.caught_up);
+        let before = self.contact.get(&member).and_then(|contact| contact.caught_up);
         let caught_up = if is_caught_up { Some(now.wall) } else { before };
-        self.heard.insert(member, Heard { last: now.wall, at: now.mono, caught_up });
+        self.contact.insert(member, LastContact { last: now.wall, at: now.mono, caught_up });
     }
 
     /// Nobody was heard of, and nobody before now.
     pub fn since(now: Instant) -> Self {
-        Self { since: now, heard: BTreeMap::new() }
+        Self { since: now, contact: BTreeMap::new() }
     }
 
     /// For how long nothing came of a member.
     pub fn silence(&self, member: RaftId, now: Instant) -> Duration {
-        now.since(self.last_heard(member).unwrap_or(self.since))
+        now.since(self.last_contact(member).unwrap_or(self.since))
     }
 
     /// When something came of a member last.
-    pub fn last_heard(&self, member: RaftId) -> Option<Instant> {
-        self.heard.get(&member).map(|heard| heard.at)
+    pub fn last_contact(&self, member: RaftId) -> Option<Instant> {
+        self.contact.get(&member).map(|contact| contact.at)
     }
 
     /// Answers DescribeQuorum on the leader.
@@ -101,7 +101,7 @@ impl Followers {
             partition_index: 0,
             leader_id: leader.0,
             leader_epoch: i32::try_from(quorum.standing().term).unwrap_or(i32::MAX),
-            high_watermark: end_behind(quorum.applied_index()),
+            high_watermark: end_offset_after(quorum.applied_index()),
             current_voters: by_node(quorum.members().voters()).into_iter().map(replica).collect(),
             observers: by_node(quorum.members().learners()).into_iter().map(replica).collect(),
             ..Default::default()
@@ -109,14 +109,14 @@ impl Followers {
     }
 
     fn replica(&self, quorum: &Quorum, member: &Member, now: WallMs) -> ReplicaState {
-        let (last, caught_up) = match self.heard.get(&member.id()) {
+        let (last, caught_up) = match self.contact.get(&member.id()) {
             _ if member.id() == quorum.id() => (Some(now), Some(now)),
-            heard => (heard.map(|heard| heard.last), heard.and_then(|heard| heard.caught_up)),
+            contact => (contact.map(|contact| contact.last), contact.and_then(|contact| contact.caught_up)),
         };
         let log_end_offset = match member.id() == quorum.id() {
-            true => end_behind(quorum.last_index()),
+            true => end_offset_after(quorum.last_index()),
             // Nothing that a log holds has index 0.
-            false => matched(quorum, member.id()).filter(|matched| *matched > 0).map_or(UNKNOWN, end_behind),
+            false => matched(quorum, member.id()).filter(|matched| *matched > 0).map_or(UNKNOWN, end_offset_after),
         };
         ReplicaState {
             replica_id: member.node_id,
@@ -129,7 +129,7 @@ impl Followers {
 }
 
 /// Answers a DescribeQuorum request with one error.
-pub(super) fn refuse_describe(error: &ApiError) -> DescribeQuorumResponse {
+pub(super) fn reject_describe(error: &ApiError) -> DescribeQuorumResponse {
     let error_message = Some(error.message.clone());
     DescribeQuorumResponse { error_code: error.code.code(), error_message, ..Default::default() }
 }
@@ -145,7 +145,7 @@ fn matched(quorum: &Quorum, member: RaftId) -> Option<u64> {
     quorum.progress().find(|(id, _)| *id == member).map(|(_, matched)| matched)
 }
 
-fn end_behind(index: u64) -> i64 {
+fn end_offset_after(index: u64) -> i64 {
     i64::try_from(index).map_or(i64::MAX, |index| index.saturating_add(1))
 }
 

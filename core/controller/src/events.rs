@@ -178,7 +178,7 @@ fn unclean(image: &Image, record: &PartitionRecord) -> Option<ControllerEvent> {
 }
 
 /// What was refused of a request, if people want to hear of that.
-pub(super) fn of_refusal(
+pub(super) fn of_rejection(
     request: &ControllerRequest,
     replies: &[(Origin, ControllerResponse)],
 ) -> Option<ControllerEvent> {

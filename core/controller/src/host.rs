@@ -32,8 +32,8 @@ use prost::Message as _;
 
 pub use self::erasure::stored_data_keys;
 use self::voters::VoterChange;
-pub(super) use self::voters::{refuse_add, refuse_remove};
-use super::decide::{Controller, METADATA_FEATURE, Request, doubtful_deadline};
+pub(super) use self::voters::{reject_add, reject_remove};
+use super::decide::{Controller, METADATA_FEATURE, Request, suspect_deadline};
 use super::describe_quorum::Followers;
 use super::events::{self, ControllerEvent};
 use super::quorum::{
@@ -68,7 +68,7 @@ pub struct QuorumHost {
     voter_change: Option<VoterChange>,
     events: Vec<HostEvent>,
     /// The machine's time-outs are not looked at before: one was refused, which nobody else is told, or it has to listen first.
-    time_out_from: Instant,
+    timeouts_deferred_until: Instant,
     wakefulness: Wakefulness,
     /// Keys that were retired up to here are known to be off the disk.
     erased: Option<Offset>,
@@ -77,7 +77,7 @@ pub struct QuorumHost {
 }
 
 /// How long the machine's time-outs wait after one was refused.
-const TIME_OUT_RETRY: Duration = Duration::from_millis(100);
+const TIMEOUT_RETRY: Duration = Duration::from_millis(100);
 
 /// The state after an entry that is not committed, and who waits for that.
 struct Parked {
@@ -126,7 +126,7 @@ impl QuorumHost {
             followers: Followers::default(),
             voter_change: None,
             events: Vec::new(),
-            time_out_from: Instant::default(),
+            timeouts_deferred_until: Instant::default(),
             wakefulness: Wakefulness::default(),
             erased: None,
             erase_at: Instant::default(),
@@ -139,9 +139,9 @@ impl QuorumHost {
     ///
     /// # Errors
     /// An I/O error, or a full disk.
-    pub fn found(&mut self, disk: &mut dyn Disk, now: Now, member: Member) -> Result<(), Halt> {
-        let founded = self.quorum.found(disk, now, member, encode(&[]));
-        founded.map_err(|error| self.io("cannot found a quorum in", error))?;
+    pub fn bootstrap(&mut self, disk: &mut dyn Disk, now: Now, member: Member) -> Result<(), Halt> {
+        let bootstrapped = self.quorum.bootstrap(disk, now, member, encode(&[]));
+        bootstrapped.map_err(|error| self.io("cannot found a quorum in", error))?;
         self.catch_up(disk, now)
     }
 
@@ -161,8 +161,8 @@ impl QuorumHost {
     }
 
     /// Whether requests are decided here; else they are refused.
-    pub fn may_decide(&self) -> bool {
-        self.term.is_some() && self.quorum.may_decide()
+    pub fn is_active_controller(&self) -> bool {
+        self.term.is_some() && self.quorum.is_active_controller()
     }
 
     /// Decides a request and appends the decision. The answers come out of [`Self::take_released`] once it is committed;
@@ -172,7 +172,7 @@ impl QuorumHost {
     /// The log cannot be written, so that its tail is unknown; or it holds what it cannot hold.
     pub fn handle(&mut self, disk: &mut dyn Disk, now: Now, request: Request) -> Result<(), Halt> {
         if let Request::Ask { origin, request, .. } = &request
-            && self.may_decide()
+            && self.is_active_controller()
             && self.handle_about_quorum(disk, now, *origin, request)?
         {
             return Ok(());
@@ -180,7 +180,7 @@ impl QuorumHost {
         match self.decide(disk, now, &request)? {
             Ok(Decided { index, mut replies, events }) => {
                 // If these waited for a quorum, a broker would be silent for as long.
-                self.released.extend(replies.extract_if(.., |(_, reply)| reply.is_mere_heartbeat()));
+                self.released.extend(replies.extract_if(.., |(_, reply)| reply.is_plain_heartbeat()));
                 let request = Some(request).filter(|_| !replies.is_empty());
                 self.parked.push_back(Parked { index, view: self.machine.view(), request, replies, events });
             }
@@ -246,7 +246,7 @@ impl QuorumHost {
             decode(&Bytes::copy_from_slice(payload)).map(drop).map_err(|error| error.to_string())
         };
         let stepped = self.quorum.step(disk, now, from, message, is_usable);
-        self.followers.heard_of(&self.quorum, from, now);
+        self.followers.record_contact(&self.quorum, from, now);
         self.after(disk, now, stepped)
     }
 
@@ -259,10 +259,10 @@ impl QuorumHost {
         &mut self,
         disk: &mut dyn Disk,
         now: Now,
-        wishes: &[MemberChange],
+        changes: &[MemberChange],
     ) -> Result<Result<(), MemberChangeError>, Halt> {
         let asked =
-            self.quorum.propose_members(disk, now, wishes).map_err(|error| self.io("cannot write to", error))?;
+            self.quorum.propose_members(disk, now, changes).map_err(|error| self.io("cannot write to", error))?;
         self.catch_up(disk, now)?;
         if asked == Err(MemberChangeError::Transferring) {
             self.transfer(disk, now)?;
@@ -277,7 +277,7 @@ impl QuorumHost {
     pub fn transfer(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         let own = self.quorum.id();
         let others = self.quorum.progress().filter(|(id, _)| *id != own && self.quorum.members().is_voter(*id));
-        let best = others.max_by_key(|(id, matched)| (self.hears_of(*id, now), *matched));
+        let best = others.max_by_key(|(id, matched)| (self.is_reachable(*id, now), *matched));
         let Some((to, _)) = best else { return Ok(()) };
         let asked = self.quorum.transfer(disk, now, to);
         self.after(disk, now, asked)
@@ -297,7 +297,7 @@ impl QuorumHost {
     /// # Errors
     /// As [`Self::handle`].
     pub fn report_broken(&mut self, disk: &mut dyn Disk, now: Now, broker: BrokerId) -> Result<(), Halt> {
-        if self.may_decide() {
+        if self.is_active_controller() {
             return self.handle(disk, now, Request::ConnectionLost { broker, is_refused: false });
         }
         let members: Vec<_> = self.quorum.members().of_broker(broker).map(Member::id).collect();
@@ -316,8 +316,8 @@ impl QuorumHost {
 
     /// When time alone makes the controller decide something.
     fn decision_due(&self) -> Option<Instant> {
-        let due = self.machine.poll_timeout().filter(|_| self.may_decide());
-        due.map(|(due, _)| due.max(self.time_out_from))
+        let due = self.machine.poll_timeout().filter(|_| self.is_active_controller());
+        due.map(|(due, _)| due.max(self.timeouts_deferred_until))
     }
 
     /// The time of [`Self::poll_timeout`] has come.
@@ -331,12 +331,12 @@ impl QuorumHost {
         self.maybe_erase(disk, now)?;
         if let Some(due) = self.decision_due().filter(|due| *due <= now.mono) {
             if self.wakefulness.must_listen(due, now.mono) {
-                self.time_out_from = doubtful_deadline(self.machine.image(), now.mono);
+                self.timeouts_deferred_until = suspect_deadline(self.machine.image(), now.mono);
                 return Ok(());
             }
             self.handle(disk, now, Request::Timeout)?;
             if self.machine.poll_timeout().is_some_and(|(due, _)| due <= now.mono) {
-                self.time_out_from = now.mono + TIME_OUT_RETRY;
+                self.timeouts_deferred_until = now.mono + TIMEOUT_RETRY;
             }
         }
         Ok(())
@@ -362,8 +362,8 @@ impl QuorumHost {
     }
 
     /// Whether nobody waits, and everything is durable.
-    pub fn is_settled(&self) -> bool {
-        self.parked.is_empty() && self.quorum.is_settled()
+    pub fn is_durable(&self) -> bool {
+        self.parked.is_empty() && self.quorum.is_durable()
     }
 
     /// Saves what recovery would otherwise have to read again.
@@ -410,7 +410,7 @@ impl QuorumHost {
 
     /// Decides and appends; the answers wait for the index.
     fn decide(&mut self, disk: &mut dyn Disk, now: Now, request: &Request) -> Result<Result<Decided, Refusal>, Halt> {
-        if !self.may_decide() {
+        if !self.is_active_controller() {
             return Ok(Err(Refusal::Deposed));
         }
         if self.parked.len() >= UNCOMMITTED_DECISIONS_MAX {
@@ -432,7 +432,7 @@ impl QuorumHost {
         }
         soft.into_iter().for_each(|soft| self.machine.absorb(soft));
         if let Request::Ask { request, .. } = request {
-            self.events.extend(events::of_refusal(request, &replies).map(HostEvent::Controller));
+            self.events.extend(events::of_rejection(request, &replies).map(HostEvent::Controller));
         }
         Ok(Ok(Decided { index: self.quorum.last_index(), replies, events }))
     }
@@ -452,7 +452,7 @@ impl QuorumHost {
                 self.take_committed(committed)?;
             }
             self.release();
-            self.settle_voter_change();
+            self.complete_voter_change();
             if self.term.is_none() && self.quorum.leading_term().is_some() {
                 self.step_up(now)?;
             }

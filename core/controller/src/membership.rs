@@ -23,15 +23,15 @@ use crate::quorum::{Member, MemberChange, Quorum};
 const VOTERS_LEFT_MIN: usize = 3;
 
 /// What a node says of the member whose place it takes if its version knows nothing of that.
-const UNSAID: i64 = -1;
+const UNSPECIFIED: i64 = -1;
 
-/// What the leader does about a node that wants to be a member, and what it answers; `is_heard_of` tells of members. The
+/// What the leader does about a node that wants to be a member, and what it answers; `is_reachable` tells of members. The
 /// node asks again until it is a member, so a wish may come to nothing.
 pub fn decide_join(
     quorum: &Quorum,
     image: &Image,
     request: &JoinQuorumRequest,
-    is_heard_of: impl Fn(RaftId) -> bool,
+    is_reachable: impl Fn(RaftId) -> bool,
 ) -> (JoinQuorumResponse, Vec<MemberChange>) {
     let refuse = |code: ErrorCode, message: String| JoinQuorumResponse {
         error_code: code.code(),
@@ -65,17 +65,18 @@ pub fn decide_join(
         is_dismissed: quorum.members().of_broker(broker).any(|earlier| earlier.is_dismissed),
     };
     let earlier: Vec<&Member> = quorum.members().of_broker(broker).filter(|it| it.id() != member.id()).collect();
-    let says_whom = request.replaced_raft_id != UNSAID && (earlier.is_empty() || !planted::is(Bug::LateJoinTakesPlace));
+    let names_replaced =
+        request.replaced_raft_id != UNSPECIFIED && (earlier.is_empty() || !planted::is(Bug::LateJoinTakesPlace));
     let unnamed = earlier.iter().find(|earlier| earlier.raft_id != request.replaced_raft_id as u64);
-    if let Some(unnamed) = unnamed.filter(|_| says_whom) {
+    if let Some(unnamed) = unnamed.filter(|_| names_replaced) {
         let error_code = ErrorCode::DuplicateVoter.code();
         let member_raft_id = unnamed.raft_id as i64;
         return (JoinQuorumResponse { error_code, member_raft_id, ..Default::default() }, Vec::new());
     }
     // A directory has one process at a time: who comes with the same one is no rival.
-    let is_elsewhere = |directory: u128| !says_whom || directory != request.directory_id.0;
+    let is_elsewhere = |directory: u128| !names_replaced || directory != request.directory_id.0;
     let is_running = image.broker(broker).is_some_and(|it| !it.is_fenced && is_elsewhere(it.directory_id))
-        || says_whom && earlier.iter().any(|it| is_heard_of(it.id()) && is_elsewhere(it.directory_id.bits()));
+        || names_replaced && earlier.iter().any(|it| is_reachable(it.id()) && is_elsewhere(it.directory_id.bits()));
     if !earlier.is_empty() && is_running {
         let message = format!("node.id {broker} is running already; give this node another one, or stop the other");
         return (refuse(ErrorCode::DuplicateBrokerRegistration, message), Vec::new());
@@ -91,10 +92,10 @@ pub fn decide_join(
 
 /// The members that get a vote now, of those that are heard of, where so many are wished to vote; and the voters that lose
 /// theirs because they are silent.
-pub fn decide_votes(
+pub fn decide_voters(
     quorum: &Quorum,
-    wished: usize,
-    is_heard_of: impl Fn(RaftId) -> bool,
+    voters_wanted: usize,
+    is_reachable: impl Fn(RaftId) -> bool,
     is_silent: impl Fn(RaftId) -> bool,
 ) -> Vec<MemberChange> {
     let members = quorum.members();
@@ -103,20 +104,20 @@ pub fn decide_votes(
     }
     let is_ready = |member: &&Member| {
         let may_vote = !member.never_votes && !member.is_dismissed;
-        may_vote && is_heard_of(member.id()) && quorum.is_caught_up(member.id())
+        may_vote && is_reachable(member.id()) && quorum.is_caught_up(member.id())
     };
     let ready: Vec<_> = members.learners().filter(is_ready).map(Member::id).collect();
     let is_gone = |id: &RaftId| is_silent(*id) && !planted::is(Bug::SilentVoterKept);
     let silent: Vec<_> = members.voters().map(Member::id).filter(is_gone).collect();
-    let (given, taken) = votes_to_move(members.voters().count(), silent.len(), ready.len(), wished);
+    let (given, taken) = voter_changes(members.voters().count(), silent.len(), ready.len(), voters_wanted);
     let given = ready.into_iter().take(given).map(MemberChange::Promote);
-    given.chain(silent.into_iter().take(taken).map(MemberChange::Relieve)).collect()
+    given.chain(silent.into_iter().take(taken).map(MemberChange::DemoteSilent)).collect()
 }
 
 /// How many votes to give to members that are ready, and how many to take from voters that are silent.
-fn votes_to_move(voters: usize, silent: usize, ready: usize, wished: usize) -> (usize, usize) {
+fn voter_changes(voters: usize, silent: usize, ready: usize, voters_wanted: usize) -> (usize, usize) {
     if silent == 0 {
-        return (votes_to_give(voters, ready, wished), 0);
+        return (promotions(voters, ready, voters_wanted), 0);
     }
     if ready > 0 {
         let moved = silent.min(ready);
@@ -127,8 +128,8 @@ fn votes_to_move(voters: usize, silent: usize, ready: usize, wished: usize) -> (
 }
 
 /// How many votes to give, so that the largest odd number votes that is not above what is wished.
-fn votes_to_give(voters: usize, ready: usize, wished: usize) -> usize {
-    let reachable = wished.min(voters + ready);
+fn promotions(voters: usize, ready: usize, voters_wanted: usize) -> usize {
+    let reachable = voters_wanted.min(voters + ready);
     let odd = if reachable.is_multiple_of(2) { reachable.saturating_sub(1) } else { reachable };
     odd.saturating_sub(voters)
 }
@@ -139,8 +140,12 @@ mod tests {
 
     #[test]
     fn an_odd_number_votes_and_no_more_than_is_wished() {
-        let check = |voters, ready, wished, expected| {
-            assert_eq!(votes_to_give(voters, ready, wished), expected, "{voters} vote, {ready} could, of {wished}");
+        let check = |voters, ready, voters_wanted, expected| {
+            assert_eq!(
+                promotions(voters, ready, voters_wanted),
+                expected,
+                "{voters} vote, {ready} could, of {voters_wanted}"
+            );
         };
         check(1, 1, 3, 0);
         check(1, 2, 3, 2);
@@ -159,7 +164,7 @@ mod tests {
     #[test]
     fn who_is_gone_for_long_is_replaced_or_done_without() {
         let check = |voters, silent, ready, expected| {
-            let moved = votes_to_move(voters, silent, ready, 5);
+            let moved = voter_changes(voters, silent, ready, 5);
             assert_eq!(moved, expected, "{silent} of {voters} are silent, {ready} could vote");
         };
         check(3, 0, 2, (2, 0));

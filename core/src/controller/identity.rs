@@ -21,7 +21,7 @@ pub(super) const FORMAT: u32 = 2;
 pub const META_FILE: &str = "highwater.meta";
 
 /// The file that says why the directory cannot be used any more.
-const GIVEN_UP_FILE: &str = "given-up";
+const ABANDONED_FILE: &str = "given-up";
 
 /// A file of Apache Kafka's data directories.
 const KAFKA_FILE: &str = "meta.properties";
@@ -52,7 +52,7 @@ pub(super) enum IdentityError {
     #[error("the data directory belongs to cluster {found}, not {wanted}; use its cluster.id or another directory")]
     OtherCluster { found: String, wanted: String },
     #[error("{0}")]
-    GivenUp(String),
+    Abandoned(String),
     #[error("cannot read {META_FILE}: {0}")]
     Io(#[from] io::Error),
 }
@@ -60,8 +60,8 @@ pub(super) enum IdentityError {
 impl Identity {
     /// Reads the file; `None` where there is none.
     pub fn read(disk: &mut dyn Disk) -> Result<Option<Self>, IdentityError> {
-        if let Some(reason) = read_file(disk, &LogPath::root().join(GIVEN_UP_FILE), BYTES_MAX)? {
-            return Err(IdentityError::GivenUp(String::from_utf8_lossy(&reason).into_owned()));
+        if let Some(reason) = read_file(disk, &LogPath::root().join(ABANDONED_FILE), BYTES_MAX)? {
+            return Err(IdentityError::Abandoned(String::from_utf8_lossy(&reason).into_owned()));
         }
         match read_file(disk, &path(), BYTES_MAX)? {
             Some(bytes) => Self::parse(&bytes).map(Some),
@@ -116,9 +116,9 @@ impl Identity {
 }
 
 /// Keeps every later start from using the directory.
-pub(super) fn give_up(disk: &mut dyn Disk, reason: &str) {
+pub(super) fn abandon(disk: &mut dyn Disk, reason: &str) {
     // Where that cannot be written, the next start finds out as this one did. The process ends without another sync.
-    let Ok(file) = disk.open(&LogPath::root().join(GIVEN_UP_FILE), OpenMode::New) else { return };
+    let Ok(file) = disk.open(&LogPath::root().join(ABANDONED_FILE), OpenMode::New) else { return };
     let _ = disk.append(file, &[reason.as_bytes()]);
     disk.close(file);
 }
@@ -148,7 +148,7 @@ mod tests {
     fn a_directory_that_was_given_up_says_why() {
         let mut disk = MemoryDisk::new();
         identity().write(&mut disk).unwrap();
-        give_up(&mut disk, "it is of no use");
+        abandon(&mut disk, "it is of no use");
         assert_eq!(Identity::read(&mut disk).unwrap_err().to_string(), "it is of no use");
     }
 

@@ -24,11 +24,11 @@ use crate::partition::directory;
 #[derive(Debug)]
 pub(super) struct Inventory {
     /// The partitions that have a directory.
-    there: BTreeSet<PartitionId>,
+    present: BTreeSet<PartitionId>,
     /// The partitions that have none, although it is claimed that their logs held something.
     missing: BTreeSet<PartitionId>,
     /// The partitions whose directories the broker itself had put aside when it died. They count as missing, but are no cause for alarm.
-    put_aside: BTreeSet<PartitionId>,
+    set_aside: BTreeSet<PartitionId>,
 }
 
 impl Inventory {
@@ -38,17 +38,17 @@ impl Inventory {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             listed => listed?,
         };
-        let [there, put_aside] = [false, true].map(|is_deleted| -> BTreeSet<_> {
+        let [present, set_aside] = [false, true].map(|is_deleted| -> BTreeSet<_> {
             let alike = entries.iter().filter(|entry| directory::is_deleted(&entry.name) == is_deleted);
             alike.filter_map(|entry| directory::parse(&entry.name)).collect()
         });
-        let missing = points.claimed().filter(|id| *id != METADATA_PARTITION && !there.contains(id)).collect();
-        Ok(Self { there, missing, put_aside })
+        let missing = points.claimed().filter(|id| *id != METADATA_PARTITION && !present.contains(id)).collect();
+        Ok(Self { present, missing, set_aside })
     }
 
     /// Whether no partition has a directory.
     pub fn is_empty(&self) -> bool {
-        self.there.is_empty()
+        self.present.is_empty()
     }
 
     /// The replicas that have lost their logs; none if they are more than can be told one by one.
@@ -60,8 +60,8 @@ impl Inventory {
         let is_unknown = image.cluster_id().is_empty();
         let (placed, others): (BTreeSet<_>, BTreeSet<_>) =
             self.missing.iter().copied().partition(|id| is_unknown || is_placed(image, *id, broker));
-        let room = LOST_REPLICAS_MAX.checked_sub(placed.len())?;
-        Some(placed.into_iter().chain(others.into_iter().take(room)).collect())
+        let remaining = LOST_REPLICAS_MAX.checked_sub(placed.len())?;
+        Some(placed.into_iter().chain(others.into_iter().take(remaining)).collect())
     }
 
     /// The replicas that are there and have no others beside them, as far as this image tells: to be told if it does not know
@@ -71,19 +71,19 @@ impl Inventory {
             return BTreeSet::new();
         }
         let has_others = |id: &PartitionId| image.partition(*id).is_some_and(|row| row.replicas != [broker]);
-        self.there.iter().copied().filter(|id| !has_others(id)).take(SOLE_REPLICAS_MAX).collect()
+        self.present.iter().copied().filter(|id| !has_others(id)).take(SOLE_REPLICAS_MAX).collect()
     }
 
-    /// What people should hear of it; `is_doubted` says that nobody can vouch for what is there.
-    pub fn events(&self, image: &Image, broker: BrokerId, is_doubted: bool) -> Vec<Event> {
-        let doubted = (is_doubted && !self.there.is_empty()).then_some(Event::DirectoryDoubted);
-        let placed = self.missing.difference(&self.put_aside).filter(|id| is_placed(image, **id, broker));
+    /// What people should hear of it; `is_suspect` says that nobody can vouch for what is there.
+    pub fn events(&self, image: &Image, broker: BrokerId, is_suspect: bool) -> Vec<Event> {
+        let suspect = (is_suspect && !self.present.is_empty()).then_some(Event::DirectoryDoubted);
+        let placed = self.missing.difference(&self.set_aside).filter(|id| is_placed(image, **id, broker));
         let event = |id: &PartitionId| {
             let topic = image.topic_by_id(id.topic)?;
             let has_others = topic.partition(id.index)?.replicas.len() > 1;
             Some(Event::ReplicaLost { partition: *id, topic: topic.name.to_string(), has_others })
         };
-        doubted.into_iter().chain(placed.filter_map(event).take(LOST_REPLICAS_MAX)).collect()
+        suspect.into_iter().chain(placed.filter_map(event).take(LOST_REPLICAS_MAX)).collect()
     }
 }
 

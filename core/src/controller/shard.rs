@@ -20,7 +20,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::QuorumHost;
 use super::adoption::Adoption;
-use super::cluster::{Answered, Cluster, Local};
+use super::cluster::{Cluster, ForwardedResponse, Local};
 use super::identity::{FORMAT, Identity, IdentityError};
 use super::inventory::Inventory;
 use super::quorum::{Member, Quorum, QuorumConfig};
@@ -75,9 +75,9 @@ pub struct ControllerShard {
     /// What opening found, to be reported with the first input.
     events: Vec<Event>,
     /// The version of the roster that the driver has been told.
-    roster_told: i64,
+    roster_reported: i64,
     /// When the node founds its cluster, unless others that hold it call before.
-    founding: Option<(Instant, Identity)>,
+    pending_bootstrap: Option<(Instant, Identity)>,
 }
 
 /// Where the one sync stands.
@@ -96,7 +96,7 @@ enum StopState {
     /// Nobody wants to stop.
     Serving,
     /// Nothing new is decided; what was appended is not yet durable.
-    Settling,
+    Draining,
     /// A checkpoint is written and not yet durable.
     Checkpointing,
     /// Nothing is left to do.
@@ -161,21 +161,21 @@ impl ControllerShard {
         events
             .extend(Some(replayed.restored_bytes()).filter(|bytes| *bytes > 0).map(|bytes| Event::Restored { bytes }));
         let incarnation = Incarnation(draw(&mut random));
-        let mut identity = make_or_check(&config, &host, &mut random, found.clone())?;
+        let mut identity = load_or_create_identity(&config, &host, &mut random, found.clone())?;
         let image = Arc::clone(host.machine().image());
         let is_new = found.is_none() && image.broker(config.node_id).is_none();
-        let is_vouched_for = is_new || recovery_points.are_of(identity.directory_id);
-        let lost = inventory.lost(&image, config.node_id).filter(|_| is_vouched_for);
+        let is_trusted = is_new || recovery_points.are_of(identity.directory_id);
+        let lost = inventory.lost(&image, config.node_id).filter(|_| is_trusted);
         if lost.is_none() {
             identity.directory_id = draw_id(&mut random);
         }
         events.extend(has_lost_log.then_some(Event::MembershipLost));
         events.extend(inventory.events(&image, config.node_id, lost.is_none()));
         if has_lost_log {
-            recovery_points.record(&mut disk, &[(METADATA_PARTITION, Offset(0))]).map_err(cannot_note)?;
+            recovery_points.record(&mut disk, &[(METADATA_PARTITION, Offset(0))]).map_err(cannot_record)?;
         }
-        recovery_points.note_directory(&mut disk, identity.directory_id).map_err(cannot_note)?;
-        recovery_points.note_member(&mut disk, host.quorum().id().0).map_err(cannot_note)?;
+        recovery_points.note_directory(&mut disk, identity.directory_id).map_err(cannot_record)?;
+        recovery_points.note_member(&mut disk, host.quorum().id().0).map_err(cannot_record)?;
         let failed = |error| Halt::Io { action: "cannot read", path: "clean-stop".into(), error };
         let previous_epoch = clean_stop::read(&mut disk).map_err(failed)?;
         let failed = |error| Halt::Io { action: "cannot use", path: "page-cache".into(), error };
@@ -206,10 +206,10 @@ impl ControllerShard {
             stopped: 0,
             is_silent: has_lost_log,
             events,
-            roster_told: 0,
-            founding: None,
+            roster_reported: 0,
+            pending_bootstrap: None,
         };
-        shard.found_or_check(now, found, &identity)?;
+        shard.bootstrap_or_check(now, found, &identity)?;
         shard.register(now, registration)?;
         Ok(shard)
     }
@@ -236,7 +236,7 @@ impl ControllerShard {
 
     /// Makes the identity and the log agree, whichever of them there is already; founds a cluster where there is none to
     /// join.
-    fn found_or_check(&mut self, now: Now, found: Option<Identity>, identity: &Identity) -> Result<(), Halt> {
+    fn bootstrap_or_check(&mut self, now: Now, found: Option<Identity>, identity: &Identity) -> Result<(), Halt> {
         let image = Arc::clone(self.host.machine().image());
         if found.as_ref() != Some(identity) {
             let write = identity.write(&mut self.disk);
@@ -247,12 +247,12 @@ impl ControllerShard {
             // An id that somebody has given to the cluster is there for other nodes, which may hold it.
             let is_shared = self.config.cluster_id.is_some() && self.config.internal_listener().is_some();
             if is_shared && delay > Duration::ZERO && !planted::is(Bug::SecondClusterFounded) {
-                self.founding = Some((now.mono + delay, identity.clone()));
+                self.pending_bootstrap = Some((now.mono + delay, identity.clone()));
                 return Ok(());
             }
-            return self.found(now, identity);
+            return self.bootstrap(now, identity);
         }
-        if image.cluster_id().is_empty() && self.host.may_decide() {
+        if image.cluster_id().is_empty() && self.host.is_active_controller() {
             self.name_cluster(now, identity)?;
         } else if !image.cluster_id().is_empty() && image.cluster_id() != identity.cluster_id {
             let (found, wanted) = (image.cluster_id().to_owned(), identity.cluster_id.clone());
@@ -262,15 +262,15 @@ impl ControllerShard {
     }
 
     /// Founds the cluster, if it is time and nobody has called.
-    fn maybe_found(&mut self, now: Now) -> Result<(), Halt> {
-        let Some((_, identity)) = self.founding.take_if(|(at, _)| *at <= now.mono) else { return Ok(()) };
-        let has_others = self.host.quorum().is_member() || self.cluster.is_called();
-        if has_others { Ok(()) } else { self.found(now, &identity) }
+    fn maybe_bootstrap(&mut self, now: Now) -> Result<(), Halt> {
+        let Some((_, identity)) = self.pending_bootstrap.take_if(|(at, _)| *at <= now.mono) else { return Ok(()) };
+        let has_others = self.host.quorum().is_member() || self.cluster.was_contacted();
+        if has_others { Ok(()) } else { self.bootstrap(now, &identity) }
     }
 
-    fn found(&mut self, now: Now, identity: &Identity) -> Result<(), Halt> {
+    fn bootstrap(&mut self, now: Now, identity: &Identity) -> Result<(), Halt> {
         let member = self.as_member(identity);
-        self.host.found(&mut self.disk, now, member)?;
+        self.host.bootstrap(&mut self.disk, now, member)?;
         self.name_cluster(now, identity)
     }
 
@@ -297,7 +297,7 @@ impl ControllerShard {
 
     /// Registers this start, if this member decides: nobody else would.
     fn register(&mut self, now: Now, registration: Registration) -> Result<(), Halt> {
-        if !self.host.may_decide() || !self.config.is_broker {
+        if !self.host.is_active_controller() || !self.config.is_broker {
             return Ok(());
         }
         self.host.handle(&mut self.disk, now, Request::Register(registration))?;
@@ -371,16 +371,16 @@ impl ControllerShard {
             is_forwarded = std::mem::replace(&mut admission.is_passed_on, true);
         }
         let refusal = match self.stop {
-            StopState::Serving if !is_forwarded || self.host.may_decide() => None,
+            StopState::Serving if !is_forwarded || self.host.is_active_controller() => None,
             StopState::Serving => Some(Refusal::Deposed),
-            StopState::Settling | StopState::Checkpointing | StopState::Stopped => Some(Refusal::Stopping),
+            StopState::Draining | StopState::Checkpointing | StopState::Stopped => Some(Refusal::Stopping),
         };
         let Some(refusal) = refusal else {
             let (cluster, mut local) = self.split();
             return cluster.ask(now, &mut local, origin, request, out);
         };
         match origin.asker {
-            Asker::Gateway(ticket) if is_forwarded && request.is_clients() => {
+            Asker::Gateway(ticket) if is_forwarded && request.is_client_api() => {
                 out.shards.push((origin.shard, ShardMessage::NotController { ticket }));
             }
             _ => self.host.refuse(&Request::Ask { origin, entropy: 0, seed: Seed::default(), request }, refusal),
@@ -414,7 +414,7 @@ impl ControllerShard {
         {
             // The older point stays, which only makes recovery read more.
             Err(error) if error.kind() == io::ErrorKind::StorageFull => Ok(()),
-            recorded => recorded.map_err(cannot_note),
+            recorded => recorded.map_err(cannot_record),
         }
     }
 
@@ -461,11 +461,11 @@ impl ControllerShard {
 
     /// Takes the next step towards stopping, once the last one is durable.
     fn maybe_stop(&mut self, now: Now, out: &mut Outbox) -> Result<(), Halt> {
-        let is_durable = self.host.is_settled() && !self.sync.is_due && self.sync.in_flight.is_none();
+        let is_durable = self.host.is_durable() && !self.sync.is_due && self.sync.in_flight.is_none();
         match self.stop {
-            StopState::Settling if is_durable => {
+            StopState::Draining if is_durable => {
                 self.host.checkpoint(&mut self.disk, now)?;
-                self.note_clean_stop()?;
+                self.record_clean_stop()?;
                 self.stop = StopState::Checkpointing;
                 self.sync.is_due = true;
             }
@@ -473,13 +473,13 @@ impl ControllerShard {
                 self.stop = StopState::Stopped;
                 out.halt(Halt::Stopped);
             }
-            StopState::Serving | StopState::Settling | StopState::Checkpointing | StopState::Stopped => {}
+            StopState::Serving | StopState::Draining | StopState::Checkpointing | StopState::Stopped => {}
         }
         Ok(())
     }
 
     /// Leaves word for the next start that nothing was lost, if the data shards have stopped before.
-    fn note_clean_stop(&mut self) -> Result<(), Halt> {
+    fn record_clean_stop(&mut self) -> Result<(), Halt> {
         let own = self.image().and_then(|image| image.broker(self.config.node_id)).map(|broker| broker.epoch);
         let Some(broker_epoch) = own.filter(|_| self.stopped == self.adoption.shards().count()) else { return Ok(()) };
         self.directories.push(LogPath::root());
@@ -497,7 +497,7 @@ impl ControllerShard {
         out.events.extend(self.host.take_events().into_iter().map(Event::from));
         // Also before this start is registered: the node may need a connection for that which only the newest roster allows.
         let roster = self.host.view().roster();
-        if std::mem::replace(&mut self.roster_told, roster.version) != roster.version {
+        if std::mem::replace(&mut self.roster_reported, roster.version) != roster.version {
             out.events.push(Event::Roster(Arc::clone(roster)));
         }
         let newest = self.image().filter(|_| !self.replayed.is_pending()).map(Arc::clone);
@@ -510,14 +510,14 @@ impl ControllerShard {
                 if let Err(halt) = self.cluster.handle_own_response(now, &response) {
                     out.halt(halt);
                 }
-            } else if response.is_mere_heartbeat() {
+            } else if response.is_plain_heartbeat() {
                 // Other brokers must not fall silent because a shard of this one is busy.
                 out.shards.push(answer(origin, response));
             } else {
                 self.adoption.wait(origin, response);
             }
         }
-        for Answered { origin, response, image_offset } in self.cluster.take_answers() {
+        for ForwardedResponse { origin, response, image_offset } in self.cluster.take_responses() {
             match image_offset {
                 Some(image) => self.adoption.wait_for(image, origin, response),
                 None => self.adoption.wait(origin, response),
@@ -537,7 +537,7 @@ impl Machine for ControllerShard {
                     let (cluster, mut local) = self.split();
                     cluster.handle_timeout(now, &mut local, out)
                 });
-                let ticked = ticked.and_then(|()| self.maybe_found(now)).and_then(|()| self.maybe_refill(now));
+                let ticked = ticked.and_then(|()| self.maybe_bootstrap(now)).and_then(|()| self.maybe_refill(now));
                 self.maybe_sync(out);
                 ticked
             }
@@ -560,7 +560,7 @@ impl Machine for ControllerShard {
             }
             Input::Stop => {
                 if self.stop == StopState::Serving {
-                    self.stop = StopState::Settling;
+                    self.stop = StopState::Draining;
                 }
                 Ok(())
             }
@@ -588,9 +588,9 @@ impl Machine for ControllerShard {
         let host = self.host.poll_timeout().map(|due| (due, "a tick of the metadata quorum"));
         let cluster = self.cluster.poll_timeout(&self.host).filter(|_| !self.is_silent);
         let cluster = cluster.map(|due| (due, "the other nodes"));
-        let founding = self.founding.as_ref().map(|(due, _)| (*due, "the founding of the cluster"));
+        let pending_bootstrap = self.pending_bootstrap.as_ref().map(|(due, _)| (*due, "the founding of the cluster"));
         let refill = self.refill_due().map(|due| (due, "the reserve"));
-        host.into_iter().chain(cluster).chain(founding).chain(refill).min()
+        host.into_iter().chain(cluster).chain(pending_bootstrap).chain(refill).min()
     }
 }
 
@@ -602,14 +602,14 @@ fn cannot_reserve(error: io::Error) -> Halt {
     Halt::Io { action: "cannot write to", path: "reserve".into(), error }
 }
 
-fn cannot_note(error: io::Error) -> Halt {
+fn cannot_record(error: io::Error) -> Halt {
     Halt::Io { action: "cannot append to", path: "recovery-points".into(), error }
 }
 
 impl From<IdentityError> for Halt {
     fn from(error: IdentityError) -> Self {
         match error {
-            IdentityError::GivenUp(reason) => Self::Refused(reason),
+            IdentityError::Abandoned(reason) => Self::Refused(reason),
             IdentityError::Io(error) => Self::Io { action: "cannot read", path: "highwater.meta".into(), error },
             error => Self::Damaged(error.to_string()),
         }
@@ -617,7 +617,7 @@ impl From<IdentityError> for Halt {
 }
 
 /// The identity that the directory has, or else gets: what its log says, or a new one.
-fn make_or_check(
+fn load_or_create_identity(
     config: &BrokerConfig,
     host: &QuorumHost,
     random: &mut ChaCha12Rng,

@@ -364,10 +364,10 @@ fn call() -> Input {
 
 #[test]
 fn a_founder_without_its_disk_joins_who_calls_it() {
-    for is_called in [true, false] {
+    for was_contacted in [true, false] {
         let mut driver = Driver::try_open(&MemoryDisk::new(), 1, &NAMED).unwrap();
         driver.begin();
-        if is_called {
+        if was_contacted {
             driver.shard.handle(Now::default(), call(), &mut driver.out);
         }
         let asks = driver
@@ -375,10 +375,10 @@ fn a_founder_without_its_disk_joins_who_calls_it() {
             .peers
             .iter()
             .any(|effect| matches!(effect, Effect::Connect { address, .. } if address.port == 3));
-        assert_eq!(asks, is_called);
+        assert_eq!(asks, was_contacted);
         let later = Now { mono: Instant::default() + Duration::from_secs(3), ..Now::default() };
         driver.shard.handle(later, Input::Timeout, &mut driver.out);
-        assert_eq!(driver.shard.quorum().is_member(), !is_called, "it founds the cluster where nobody has it");
+        assert_eq!(driver.shard.quorum().is_member(), !was_contacted, "it founds the cluster where nobody has it");
     }
 }
 

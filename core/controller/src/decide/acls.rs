@@ -8,36 +8,37 @@ use highwater_wire::delete_acls::{DeleteAclsFilter, DeleteAclsFilterResult, Dele
 use highwater_wire::{CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse, ErrorCode};
 
 use super::draft::Draft;
-use super::features::{check_room, check_security};
+use super::features::{check_limit, check_security};
 use crate::error::ApiError;
 
 /// Decides a CreateAcls request. Every rule succeeds or fails by itself, and one that is there already succeeds.
 pub(super) fn decide_create(draft: &mut Draft, request: &CreateAclsRequest) -> CreateAclsResponse {
     if let Err(error) = check_security(draft.image()) {
-        return refuse_create(request, &error);
+        return reject_create(request, &error);
     }
     let results = request.creations.iter().map(|creation| created(create(draft, creation).err().as_ref()));
     CreateAclsResponse { results: results.collect(), ..Default::default() }
 }
 
 /// Answers every rule of such a request with the same error.
-pub(super) fn refuse_create(request: &CreateAclsRequest, error: &ApiError) -> CreateAclsResponse {
+pub(super) fn reject_create(request: &CreateAclsRequest, error: &ApiError) -> CreateAclsResponse {
     CreateAclsResponse { results: vec![created(Some(error)); request.creations.len()], ..Default::default() }
 }
 
 /// Decides a DeleteAcls request. A rule that several filters match is listed under each of them.
 pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteAclsRequest) -> DeleteAclsResponse {
     if request.filters.len() > ACL_FILTERS_MAX {
-        return refuse_delete(request, &invalid(format!("a request may have {ACL_FILTERS_MAX} filters")));
+        return reject_delete(request, &invalid(format!("a request may have {ACL_FILTERS_MAX} filters")));
     }
     let before = draft.image().access().acls().clone();
-    let mut room = ACLS_MAX;
+    let mut remaining = ACLS_MAX;
     let filter_results = request.filters.iter().map(|filter| {
         let matching =
             acl_filter(filter).map(|filter| before.iter().filter(|acl| filter.matches(acl)).collect::<Vec<_>>());
         let matching = matching.and_then(|matching| {
-            room =
-                room.checked_sub(matching.len()).ok_or_else(|| invalid("the filters match too many rules together"))?;
+            remaining = remaining
+                .checked_sub(matching.len())
+                .ok_or_else(|| invalid("the filters match too many rules together"))?;
             Ok(matching)
         });
         for acl in matching.iter().flatten() {
@@ -51,7 +52,7 @@ pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteAclsRequest) -> D
 }
 
 /// Answers every filter of such a request with the same error.
-pub(super) fn refuse_delete(request: &DeleteAclsRequest, error: &ApiError) -> DeleteAclsResponse {
+pub(super) fn reject_delete(request: &DeleteAclsRequest, error: &ApiError) -> DeleteAclsResponse {
     DeleteAclsResponse { filter_results: vec![deleted(Err(error)); request.filters.len()], ..Default::default() }
 }
 
@@ -87,7 +88,7 @@ fn create(draft: &mut Draft, creation: &AclCreation) -> Result<(), ApiError> {
     acl.check().map_err(|error| invalid(error.to_string()))?;
     let acls = draft.image().access().acls();
     if !acls.contains(&acl) {
-        check_room("rules", acls.count(), 1, ACLS_MAX)?;
+        check_limit("rules", acls.count(), 1, ACLS_MAX)?;
         draft.push(Record::Acl(AclRecord::new(&acl, true)));
     }
     Ok(())

@@ -22,7 +22,7 @@ use highwater_wire::incremental_alter_configs::{
 use super::draft::Draft;
 use super::keys;
 use super::topics::{check_topic_name, named_twice};
-use super::transition::settle;
+use super::transition::transition_all;
 use crate::error::ApiError;
 
 /// Codes of resource types.
@@ -72,7 +72,7 @@ pub(super) fn decide_replace(draft: &mut Draft, request: &AlterConfigsRequest, s
 }
 
 /// Answers every resource of an AlterConfigs request with the same error.
-pub(super) fn refuse_replace(request: &AlterConfigsRequest, error: &ApiError) -> AlterConfigsResponse {
+pub(super) fn reject_replace(request: &AlterConfigsRequest, error: &ApiError) -> AlterConfigsResponse {
     let responses = request.resources.iter().map(|resource| replace_outcome(resource, Some(error))).collect();
     AlterConfigsResponse { responses, ..AlterConfigsResponse::default() }
 }
@@ -99,7 +99,7 @@ pub(super) fn decide_incremental(
 }
 
 /// Answers every resource of an IncrementalAlterConfigs request with the same error.
-pub(super) fn refuse_incremental(
+pub(super) fn reject_incremental(
     request: &IncrementalAlterConfigsRequest,
     error: &ApiError,
 ) -> IncrementalAlterConfigsResponse {
@@ -108,7 +108,7 @@ pub(super) fn refuse_incremental(
 }
 
 fn replace(draft: &mut Draft, resource: &AlterConfigsResource, seed: &Seed) -> Result<(), ApiError> {
-    refuse_repeated_keys(resource.configs.iter().map(|config| config.name.as_str()))?;
+    check_unique_keys(resource.configs.iter().map(|config| config.name.as_str()))?;
     let owner = find_owner(draft.image(), resource.resource_type, &resource.resource_name)?;
     let mut after = owner.current(draft.image());
     after.retain(|key, _| [ENCRYPTION, KEY_VERSION].contains(&key.as_str()));
@@ -119,7 +119,7 @@ fn replace(draft: &mut Draft, resource: &AlterConfigsResource, seed: &Seed) -> R
 }
 
 fn change(draft: &mut Draft, resource: &incremental::AlterConfigsResource, seed: &Seed) -> Result<(), ApiError> {
-    refuse_repeated_keys(resource.configs.iter().map(|config| config.name.as_str()))?;
+    check_unique_keys(resource.configs.iter().map(|config| config.name.as_str()))?;
     let owner = find_owner(draft.image(), resource.resource_type, &resource.resource_name)?;
     let mut after = owner.current(draft.image());
     for config in &resource.configs {
@@ -190,12 +190,12 @@ fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs, seed:
     if is_about_leaders && !planted::is(Bug::MinimumSettledLater) {
         // In the same decision: a leader must not go by a new minimum while an ELR stems from the old one.
         let is_concerned = |topic: &Topic| !matches!(&owner, ConfigOwner::Topic(id) if topic.id != (*id).into());
-        settle(draft, |topic, _| is_concerned(topic), |transition| transition);
+        transition_all(draft, |topic, _| is_concerned(topic), |transition| transition);
     }
     if is_about_flush {
         let is_synced_now = |topic: &Topic| cached.contains(&topic.id) && topic.config.flush == Flush::Sync;
         let is_concerned = |topic: &Topic, partition: &Partition| is_synced_now(topic) && partition.replicas.len() > 1;
-        settle(draft, is_concerned, |transition| transition.cached());
+        transition_all(draft, is_concerned, |transition| transition.cached());
     }
     Ok(())
 }
@@ -302,7 +302,7 @@ fn elements_of(list: &str) -> Vec<String> {
     list.split(',').map(str::trim).filter(|element| !element.is_empty()).map(str::to_owned).collect()
 }
 
-fn refuse_repeated_keys<'a>(keys: impl Iterator<Item = &'a str>) -> Result<(), ApiError> {
+fn check_unique_keys<'a>(keys: impl Iterator<Item = &'a str>) -> Result<(), ApiError> {
     let mut seen = BTreeSet::new();
     for key in keys {
         if !seen.insert(key) {

@@ -14,9 +14,9 @@ use highwater_wire::unregister_broker::{UnregisterBrokerRequest, UnregisterBroke
 
 use super::draft::Draft;
 use super::features;
-use super::liveness::{Liveness, Soft, deadline, doubtful_deadline};
+use super::liveness::{Liveness, Soft, deadline, suspect_deadline};
 use super::roster;
-use super::transition::settle;
+use super::transition::transition_all;
 use crate::error::ApiError;
 
 /// Decides a heartbeat. A broker that has caught up with its registration is unfenced; one that wants to stop hands over
@@ -29,15 +29,15 @@ pub(super) fn decide_heartbeat(
 ) -> (BrokerHeartbeatResponse, Option<Soft>) {
     let id = BrokerId(request.broker_id);
     let Some(before) = draft.image().broker(id).filter(|broker| broker.epoch == request.broker_epoch).cloned() else {
-        return (refuse_heartbeat(ErrorCode::StaleBrokerEpoch), None);
+        return (reject_heartbeat(ErrorCode::StaleBrokerEpoch), None);
     };
     let metadata_offset = Offset(request.current_metadata_offset);
     let is_caught_up = metadata_offset.0 >= before.epoch || planted::is(Bug::UnfencedBeforeCaughtUp);
     change(draft, &before, is_caught_up, request);
     features::note_upgraded(draft, id, Knowledge::from_code(request.knowledge.into()));
     let broker = draft.image().broker(id).expect("a heartbeat does not remove its broker");
-    let heard =
-        Soft::Heard { broker: id, epoch: broker.epoch, deadline: deadline(draft.image(), now), metadata_offset };
+    let contact =
+        Soft::Heartbeat { broker: id, epoch: broker.epoch, deadline: deadline(draft.image(), now), metadata_offset };
     let may_go = broker.stopping_since.is_none_or(|since| liveness.have_all_reached(draft.image(), since, id))
         || planted::is(Bug::GoesBeforeOthersKnow);
     let response = BrokerHeartbeatResponse {
@@ -46,11 +46,11 @@ pub(super) fn decide_heartbeat(
         should_shut_down: request.want_shut_down && (broker.is_fenced || may_go),
         ..Default::default()
     };
-    (response, Some(heard))
+    (response, Some(contact))
 }
 
 /// Answers a heartbeat with an error.
-pub(super) fn refuse_heartbeat(code: ErrorCode) -> BrokerHeartbeatResponse {
+pub(super) fn reject_heartbeat(code: ErrorCode) -> BrokerHeartbeatResponse {
     BrokerHeartbeatResponse { error_code: code.code(), ..Default::default() }
 }
 
@@ -76,20 +76,20 @@ pub(super) fn decide_fencing(draft: &mut Draft, silent: &[BrokerId]) {
         draft.push(Record::BrokerChange(fenced));
     }
     if !silent.is_empty() {
-        settle(draft, |_, _| true, |transition| transition);
+        transition_all(draft, |_, _| true, |transition| transition);
     }
 }
 
 /// A connection to a broker broke: it has one more heartbeat interval to show that it lives.
-pub(super) fn doubt(draft: &Draft, now: Instant, broker: BrokerId) -> Soft {
-    Soft::Doubted { broker, deadline: doubtful_deadline(draft.image(), now) }
+pub(super) fn suspect(draft: &Draft, now: Instant, broker: BrokerId) -> Soft {
+    Soft::Suspected { broker, deadline: suspect_deadline(draft.image(), now) }
 }
 
 /// Adds a change of a broker, and what follows from it for its partitions.
 pub(super) fn apply_change(draft: &mut Draft, changed: BrokerChangeRecord) {
     let broker = BrokerId(changed.broker_id);
     draft.push(Record::BrokerChange(changed));
-    settle(draft, |_, partition| partition.replicas.contains(&broker), |transition| transition);
+    transition_all(draft, |_, partition| partition.replicas.contains(&broker), |transition| transition);
 }
 
 /// Decides an UnregisterBroker request. What the broker has had of its partitions counts as lost, and its key is revoked.
@@ -100,14 +100,14 @@ pub(super) fn decide_unregister(
 ) -> UnregisterBrokerResponse {
     let id = BrokerId(request.broker_id);
     if let Err(error) = check_unregister(draft.image(), id) {
-        return refuse_unregister(&error);
+        return reject_unregister(&error);
     }
     roster::revoke(draft, now_ms, id);
     if draft.image().broker(id).is_none() {
         return UnregisterBrokerResponse::default();
     }
     if !planted::is(Bug::ForgottenBrokerEligible) {
-        settle(draft, |_, partition| partition.replicas.contains(&id), |transition| transition.without(id));
+        transition_all(draft, |_, partition| partition.replicas.contains(&id), |transition| transition.without(id));
     }
     draft.push(Record::RemoveBroker(RemoveBrokerRecord { broker_id: id.0 }));
     UnregisterBrokerResponse::default()
@@ -127,7 +127,7 @@ pub(crate) fn check_unregister(image: &Image, id: BrokerId) -> Result<(), ApiErr
 }
 
 /// Answers an UnregisterBroker request with an error.
-pub(crate) fn refuse_unregister(error: &ApiError) -> UnregisterBrokerResponse {
+pub(crate) fn reject_unregister(error: &ApiError) -> UnregisterBrokerResponse {
     let error_message = Some(error.message.clone());
     UnregisterBrokerResponse { error_code: error.code.code(), error_message, ..Default::default() }
 }

@@ -20,7 +20,7 @@ pub(super) fn decide_drain(draft: &mut Draft, request: &DrainBrokerRequest) -> D
     let DrainBrokerRequest { broker_id, is_drained } = *request;
     let Some(before) = draft.image().broker(BrokerId(broker_id)) else {
         let message = format!("no broker {broker_id} is registered");
-        return refuse_drain(&ApiError::new(ErrorCode::BrokerIdNotRegistered, message));
+        return reject_drain(&ApiError::new(ErrorCode::BrokerIdNotRegistered, message));
     };
     if before.is_drained != is_drained {
         apply_change(draft, BrokerChangeRecord { broker_id, is_drained: Some(is_drained), ..Default::default() });
@@ -29,7 +29,7 @@ pub(super) fn decide_drain(draft: &mut Draft, request: &DrainBrokerRequest) -> D
 }
 
 /// Answers a DrainBroker request with an error.
-pub(super) fn refuse_drain(error: &ApiError) -> DrainBrokerResponse {
+pub(super) fn reject_drain(error: &ApiError) -> DrainBrokerResponse {
     DrainBrokerResponse { error_code: error.code.code(), error_message: Some(error.message.clone()) }
 }
 
@@ -41,12 +41,12 @@ pub(super) fn advance(draft: &mut Draft) {
     if drained.is_empty() {
         return;
     }
-    let is_moving = |partition: &Partition| partition.removing.iter().any(|replica| drained.contains(replica));
-    let moving = image.partitions().filter(|(_, _, partition)| is_moving(partition)).count();
+    let is_reassigning = |partition: &Partition| partition.removing.iter().any(|replica| drained.contains(replica));
+    let reassigning = image.partitions().filter(|(_, _, partition)| is_reassigning(partition)).count();
     let mut load = Load::of(image);
     let mut begun = Vec::new();
     for (topic, index, partition) in image.partitions() {
-        if moving + begun.len() >= MOVED_PARTITIONS_MAX {
+        if reassigning + begun.len() >= MOVED_PARTITIONS_MAX {
             break;
         }
         let Some(target) = target(image, partition, &drained, &load) else { continue };

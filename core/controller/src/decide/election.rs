@@ -11,7 +11,7 @@ use highwater_wire::elect_leaders::{
 };
 
 use super::draft::Draft;
-use super::transition::{Election, Transition, settle};
+use super::transition::{Election, Transition, transition_all};
 use crate::error::ApiError;
 
 /// Codes of election types.
@@ -25,7 +25,7 @@ pub(super) fn decide_elect(draft: &mut Draft, request: &ElectLeadersRequest) -> 
         PREFERRED => Election::Preferred,
         UNCLEAN => Election::Unclean,
         _ => {
-            return refuse_elect(
+            return reject_elect(
                 request,
                 &ApiError::new(ErrorCode::InvalidRequest, "there is no such type of election"),
             );
@@ -47,7 +47,7 @@ pub(super) fn decide_elect(draft: &mut Draft, request: &ElectLeadersRequest) -> 
 }
 
 /// Answers every partition that an ElectLeaders request names with the same error.
-pub(super) fn refuse_elect(request: &ElectLeadersRequest, error: &ApiError) -> ElectLeadersResponse {
+pub(super) fn reject_elect(request: &ElectLeadersRequest, error: &ApiError) -> ElectLeadersResponse {
     let refuse = |topic: &TopicPartitions| ReplicaElectionResult {
         topic: topic.topic.clone(),
         partition_result: topic.partitions.iter().map(|index| outcome(*index, Some(error))).collect(),
@@ -58,8 +58,12 @@ pub(super) fn refuse_elect(request: &ElectLeadersRequest, error: &ApiError) -> E
 
 /// Gives leadership back to preferred leaders that are in sync.
 pub(super) fn decide_balance(draft: &mut Draft) {
-    let is_astray = |partition: &Partition| partition.leader.is_some() && !has_preferred_leader(partition);
-    settle(draft, |_, partition| is_astray(partition), |transition| transition.electing(Election::Preferred));
+    let is_imbalanced = |partition: &Partition| partition.leader.is_some() && !has_preferred_leader(partition);
+    transition_all(
+        draft,
+        |_, partition| is_imbalanced(partition),
+        |transition| transition.electing(Election::Preferred),
+    );
 }
 
 fn all(image: &Image) -> Vec<TopicPartitions> {

@@ -16,7 +16,7 @@ pub(super) fn decide_update(draft: &mut Draft, request: &UpdateFeaturesRequest) 
     for update in &request.feature_updates {
         if let Err(why) = check(draft.image(), update) {
             let message = format!("{} cannot go to level {}: {why}", update.feature, update.max_version_level);
-            return refuse_update(&ApiError::new(ErrorCode::InvalidUpdateVersion, message));
+            return reject_update(&ApiError::new(ErrorCode::InvalidUpdateVersion, message));
         }
         results.push(UpdatableFeatureResult { feature: update.feature.clone(), ..Default::default() });
     }
@@ -30,7 +30,7 @@ pub(super) fn decide_update(draft: &mut Draft, request: &UpdateFeaturesRequest) 
 }
 
 /// Answers it with an error.
-pub(super) fn refuse_update(error: &ApiError) -> UpdateFeaturesResponse {
+pub(super) fn reject_update(error: &ApiError) -> UpdateFeaturesResponse {
     UpdateFeaturesResponse {
         error_code: error.code.code(),
         error_message: Some(error.message.clone()),
@@ -76,7 +76,7 @@ pub fn check_security(image: &Image) -> Result<(), ApiError> {
 }
 
 /// Refuses to add more of something than the metadata may hold.
-pub(super) fn check_room(what: &str, count: usize, added: usize, max: usize) -> Result<(), ApiError> {
+pub(super) fn check_limit(what: &str, count: usize, added: usize, max: usize) -> Result<(), ApiError> {
     let fits = added == 0 || count + added <= max;
     fits.then_some(())
         .ok_or_else(|| ApiError::new(ErrorCode::PolicyViolation, format!("a cluster may have {max} {what}")))

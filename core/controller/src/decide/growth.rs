@@ -26,11 +26,11 @@ fn grow(draft: &mut Draft, topic: &str, wanted: usize) {
     if !topic.partitions().any(|(_, partition)| is_short(partition.replicas.len())) {
         return;
     }
-    let moving = topic.partitions().filter(|(_, partition)| partition.is_reassigning()).count();
+    let reassigning = topic.partitions().filter(|(_, partition)| partition.is_reassigning()).count();
     let mut load = Load::of(image);
     let mut begun = Vec::new();
     for (index, partition) in topic.partitions() {
-        if moving + begun.len() >= MOVED_PARTITIONS_MAX {
+        if reassigning + begun.len() >= MOVED_PARTITIONS_MAX {
             break;
         }
         let mut target = partition.replicas.clone();

@@ -21,7 +21,7 @@ pub(super) fn decide_alter(draft: &mut Draft, request: &AlterPartitionRequest) -
     let leader = BrokerId(request.broker_id);
     let is_current = draft.image().broker(leader).is_some_and(|broker| broker.epoch == request.broker_epoch);
     if refuses("an ISR from an earlier life of its leader", !is_current) {
-        return refuse_alter(&ErrorCode::StaleBrokerEpoch.into());
+        return reject_alter(&ErrorCode::StaleBrokerEpoch.into());
     }
     let mut topics = Vec::new();
     for topic in &request.topics {
@@ -40,7 +40,7 @@ pub(super) fn decide_alter(draft: &mut Draft, request: &AlterPartitionRequest) -
 }
 
 /// Answers an AlterPartition request with one error.
-pub(super) fn refuse_alter(error: &ApiError) -> AlterPartitionResponse {
+pub(super) fn reject_alter(error: &ApiError) -> AlterPartitionResponse {
     AlterPartitionResponse { error_code: error.code.code(), ..Default::default() }
 }
 

@@ -14,7 +14,7 @@ use highwater_security::encryption::{DataKey, MasterKey, Seed};
 use highwater_wire::ErrorCode;
 
 use super::draft::Draft;
-use super::features::check_room;
+use super::features::check_limit;
 use crate::error::ApiError;
 
 /// The first key of a topic that is to be made with these values, if it is to be encrypted.
@@ -40,7 +40,7 @@ pub(super) fn next_key(image: &Image, topic: &Topic, after: &Configs, seed: &See
 }
 
 fn new_key(image: &Image, topic: TopicId, version: KeyVersion, seed: &Seed) -> Result<Record, ApiError> {
-    check_room("data keys", image.data_key_count(), 1, DATA_KEYS_MAX)?;
+    check_limit("data keys", image.data_key_count(), 1, DATA_KEYS_MAX)?;
     let key = DataKey::new(seed, &DataKeyRecord::name(topic, version));
     Ok(Record::DataKey(DataKeyRecord::wrap(shared_master_key(image)?, topic, version, &key)))
 }
@@ -62,14 +62,14 @@ fn shared_master_key(image: &Image) -> Result<&MasterKey, ApiError> {
 /// Wraps all keys anew once every broker prefers the master key that the controller does. So a node whose list of keys is outdated
 /// undoes no rotation.
 pub(super) fn advance(draft: &mut Draft) {
-    let anew = wrapped_anew(draft.image());
-    if !anew.is_empty() {
-        anew.into_iter().for_each(|record| draft.push(Record::DataKey(record)));
+    let records = rewrapped(draft.image());
+    if !records.is_empty() {
+        records.into_iter().for_each(|record| draft.push(Record::DataKey(record)));
         retire(draft);
     }
 }
 
-fn wrapped_anew(image: &Image) -> Vec<DataKeyRecord> {
+fn rewrapped(image: &Image) -> Vec<DataKeyRecord> {
     let mut own = image.broker_config().encryption.master_keys.iter();
     let (Some(preferred), Some(_)) = (own.next(), own.next()) else { return Vec::new() };
     if image.brokers().any(|broker| broker.master_keys.first() != Some(&preferred.id())) {

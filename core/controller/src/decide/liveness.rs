@@ -11,14 +11,14 @@ use highwater_metadata::Image;
 /// What is known of the brokers beyond the image.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Liveness {
-    heard: BTreeMap<BrokerId, Heard>,
+    last_contact: BTreeMap<BrokerId, LastContact>,
     /// When leadership is next given back to preferred leaders.
     balance_at: Option<Instant>,
 }
 
 /// The last heartbeat of a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Heard {
+struct LastContact {
     /// In which of its epochs.
     epoch: i64,
     /// When it counts as gone.
@@ -40,7 +40,7 @@ pub enum Soft {
         brokers: Vec<(BrokerId, i64)>,
     },
     /// A broker has registered or sent a heartbeat.
-    Heard {
+    Heartbeat {
         /// Which.
         broker: BrokerId,
         /// Its epoch.
@@ -51,7 +51,7 @@ pub enum Soft {
         metadata_offset: Offset,
     },
     /// There are signs that a broker is gone: it is so soon, unless it is heard of.
-    Doubted {
+    Suspected {
         /// Which.
         broker: BrokerId,
         /// When it counts as gone at the latest.
@@ -69,19 +69,19 @@ impl Liveness {
     pub fn absorb(&mut self, soft: Soft) {
         match soft {
             Soft::TermBegan { deadline, balance_at, brokers } => {
-                let fresh = |epoch| Heard { epoch, deadline, metadata_offset: Offset(-1) };
-                self.heard = brokers.into_iter().map(|(broker, epoch)| (broker, fresh(epoch))).collect();
+                let fresh = |epoch| LastContact { epoch, deadline, metadata_offset: Offset(-1) };
+                self.last_contact = brokers.into_iter().map(|(broker, epoch)| (broker, fresh(epoch))).collect();
                 if planted::is(Bug::SilenceForgotten) {
-                    self.heard.clear();
+                    self.last_contact.clear();
                 }
                 self.balance_at = balance_at;
             }
-            Soft::Heard { broker, epoch, deadline, metadata_offset } => {
-                self.heard.insert(broker, Heard { epoch, deadline, metadata_offset });
+            Soft::Heartbeat { broker, epoch, deadline, metadata_offset } => {
+                self.last_contact.insert(broker, LastContact { epoch, deadline, metadata_offset });
             }
-            Soft::Doubted { broker, deadline } => {
-                if let Some(heard) = self.heard.get_mut(&broker) {
-                    heard.deadline = heard.deadline.min(deadline);
+            Soft::Suspected { broker, deadline } => {
+                if let Some(last_contact) = self.last_contact.get_mut(&broker) {
+                    last_contact.deadline = last_contact.deadline.min(deadline);
                 }
             }
             Soft::Balanced { next } => self.balance_at = next,
@@ -90,12 +90,12 @@ impl Liveness {
 
     /// Whether a registered broker counts as alive.
     pub fn is_alive(&self, image: &Image, broker: BrokerId, now: Instant) -> bool {
-        self.heard(image, broker).is_some_and(|heard| heard.deadline > now)
+        self.last_contact(image, broker).is_some_and(|last_contact| last_contact.deadline > now)
     }
 
     /// The brokers that have been silent for too long.
     pub fn silent(&self, image: &Image, now: Instant) -> Vec<BrokerId> {
-        self.watched(image).filter(|(_, heard)| heard.deadline <= now).map(|(broker, _)| broker).collect()
+        self.watched(image).filter(|(_, last_contact)| last_contact.deadline <= now).map(|(broker, _)| broker).collect()
     }
 
     /// Whether preferred leaders are due to get their leadership back.
@@ -105,7 +105,7 @@ impl Liveness {
 
     /// When time alone next changes something, and what.
     pub fn poll_timeout(&self, image: &Image) -> Option<(Instant, Reason)> {
-        let silence = self.watched(image).map(|(_, heard)| (heard.deadline, "a broker's session")).min();
+        let silence = self.watched(image).map(|(_, last_contact)| (last_contact.deadline, "a broker's session")).min();
         // A broker alone leads whatever it can.
         let balance = self.balance_at.filter(|_| image.brokers().nth(1).is_some());
         silence.into_iter().chain(balance.map(|at| (at, "balance of leaders"))).min()
@@ -114,22 +114,26 @@ impl Liveness {
     /// Whether all active brokers but this one have got as far as `offset`.
     pub fn have_all_reached(&self, image: &Image, offset: Offset, except: BrokerId) -> bool {
         let mut others = image.brokers().map(|broker| broker.id).filter(|id| *id != except && image.is_active(*id));
-        others.all(|id| self.heard(image, id).is_some_and(|heard| heard.metadata_offset >= offset))
+        others.all(|id| self.last_contact(image, id).is_some_and(|last_contact| last_contact.metadata_offset >= offset))
     }
 
     /// Brokers that are fenced when they fall silent. The controller's own lives as long as the controller, if it has one.
-    fn watched(&self, image: &Image) -> impl Iterator<Item = (BrokerId, Heard)> {
+    fn watched(&self, image: &Image) -> impl Iterator<Item = (BrokerId, LastContact)> {
         let config = image.broker_config();
         let own = config.is_broker.then_some(config.node_id);
-        let is_watched = move |id: BrokerId, heard: &Heard| {
-            Some(id) != own && image.broker(id).is_some_and(|broker| !broker.is_fenced && broker.epoch == heard.epoch)
+        let is_watched = move |id: BrokerId, last_contact: &LastContact| {
+            Some(id) != own
+                && image.broker(id).is_some_and(|broker| !broker.is_fenced && broker.epoch == last_contact.epoch)
         };
-        self.heard.iter().map(|(id, heard)| (*id, *heard)).filter(move |(id, heard)| is_watched(*id, heard))
+        self.last_contact
+            .iter()
+            .map(|(id, last_contact)| (*id, *last_contact))
+            .filter(move |(id, last_contact)| is_watched(*id, last_contact))
     }
 
-    fn heard(&self, image: &Image, broker: BrokerId) -> Option<&Heard> {
+    fn last_contact(&self, image: &Image, broker: BrokerId) -> Option<&LastContact> {
         let epoch = image.broker(broker)?.epoch;
-        self.heard.get(&broker).filter(|heard| heard.epoch == epoch)
+        self.last_contact.get(&broker).filter(|last_contact| last_contact.epoch == epoch)
     }
 }
 
@@ -149,7 +153,7 @@ pub(super) fn deadline(image: &Image, now: Instant) -> Instant {
 
 /// When a broker of which there are bad signs now counts as gone: the time between two heartbeats, and as much as a half
 /// for the way of one.
-pub(crate) fn doubtful_deadline(image: &Image, now: Instant) -> Instant {
+pub(crate) fn suspect_deadline(image: &Image, now: Instant) -> Instant {
     now + image.broker_config().broker_heartbeat_interval * 3 / 2
 }
 

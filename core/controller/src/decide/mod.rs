@@ -34,12 +34,12 @@ use highwater_security::encryption::Seed;
 use highwater_wire::ErrorCode;
 
 pub use self::acls::acl_filter;
-pub(super) use self::brokers::{check_unregister, refuse_unregister};
+pub(super) use self::brokers::{check_unregister, reject_unregister};
 use self::draft::Draft;
 pub use self::features::check_security;
 use self::liveness::Liveness;
 pub use self::liveness::Soft;
-pub(super) use self::liveness::doubtful_deadline;
+pub(super) use self::liveness::suspect_deadline;
 pub use self::registration::{METADATA_FEATURE, Registration};
 pub use self::tokens::token_owner;
 pub use self::topics::check_topic_name;
@@ -128,26 +128,26 @@ impl StateMachine for Controller {
         let (mut replies, mut soft) = (Vec::new(), Vec::new());
         match request {
             Request::Found { cluster_id, founder } => {
-                registration::decide_founding(&mut draft, cluster_id, *founder);
+                registration::decide_bootstrap(&mut draft, cluster_id, *founder);
             }
             Request::Register(registration) => {
                 registration::decide_registration(&mut draft, registration);
             }
             Request::BeginTerm { last_active } => {
                 soft.push(liveness::begin_term(&self.image, now));
-                soft.extend(last_active.map(|broker| brokers::doubt(&draft, now, broker)));
+                soft.extend(last_active.map(|broker| brokers::suspect(&draft, now, broker)));
             }
-            Request::ConnectionLost { broker, is_refused: false } => soft.push(brokers::doubt(&draft, now, *broker)),
+            Request::ConnectionLost { broker, is_refused: false } => soft.push(brokers::suspect(&draft, now, *broker)),
             // Who does not listen any more has ended.
             Request::ConnectionLost { broker, is_refused: true } => {
-                soft.push(Soft::Doubted { broker: *broker, deadline: now });
+                soft.push(Soft::Suspected { broker: *broker, deadline: now });
             }
             Request::Timeout => soft.extend(self.decide_timeout(&mut draft, now)),
             Request::Ask { origin, entropy, seed, request } => {
-                let (response, heard) =
+                let (response, contact) =
                     self.decide_request(&mut draft, Now { mono: now, wall }, request, *entropy, seed);
                 replies.push((*origin, response));
-                soft.extend(heard);
+                soft.extend(contact);
             }
         }
         drain::advance(&mut draft);
@@ -202,63 +202,63 @@ impl Controller {
         entropy: u128,
         seed: &Seed,
     ) -> (ControllerResponse, Option<Soft>) {
-        use ControllerRequest as Asked;
-        use ControllerResponse as Answer;
+        use ControllerRequest as Req;
+        use ControllerResponse as Resp;
         let response = match request {
-            Asked::CreateTopics(request) => Answer::CreateTopics(topics::decide_create(draft, request, entropy, seed)),
-            Asked::DeleteTopics(request) => Answer::DeleteTopics(topics::decide_delete(draft, request)),
-            Asked::CreatePartitions(request) => {
-                Answer::CreatePartitions(partitions::decide_create(draft, request, entropy))
+            Req::CreateTopics(request) => Resp::CreateTopics(topics::decide_create(draft, request, entropy, seed)),
+            Req::DeleteTopics(request) => Resp::DeleteTopics(topics::decide_delete(draft, request)),
+            Req::CreatePartitions(request) => {
+                Resp::CreatePartitions(partitions::decide_create(draft, request, entropy))
             }
-            Asked::AlterConfigs(request) => Answer::AlterConfigs(alter::decide_replace(draft, request, seed)),
-            Asked::IncrementalAlterConfigs(request) => {
-                Answer::IncrementalAlterConfigs(alter::decide_incremental(draft, request, seed))
+            Req::AlterConfigs(request) => Resp::AlterConfigs(alter::decide_replace(draft, request, seed)),
+            Req::IncrementalAlterConfigs(request) => {
+                Resp::IncrementalAlterConfigs(alter::decide_incremental(draft, request, seed))
             }
-            Asked::AllocateProducerIds(request) => {
-                Answer::AllocateProducerIds(registration::decide_producer_ids(draft, request))
+            Req::AllocateProducerIds(request) => {
+                Resp::AllocateProducerIds(registration::decide_producer_ids(draft, request))
             }
-            Asked::AlterPartition(request) => Answer::AlterPartition(isr::decide_alter(draft, request)),
-            Asked::BrokerRegistration(request) => {
+            Req::AlterPartition(request) => Resp::AlterPartition(isr::decide_alter(draft, request)),
+            Req::BrokerRegistration(request) => {
                 let response = registration::decide_request(draft, &self.liveness, now, request);
-                let soft = registration::heard(draft.image(), now, request, &response);
-                return (Answer::BrokerRegistration(response), soft);
+                let soft = registration::contact(draft.image(), now, request, &response);
+                return (Resp::BrokerRegistration(response), soft);
             }
-            Asked::BrokerHeartbeat(request) => {
+            Req::BrokerHeartbeat(request) => {
                 let (response, soft) = brokers::decide_heartbeat(draft, &self.liveness, now, request);
-                return (Answer::BrokerHeartbeat(response), soft);
+                return (Resp::BrokerHeartbeat(response), soft);
             }
-            Asked::ElectLeaders(request) => Answer::ElectLeaders(election::decide_elect(draft, request)),
-            Asked::AlterPartitionReassignments(request) => {
-                Answer::AlterPartitionReassignments(reassignment::decide_alter(draft, request))
+            Req::ElectLeaders(request) => Resp::ElectLeaders(election::decide_elect(draft, request)),
+            Req::AlterPartitionReassignments(request) => {
+                Resp::AlterPartitionReassignments(reassignment::decide_alter(draft, request))
             }
-            Asked::ListPartitionReassignments(request) => {
-                Answer::ListPartitionReassignments(reassignment::list(draft.image(), request))
+            Req::ListPartitionReassignments(request) => {
+                Resp::ListPartitionReassignments(reassignment::list(draft.image(), request))
             }
             // The host of a quorum answers in its stead: without one, there is nothing to describe.
-            Asked::DescribeQuorum(_) | Asked::AddRaftVoter(_) | Asked::RemoveRaftVoter(_) => {
+            Req::DescribeQuorum(_) | Req::AddRaftVoter(_) | Req::RemoveRaftVoter(_) => {
                 refuse_request(request, &ErrorCode::NotController.into())
             }
-            Asked::UnregisterBroker(request) => {
-                Answer::UnregisterBroker(brokers::decide_unregister(draft, wall.0, request))
+            Req::UnregisterBroker(request) => {
+                Resp::UnregisterBroker(brokers::decide_unregister(draft, wall.0, request))
             }
-            Asked::InviteNode(request) => Answer::InviteNode(roster::decide_invite(draft, wall.0, request)),
-            Asked::AdmitNode(request) => Answer::AdmitNode(roster::decide_admit(draft, wall.0, request)),
-            Asked::UpdateFeatures(request) => Answer::UpdateFeatures(features::decide_update(draft, request)),
-            Asked::DrainBroker(request) => Answer::DrainBroker(drain::decide_drain(draft, request)),
-            Asked::CreateAcls(request) => Answer::CreateAcls(acls::decide_create(draft, request)),
-            Asked::DeleteAcls(request) => Answer::DeleteAcls(acls::decide_delete(draft, request)),
-            Asked::AlterUserScramCredentials(request) => {
-                Answer::AlterUserScramCredentials(users::decide_alter(draft, request))
+            Req::InviteNode(request) => Resp::InviteNode(roster::decide_invite(draft, wall.0, request)),
+            Req::AdmitNode(request) => Resp::AdmitNode(roster::decide_admit(draft, wall.0, request)),
+            Req::UpdateFeatures(request) => Resp::UpdateFeatures(features::decide_update(draft, request)),
+            Req::DrainBroker(request) => Resp::DrainBroker(drain::decide_drain(draft, request)),
+            Req::CreateAcls(request) => Resp::CreateAcls(acls::decide_create(draft, request)),
+            Req::DeleteAcls(request) => Resp::DeleteAcls(acls::decide_delete(draft, request)),
+            Req::AlterUserScramCredentials(request) => {
+                Resp::AlterUserScramCredentials(users::decide_alter(draft, request))
             }
-            Asked::AlterClientQuotas(request) => Answer::AlterClientQuotas(quotas::decide_alter(draft, request)),
-            Asked::CreateDelegationToken(request) => {
-                Answer::CreateDelegationToken(tokens::decide_create(draft, request, wall, entropy))
+            Req::AlterClientQuotas(request) => Resp::AlterClientQuotas(quotas::decide_alter(draft, request)),
+            Req::CreateDelegationToken(request) => {
+                Resp::CreateDelegationToken(tokens::decide_create(draft, request, wall, entropy))
             }
-            Asked::RenewDelegationToken(request) => {
-                Answer::RenewDelegationToken(tokens::decide_renew(draft, request, wall))
+            Req::RenewDelegationToken(request) => {
+                Resp::RenewDelegationToken(tokens::decide_renew(draft, request, wall))
             }
-            Asked::ExpireDelegationToken(request) => {
-                Answer::ExpireDelegationToken(tokens::decide_expire(draft, request, wall))
+            Req::ExpireDelegationToken(request) => {
+                Resp::ExpireDelegationToken(tokens::decide_expire(draft, request, wall))
             }
         };
         (response, None)
@@ -267,42 +267,38 @@ impl Controller {
 
 /// Answers a request, and each of its parts, with an error.
 pub fn refuse_request(request: &ControllerRequest, error: &ApiError) -> ControllerResponse {
-    use ControllerRequest as Asked;
-    use ControllerResponse as Answer;
+    use ControllerRequest as Req;
+    use ControllerResponse as Resp;
     match request {
-        Asked::CreateTopics(request) => Answer::CreateTopics(topics::refuse_create(request, error)),
-        Asked::DeleteTopics(request) => Answer::DeleteTopics(topics::refuse_delete(request, error)),
-        Asked::CreatePartitions(request) => Answer::CreatePartitions(partitions::refuse_create(request, error)),
-        Asked::AlterConfigs(request) => Answer::AlterConfigs(alter::refuse_replace(request, error)),
-        Asked::IncrementalAlterConfigs(request) => {
-            Answer::IncrementalAlterConfigs(alter::refuse_incremental(request, error))
+        Req::CreateTopics(request) => Resp::CreateTopics(topics::reject_create(request, error)),
+        Req::DeleteTopics(request) => Resp::DeleteTopics(topics::reject_delete(request, error)),
+        Req::CreatePartitions(request) => Resp::CreatePartitions(partitions::reject_create(request, error)),
+        Req::AlterConfigs(request) => Resp::AlterConfigs(alter::reject_replace(request, error)),
+        Req::IncrementalAlterConfigs(request) => {
+            Resp::IncrementalAlterConfigs(alter::reject_incremental(request, error))
         }
-        Asked::AllocateProducerIds(_) => Answer::AllocateProducerIds(registration::refuse_producer_ids(error.code)),
-        Asked::AlterPartition(_) => Answer::AlterPartition(isr::refuse_alter(error)),
-        Asked::BrokerRegistration(_) => Answer::BrokerRegistration(registration::refuse_request(error.code)),
-        Asked::BrokerHeartbeat(_) => Answer::BrokerHeartbeat(brokers::refuse_heartbeat(error.code)),
-        Asked::ElectLeaders(request) => Answer::ElectLeaders(election::refuse_elect(request, error)),
-        Asked::AlterPartitionReassignments(_) => Answer::AlterPartitionReassignments(reassignment::refuse_alter(error)),
-        Asked::ListPartitionReassignments(_) => Answer::ListPartitionReassignments(reassignment::refuse_list(error)),
-        Asked::DescribeQuorum(_) => Answer::DescribeQuorum(describe_quorum::refuse_describe(error)),
-        Asked::UnregisterBroker(_) => Answer::UnregisterBroker(brokers::refuse_unregister(error)),
-        Asked::AddRaftVoter(_) => Answer::AddRaftVoter(host::refuse_add(error)),
-        Asked::RemoveRaftVoter(_) => Answer::RemoveRaftVoter(host::refuse_remove(error)),
-        Asked::UpdateFeatures(_) => Answer::UpdateFeatures(features::refuse_update(error)),
-        Asked::DrainBroker(_) => Answer::DrainBroker(drain::refuse_drain(error)),
-        Asked::CreateAcls(request) => Answer::CreateAcls(acls::refuse_create(request, error)),
-        Asked::DeleteAcls(request) => Answer::DeleteAcls(acls::refuse_delete(request, error)),
-        Asked::AlterUserScramCredentials(request) => {
-            Answer::AlterUserScramCredentials(users::refuse_alter(request, error))
-        }
-        Asked::AlterClientQuotas(request) => Answer::AlterClientQuotas(quotas::refuse_alter(request, error)),
-        Asked::CreateDelegationToken(request) => {
-            Answer::CreateDelegationToken(tokens::refuse_create(request, error.code))
-        }
-        Asked::RenewDelegationToken(_) => Answer::RenewDelegationToken(tokens::refuse_renew(error.code)),
-        Asked::ExpireDelegationToken(_) => Answer::ExpireDelegationToken(tokens::refuse_expire(error.code)),
-        Asked::InviteNode(_) => Answer::InviteNode(roster::refuse_invite(error)),
-        Asked::AdmitNode(_) => Answer::AdmitNode(roster::refuse_admit(error)),
+        Req::AllocateProducerIds(_) => Resp::AllocateProducerIds(registration::reject_producer_ids(error.code)),
+        Req::AlterPartition(_) => Resp::AlterPartition(isr::reject_alter(error)),
+        Req::BrokerRegistration(_) => Resp::BrokerRegistration(registration::reject_registration(error.code)),
+        Req::BrokerHeartbeat(_) => Resp::BrokerHeartbeat(brokers::reject_heartbeat(error.code)),
+        Req::ElectLeaders(request) => Resp::ElectLeaders(election::reject_elect(request, error)),
+        Req::AlterPartitionReassignments(_) => Resp::AlterPartitionReassignments(reassignment::reject_alter(error)),
+        Req::ListPartitionReassignments(_) => Resp::ListPartitionReassignments(reassignment::reject_list(error)),
+        Req::DescribeQuorum(_) => Resp::DescribeQuorum(describe_quorum::reject_describe(error)),
+        Req::UnregisterBroker(_) => Resp::UnregisterBroker(brokers::reject_unregister(error)),
+        Req::AddRaftVoter(_) => Resp::AddRaftVoter(host::reject_add(error)),
+        Req::RemoveRaftVoter(_) => Resp::RemoveRaftVoter(host::reject_remove(error)),
+        Req::UpdateFeatures(_) => Resp::UpdateFeatures(features::reject_update(error)),
+        Req::DrainBroker(_) => Resp::DrainBroker(drain::reject_drain(error)),
+        Req::CreateAcls(request) => Resp::CreateAcls(acls::reject_create(request, error)),
+        Req::DeleteAcls(request) => Resp::DeleteAcls(acls::reject_delete(request, error)),
+        Req::AlterUserScramCredentials(request) => Resp::AlterUserScramCredentials(users::reject_alter(request, error)),
+        Req::AlterClientQuotas(request) => Resp::AlterClientQuotas(quotas::reject_alter(request, error)),
+        Req::CreateDelegationToken(request) => Resp::CreateDelegationToken(tokens::reject_create(request, error.code)),
+        Req::RenewDelegationToken(_) => Resp::RenewDelegationToken(tokens::reject_renew(error.code)),
+        Req::ExpireDelegationToken(_) => Resp::ExpireDelegationToken(tokens::reject_expire(error.code)),
+        Req::InviteNode(_) => Resp::InviteNode(roster::reject_invite(error)),
+        Req::AdmitNode(_) => Resp::AdmitNode(roster::reject_admit(error)),
     }
 }
 

@@ -35,7 +35,7 @@ pub(super) fn decide_create(
 }
 
 /// Answers every topic of a CreatePartitions request with the same error.
-pub(super) fn refuse_create(request: &CreatePartitionsRequest, error: &ApiError) -> CreatePartitionsResponse {
+pub(super) fn reject_create(request: &CreatePartitionsRequest, error: &ApiError) -> CreatePartitionsResponse {
     let results = request.topics.iter().map(|topic| outcome(topic, Some(error))).collect();
     CreatePartitionsResponse { results, ..CreatePartitionsResponse::default() }
 }
@@ -54,7 +54,7 @@ fn add_partitions(
     let factor = topic.partition(PartitionIndex(0)).map_or(1, |partition| partition.replicas_after().count());
     let assigned = match &wanted.assignments {
         None => place(image, added, factor, entropy)?,
-        Some(assignments) => assign_by_hand(image, assignments, added, factor)?,
+        Some(assignments) => assign_manually(image, assignments, added, factor)?,
     };
     for (index, replicas) in assigned.into_iter().enumerate() {
         push_partition(draft, id, count + index, replicas);
@@ -71,7 +71,7 @@ fn added_count(topic: &Topic, wanted: i32) -> Result<usize, ApiError> {
     })
 }
 
-fn assign_by_hand(
+fn assign_manually(
     image: &Image,
     assignments: &[CreatePartitionsAssignment],
     added: usize,

@@ -117,7 +117,7 @@ fn place_one(image: &Image, brokers: &[&Broker], factor: usize, topic: &Load, ev
             let id = broker.id;
             let leaders = if is_leader { (topic.leaders(id), everywhere.leaders(id)) } else { (0, 0) };
             (
-                reluctance(image, broker),
+                placement_penalty(image, broker),
                 in_rack(image, broker, &replicas),
                 leaders.0,
                 topic.replicas(id),
@@ -132,13 +132,13 @@ fn place_one(image: &Image, brokers: &[&Broker], factor: usize, topic: &Load, ev
 
 /// The broker that is to take over a replica: none if all that could have one already.
 pub(super) fn replacement(image: &Image, staying: &[BrokerId], load: &Load) -> Option<BrokerId> {
-    let free = image.brokers().filter(|broker| reluctance(image, broker) == 0 && !staying.contains(&broker.id));
+    let free = image.brokers().filter(|broker| placement_penalty(image, broker) == 0 && !staying.contains(&broker.id));
     let best = free.min_by_key(|broker| (in_rack(image, broker, staying), load.replicas(broker.id), broker.id));
     best.map(|broker| broker.id)
 }
 
 /// How little a broker is wanted for new replicas.
-fn reluctance(image: &Image, broker: &Broker) -> u8 {
+fn placement_penalty(image: &Image, broker: &Broker) -> u8 {
     match (image.is_active(broker.id), broker.is_drained) {
         (true, false) => 0,
         (true, true) => 1,

@@ -7,7 +7,7 @@ use highwater_wire::alter_client_quotas::{OpData, QuotaChange, QuotaChangeResult
 use highwater_wire::{AlterClientQuotasRequest, AlterClientQuotasResponse, ErrorCode};
 
 use super::draft::Draft;
-use super::features::{check_room, check_security};
+use super::features::{check_limit, check_security};
 use super::topics::named_twice;
 use crate::error::ApiError;
 
@@ -21,7 +21,7 @@ pub(super) fn decide_alter(draft: &mut Draft, request: &AlterClientQuotasRequest
 }
 
 /// Answers every entity of such a request with the same error.
-pub(super) fn refuse_alter(request: &AlterClientQuotasRequest, error: &ApiError) -> AlterClientQuotasResponse {
+pub(super) fn reject_alter(request: &AlterClientQuotasRequest, error: &ApiError) -> AlterClientQuotasResponse {
     let entries = request.entries.iter().map(|change| outcome(change, Some(error))).collect();
     AlterClientQuotasResponse { entries, ..Default::default() }
 }
@@ -35,7 +35,7 @@ fn alter(draft: &mut Draft, change: &QuotaChange) -> Result<(), ApiError> {
     }
     let changes = change.ops.iter().map(|op| read(&entity, op)).collect::<Result<Vec<_>, _>>()?;
     let added = changes.iter().filter(|(_, rate)| rate.is_some()).count();
-    check_room("quotas", draft.image().access().quotas().len(), added, QUOTAS_MAX)?;
+    check_limit("quotas", draft.image().access().quotas().len(), added, QUOTAS_MAX)?;
     for (kind, rate) in changes {
         if draft.image().access().quota(entity.clone(), kind) != rate {
             draft.push(Record::Quota(QuotaRecord::new(&entity, kind, rate)));

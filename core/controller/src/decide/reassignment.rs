@@ -47,13 +47,13 @@ pub(super) fn decide_alter(
 }
 
 /// Answers an AlterPartitionReassignments request with one error.
-pub(super) fn refuse_alter(error: &ApiError) -> AlterPartitionReassignmentsResponse {
+pub(super) fn reject_alter(error: &ApiError) -> AlterPartitionReassignmentsResponse {
     let error_message = Some(error.message.clone());
     AlterPartitionReassignmentsResponse { error_code: error.code.code(), error_message, ..Default::default() }
 }
 
 /// Answers a ListPartitionReassignments request with one error.
-pub(super) fn refuse_list(error: &ApiError) -> ListPartitionReassignmentsResponse {
+pub(super) fn reject_list(error: &ApiError) -> ListPartitionReassignmentsResponse {
     let error_message = Some(error.message.clone());
     ListPartitionReassignmentsResponse { error_code: error.code.code(), error_message, ..Default::default() }
 }
@@ -114,13 +114,13 @@ pub(super) fn towards(transition: Transition<'_>, target: Vec<BrokerId>) -> Resu
     let adding = without(&target, &before);
     let removing = without(&before, &target);
     let replicas: Vec<_> = target.into_iter().chain(removing.iter().copied()).collect();
-    check_rest(partition, &replicas)?;
+    check_remaining(partition, &replicas)?;
     Ok(transition.with_replicas(replicas, adding, removing))
 }
 
 /// Whether enough of the ISR is left if at once only these replicas are, so that somebody leads on; and enough of all that have everything: the
 /// broker of the only whole copy may be down for a moment.
-fn check_rest(partition: &Partition, replicas: &[BrokerId]) -> Result<(), ApiError> {
+fn check_remaining(partition: &Partition, replicas: &[BrokerId]) -> Result<(), ApiError> {
     let keeps_enough = |members: &[BrokerId]| {
         let staying = members.iter().filter(|member| replicas.contains(member)).count();
         staying >= partition.isr_min.min(members.len())

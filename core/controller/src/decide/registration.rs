@@ -21,7 +21,7 @@ use highwater_wire::{AllocateProducerIdsRequest, AllocateProducerIdsResponse, Er
 use super::draft::Draft;
 use super::features;
 use super::liveness::{Liveness, Soft, deadline};
-use super::transition::{Transition, settle_each};
+use super::transition::{Transition, transition_each};
 
 /// The feature that says how to read the metadata log itself, and the highest level that this version knows.
 pub const METADATA_FEATURE: (&str, i32) = ("highwater.metadata", 1);
@@ -166,7 +166,7 @@ fn to_wire(replicas: &BTreeSet<PartitionId>) -> Vec<Replicas> {
 }
 
 /// Decides the first records of a log.
-pub(super) fn decide_founding(draft: &mut Draft, cluster_id: &str, founder: Option<RaftId>) {
+pub(super) fn decide_bootstrap(draft: &mut Draft, cluster_id: &str, founder: Option<RaftId>) {
     assert!(draft.image().cluster_id().is_empty(), "a cluster is founded once");
     draft.push(Record::Cluster(ClusterRecord {
         cluster_id: cluster_id.to_owned(),
@@ -194,22 +194,22 @@ pub(super) fn decide_request(
     };
     match registration {
         Ok(registration) if registration.knowledge < features::needed(draft.image()) => {
-            refuse_request(ErrorCode::UnsupportedVersion)
+            reject_registration(ErrorCode::UnsupportedVersion)
         }
-        Ok(registration) if has_rival(draft.image(), liveness, now, &registration) => {
-            refuse_request(ErrorCode::DuplicateBrokerRegistration)
+        Ok(registration) if is_duplicate(draft.image(), liveness, now, &registration) => {
+            reject_registration(ErrorCode::DuplicateBrokerRegistration)
         }
         Ok(registration) => {
             let broker_epoch = decide_registration(draft, &registration);
             BrokerRegistrationResponse { broker_epoch, ..Default::default() }
         }
-        Err(code) => refuse_request(code),
+        Err(code) => reject_registration(code),
     }
 }
 
 /// Whether another process with the broker's id is alive. A directory has one process at a time, so who comes with the same
 /// one has taken its predecessor's place.
-fn has_rival(image: &Image, liveness: &Liveness, now: Instant, registration: &Registration) -> bool {
+fn is_duplicate(image: &Image, liveness: &Liveness, now: Instant, registration: &Registration) -> bool {
     let Some(before) = image.broker(registration.broker) else { return false };
     // A controller that had no processor finds every session over, and fences nobody before it has read what waits for it.
     let awaits_fence = !before.is_fenced && before.id != image.broker_config().node_id;
@@ -219,18 +219,18 @@ fn has_rival(image: &Image, liveness: &Liveness, now: Instant, registration: &Re
 }
 
 /// Answers a registration with an error.
-pub(super) fn refuse_request(code: ErrorCode) -> BrokerRegistrationResponse {
+pub(super) fn reject_registration(code: ErrorCode) -> BrokerRegistrationResponse {
     BrokerRegistrationResponse { error_code: code.code(), ..Default::default() }
 }
 
 /// Who has registered is alive.
-pub(super) fn heard(
+pub(super) fn contact(
     image: &Image,
     now: Instant,
     request: &BrokerRegistrationRequest,
     response: &BrokerRegistrationResponse,
 ) -> Option<Soft> {
-    (response.error_code == 0).then(|| Soft::Heard {
+    (response.error_code == 0).then(|| Soft::Heartbeat {
         broker: BrokerId(request.broker_id),
         epoch: response.broker_epoch,
         deadline: deadline(image, now),
@@ -264,7 +264,7 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
         master_keys: registration.master_keys.iter().map(|id| id.0).collect(),
     }));
     let loss = Loss::of(registration, before.as_ref());
-    settle_each(
+    transition_each(
         draft,
         |_, partition| partition.replicas.contains(&id),
         |partition, transition| {
@@ -339,12 +339,12 @@ pub(super) fn decide_producer_ids(
             producer_id_len: PRODUCER_IDS_PER_BLOCK as i32,
             ..Default::default()
         },
-        Err(error) => refuse_producer_ids(error),
+        Err(error) => reject_producer_ids(error),
     }
 }
 
 /// Answers that a broker gets no producer ids.
-pub(super) fn refuse_producer_ids(error: ErrorCode) -> AllocateProducerIdsResponse {
+pub(super) fn reject_producer_ids(error: ErrorCode) -> AllocateProducerIdsResponse {
     AllocateProducerIdsResponse { error_code: error.code(), ..Default::default() }
 }
 

@@ -20,11 +20,11 @@ const HASH_BYTES: usize = 32;
 
 /// Decides an InviteNode request at `now_ms` since 1970.
 pub(super) fn decide_invite(draft: &mut Draft, now_ms: i64, request: &InviteNodeRequest) -> InviteNodeResponse {
-    invite(draft, now_ms, request).unwrap_or_else(|error| refuse_invite(&error))
+    invite(draft, now_ms, request).unwrap_or_else(|error| reject_invite(&error))
 }
 
 /// Answers an InviteNode request with an error.
-pub(super) fn refuse_invite(error: &ApiError) -> InviteNodeResponse {
+pub(super) fn reject_invite(error: &ApiError) -> InviteNodeResponse {
     let error_message = Some(error.message.clone());
     InviteNodeResponse { error_code: error.code.code(), error_message, ..Default::default() }
 }
@@ -35,7 +35,7 @@ pub(super) fn decide_admit(draft: &mut Draft, now_ms: i64, request: &AdmitNodeRe
     let key = NodeKey { node_id, key_hash, secret_hash };
     if !draft.image().roster().nodes.contains(&key) {
         if let Err(error) = check_admission(draft.image(), now_ms, &key) {
-            return refuse_admit(&error);
+            return reject_admit(&error);
         }
         let mut roster = without(draft.image().roster(), BrokerId(node_id), now_ms);
         roster.node_id_max = roster.node_id_max.max(node_id);
@@ -48,7 +48,7 @@ pub(super) fn decide_admit(draft: &mut Draft, now_ms: i64, request: &AdmitNodeRe
 }
 
 /// Answers an AdmitNode request with an error.
-pub(super) fn refuse_admit(error: &ApiError) -> AdmitNodeResponse {
+pub(super) fn reject_admit(error: &ApiError) -> AdmitNodeResponse {
     let error_message = Some(error.message.clone());
     AdmitNodeResponse { error_code: error.code.code(), error_message, ..Default::default() }
 }
@@ -86,7 +86,7 @@ fn invite(draft: &mut Draft, now_ms: i64, request: &InviteNodeRequest) -> Result
         return Err(invalid(format!("{INVITATIONS_MAX} invitations are open already")));
     }
     let node_id = if request.node_id < 0 { next_node_id(image, &roster)? } else { request.node_id };
-    let (key, address) = doorkeeper(image, BrokerId(node_id))?;
+    let (key, address) = join_contact(image, BrokerId(node_id))?;
     let response = InviteNodeResponse {
         cluster_id: image.cluster_id().to_owned(),
         node_id,
@@ -110,7 +110,7 @@ fn next_node_id(image: &Image, roster: &Roster) -> Result<i32, ApiError> {
 }
 
 /// A node that can let `invited` in: this one, or else a broker that runs.
-fn doorkeeper(image: &Image, invited: BrokerId) -> Result<(&NodeKey, Address), ApiError> {
+fn join_contact(image: &Image, invited: BrokerId) -> Result<(&NodeKey, Address), ApiError> {
     let (config, roster) = (image.broker_config(), image.roster());
     let own = config.internal_listener().map(|listener| {
         (config.node_id, Address { host: listener.advertised_host.clone(), port: listener.advertised_port })
@@ -193,7 +193,7 @@ mod tests {
     }
 
     /// A cluster whose node 1 has the key 1.
-    fn founded() -> Draft {
+    fn bootstrapped() -> Draft {
         let settings = [
             ("listeners", "INTERNAL://first:9093", "test"),
             ("listener.security.protocol.map", "INTERNAL:SSL", "test"),
@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn an_invitation_admits_one_key_however_often_that_asks() {
-        let mut draft = founded();
+        let mut draft = bootstrapped();
         let invited = invite_with(&mut draft, 0, 7);
         assert_eq!((invited.node_id, invited.host.as_str(), invited.key_hash), (2, "first", hash(1)));
         assert_eq!(admit(&mut draft, 1, (3, 2, Some(7))).unwrap_err(), "its token is for node 2");
@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     fn nobody_is_admitted_without_an_open_invitation() {
-        let mut draft = founded();
+        let mut draft = bootstrapped();
         invite_with(&mut draft, 0, 7);
         assert_eq!(admit(&mut draft, 1, (2, 2, None)).unwrap_err(), "other nodes have keys, and it has no token");
         assert_eq!(admit(&mut draft, 1, (2, 2, Some(8))).unwrap_err(), "its token is none that is open");
@@ -237,7 +237,7 @@ mod tests {
 
     #[test]
     fn a_forgotten_node_gets_back_neither_its_key_nor_its_id_even_if_the_clock_goes_back() {
-        let mut draft = founded();
+        let mut draft = bootstrapped();
         invite_with(&mut draft, 100, 7);
         admit(&mut draft, 100, (2, 2, Some(7))).unwrap();
         revoke(&mut draft, 5, BrokerId(2));
@@ -248,7 +248,7 @@ mod tests {
 
     #[test]
     fn open_invitations_are_bounded_and_those_that_are_over_make_room() {
-        let mut draft = founded();
+        let mut draft = bootstrapped();
         let given = (0..=u8::MAX).filter(|secret| invite_with(&mut draft, 0, *secret).error_code == 0).count();
         assert_eq!(given, INVITATIONS_MAX);
         assert_eq!(invite_with(&mut draft, MINUTE_MS.into(), 0).node_id, 2);
@@ -256,7 +256,7 @@ mod tests {
 
     #[test]
     fn the_roster_survives_a_snapshot() {
-        let mut draft = founded();
+        let mut draft = bootstrapped();
         invite_with(&mut draft, 0, 7);
         let image = draft.image();
         let restored = Image::from_snapshot(Arc::clone(image.broker_config()), Offset(0), &image.to_records());

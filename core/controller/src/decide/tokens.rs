@@ -15,7 +15,7 @@ use highwater_wire::{
 };
 
 use super::draft::Draft;
-use super::features::{check_room, check_security};
+use super::features::{check_limit, check_security};
 
 /// Decides a CreateDelegationToken request.
 pub(super) fn decide_create(
@@ -31,7 +31,7 @@ pub(super) fn decide_create(
     let id = Uuid(entropy).to_string();
     let (token, hmac) = match new_token(draft.image(), request, now) {
         Ok((token, config)) => (token, token_hmac(&config.secret_key, &id)),
-        Err(code) => return refuse_create(request, code),
+        Err(code) => return reject_create(request, code),
     };
     draft.push(Record::Token(TokenRecord { id: id.clone(), token: Some(token.clone()) }));
     CreateDelegationTokenResponse {
@@ -40,12 +40,12 @@ pub(super) fn decide_create(
         max_timestamp_ms: token.expires_ms_max,
         token_id: id,
         hmac: hmac.into(),
-        ..refuse_create(request, ErrorCode::None)
+        ..reject_create(request, ErrorCode::None)
     }
 }
 
 /// Answers it without a token.
-pub(super) fn refuse_create(request: &CreateDelegationTokenRequest, code: ErrorCode) -> CreateDelegationTokenResponse {
+pub(super) fn reject_create(request: &CreateDelegationTokenRequest, code: ErrorCode) -> CreateDelegationTokenResponse {
     let (principal_type, principal_name) = token_owner(request);
     CreateDelegationTokenResponse {
         error_code: code.code(),
@@ -76,14 +76,14 @@ pub(super) fn decide_renew(
 ) -> RenewDelegationTokenResponse {
     let renewed = config(draft.image()).map(|config| at_most(config.renewal_ms_max, request.renew_period_ms));
     let renewed = renewed.and_then(|period_ms| end_after(draft, &request.hmac, &request.requester, now, period_ms));
-    renewed.map_or_else(refuse_renew, |expiry_timestamp_ms| RenewDelegationTokenResponse {
+    renewed.map_or_else(reject_renew, |expiry_timestamp_ms| RenewDelegationTokenResponse {
         expiry_timestamp_ms,
         ..Default::default()
     })
 }
 
 /// Answers it with an error.
-pub(super) fn refuse_renew(code: ErrorCode) -> RenewDelegationTokenResponse {
+pub(super) fn reject_renew(code: ErrorCode) -> RenewDelegationTokenResponse {
     RenewDelegationTokenResponse { error_code: code.code(), expiry_timestamp_ms: -1, ..Default::default() }
 }
 
@@ -94,14 +94,14 @@ pub(super) fn decide_expire(
     now: WallMs,
 ) -> ExpireDelegationTokenResponse {
     let ended = end_after(draft, &request.hmac, &request.requester, now, request.expiry_time_period_ms);
-    ended.map_or_else(refuse_expire, |expiry_timestamp_ms| ExpireDelegationTokenResponse {
+    ended.map_or_else(reject_expire, |expiry_timestamp_ms| ExpireDelegationTokenResponse {
         expiry_timestamp_ms,
         ..Default::default()
     })
 }
 
 /// Answers it with an error.
-pub(super) fn refuse_expire(code: ErrorCode) -> ExpireDelegationTokenResponse {
+pub(super) fn reject_expire(code: ErrorCode) -> ExpireDelegationTokenResponse {
     ExpireDelegationTokenResponse { error_code: code.code(), expiry_timestamp_ms: -1, ..Default::default() }
 }
 
@@ -111,7 +111,7 @@ fn new_token<'a>(
     now: WallMs,
 ) -> Result<(Token, &'a TokenConfig), ErrorCode> {
     let config = config(image)?;
-    check_room("tokens", image.access().tokens().len(), 1, TOKENS_MAX).map_err(|error| error.code)?;
+    check_limit("tokens", image.access().tokens().len(), 1, TOKENS_MAX).map_err(|error| error.code)?;
     let user = |(kind, name): (&str, &str)| match kind {
         Principal::USER_TYPE if name.len() <= USER_BYTES_MAX && request.renewers.len() <= TOKEN_RENEWERS_MAX => {
             Ok(name.to_owned())
@@ -155,6 +155,6 @@ fn config(image: &Image) -> Result<&TokenConfig, ErrorCode> {
 }
 
 /// What a client wishes for, where nothing above 0 means the limit.
-fn at_most(limit_ms: i64, wish_ms: i64) -> i64 {
-    if wish_ms > 0 { wish_ms.min(limit_ms) } else { limit_ms }
+fn at_most(limit_ms: i64, requested_ms: i64) -> i64 {
+    if requested_ms > 0 { requested_ms.min(limit_ms) } else { limit_ms }
 }

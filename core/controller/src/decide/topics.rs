@@ -71,7 +71,7 @@ pub(super) fn decide_create(
 }
 
 /// Answers every topic of a CreateTopics request with the same error.
-pub(super) fn refuse_create(request: &CreateTopicsRequest, error: &ApiError) -> CreateTopicsResponse {
+pub(super) fn reject_create(request: &CreateTopicsRequest, error: &ApiError) -> CreateTopicsResponse {
     let topics = request.topics.iter().map(|topic| create_error(&topic.name, error)).collect();
     CreateTopicsResponse { topics, ..CreateTopicsResponse::default() }
 }
@@ -110,7 +110,7 @@ pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteTopicsRequest) ->
 }
 
 /// Answers every topic of a DeleteTopics request with the same error.
-pub(super) fn refuse_delete(request: &DeleteTopicsRequest, error: &ApiError) -> DeleteTopicsResponse {
+pub(super) fn reject_delete(request: &DeleteTopicsRequest, error: &ApiError) -> DeleteTopicsResponse {
     let responses = wanted_deletions(request).iter().map(|topic| delete_error(topic, error)).collect();
     DeleteTopicsResponse { responses, ..DeleteTopicsResponse::default() }
 }
@@ -250,7 +250,7 @@ fn check_new_name(image: &Image, name: &str) -> Result<(), ApiError> {
 /// The replicas of each partition, chosen or checked.
 fn assign(image: &Image, topic: &CreatableTopic, entropy: u128) -> Result<Vec<Vec<BrokerId>>, ApiError> {
     if !topic.assignments.is_empty() {
-        return assign_by_hand(image, topic);
+        return assign_manually(image, topic);
     }
     let partitions = match topic.num_partitions {
         -1 => image.broker_config().num_partitions,
@@ -270,7 +270,7 @@ fn assign(image: &Image, topic: &CreatableTopic, entropy: u128) -> Result<Vec<Ve
     place(image, partitions, replication_factor, entropy)
 }
 
-fn assign_by_hand(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, ApiError> {
+fn assign_manually(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, ApiError> {
     if (topic.num_partitions, topic.replication_factor) != (-1, -1) {
         let message = "where replicas are assigned by hand, the numbers of partitions and replicas must be -1";
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));

@@ -229,31 +229,31 @@ impl<'a> Transition<'a> {
 }
 
 /// Takes the partitions that are concerned through a change; tells how many get to another state.
-pub(super) fn settle(
+pub(super) fn transition_all(
     draft: &mut Draft,
     concerned: impl Fn(&Topic, &Partition) -> bool,
     change: impl for<'b> Fn(Transition<'b>) -> Transition<'b>,
 ) -> usize {
-    settle_each(draft, concerned, |_, transition| change(transition))
+    transition_each(draft, concerned, |_, transition| change(transition))
 }
 
-/// As [`settle`], for a change that is not the same for every partition.
-pub(super) fn settle_each(
+/// As [`transition_all`], for a change that is not the same for every partition.
+pub(super) fn transition_each(
     draft: &mut Draft,
     concerned: impl Fn(&Topic, &Partition) -> bool,
     change: impl for<'b> Fn(PartitionId, Transition<'b>) -> Transition<'b>,
 ) -> usize {
     let image = draft.image();
-    let settled = image.partitions().filter(|(topic, _, partition)| concerned(topic, partition)).filter_map(
+    let records = image.partitions().filter(|(topic, _, partition)| concerned(topic, partition)).filter_map(
         |(topic, index, partition)| {
             let id = PartitionId { topic: topic.id, index };
             let after = change(id, Transition::new(image, topic, partition)).finish()?;
             Some(after.to_record(topic.id, index))
         },
     );
-    let settled: Vec<_> = settled.collect();
-    let count = settled.len();
-    settled.into_iter().for_each(|record| draft.push(Record::Partition(record)));
+    let records: Vec<_> = records.collect();
+    let count = records.len();
+    records.into_iter().for_each(|record| draft.push(Record::Partition(record)));
     count
 }
 

@@ -12,7 +12,7 @@ use highwater_wire::alter_user_scram_credentials::{
 use highwater_wire::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ErrorCode};
 
 use super::draft::Draft;
-use super::features::{check_room, check_security};
+use super::features::{check_limit, check_security};
 use super::topics::named_twice;
 use crate::error::ApiError;
 
@@ -22,12 +22,12 @@ pub(super) fn decide_alter(
     request: &AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
     let access = draft.image().access();
-    let room = check_security(draft.image()).and_then(|()| {
-        check_room("credentials", access.credentials().len(), request.upsertions.len(), CREDENTIALS_MAX)
+    let allowed = check_security(draft.image()).and_then(|()| {
+        check_limit("credentials", access.credentials().len(), request.upsertions.len(), CREDENTIALS_MAX)
     });
     let changes = request.deletions.iter().map(|deletion| delete(access, deletion));
-    let changes =
-        changes.chain(request.upsertions.iter().map(|upsertion| room.clone().and_then(|()| upsert(access, upsertion))));
+    let changes = changes
+        .chain(request.upsertions.iter().map(|upsertion| allowed.clone().and_then(|()| upsert(access, upsertion))));
     let twice = named_twice(named(request));
     let mut by_user: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     for (name, change) in named(request).zip(changes) {
@@ -44,7 +44,7 @@ pub(super) fn decide_alter(
 }
 
 /// Answers every user of such a request with the same error.
-pub(super) fn refuse_alter(
+pub(super) fn reject_alter(
     request: &AlterUserScramCredentialsRequest,
     error: &ApiError,
 ) -> AlterUserScramCredentialsResponse {

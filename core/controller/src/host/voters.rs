@@ -22,7 +22,7 @@ use highwater_wire::{
 
 use super::QuorumHost;
 use crate::ControllerResponse;
-use crate::decide::{check_unregister, refuse_unregister};
+use crate::decide::{check_unregister, reject_unregister};
 use crate::error::ApiError;
 use crate::quorum::{Member, MemberChange, MemberChangeError};
 
@@ -37,16 +37,16 @@ const EARLIER_CHANGE: &str = "Request timed out waiting for leader to handle pre
 pub(super) struct VoterChange {
     origin: Origin,
     member: RaftId,
-    gets_vote: bool,
+    is_promotion: bool,
     deadline: Instant,
 }
 
 impl VoterChange {
     fn response(&self, error: Option<&ApiError>) -> (Origin, ControllerResponse) {
-        let response = if self.gets_vote {
-            ControllerResponse::AddRaftVoter(error.map_or_else(AddRaftVoterResponse::default, refuse_add))
+        let response = if self.is_promotion {
+            ControllerResponse::AddRaftVoter(error.map_or_else(AddRaftVoterResponse::default, reject_add))
         } else {
-            ControllerResponse::RemoveRaftVoter(error.map_or_else(RemoveRaftVoterResponse::default, refuse_remove))
+            ControllerResponse::RemoveRaftVoter(error.map_or_else(RemoveRaftVoterResponse::default, reject_remove))
         };
         (self.origin, response)
     }
@@ -59,14 +59,14 @@ impl QuorumHost {
         disk: &mut dyn Disk,
         now: Now,
         origin: Origin,
-        asked: &AddRaftVoterRequest,
+        request: &AddRaftVoterRequest,
     ) -> Result<(), Halt> {
-        let timeout = Duration::from_millis(u64::try_from(asked.timeout_ms).unwrap_or(0)).min(CHANGE_MAX);
-        match self.addition(now, asked) {
-            Err(error) => self.released.push((origin, ControllerResponse::AddRaftVoter(refuse_add(&error)))),
+        let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)).min(CHANGE_MAX);
+        match self.addition(now, request) {
+            Err(error) => self.released.push((origin, ControllerResponse::AddRaftVoter(reject_add(&error)))),
             Ok(member) => {
                 let deadline = now.mono + timeout;
-                self.voter_change = Some(VoterChange { origin, member, gets_vote: true, deadline });
+                self.voter_change = Some(VoterChange { origin, member, is_promotion: true, deadline });
                 self.pursue_voter_change(disk, now)?;
             }
         }
@@ -79,13 +79,13 @@ impl QuorumHost {
         disk: &mut dyn Disk,
         now: Now,
         origin: Origin,
-        asked: &RemoveRaftVoterRequest,
+        request: &RemoveRaftVoterRequest,
     ) -> Result<(), Halt> {
-        match self.removal(now, asked) {
-            Err(error) => self.released.push((origin, ControllerResponse::RemoveRaftVoter(refuse_remove(&error)))),
+        match self.removal(now, request) {
+            Err(error) => self.released.push((origin, ControllerResponse::RemoveRaftVoter(reject_remove(&error)))),
             Ok(member) => {
                 let deadline = now.mono + CHANGE_MAX;
-                self.voter_change = Some(VoterChange { origin, member, gets_vote: false, deadline });
+                self.voter_change = Some(VoterChange { origin, member, is_promotion: false, deadline });
                 self.pursue_voter_change(disk, now)?;
             }
         }
@@ -99,9 +99,9 @@ impl QuorumHost {
         disk: &mut dyn Disk,
         now: Now,
         origin: Origin,
-        asked: &UnregisterBrokerRequest,
+        request: &UnregisterBrokerRequest,
     ) -> Result<bool, Halt> {
-        let broker = BrokerId(asked.broker_id);
+        let broker = BrokerId(request.broker_id);
         let removed: Vec<_> =
             self.quorum.members().of_broker(broker).map(Member::id).map(MemberChange::Remove).collect();
         let is_refused = check_unregister(self.machine.image(), broker).is_err();
@@ -109,9 +109,9 @@ impl QuorumHost {
             return Ok(false);
         }
         // No fence tells whether a node runs that is no broker.
-        let is_heard = |member: &Member| self.hears_of(member.id(), now);
+        let is_reachable = |member: &Member| self.is_reachable(member.id(), now);
         let runs =
-            self.machine.image().broker(broker).is_none() && self.quorum.members().of_broker(broker).any(is_heard);
+            self.machine.image().broker(broker).is_none() && self.quorum.members().of_broker(broker).any(is_reachable);
         let invalid = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
         let error = match (!runs).then(|| self.propose_members(disk, now, &removed)).transpose()? {
             None => invalid(format!("node {broker} is running; stop it first")),
@@ -121,7 +121,7 @@ impl QuorumHost {
             }
             Some(Err(error)) => error.into(),
         };
-        let response = ControllerResponse::UnregisterBroker(refuse_unregister(&error));
+        let response = ControllerResponse::UnregisterBroker(reject_unregister(&error));
         self.released.push((origin, response));
         Ok(true)
     }
@@ -129,22 +129,21 @@ impl QuorumHost {
     /// Whether nothing has come of a voter for so long that another one is to vote in its place. Never before an election
     /// time-out: a healthy voter is silent between two heartbeats too.
     pub fn is_silent(&self, member: RaftId, now: Now) -> bool {
-        let patience =
-            self.config.controller_quorum_voter_silence_max.max(self.config.controller_quorum_election_timeout);
-        member != self.quorum.id() && self.followers.silence(member, now.mono) > patience
+        let limit = self.config.controller_quorum_voter_silence_max.max(self.config.controller_quorum_election_timeout);
+        member != self.quorum.id() && self.followers.silence(member, now.mono) > limit
     }
 
     /// Whether a member has sent something within an election time-out, on the leader.
-    pub fn hears_of(&self, member: RaftId, now: Now) -> bool {
-        let patience = self.config.controller_quorum_election_timeout;
-        member == self.quorum.id() || self.followers.last_heard(member).is_some_and(|at| now.mono.since(at) <= patience)
+    pub fn is_reachable(&self, member: RaftId, now: Now) -> bool {
+        let limit = self.config.controller_quorum_election_timeout;
+        member == self.quorum.id() || self.followers.last_contact(member).is_some_and(|at| now.mono.since(at) <= limit)
     }
 
     /// Answers who waits for a change of the voters that is in force.
-    pub(super) fn settle_voter_change(&mut self) {
+    pub(super) fn complete_voter_change(&mut self) {
         let members = self.quorum.members();
         let is_done =
-            |change: &mut VoterChange| !members.is_joint() && members.is_voter(change.member) == change.gets_vote;
+            |change: &mut VoterChange| !members.is_joint() && members.is_voter(change.member) == change.is_promotion;
         if let Some(change) = self.voter_change.take_if(is_done) {
             self.released.push(change.response(None));
         }
@@ -177,8 +176,8 @@ impl QuorumHost {
 
     fn pursue_voter_change(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         let Some(change) = &self.voter_change else { return Ok(()) };
-        let wish = if change.gets_vote { MemberChange::Promote } else { MemberChange::Demote }(change.member);
-        match self.propose_members(disk, now, &[wish])? {
+        let change = if change.is_promotion { MemberChange::Promote } else { MemberChange::Demote }(change.member);
+        match self.propose_members(disk, now, &[change])? {
             Ok(()) | Err(MemberChangeError::Transferring) => {}
             Err(error) => {
                 if let Some(change) = self.voter_change.take() {
@@ -190,24 +189,24 @@ impl QuorumHost {
     }
 
     /// Who is to get a vote.
-    fn addition(&self, now: Now, asked: &AddRaftVoterRequest) -> Result<RaftId, ApiError> {
-        self.check_cluster(asked.cluster_id.as_deref())?;
-        if asked.voter_id < 0 || asked.voter_directory_id == Uuid::ZERO {
+    fn addition(&self, now: Now, request: &AddRaftVoterRequest) -> Result<RaftId, ApiError> {
+        self.check_cluster(request.cluster_id.as_deref())?;
+        if request.voter_id < 0 || request.voter_directory_id == Uuid::ZERO {
             return Err(ApiError::new(ErrorCode::InvalidRequest, "Add voter request didn't include a valid voter"));
         }
         let listener = &self.config.inter_broker_listener_name;
-        if !asked.listeners.iter().any(|given| given.name.eq_ignore_ascii_case(listener)) {
+        if !request.listeners.iter().any(|given| given.name.eq_ignore_ascii_case(listener)) {
             let message = format!("Add voter request didn't include the endpoint for the default listener {listener}");
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
         self.check_no_change_under_way()?;
-        let key = key(asked.voter_id, asked.voter_directory_id);
-        if self.quorum.members().voters().any(|voter| voter.node_id == asked.voter_id) {
+        let key = key(request.voter_id, request.voter_directory_id);
+        if self.quorum.members().voters().any(|voter| voter.node_id == request.voter_id) {
             let message =
-                format!("The voter id for {key} is already part of the set of voters {}.", self.voters_for_people());
+                format!("The voter id for {key} is already part of the set of voters {}.", self.format_voters());
             return Err(ApiError::new(ErrorCode::DuplicateVoter, message));
         }
-        let is_meant = |member: &&Member| is_member(member, asked.voter_id, asked.voter_directory_id);
+        let is_meant = |member: &&Member| is_member(member, request.voter_id, request.voter_directory_id);
         let Some(member) = self.quorum.members().learners().find(is_meant) else {
             let message = format!("New voter {key} is not ready to receive requests: it has not joined the cluster");
             return Err(ApiError::new(ErrorCode::RequestTimedOut, message));
@@ -217,7 +216,7 @@ impl QuorumHost {
                 format!("Aborted add voter operation for {key} since its process.roles do not contain controller");
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
-        if !self.hears_of(member.id(), now) || !self.quorum.is_caught_up(member.id()) {
+        if !self.is_reachable(member.id(), now) || !self.quorum.is_caught_up(member.id()) {
             let message = format!("Aborted add voter operation for {key} since it is lagging behind");
             return Err(ApiError::new(ErrorCode::RequestTimedOut, message));
         }
@@ -225,34 +224,34 @@ impl QuorumHost {
     }
 
     /// Who is to lose its vote.
-    fn removal(&self, now: Now, asked: &RemoveRaftVoterRequest) -> Result<RaftId, ApiError> {
-        self.check_cluster(asked.cluster_id.as_deref())?;
-        if asked.voter_id < 0 || asked.voter_directory_id == Uuid::ZERO {
+    fn removal(&self, now: Now, request: &RemoveRaftVoterRequest) -> Result<RaftId, ApiError> {
+        self.check_cluster(request.cluster_id.as_deref())?;
+        if request.voter_id < 0 || request.voter_directory_id == Uuid::ZERO {
             return Err(ApiError::new(ErrorCode::InvalidRequest, "Remove voter request didn't include a valid voter"));
         }
         self.check_no_change_under_way()?;
-        let key = key(asked.voter_id, asked.voter_directory_id);
-        let is_meant = |member: &&Member| is_member(member, asked.voter_id, asked.voter_directory_id);
+        let key = key(request.voter_id, request.voter_directory_id);
+        let is_meant = |member: &&Member| is_member(member, request.voter_id, request.voter_directory_id);
         let voters: Vec<_> = self.quorum.members().voters().collect();
         let Some(member) = voters.iter().copied().find(is_meant).filter(|_| voters.len() > 1) else {
-            let message = format!("Cannot remove voter {key} from the set of voters {}", self.voters_for_people());
+            let message = format!("Cannot remove voter {key} from the set of voters {}", self.format_voters());
             return Err(ApiError::new(ErrorCode::VoterNotFound, message));
         };
-        let heard_of =
-            voters.iter().filter(|voter| voter.id() != member.id() && self.hears_of(voter.id(), now)).count();
+        let reachable =
+            voters.iter().filter(|voter| voter.id() != member.id() && self.is_reachable(voter.id(), now)).count();
         let left = voters.len() - 1;
-        if heard_of <= left / 2 {
+        if reachable <= left / 2 {
             let message = format!(
-                "Without voter {key} only {heard_of} of {left} voters would answer, and nothing could be decided"
+                "Without voter {key} only {reachable} of {left} voters would answer, and nothing could be decided"
             );
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
         Ok(member.id())
     }
 
-    fn check_cluster(&self, asked: Option<&str>) -> Result<(), ApiError> {
+    fn check_cluster(&self, request: Option<&str>) -> Result<(), ApiError> {
         let own = self.view.cluster_id();
-        match asked.filter(|asked| *asked != own) {
+        match request.filter(|request| *request != own) {
             Some(other) => {
                 let message = format!("The given id \"{other}\" doesn't match the cluster id \"{own}\"");
                 Err(ApiError::new(ErrorCode::InconsistentClusterId, message))
@@ -268,7 +267,7 @@ impl QuorumHost {
         Ok(())
     }
 
-    fn voters_for_people(&self) -> String {
+    fn format_voters(&self) -> String {
         let mut voters: Vec<_> = self.quorum.members().voters().collect();
         voters.sort_by_key(|voter| voter.node_id);
         let voters = voters.iter().map(|voter| key(voter.node_id, Uuid(voter.directory_id.bits())));
@@ -277,13 +276,13 @@ impl QuorumHost {
 }
 
 /// Answers an AddRaftVoter request with an error.
-pub(crate) fn refuse_add(error: &ApiError) -> AddRaftVoterResponse {
+pub(crate) fn reject_add(error: &ApiError) -> AddRaftVoterResponse {
     let error_message = Some(error.message.clone());
     AddRaftVoterResponse { error_code: error.code.code(), error_message, ..Default::default() }
 }
 
 /// Answers a RemoveRaftVoter request with an error.
-pub(crate) fn refuse_remove(error: &ApiError) -> RemoveRaftVoterResponse {
+pub(crate) fn reject_remove(error: &ApiError) -> RemoveRaftVoterResponse {
     let error_message = Some(error.message.clone());
     RemoveRaftVoterResponse { error_code: error.code.code(), error_message, ..Default::default() }
 }

@@ -73,14 +73,14 @@ struct SnapshotFile {
     snapshot: Snapshot,
     /// Where a leader's snapshot parts from the log that was there: what follows is to be cut off. 0 for an own one.
     #[prost(uint64, tag = "3")]
-    cut_from: u64,
+    truncate_from: u64,
 }
 
 /// The member's own part of the snapshot's file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Own {
     pub raft_id: RaftId,
-    pub cut_from: u64,
+    pub truncate_from: u64,
 }
 
 /// Why a small file cannot be used.
@@ -120,11 +120,11 @@ impl SavedSnapshot {
         let malformed = |reason: String| FileError::Malformed(reason);
         let file = SnapshotFile::decode(contents.rest()).map_err(|error| malformed(error.to_string()))?;
         let snapshot = Self::from_wire(file.snapshot).map_err(|reason| malformed(reason.to_owned()))?;
-        Ok(Some((Own { raft_id: RaftId(file.raft_id), cut_from: file.cut_from }, snapshot)))
+        Ok(Some((Own { raft_id: RaftId(file.raft_id), truncate_from: file.truncate_from }, snapshot)))
     }
 
     pub fn write(&self, disk: &mut dyn Disk, dir: &LogPath, own: Own) -> io::Result<()> {
-        let file = SnapshotFile { raft_id: own.raft_id.0, snapshot: self.to_wire(), cut_from: own.cut_from };
+        let file = SnapshotFile { raft_id: own.raft_id.0, snapshot: self.to_wire(), truncate_from: own.truncate_from };
         disk.replace(&dir.join(SNAPSHOT), &small_file::frame(SNAPSHOT_TAG, VERSION, &file.encode_to_vec()))
     }
 

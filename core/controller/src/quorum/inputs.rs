@@ -60,9 +60,9 @@ impl Quorum {
         &mut self,
         disk: &mut dyn Disk,
         now: Now,
-        wishes: &[MemberChange],
+        changes: &[MemberChange],
     ) -> io::Result<Result<(), MemberChangeError>> {
-        let proposed = self.try_propose_members(wishes);
+        let proposed = self.try_propose_members(changes);
         self.pump(disk, now)?;
         Ok(proposed)
     }
@@ -123,12 +123,12 @@ impl Quorum {
         // One after the other, lest they split the votes.
         let own = self.id();
         let earlier = self.members.voters().map(Member::id).filter(|voter| *voter != to && *voter < own).count();
-        let patience = (HEARTBEAT_TICKS + 1 + earlier).min(ELECTION_TICKS);
-        let timeout = ELECTION_TICKS + self.election_lot();
+        let limit = (HEARTBEAT_TICKS + 1 + earlier).min(ELECTION_TICKS);
+        let timeout = ELECTION_TICKS + self.election_jitter();
         let raft = &mut self.node.raft;
         if raft.state == StateRole::Follower && raft.promotable() && raft.leader_id == to.0 {
             raft.leader_id = raft::INVALID_ID;
-            raft.election_elapsed = raft.election_elapsed.max(timeout - patience);
+            raft.election_elapsed = raft.election_elapsed.max(timeout - limit);
         }
         self.pump(disk, now)
     }
@@ -224,8 +224,8 @@ impl Quorum {
     }
 
     /// Whether everything that this member has taken over is durable.
-    pub fn is_settled(&self) -> bool {
-        self.journal.is_settled()
+    pub fn is_durable(&self) -> bool {
+        self.journal.is_durable()
     }
 
     /// Saves what recovery would otherwise have to read again.
@@ -262,21 +262,21 @@ impl Quorum {
         Ok(message.into_raft(kind))
     }
 
-    fn try_propose_members(&mut self, wishes: &[MemberChange]) -> Result<(), MemberChangeError> {
+    fn try_propose_members(&mut self, changes: &[MemberChange]) -> Result<(), MemberChangeError> {
         if self.leading_term().is_none() || self.is_transferring() {
             return Err(MemberChangeError::NotLeader);
         }
         if self.is_changing_members() {
             return Err(MemberChangeError::InProgress);
         }
-        for wish in wishes {
-            let MemberChange::Promote(id) = wish else { continue };
+        for change in changes {
+            let MemberChange::Promote(id) = change else { continue };
             let has_nothing = self.progress().any(|(known, matched)| known == *id && matched == 0);
             if refuses("a vote for who has nothing yet", has_nothing) {
                 return Err(MemberChangeError::NotCaughtUp(*id));
             }
         }
-        let change = self.members.plan(self.id(), wishes)?;
+        let change = self.members.plan(self.id(), changes)?;
         let mut entry = Entry::default();
         entry.set_entry_type(EntryType::EntryConfChangeV2);
         entry.data = change;

@@ -57,7 +57,7 @@ pub(super) enum Write {
     /// A snapshot, and from which index on the log is not part of it.
     Snapshot(SavedSnapshot, u64),
     /// Cut the log so that it ends before this index.
-    Cut(u64),
+    Truncate(u64),
     /// Append, but for what is there already.
     Append(Vec<Entry>),
     /// Wait until everything before is durable.
@@ -138,7 +138,7 @@ impl Journal {
     }
 
     /// Whether everything that was asked for is durable.
-    pub fn is_settled(&self) -> bool {
+    pub fn is_durable(&self) -> bool {
         self.writes.is_empty() && self.written.is_empty() && self.synced_changes == self.changes
     }
 
@@ -168,7 +168,7 @@ impl Journal {
     pub fn flush(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         while let Some(write) = self.writes.pop_front() {
             match self.write(disk, now, &write) {
-                Ok(true) => self.note_written(write),
+                Ok(true) => self.record_written(write),
                 Ok(false) => {
                     self.writes.push_front(write);
                     break;
@@ -312,15 +312,15 @@ impl Journal {
     fn write(&mut self, disk: &mut dyn Disk, now: Now, write: &Write) -> io::Result<bool> {
         match write {
             Write::HardState(state) => self.write_hard_state(disk, *state)?,
-            Write::Snapshot(snapshot, cut_from) => {
-                snapshot.write(disk, self.log.dir(), Own { raft_id: self.raft_id, cut_from: *cut_from })?;
+            Write::Snapshot(snapshot, truncate_from) => {
+                snapshot.write(disk, self.log.dir(), Own { raft_id: self.raft_id, truncate_from: *truncate_from })?;
                 self.written_snapshot = snapshot.position.index;
                 if planted::is(Bug::SnapshotCountsUnsynced) {
                     self.durable_snapshot = self.written_snapshot;
                 }
                 self.touch_directory();
             }
-            Write::Cut(index) => {
+            Write::Truncate(index) => {
                 let end = Self::offset_of(*index);
                 self.changes += u64::from(end < self.log.end_offset());
                 self.log.truncate_to(disk, end)?;
@@ -336,7 +336,7 @@ impl Journal {
         Ok(true)
     }
 
-    fn note_written(&mut self, write: Write) {
+    fn record_written(&mut self, write: Write) {
         if let Write::Mark(mark) = write {
             self.written.push_back((self.changes, mark));
         }

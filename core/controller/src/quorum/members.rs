@@ -59,7 +59,7 @@ pub enum MemberChange {
     /// A voter loses its vote and goes on as a learner, one that is dismissed.
     Demote(RaftId),
     /// A voter loses its vote and goes on as a learner, which may get one again.
-    Relieve(RaftId),
+    DemoteSilent(RaftId),
     /// A member is one no longer.
     Remove(RaftId),
 }
@@ -160,15 +160,15 @@ impl Members {
         self.configuration.voters == [id.0] && !self.is_joint()
     }
 
-    /// The configuration change that grants `wishes`, as raft's entry has it.
-    pub(super) fn plan(&self, own: RaftId, wishes: &[MemberChange]) -> Result<Bytes, MemberChangeError> {
+    /// The configuration change that grants `requested`, as raft's entry has it.
+    pub(super) fn plan(&self, own: RaftId, requested: &[MemberChange]) -> Result<Bytes, MemberChangeError> {
         let mut voters: BTreeSet<u64> = self.configuration.voters.iter().copied().collect();
         let mut ids: BTreeSet<RaftId> = self.known.keys().copied().collect();
         let (mut changes, mut members) = (Vec::new(), Vec::new());
-        for wish in wishes {
-            let (kind, id) = self.check_wish(wish)?;
+        for request in requested {
+            let (kind, id) = self.check_change(request)?;
             changes.push(SingleChange { kind: kind as i32, raft_id: id.0 });
-            match wish {
+            match request {
                 MemberChange::AddLearner(member) => {
                     // To say again where a voter can be reached must not take its vote away.
                     if let Some(change) = changes.last_mut().filter(|_| self.is_voter(id)) {
@@ -185,7 +185,7 @@ impl Members {
                     voters.remove(&id.0);
                     members.extend(self.dismissed(*id, true));
                 }
-                MemberChange::Relieve(id) => {
+                MemberChange::DemoteSilent(id) => {
                     voters.remove(&id.0);
                 }
                 MemberChange::Remove(id) => {
@@ -214,13 +214,13 @@ impl Members {
         Some(Member { is_dismissed, ..member.clone() })
     }
 
-    fn check_wish(&self, wish: &MemberChange) -> Result<(ConfChangeType, RaftId), MemberChangeError> {
-        let (kind, id, fits) = match wish {
+    fn check_change(&self, request: &MemberChange) -> Result<(ConfChangeType, RaftId), MemberChangeError> {
+        let (kind, id, fits) = match request {
             MemberChange::AddLearner(member) => (ConfChangeType::AddLearnerNode, member.id(), member.raft_id != 0),
             MemberChange::Promote(id) => {
                 (ConfChangeType::AddNode, *id, self.known.contains_key(id) && !self.is_voter(*id))
             }
-            MemberChange::Demote(id) | MemberChange::Relieve(id) => {
+            MemberChange::Demote(id) | MemberChange::DemoteSilent(id) => {
                 (ConfChangeType::AddLearnerNode, *id, self.is_voter(*id))
             }
             MemberChange::Remove(id) => (ConfChangeType::RemoveNode, *id, self.known.contains_key(id)),

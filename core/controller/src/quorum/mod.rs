@@ -132,7 +132,7 @@ pub enum Committed {
     Snapshot {
         /// The index of the last entry that the state has taken over.
         index: u64,
-        /// What was given to [`Quorum::save_snapshot`] or [`Quorum::found`].
+        /// What was given to [`Quorum::save_snapshot`] or [`Quorum::bootstrap`].
         payload: Bytes,
     },
 }
@@ -228,7 +228,7 @@ impl Quorum {
         now: Now,
     ) -> Result<(Self, Recovery), OpenQuorumError> {
         let opened = open::open(disk, dir.clone(), recovery_point, config.fresh_id, now)?;
-        let node = RawNode::new(&raft_config(&opened), opened.store, &silence());
+        let node = RawNode::new(&raft_config(&opened), opened.store, &discard_logger());
         let node = node.expect("a sound configuration and a sound log are taken over");
         let snapshot = opened.snapshot;
         let members = snapshot
@@ -266,9 +266,9 @@ impl Quorum {
     ///
     /// # Errors
     /// An I/O error, or a full disk.
-    pub fn found(&mut self, disk: &mut dyn Disk, now: Now, member: Member, payload: Bytes) -> io::Result<()> {
+    pub fn bootstrap(&mut self, disk: &mut dyn Disk, now: Now, member: Member, payload: Bytes) -> io::Result<()> {
         assert!(!self.is_member() && self.id() == member.id(), "who is a member does not found another quorum");
-        let snapshot = open::founding(self.journal.log(), member, payload.clone());
+        let snapshot = open::bootstrap_snapshot(self.journal.log(), member, payload.clone());
         let index = snapshot.position.index;
         self.journal.push(Write::Snapshot(snapshot.clone(), 0));
         self.journal.flush(disk, now)?;
@@ -277,7 +277,7 @@ impl Quorum {
         }
         let store = Store::new(eraftpb::HardState::default(), Some(snapshot.clone()), VecDeque::new());
         let config = raft_config_of(self.id(), index);
-        self.node = RawNode::new(&config, store, &silence()).expect("a founder's log is sound");
+        self.node = RawNode::new(&config, store, &discard_logger()).expect("a founder's log is sound");
         self.members = Members::new(snapshot.configuration, snapshot.members);
         self.applied = index;
         self.committed.push(Committed::Snapshot { index, payload });
@@ -338,9 +338,9 @@ impl Quorum {
 
     /// Whether it leads, and what was decided before it did is committed: what it decides contradicts nobody. A lone
     /// voter's log holds all that was ever decided.
-    pub fn may_decide(&self) -> bool {
-        let is_settled = self.node.store().term_of(self.applied) == Some(self.node.raft.term);
-        self.leading_term().is_some() && (is_settled || self.members.is_sole_voter(self.id()))
+    pub fn is_active_controller(&self) -> bool {
+        let is_term_applied = self.node.store().term_of(self.applied) == Some(self.node.raft.term);
+        self.leading_term().is_some() && (is_term_applied || self.members.is_sole_voter(self.id()))
     }
 
     /// The index of the last entry, committed or not.
@@ -460,6 +460,6 @@ fn raft_config_of(id: RaftId, applied: u64) -> raft::Config {
 }
 
 /// Core has no log lines: what matters comes out as events.
-fn silence() -> slog::Logger {
+fn discard_logger() -> slog::Logger {
     slog::Logger::root(slog::Discard, slog::o!())
 }

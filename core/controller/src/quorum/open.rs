@@ -77,11 +77,11 @@ pub(super) fn open(
         let file = dir.join(files::SNAPSHOT);
         return Err(OpenQuorumError::Damaged { dir, file, reason });
     }
-    // A leader's snapshot takes the place of the log from `cut_from` on. Power may have been lost when that was cut, and the recovery point
+    // A leader's snapshot takes the place of the log from `truncate_from` on. Power may have been lost when that was cut, and the recovery point
     // not yet lowered to where the log ends since. The snapshot has what is missing, if the recovery point is not beyond it.
     let has_replaced = |(own, snapshot): &(Own, SavedSnapshot)| {
-        let replaced = own.cut_from..=snapshot.position.index.saturating_add(1);
-        own.cut_from > 0 && u64::try_from(recovery_point.0).is_ok_and(|point| replaced.contains(&point))
+        let replaced = own.truncate_from..=snapshot.position.index.saturating_add(1);
+        own.truncate_from > 0 && u64::try_from(recovery_point.0).is_ok_and(|point| replaced.contains(&point))
     };
     let floor = if snapshot.as_ref().is_none_or(has_replaced) { Offset(0) } else { recovery_point };
     let (log, recovery) = if snapshot.is_none() && !exists(disk, &dir).map_err(io)? {
@@ -133,7 +133,7 @@ fn holds_records(disk: &mut dyn Disk, dir: &LogPath) -> io::Result<bool> {
 
 /// The snapshot with which a new quorum begins, with one voter: at index 1, or behind what an interrupted start has left in
 /// the log, which it thereby replaces.
-pub(super) fn founding(log: &Log, member: Member, payload: Bytes) -> SavedSnapshot {
+pub(super) fn bootstrap_snapshot(log: &Log, member: Member, payload: Bytes) -> SavedSnapshot {
     let configuration = Configuration { voters: vec![member.raft_id], ..Configuration::default() };
     let index = u64::try_from(log.end_offset().0).unwrap_or(0).max(1);
     let term = log.latest_epoch().and_then(|epoch| u64::try_from(epoch.0).ok()).unwrap_or(0).max(1);
@@ -166,7 +166,8 @@ fn resume(
         EntryError::Io(error) => OpenQuorumError::Io { dir: dir.clone(), error },
         error => damaged(error.to_string()),
     })?;
-    let (entries, is_cut_due) = those_behind(&snapshot, own, entries).map_err(|reason| damaged(reason.to_owned()))?;
+    let (entries, needs_truncation) =
+        entries_after_snapshot(&snapshot, own, entries).map_err(|reason| damaged(reason.to_owned()))?;
     let position = snapshot.position;
     let last = entries.back().map_or(position, |entry| Position { index: entry.index, term: entry.term });
     let remembered = state.commit.max(position.index);
@@ -177,8 +178,8 @@ fn resume(
         return Err(damaged(format!("it ends at index {}, but was committed up to {commit}", last.index)));
     }
     let mut journal = Journal::new(log, own.raft_id, remembered, position.index);
-    if is_cut_due {
-        journal.push(Write::Cut(own.cut_from));
+    if needs_truncation {
+        journal.push(Write::Truncate(own.truncate_from));
         journal.push(Write::Barrier);
     }
     // An entry may have come through a power loss that its term did not: no vote was given in that term.
@@ -189,18 +190,18 @@ fn resume(
 }
 
 /// The entries that follow the snapshot, and whether others must be cut off the log first.
-fn those_behind(
+fn entries_after_snapshot(
     snapshot: &SavedSnapshot,
     own: Own,
     entries: Vec<Entry>,
 ) -> Result<(VecDeque<Entry>, bool), &'static str> {
     let Position { index, term } = snapshot.position;
-    let is_foreign = own.cut_from > 0;
+    let is_foreign = own.truncate_from > 0;
     let at_snapshot = entries.iter().find(|entry| entry.index == index);
     if is_foreign && (at_snapshot.is_some() || entries.last().is_some_and(|last| last.index < index)) {
         // A leader's snapshot is here, and the entries that it replaces are not gone: none of the log is behind it.
-        let is_cut_due = entries.last().is_some_and(|last| last.index >= own.cut_from);
-        return Ok((VecDeque::new(), is_cut_due));
+        let needs_truncation = entries.last().is_some_and(|last| last.index >= own.truncate_from);
+        return Ok((VecDeque::new(), needs_truncation));
     }
     if at_snapshot.is_some_and(|entry| entry.term != term) {
         return Err("an entry contradicts the snapshot");

@@ -24,15 +24,15 @@ impl Quorum {
     pub(super) fn pump(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         loop {
             self.pin_election_timeout();
-            let mut has_moved = false;
+            let mut has_progressed = false;
             while self.node.has_ready() {
                 self.take_ready();
-                has_moved = true;
+                has_progressed = true;
             }
             self.journal.flush(disk, now)?;
-            has_moved |= self.release();
-            has_moved |= self.apply();
-            if !has_moved {
+            has_progressed |= self.release();
+            has_progressed |= self.apply();
+            if !has_progressed {
                 break;
             }
         }
@@ -43,12 +43,12 @@ impl Quorum {
 
     /// Raft draws its timeouts from the system's entropy; ours are drawn from the seed.
     fn pin_election_timeout(&mut self) {
-        let lot = self.election_lot();
-        self.node.raft.set_randomized_election_timeout(ELECTION_TICKS + lot);
+        let jitter = self.election_jitter();
+        self.node.raft.set_randomized_election_timeout(ELECTION_TICKS + jitter);
     }
 
     /// By how many ticks this member waits longer than it must: below [`ELECTION_TICKS`].
-    pub(super) fn election_lot(&self) -> usize {
+    pub(super) fn election_jitter(&self) -> usize {
         let mut hasher = SipHasher13::new_with_keys(self.seed, self.node.raft.id);
         hasher.write_u64(self.node.raft.term);
         hasher.write_u64(self.campaigns);
@@ -66,7 +66,7 @@ impl Quorum {
             if first <= store.last() {
                 store.truncate(first);
                 let first = if planted::is(Bug::CutTooMuch) { first - 1 } else { first };
-                self.journal.push(Write::Cut(first));
+                self.journal.push(Write::Truncate(first));
                 self.journal.push(Write::Barrier);
             }
             store.append(&entries);
@@ -95,11 +95,11 @@ impl Quorum {
     fn install(&mut self, ready: &Ready) {
         let snapshot = snapshot_from_raft(ready.snapshot());
         // What is committed here is committed there: beyond that, the log may be another one.
-        let cut_from = self.held.iter().rev().find_map(Held::entry).map_or(self.applied, |entry| entry.index) + 1;
+        let truncate_from = self.held.iter().rev().find_map(Held::entry).map_or(self.applied, |entry| entry.index) + 1;
         self.held.clear();
-        self.journal.push(Write::Snapshot(snapshot.clone(), cut_from));
+        self.journal.push(Write::Snapshot(snapshot.clone(), truncate_from));
         self.journal.push(Write::Barrier);
-        self.journal.push(Write::Cut(cut_from));
+        self.journal.push(Write::Truncate(truncate_from));
         self.journal.push(Write::Barrier);
         self.node.mut_store().install(snapshot.clone());
         self.log_bytes = 0;
@@ -108,13 +108,13 @@ impl Quorum {
 
     /// What is durable may be told.
     fn release(&mut self) -> bool {
-        let mut has_moved = false;
+        let mut has_progressed = false;
         while let Some(mark) = self.journal.take_durable() {
-            has_moved = true;
+            has_progressed = true;
             self.node.on_persist_ready(mark.ready);
             self.send(mark.messages);
         }
-        has_moved
+        has_progressed
     }
 
     fn send(&mut self, messages: Vec<eraftpb::Message>) {
@@ -132,15 +132,15 @@ impl Quorum {
 
     /// Hands out what is committed, as far as this member is sure to remember what the next entry relies on.
     fn apply(&mut self) -> bool {
-        let mut has_moved = false;
+        let mut has_progressed = false;
         while let Some(held) = self.held.front() {
-            let is_remembered = match held {
+            let is_durable = match held {
                 Held::Entry(entry) => {
-                    entry.get_entry_type() == EntryType::EntryNormal || self.is_commit_remembered(entry.index)
+                    entry.get_entry_type() == EntryType::EntryNormal || self.is_commit_durable(entry.index)
                 }
                 Held::Snapshot(snapshot) => self.node.raft.raft_log.persisted >= snapshot.position.index,
             };
-            if !is_remembered {
+            if !is_durable {
                 break;
             }
             match self.held.pop_front().expect("it was just looked at") {
@@ -148,13 +148,13 @@ impl Quorum {
                 Held::Snapshot(snapshot) => self.apply_snapshot(snapshot),
             }
             self.node.advance_apply_to(self.applied);
-            has_moved = true;
+            has_progressed = true;
         }
-        has_moved
+        has_progressed
     }
 
     /// Whether the commit index on the disk has reached `index`; if not, that it does is asked for.
-    fn is_commit_remembered(&mut self, index: u64) -> bool {
+    fn is_commit_durable(&mut self, index: u64) -> bool {
         if self.journal.durable_commit() >= index {
             return true;
         }

@@ -160,14 +160,14 @@ pub(super) fn encode(mut message: eraftpb::Message) -> Bytes {
     };
     let mut bytes = message.encode_to_vec();
     let checksum = crc32fast::hash(&bytes);
-    bytes.extend_from_slice(&SEAL);
+    bytes.extend_from_slice(&CHECKSUM_PREFIX);
     bytes.extend_from_slice(&checksum.to_le_bytes());
     bytes.into()
 }
 
 /// Field 16: four bytes that tell the end of a message from whatever earlier versions may end with, then a checksum of all before
 /// the field. The first of them begins no field, so that nothing can be read out of here where a length is damaged.
-const SEAL: [u8; 7] = [0x82, 0x01, 8, 7, b'H', b'W', b'r'];
+const CHECKSUM_PREFIX: [u8; 7] = [0x82, 0x01, 8, 7, b'H', b'W', b'r'];
 
 impl Message {
     /// Reads what a peer has sent.
@@ -176,8 +176,8 @@ impl Message {
     /// What is wrong with the bytes.
     pub fn read(bytes: Bytes) -> Result<Self, String> {
         if let Some((rest, checksum)) = bytes.split_last_chunk::<4>()
-            && let Some(sealed) = rest.strip_suffix(&SEAL)
-            && crc32fast::hash(sealed) != u32::from_le_bytes(*checksum)
+            && let Some(checksummed) = rest.strip_suffix(&CHECKSUM_PREFIX)
+            && crc32fast::hash(checksummed) != u32::from_le_bytes(*checksum)
         {
             return Err("its checksum is wrong".to_owned());
         }

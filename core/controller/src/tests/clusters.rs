@@ -81,7 +81,7 @@ impl Cluster {
         let decision = self.controller.decide(now, request);
         self.told.extend(events::of_records(self.controller.image(), &decision.records));
         if let Request::Ask { request, .. } = request {
-            self.told.extend(events::of_refusal(request, &decision.replies));
+            self.told.extend(events::of_rejection(request, &decision.replies));
         }
         self.offset += i64::from(!decision.records.is_empty());
         decision.records.iter().for_each(|record| self.controller.apply(Offset(self.offset), record));

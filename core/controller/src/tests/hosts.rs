@@ -60,7 +60,7 @@ impl Hosts {
             hosts.hosts.push((disk, host));
         }
         let now = hosts.now;
-        hosts.with(0, |disk, host| host.found(disk, now, member(0, host.quorum().id())).unwrap());
+        hosts.with(0, |disk, host| host.bootstrap(disk, now, member(0, host.quorum().id())).unwrap());
         hosts.ask(0, Request::Found { cluster_id: "c".into(), founder: None });
         let config = BrokerConfig::default();
         hosts.ask(0, Request::Register(Registration::new(&config, Incarnation(1), 1)));
@@ -97,9 +97,9 @@ impl Hosts {
         self.with(node, |disk, host| host.handle(disk, now, request).unwrap());
     }
 
-    pub fn change(&mut self, node: usize, wish: MemberChange) {
+    pub fn change(&mut self, node: usize, change: MemberChange) {
         let now = self.now;
-        self.with(node, |disk, host| host.propose_members(disk, now, &[wish]).unwrap().unwrap());
+        self.with(node, |disk, host| host.propose_members(disk, now, &[change]).unwrap().unwrap());
     }
 
     pub fn create(&mut self, node: usize, name: &str) {
@@ -199,7 +199,7 @@ impl Hosts {
     }
 
     pub fn decides(&self) -> Vec<usize> {
-        (0..3).filter(|node| self.hosts[*node].1.may_decide() && !self.cut_off.contains(node)).collect()
+        (0..3).filter(|node| self.hosts[*node].1.is_active_controller() && !self.cut_off.contains(node)).collect()
     }
 }
 
@@ -367,7 +367,7 @@ fn a_survivor_can_be_made_the_only_voter() {
     assert_eq!((lost.len(), uncertain), (2, 0));
     drop(host);
     let mut host = open(&mut disk, 1, now, SILENCE_MS);
-    assert!(host.may_decide());
+    assert!(host.is_active_controller());
     while host.needs_sync() {
         host.dirty(&disk).unwrap();
         host.handle_synced(&mut disk, now).unwrap();

@@ -16,14 +16,14 @@ use crate::quorum::{Member, MemberChange, QuorumConfig};
 use crate::{QuorumHost, Registration, Request};
 
 /// A cluster of node 1, raft id 11, which runs.
-fn founded() -> (MemoryDisk, QuorumHost) {
+fn bootstrapped() -> (MemoryDisk, QuorumHost) {
     let (now, mut disk, config) = (Now::default(), MemoryDisk::new(), Arc::new(BrokerConfig::default()));
     let quorum = QuorumConfig { election_timeout: Duration::from_secs(1), seed: 1, fresh_id: RaftId(11) };
     let dir = LogPath::root().join("log");
     let (mut host, _) =
         QuorumHost::open(&mut disk, dir, Arc::clone(&config), &quorum, Offset(0), now).expect("an empty disk");
     let member = Member { raft_id: 11, node_id: 1, directory_id: Id::new(1), ..Member::default() };
-    host.found(&mut disk, now, member).unwrap();
+    host.bootstrap(&mut disk, now, member).unwrap();
     host.handle(&mut disk, now, Request::Found { cluster_id: "c".into(), founder: None }).unwrap();
     host.handle(&mut disk, now, Request::Register(Registration::new(&config, Incarnation(1), 1))).unwrap();
     while host.needs_sync() {
@@ -45,7 +45,7 @@ fn request(node_id: i32, raft_id: i64) -> JoinQuorumRequest {
 }
 
 fn check(request: &JoinQuorumRequest, code: ErrorCode, changes: usize) -> Vec<MemberChange> {
-    let (_, host) = founded();
+    let (_, host) = bootstrapped();
     let (response, changed) = decide_join(host.quorum(), host.view(), request, |_| false);
     assert_eq!((ErrorCode::try_from(response.error_code), changed.len()), (Ok(code), changes), "{request:?}");
     assert_eq!(response.error_message.is_some(), code != ErrorCode::None, "a refusal says why");
@@ -73,7 +73,7 @@ fn a_node_without_the_role_of_a_controller_never_votes() {
 
 /// The cluster, once node 2 has joined it with raft id 22 and directory 2.
 fn joined() -> QuorumHost {
-    let ((mut disk, mut host), now) = (founded(), Now::default());
+    let ((mut disk, mut host), now) = (bootstrapped(), Now::default());
     let (_, changed) = decide_join(host.quorum(), host.view(), &from(2, request(2, 22)), |_| false);
     // The learner is known as soon as the only voter has its entry.
     host.propose_members(&mut disk, now, &changed).unwrap().unwrap();
@@ -89,10 +89,10 @@ fn from(directory: u128, request: JoinQuorumRequest) -> JoinQuorumRequest {
 }
 
 /// What node 2 hears that comes with raft id 23 in the place of `replaced`, and what becomes of the members.
-fn ask_anew(directory: u128, replaced: i64, is_heard_of: bool) -> (ErrorCode, i64, Vec<MemberChange>) {
+fn ask_anew(directory: u128, replaced: i64, is_reachable: bool) -> (ErrorCode, i64, Vec<MemberChange>) {
     let (host, request) = (joined(), from(directory, request(2, 23)));
     let request = JoinQuorumRequest { replaced_raft_id: replaced, ..request };
-    let (response, changed) = decide_join(host.quorum(), host.view(), &request, |_| is_heard_of);
+    let (response, changed) = decide_join(host.quorum(), host.view(), &request, |_| is_reachable);
     (ErrorCode::try_from(response.error_code).unwrap(), response.member_raft_id, changed)
 }
 

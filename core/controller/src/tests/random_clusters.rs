@@ -42,7 +42,7 @@ enum Restart {
     /// Some logs are gone.
     Damaged,
     /// Nobody can vouch for the directory.
-    Doubted,
+    Suspected,
     Wiped,
 }
 
@@ -108,7 +108,7 @@ fn step() -> impl Strategy<Value = Step> {
         Just(Restart::Clean),
         Just(Restart::Unclean),
         Just(Restart::Damaged),
-        Just(Restart::Doubted),
+        Just(Restart::Suspected),
         Just(Restart::Wiped)
     ];
     let minimum = || prop::option::of(1..4u8);
@@ -222,7 +222,7 @@ impl World {
 
     fn restart(&mut self, broker: i32, how: Restart) {
         self.incarnations += 1;
-        if matches!(how, Restart::Wiped | Restart::Doubted) {
+        if matches!(how, Restart::Wiped | Restart::Suspected) {
             self.directories.insert(broker, 1000 + self.incarnations);
             // Who looks the same is its predecessor: a wiped broker is let in when that is fenced.
             self.pass(2000, broker);
@@ -236,7 +236,7 @@ impl World {
             if how == Restart::Damaged && (index.0 as u128 + self.incarnations).is_multiple_of(2) {
                 lost.insert(id);
             }
-            if how == Restart::Doubted && row.replicas.len() == 1 {
+            if how == Restart::Suspected && row.replicas.len() == 1 {
                 sole.insert(id);
             }
         }
@@ -283,7 +283,7 @@ impl World {
             let is_cached = image.topic_by_id(id.topic).unwrap().configs.contains_key("flush");
             let has_lost = match how {
                 Restart::Clean => !is_known,
-                Restart::Unclean | Restart::Damaged | Restart::Doubted => {
+                Restart::Unclean | Restart::Damaged | Restart::Suspected => {
                     !is_known || lost.contains(id) || is_cached && partition.replicas.len() > 1
                 }
                 Restart::Wiped => true,

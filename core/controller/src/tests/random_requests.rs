@@ -122,7 +122,7 @@ fn open(disk: &mut MemoryDisk) -> QuorumHost {
     if !host.quorum().is_member() {
         let member =
             Member { raft_id: 7, node_id: 1, directory_id: Id::new(1), host: "h".into(), port: 1, ..Member::default() };
-        host.found(disk, Now::default(), member).unwrap();
+        host.bootstrap(disk, Now::default(), member).unwrap();
     }
     host
 }

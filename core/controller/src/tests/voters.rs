@@ -8,7 +8,7 @@ use highwater_wire::unregister_broker::UnregisterBrokerRequest;
 use highwater_wire::{AddRaftVoterRequest, ErrorCode, RemoveRaftVoterRequest, Uuid};
 
 use super::hosts::{Hosts, member};
-use crate::membership::decide_votes;
+use crate::membership::decide_voters;
 use crate::quorum::{Member, MemberChange};
 use crate::{ControllerRequest, ControllerResponse, Registration, Request};
 
@@ -72,7 +72,7 @@ impl Hosts {
     }
 
     fn promotable(&self, at: usize) -> Vec<MemberChange> {
-        decide_votes(self.hosts[at].1.quorum(), 5, |_| true, |_| false)
+        decide_voters(self.hosts[at].1.quorum(), 5, |_| true, |_| false)
     }
 }
 
@@ -99,11 +99,11 @@ fn who_joins_gets_a_vote_only_while_it_is_heard_of() {
     hosts.change(0, MemberChange::AddLearner(Member { is_dismissed: false, ..hosts.member(0, 2) }));
     assert_eq!(hosts.promotable(0), [MemberChange::Promote(id)]);
     let host = &hosts.hosts[0].1;
-    assert!(host.hears_of(id, hosts.now));
+    assert!(host.is_reachable(id, hosts.now));
     hosts.cut_off = vec![2];
     hosts.pass(1500);
     let host = &hosts.hosts[0].1;
-    assert_eq!(decide_votes(host.quorum(), 5, |member| host.hears_of(member, hosts.now), |_| false), []);
+    assert_eq!(decide_voters(host.quorum(), 5, |member| host.is_reachable(member, hosts.now), |_| false), []);
 }
 
 /// Two of three voters died months apart, and the metadata stood still although two other nodes had followed all the time.
@@ -115,13 +115,13 @@ fn a_vote_goes_on_from_who_is_gone_to_who_follows() {
     hosts.cut_off = vec![1];
     let decide = |hosts: &Hosts| {
         let (host, now) = (&hosts.hosts[0].1, hosts.now);
-        decide_votes(host.quorum(), 3, |it| host.hears_of(it, now), |it| host.is_silent(it, now))
+        decide_voters(host.quorum(), 3, |it| host.is_reachable(it, now), |it| host.is_silent(it, now))
     };
     hosts.pass(9_000);
     assert_eq!(decide(&hosts), []);
     hosts.pass(2_000);
     let changes = decide(&hosts);
-    assert_eq!(changes, [MemberChange::Promote(hosts.member(0, 3).id()), MemberChange::Relieve(gone)]);
+    assert_eq!(changes, [MemberChange::Promote(hosts.member(0, 3).id()), MemberChange::DemoteSilent(gone)]);
     let now = hosts.now;
     hosts.with(0, |disk, host| host.propose_members(disk, now, &changes).unwrap().unwrap());
     hosts.pass(500);

@@ -93,7 +93,7 @@ fn consumer<'d, 'c>(draft: &'d mut Draft<'c>, id: &str) -> Option<Consumer<'d, '
 
 fn decide_join(draft: &mut Draft<'_>, join: &Join<'_>) {
     if let Err(error) = check_join(draft.config(), join.request) {
-        return refuse_join(draft, join, error);
+        return reject_join(draft, join, error);
     }
     let id = join.request.group_id.as_str();
     if let Some(mut consumer) = consumer(draft, id) {
@@ -110,19 +110,19 @@ fn decide_join(draft: &mut Draft<'_>, join: &Join<'_>) {
             classic.record();
             classic
         }
-        None => return refuse_join(draft, join, refusal_of_a_stranger(draft, join)),
+        None => return reject_join(draft, join, unknown_member_error(draft, join)),
     };
     classic.join(join);
     classic.finish();
 }
 
-fn refuse_join(draft: &mut Draft<'_>, join: &Join<'_>, error: ErrorCode) {
+fn reject_join(draft: &mut Draft<'_>, join: &Join<'_>, error: ErrorCode) {
     let response = join_error(&join.request.member_id, error);
     draft.reply(join.origin, GroupResponse::JoinGroup(response));
 }
 
 /// The error for who says that it is a member of a group that has none: of one that only commits, or of none at all.
-fn refusal_of_a_stranger(draft: &Draft<'_>, join: &Join<'_>) -> ErrorCode {
+fn unknown_member_error(draft: &Draft<'_>, join: &Join<'_>) -> ErrorCode {
     let group = draft.coordinator.group(&join.request.group_id).filter(|group| group.consumer.is_none());
     match group {
         Some(group) if !group.classic().supports(&join.request.protocol_type, &join.protocols()) => {

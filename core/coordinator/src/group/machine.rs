@@ -20,7 +20,7 @@ use super::consumer::{ConsumerGroup, MemberState};
 use super::draft::{Draft, Seen, Soft};
 use super::event::Standing;
 use super::offsets::{Offsets, committed};
-use super::request::refusal_code;
+use super::request::write_error_code;
 use super::timers::{GroupTimer, Sweep, TimerKey, Timers};
 use super::{GroupEvent, GroupId, GroupRequest, GroupResponse, KnownGroups, dispatch};
 
@@ -54,11 +54,11 @@ pub(super) struct Group {
     /// The metadata that it was last held against, if it is one of the consumer protocol.
     pub seen: Option<Seen>,
     /// Since when it may have no members, if it is one of the consumer protocol: the log does not say when the last one has left.
-    pub deserted_since: WallMs,
+    pub empty_since: WallMs,
     /// The last rebalance that has begun here.
     pub last_rebalance: Option<Rebalance>,
     /// How it stood when that was told last.
-    told: Option<Standing>,
+    reported_standing: Option<Standing>,
 }
 
 /// Why and when a rebalance began.
@@ -105,7 +105,7 @@ impl Group {
         Some(Standing { protocol: "classic", state, generation: classic.generation, members })
     }
 
-    fn is_nothing(&self) -> bool {
+    fn is_vacant(&self) -> bool {
         self.recorded.is_none() && self.classic.is_none() && self.consumer.is_none() && self.offsets.is_empty()
     }
 }
@@ -131,8 +131,8 @@ impl GroupCoordinator {
         for id in std::mem::take(&mut self.touched) {
             let Some(group) = self.known.groups.get(&id) else { continue };
             let standing = group.standing();
-            if group.told != standing {
-                self.change(&id, |group| group.told = standing);
+            if group.reported_standing != standing {
+                self.change(&id, |group| group.reported_standing = standing);
                 events.extend(standing.map(|standing| GroupEvent::Changed { group: id, standing }));
             }
         }
@@ -234,7 +234,7 @@ impl StateMachine for GroupCoordinator {
     fn refuse(&self, request: &GroupRequest, refusal: Refusal) -> Vec<(Origin, GroupResponse)> {
         match request {
             GroupRequest::Call { origin, call, .. } => {
-                vec![(*origin, call.error_response(refusal_code(call, refusal)))]
+                vec![(*origin, call.error_response(write_error_code(call, refusal)))]
             }
             GroupRequest::Timeout | GroupRequest::Image(_) | GroupRequest::Loaded => Vec::new(),
         }
@@ -251,7 +251,7 @@ impl StateMachine for GroupCoordinator {
                 }
             }
             GroupRecord::GroupMetadata(key, value) => self.apply_classic(&key.group, value.as_ref()),
-            GroupRecord::ConsumerGroupMetadata(key, None) => self.forget_consumer(&key.group_id),
+            GroupRecord::ConsumerGroupMetadata(key, None) => self.remove_consumer(&key.group_id),
             GroupRecord::ConsumerGroupMetadata(key, value) => {
                 self.apply_consumer(&key.group_id, record, value.is_some());
             }
@@ -313,7 +313,7 @@ impl StateMachine for GroupCoordinator {
             Soft::SweptUpTo(sweep, Some(group)) => drop(self.swept_up_to.insert(sweep, group)),
             Soft::SweptUpTo(sweep, None) => drop(self.swept_up_to.remove(&sweep)),
             Soft::Seen(id, seen) => self.change(&id, |group| group.seen = Some(seen)),
-            Soft::Left(id, at) => self.change(&id, |group| group.deserted_since = at),
+            Soft::Left(id, at) => self.change(&id, |group| group.empty_since = at),
             Soft::Rebalanced(id, rebalance) => self.change(&id, |group| group.last_rebalance = Some(rebalance)),
             Soft::Event(event) => self.events.push(event),
         }
@@ -344,7 +344,7 @@ impl GroupCoordinator {
             group.classic = None;
             self.timers.cancel_group(&id.into());
         }
-        self.forget_nothing(id);
+        self.remove_if_vacant(id);
     }
 
     /// Takes over a record of a consumer group. A tombstone of one that is gone says nothing.
@@ -357,15 +357,15 @@ impl GroupCoordinator {
         }
     }
 
-    fn forget_consumer(&mut self, id: &str) {
+    fn remove_consumer(&mut self, id: &str) {
         self.change(id, |group| (group.consumer, group.seen) = (None, None));
         self.timers.cancel_group(&id.into());
-        self.forget_nothing(id);
+        self.remove_if_vacant(id);
     }
 
     /// A group of which nothing is known any more does not exist.
-    fn forget_nothing(&mut self, id: &str) {
-        if self.group(id).is_some_and(Group::is_nothing) {
+    fn remove_if_vacant(&mut self, id: &str) {
+        if self.group(id).is_some_and(Group::is_vacant) {
             self.known.groups.remove_mut(id);
         }
     }
@@ -378,7 +378,7 @@ impl GroupCoordinator {
         for id in &ids {
             let group = self.known.groups.get_mut(id).expect("none goes away here");
             let times = self.known.image.member_times(id).unwrap_or(default);
-            group.deserted_since = now.wall;
+            group.empty_since = now.wall;
             for member in group.consumer.iter().flat_map(ConsumerGroup::members) {
                 let classic = member.classic.as_ref();
                 let session_timeout = classic.map_or(times.session_timeout, |classic| classic.session_timeout);

@@ -220,7 +220,7 @@ impl GroupCall {
 }
 
 /// The code for what could not be written, in the words that group clients understand.
-pub(super) fn refusal_code(call: &GroupCall, refusal: Refusal) -> ErrorCode {
+pub(super) fn write_error_code(call: &GroupCall, refusal: Refusal) -> ErrorCode {
     match refusal {
         Refusal::Busy | Refusal::TooFewReplicas => ErrorCode::CoordinatorNotAvailable,
         Refusal::TooLarge if matches!(call, GroupCall::OffsetCommit { .. }) => ErrorCode::InvalidCommitOffsetSize,

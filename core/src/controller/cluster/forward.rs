@@ -56,7 +56,7 @@ enum Sent {
 #[derive(Debug)]
 pub enum ForwardEvent {
     /// The active controller has answered.
-    Answered {
+    Responded {
         /// Who asked.
         origin: Origin,
         /// The answer.
@@ -65,7 +65,7 @@ pub enum ForwardEvent {
         image_offset: Option<Offset>,
     },
     /// Nobody has answered in time; the request may have been decided all the same.
-    Unanswered {
+    Failed {
         /// Who asked.
         origin: Origin,
         /// What.
@@ -120,7 +120,7 @@ impl Forwarder {
         out: &mut Outbox,
     ) -> Vec<ForwardEvent> {
         if self.held.len() >= FORWARDED_REQUESTS_MAX {
-            return vec![ForwardEvent::Unanswered { origin, request }];
+            return vec![ForwardEvent::Failed { origin, request }];
         }
         self.held.push_back(Forwarded { origin, request, deadline: now + HOLD_MAX });
         self.send_held(now, out)
@@ -162,7 +162,7 @@ impl Forwarder {
         let (late, held) = std::mem::take(&mut self.held).into_iter().partition(|held| held.deadline <= now);
         self.held = held;
         let late: VecDeque<Forwarded> = late;
-        events.extend(late.into_iter().map(Forwarded::unanswered));
+        events.extend(late.into_iter().map(Forwarded::failed));
         events
     }
 
@@ -189,17 +189,17 @@ impl Forwarder {
                 Some(ForwardEvent::Joined(answer.decode::<JoinQuorumRequest>().ok()))
             }
             PeerEvent::Lost { purpose: Sent::Join, .. } => Some(ForwardEvent::Joined(None)),
-            PeerEvent::Answered(Sent::Request(forwarded), answer) => self.answered(now, *forwarded, &answer),
-            PeerEvent::Lost { purpose: Sent::Request(forwarded), .. } => Some(forwarded.unanswered()),
+            PeerEvent::Answered(Sent::Request(forwarded), answer) => self.handle_response(now, *forwarded, &answer),
+            PeerEvent::Lost { purpose: Sent::Request(forwarded), .. } => Some(forwarded.failed()),
             // Raft's own connections tell it sooner.
             PeerEvent::Broken(_) => None,
         }
     }
 
-    fn answered(&mut self, now: Instant, forwarded: Forwarded, answer: &Answer) -> Option<ForwardEvent> {
+    fn handle_response(&mut self, now: Instant, forwarded: Forwarded, answer: &Answer) -> Option<ForwardEvent> {
         match forwarded.read(answer) {
             Read::Response(response, image_offset) => {
-                Some(ForwardEvent::Answered { origin: forwarded.origin, response: *response, image_offset })
+                Some(ForwardEvent::Responded { origin: forwarded.origin, response: *response, image_offset })
             }
             // It was not decided, so it may be passed on again once it is known to whom.
             Read::NotActive if forwarded.deadline > now => {
@@ -207,7 +207,7 @@ impl Forwarder {
                 self.held.push_back(forwarded);
                 None
             }
-            Read::NotActive | Read::Malformed => Some(forwarded.unanswered()),
+            Read::NotActive | Read::Malformed => Some(forwarded.failed()),
         }
     }
 }
@@ -220,8 +220,8 @@ enum Read {
 }
 
 impl Forwarded {
-    fn unanswered(self) -> ForwardEvent {
-        ForwardEvent::Unanswered { origin: self.origin, request: self.request }
+    fn failed(self) -> ForwardEvent {
+        ForwardEvent::Failed { origin: self.origin, request: self.request }
     }
 
     fn version(&self) -> i16 {
@@ -230,16 +230,16 @@ impl Forwarded {
 
     fn to_wire(&self) -> AnyRequest {
         let request = AnyRequest::from(self.request.clone());
-        if !self.request.is_clients() {
+        if !self.request.is_client_api() {
             return request;
         }
-        let frame = in_newest_terms(request).encode_frame(self.version(), 0, None);
+        let frame = to_newest_version(request).encode_frame(self.version(), 0, None);
         let frame: Bytes = frame.expect("the newest version can carry what any version can").into_bytes();
         EnvelopeRequest { request_data: frame.slice(size_of::<u32>()..), ..Default::default() }.into()
     }
 
     fn read(&self, answer: &Answer) -> Read {
-        if !self.request.is_clients() {
+        if !self.request.is_client_api() {
             return match self.request.decode_response(answer.frame(), answer.version()) {
                 Ok(response) => Read::Response(response.into(), None),
                 Err(_) => Read::Malformed,
@@ -258,7 +258,7 @@ impl Forwarded {
 }
 
 /// The same request without the fields that its newest version has no more.
-fn in_newest_terms(request: AnyRequest) -> AnyRequest {
+fn to_newest_version(request: AnyRequest) -> AnyRequest {
     match request {
         AnyRequest::DeleteTopics(mut request) => {
             let names = std::mem::take(&mut request.topic_names);
@@ -280,7 +280,9 @@ mod tests {
     #[test]
     fn what_old_versions_say_in_other_fields_is_passed_on_too() {
         let request = DeleteTopicsRequest { topic_names: vec!["a".into(), "b".into()], ..Default::default() };
-        let AnyRequest::DeleteTopics(passed_on) = in_newest_terms(request.into()) else { panic!("it is the same API") };
+        let AnyRequest::DeleteTopics(passed_on) = to_newest_version(request.into()) else {
+            panic!("it is the same API")
+        };
         let names: Vec<_> = passed_on.topics.iter().map(|topic| topic.name.as_deref()).collect();
         assert_eq!((names, passed_on.topic_names.len()), (vec![Some("a"), Some("b")], 0));
     }

@@ -28,16 +28,16 @@ pub struct Joining {
     next_at: Instant,
     is_waiting: bool,
     /// How long its id may be taken: by what it was itself, before it was started without its disk.
-    patience: Duration,
+    duplicate_id_timeout: Duration,
     /// Which controller says that it is, and since when. The next one gives everybody a fresh session.
     taken: Option<(i32, Instant)>,
     asked_at: Instant,
 }
 
 impl Joining {
-    /// A node that asks at once. It does not give up before its id has been taken for longer than `patience`.
-    pub fn new(request: JoinQuorumRequest, patience: Duration, now: Instant) -> Self {
-        Self { request, whom: None, next_at: now, is_waiting: false, patience, taken: None, asked_at: now }
+    /// A node that asks at once. It does not give up before its id has been taken for longer than `duplicate_id_timeout`.
+    pub fn new(request: JoinQuorumRequest, duplicate_id_timeout: Duration, now: Instant) -> Self {
+        Self { request, whom: None, next_at: now, is_waiting: false, duplicate_id_timeout, taken: None, asked_at: now }
     }
 
     /// Whom to ask now, and what: who leads, or else `anyone`. `founder` is that of the cluster whose log the node has.
@@ -66,7 +66,7 @@ impl Joining {
     ///
     /// # Errors
     /// The cluster does not want this node.
-    pub fn handle_answer(&mut self, now: Instant, response: Option<&JoinQuorumResponse>) -> Result<Hint, String> {
+    pub fn handle_response(&mut self, now: Instant, response: Option<&JoinQuorumResponse>) -> Result<Hint, String> {
         self.is_waiting = false;
         let asked_leader = self.whom.take().is_some();
         let Some(response) = response else { return Ok(Hint::None) };
@@ -77,7 +77,7 @@ impl Joining {
         let by_same = self.taken.filter(|(controller, _)| *controller == response.leader_id);
         self.taken = by_same.or(Some((response.leader_id, now))).filter(|_| is_taken);
         // An answer that was long on its way speaks of the time of its question.
-        let is_over = self.taken.is_some_and(|(_, since)| self.asked_at > since + self.patience);
+        let is_over = self.taken.is_some_and(|(_, since)| self.asked_at > since + self.duplicate_id_timeout);
         match code {
             ErrorCode::DuplicateVoter if self.request.replaced_raft_id != response.member_raft_id => {
                 self.request.replaced_raft_id = response.member_raft_id;
@@ -122,10 +122,10 @@ fn leader_of(response: &JoinQuorumResponse) -> Option<(BrokerId, Address)> {
 mod tests {
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(4);
+    const DUPLICATE_ID_TIMEOUT: Duration = Duration::from_secs(4);
 
     fn joining() -> Joining {
-        Joining::new(JoinQuorumRequest::default(), PATIENCE, Instant::default())
+        Joining::new(JoinQuorumRequest::default(), DUPLICATE_ID_TIMEOUT, Instant::default())
     }
 
     fn answer(code: ErrorCode) -> JoinQuorumResponse {
@@ -137,13 +137,13 @@ mod tests {
     #[test]
     fn an_id_that_is_taken_may_be_the_nodes_own_for_a_while() {
         let (mut joining, taken) = (joining(), answer(ErrorCode::DuplicateBrokerRegistration));
-        assert!(joining.handle_answer(Instant::default(), Some(&taken)).is_ok());
-        assert!(joining.handle_answer(Instant::default() + PATIENCE, Some(&taken)).is_ok());
-        let too_late = Instant::default() + PATIENCE + RETRY;
+        assert!(joining.handle_response(Instant::default(), Some(&taken)).is_ok());
+        assert!(joining.handle_response(Instant::default() + DUPLICATE_ID_TIMEOUT, Some(&taken)).is_ok());
+        let too_late = Instant::default() + DUPLICATE_ID_TIMEOUT + RETRY;
         joining.next(too_late, Some(Peer::Broker(BrokerId(1))), None).unwrap();
-        assert!(joining.handle_answer(too_late, Some(&taken)).is_err());
-        assert!(joining.handle_answer(too_late, Some(&answer(ErrorCode::None))).is_ok());
-        assert!(joining.handle_answer(too_late, Some(&taken)).is_ok(), "somebody has taken it anew");
+        assert!(joining.handle_response(too_late, Some(&taken)).is_err());
+        assert!(joining.handle_response(too_late, Some(&answer(ErrorCode::None))).is_ok());
+        assert!(joining.handle_response(too_late, Some(&taken)).is_ok(), "somebody has taken it anew");
     }
 
     #[test]
@@ -152,13 +152,13 @@ mod tests {
         let anyone = Some(Peer::Anyone);
         joining.next(now, anyone, None);
         let told = JoinQuorumResponse { member_raft_id: 7, ..answer(ErrorCode::DuplicateVoter) };
-        assert_eq!(joining.handle_answer(now, Some(&told)), Ok(Hint::None));
+        assert_eq!(joining.handle_response(now, Some(&told)), Ok(Hint::None));
         assert_eq!(
             joining.next(now, anyone, None).map(|(_, request)| request.replaced_raft_id),
             Some(7),
             "it asks again at once"
         );
-        assert_eq!(joining.handle_answer(now, Some(&told)), Ok(Hint::None));
+        assert_eq!(joining.handle_response(now, Some(&told)), Ok(Hint::None));
         assert_eq!(joining.next(now, anyone, None), None, "and not again and again");
     }
 
@@ -176,7 +176,7 @@ mod tests {
         let mut asks = |at| {
             let whom = joining.next(at, Some(Peer::Anyone), None).map(|(whom, _)| whom);
             if whom.is_some() {
-                joining.handle_answer(at, Some(&undecided)).unwrap();
+                joining.handle_response(at, Some(&undecided)).unwrap();
             }
             whom
         };
@@ -199,7 +199,7 @@ mod tests {
         };
         let own = joining.request.node_id;
         let address = Address { host: "b".into(), port: 1 };
-        let mut told = |response| joining.handle_answer(Instant::default(), Some(&response)).unwrap();
+        let mut told = |response| joining.handle_response(Instant::default(), Some(&response)).unwrap();
         assert_eq!(told(led_by(own + 1)), Hint::Leader(BrokerId(own + 1), address));
         assert_eq!(told(led_by(own)), Hint::Elsewhere);
         assert_eq!(told(led_by(-1)), Hint::Elsewhere);
@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn a_node_does_not_stay_where_its_cluster_is_not() {
         let answer = answer(ErrorCode::InconsistentClusterId);
-        assert!(joining().handle_answer(Instant::default(), Some(&answer)).is_err());
+        assert!(joining().handle_response(Instant::default(), Some(&answer)).is_err());
     }
 
     #[test]
@@ -223,7 +223,7 @@ mod tests {
             joining.next(at(asked), Some(Peer::Broker(BrokerId(leader_id))), None).unwrap();
             let error_code = ErrorCode::DuplicateBrokerRegistration.code();
             let refusal = JoinQuorumResponse { error_code, leader_id, ..Default::default() };
-            joining.handle_answer(at(answered), Some(&refusal)).is_err()
+            joining.handle_response(at(answered), Some(&refusal)).is_err()
         };
         assert!(!gives_up(0, 0, 1));
         assert!(!gives_up(1, 9, 1), "the answer is late");

@@ -29,7 +29,7 @@ pub struct Lifecycle {
     /// How long a silent broker is waited for: a silent disk no longer.
     session: Duration,
     /// Whether the disk does not answer.
-    is_hanging: bool,
+    is_disk_hung: bool,
     /// The epoch of this start, once the controller has given it one.
     epoch: Option<i64>,
     /// The last epoch of this start that the controller has called stale.
@@ -50,7 +50,7 @@ enum Leaving {
     /// Nothing keeps the broker any more.
     Gone,
     /// The driver knows that, and stops the broker.
-    Told,
+    Reported,
 }
 
 impl Lifecycle {
@@ -61,7 +61,7 @@ impl Lifecycle {
             is_broker: config.is_broker,
             interval: config.broker_heartbeat_interval,
             session: config.broker_session_timeout,
-            is_hanging: false,
+            is_disk_hung: false,
             epoch: None,
             stale_epoch: None,
             is_waiting: false,
@@ -74,7 +74,7 @@ impl Lifecycle {
     /// tell itself that it lives, but what it has heard of if another broker waits for that before it goes.
     pub fn next_request(&mut self, now: Instant, image: &Image, is_active: bool) -> Option<ControllerRequest> {
         self.learn(image);
-        if self.is_waiting || self.next_at > now || !self.has_to_speak(image, is_active) {
+        if self.is_waiting || self.next_at > now || !self.needs_request(image, is_active) {
             return None;
         }
         self.is_waiting = true;
@@ -94,12 +94,12 @@ impl Lifecycle {
 
     /// When [`next_request`](Self::next_request) may have something.
     pub fn poll_timeout(&self, image: &Image, is_active: bool) -> Option<Instant> {
-        let speaks = !self.is_waiting && self.has_to_speak(image, is_active);
+        let sends = !self.is_waiting && self.needs_request(image, is_active);
         let leaves = match self.leaving {
             Leaving::Until(at) => Some(at),
-            Leaving::No | Leaving::Gone | Leaving::Told => None,
+            Leaving::No | Leaving::Gone | Leaving::Reported => None,
         };
-        speaks.then_some(self.next_at).into_iter().chain(leaves).min()
+        sends.then_some(self.next_at).into_iter().chain(leaves).min()
     }
 
     /// Takes the controller's answer; an error is a reason for which this broker cannot be part of the cluster.
@@ -146,29 +146,29 @@ impl Lifecycle {
         }
         let is_gone = self.leaving == Leaving::Gone;
         if is_gone {
-            self.leaving = Leaving::Told;
+            self.leaving = Leaving::Reported;
         }
         is_gone
     }
 
     /// The disk has kept somebody waiting for so long. Tells whether that is news: it does not answer, or does again.
     pub fn note_disk_wait(&mut self, now: Instant, wait: Duration) -> bool {
-        let was_hanging = std::mem::replace(&mut self.is_hanging, wait >= self.session);
-        let is_news = was_hanging != self.is_hanging;
-        if is_news {
+        let was_hung = std::mem::replace(&mut self.is_disk_hung, wait >= self.session);
+        let has_changed = was_hung != self.is_disk_hung;
+        if has_changed {
             self.next_at = now;
         }
-        is_news
+        has_changed
     }
 
     /// Whether the disk does not answer.
-    pub fn is_hanging(&self) -> bool {
-        self.is_hanging
+    pub fn is_disk_hung(&self) -> bool {
+        self.is_disk_hung
     }
 
     /// Whether others are to lead what this broker leads, where they can.
     fn hands_over(&self, image: &Image) -> bool {
-        (self.leaving != Leaving::No || self.is_hanging) && image.brokers().nth(1).is_some()
+        (self.leaving != Leaving::No || self.is_disk_hung) && image.brokers().nth(1).is_some()
     }
 
     /// The epoch of another process that has taken this broker's place since it registered.
@@ -194,17 +194,17 @@ impl Lifecycle {
         }
     }
 
-    fn has_to_speak(&self, image: &Image, is_active: bool) -> bool {
+    fn needs_request(&self, image: &Image, is_active: bool) -> bool {
         let own = image.broker(BrokerId(self.registration.broker_id));
-        let is_settled = own.is_some_and(|broker| {
+        let is_up_to_date = own.is_some_and(|broker| {
             let is_stopping = broker.stopping_since.is_some();
             Some(broker.epoch) == self.epoch && !broker.is_fenced && is_stopping == self.hands_over(image)
         });
         let is_waited_for = image.brokers().any(|other| {
             other.id.0 != self.registration.broker_id && !other.is_fenced && other.stopping_since.is_some()
         });
-        let is_silent = is_active && is_settled && !is_waited_for;
-        self.is_broker && !(is_silent && matches!(self.leaving, Leaving::No | Leaving::Told))
+        let is_silent = is_active && is_up_to_date && !is_waited_for;
+        self.is_broker && !(is_silent && matches!(self.leaving, Leaving::No | Leaving::Reported))
     }
 }
 
@@ -233,8 +233,8 @@ mod tests {
             let record = BrokerRecord { broker_id, incarnation: Id::new(incarnation), ..BrokerRecord::default() };
             image.apply(Offset(broker_id.into()), &Record::Broker(record));
         }
-        let mut wants_others = |wait: Duration, is_news: bool| {
-            assert_eq!(lifecycle.note_disk_wait(Instant(0), wait), is_news, "{wait:?}");
+        let mut wants_others = |wait: Duration, has_changed: bool| {
+            assert_eq!(lifecycle.note_disk_wait(Instant(0), wait), has_changed, "{wait:?}");
             let request = lifecycle.next_request(Instant(0), &image, false);
             let answer = ControllerResponse::BrokerHeartbeat(BrokerHeartbeatResponse::default());
             lifecycle.handle_response(Instant(0), &answer).unwrap();

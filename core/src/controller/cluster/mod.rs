@@ -14,7 +14,7 @@ mod raft_transport;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_controller::membership::{decide_join, decide_votes};
+use highwater_controller::membership::{decide_join, decide_voters};
 use highwater_security::encryption::Seed;
 use highwater_wire::{
     ErrorCode, JoinQuorumRequest, JoinQuorumResponse, RaftMessagesRequest, RaftMessagesResponse, Uuid,
@@ -25,7 +25,7 @@ use rand_chacha::rand_core::Rng;
 use self::forward::{ForwardEvent, Forwarder};
 use self::joining::{Hint, Joining};
 use self::lifecycle::Lifecycle;
-use self::raft_transport::{LaneEvents, RaftLane};
+use self::raft_transport::{RaftTransport, TransportEvents};
 use super::QuorumHost;
 use super::Request;
 use super::quorum::{Member, Quorum};
@@ -51,10 +51,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const RAFT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// For how many times as long as it is waited for a silent node does a node take it that who has its id is what it was itself.
-const TAKEN_SILENCES_MAX: u32 = 2;
+const DUPLICATE_ID_SESSIONS_MAX: u32 = 2;
 
 /// After how many times as long as it is waited for a silent node does a node without a leader ask whether it is a member.
-const FORGOTTEN_SILENCES: u32 = 4;
+const REJOIN_SESSIONS: u32 = 4;
 
 /// Connections for requests are named from here on, those for raft's messages below.
 const FIRST_REQUEST_CONNECTION: ConnectionId = ConnectionId(1 << 32);
@@ -80,7 +80,7 @@ pub struct Cluster {
     /// Where others reach it, if they can.
     address: Option<Address>,
     cluster_id: String,
-    raft: RaftLane,
+    raft: RaftTransport,
     forwarder: Forwarder,
     lifecycle: Lifecycle,
     joining: Option<Joining>,
@@ -90,29 +90,29 @@ pub struct Cluster {
     /// that an earlier start had sent came late, and took the place of this one's.
     is_displaced: bool,
     /// When a member has called this node last.
-    called_at: Instant,
+    contacted_at: Instant,
     /// Since when nobody is known to lead, or to call a node that has no vote.
     leaderless_since: Option<Instant>,
     /// Whether that is so for so long that the others may have forgotten this node.
-    is_forgotten: bool,
+    may_be_removed: bool,
     /// After how long it is.
-    forgotten_after: Duration,
+    rejoin_after: Duration,
     /// How often this node has asked to join.
     asked: usize,
     addresses: BTreeMap<BrokerId, Address>,
     /// Who leads, as an answer to the wish to join has told.
-    told_leader: Option<(BrokerId, Address)>,
+    leader_hint: Option<(BrokerId, Address)>,
     /// Whoever was asked to let this node join knows nothing.
-    is_led_astray: bool,
+    needs_other_peer: bool,
     /// Who has sent messages last, and where it is: a node that has only just joined, or whose log ends before its leader became
     /// a member, knows it by nothing else.
     last_sender: Option<Sender>,
-    answers: Vec<Answered>,
+    responses: Vec<ForwardedResponse>,
     promotion_at: Instant,
     /// How many nodes are to vote.
-    voters_wished: usize,
+    voters_wanted: usize,
     /// For how long this node goes on leading the quorum while its disk does not answer.
-    lead_kept_max: Duration,
+    disk_wait_max: Duration,
 }
 
 /// Who has sent messages.
@@ -125,7 +125,7 @@ struct Sender {
 
 /// An answer of another broker, for a shard of this one.
 #[derive(Debug)]
-pub struct Answered {
+pub struct ForwardedResponse {
     /// Who asked.
     pub origin: Origin,
     /// The answer.
@@ -155,32 +155,32 @@ impl Cluster {
         let bootstrap = config.controller_quorum_bootstrap_servers.clone();
         let has_bootstrap = !bootstrap.is_empty();
         let joining = join_request(config, cluster_id, registration, raft_id)
-            .map(|request| Joining::new(request, silence_max(config) * TAKEN_SILENCES_MAX, now));
+            .map(|request| Joining::new(request, silence_max(config) * DUPLICATE_ID_SESSIONS_MAX, now));
         Self {
             node: config.node_id,
             address: config
                 .internal_listener()
                 .map(|listener| Address { host: listener.advertised_host.clone(), port: listener.advertised_port }),
             cluster_id: cluster_id.to_owned(),
-            raft: RaftLane::new(peers(RAFT_TIMEOUT, ConnectionId(0), Vec::new())),
+            raft: RaftTransport::new(peers(RAFT_TIMEOUT, ConnectionId(0), Vec::new())),
             forwarder: Forwarder::new(peers(REQUEST_TIMEOUT, FIRST_REQUEST_CONNECTION, bootstrap)),
             lifecycle: Lifecycle::new(registration.to_request(cluster_id), config, now),
             joining,
             has_bootstrap,
             is_displaced: false,
-            called_at: now,
+            contacted_at: now,
             leaderless_since: None,
-            is_forgotten: false,
-            forgotten_after: silence_max(config) * FORGOTTEN_SILENCES,
+            may_be_removed: false,
+            rejoin_after: silence_max(config) * REJOIN_SESSIONS,
             asked: 0,
             addresses: BTreeMap::new(),
-            told_leader: None,
-            is_led_astray: false,
+            leader_hint: None,
+            needs_other_peer: false,
             last_sender: None,
-            answers: Vec::new(),
+            responses: Vec::new(),
             promotion_at: now,
-            voters_wished: config.controller_quorum_voter_count,
-            lead_kept_max: config.broker_session_timeout / 2,
+            voters_wanted: config.controller_quorum_voter_count,
+            disk_wait_max: config.broker_session_timeout / 2,
         }
     }
 
@@ -196,7 +196,7 @@ impl Cluster {
         request: ControllerRequest,
         out: &mut Outbox,
     ) -> Result<(), Halt> {
-        if local.host.may_decide() {
+        if local.host.is_active_controller() {
             return decide(now, local, origin, request);
         }
         let events = self.forwarder.forward(now.mono, origin, request, out);
@@ -224,33 +224,33 @@ impl Cluster {
         let sender = Sender { member: from, broker: BrokerId(request.sender_node_id), address };
         if !is_ours || !is_own_id {
             if self.is_displaced && request.recipient_node_id == self.node.0 {
-                self.follow_caller(local, sender)?;
+                self.handle_unknown_sender(local, sender)?;
             }
             let node = BrokerId(request.sender_node_id);
             out.events.push(Event::StrangerRefused { node, cluster_id: request.cluster_id });
             return Ok(RaftMessagesResponse::default());
         }
-        (self.last_sender, self.called_at) = (Some(sender), now.mono);
+        (self.last_sender, self.contacted_at) = (Some(sender), now.mono);
         request.messages.into_iter().try_for_each(|message| local.host.step(local.disk, now, from, message))?;
         Ok(RaftMessagesResponse { messages: local.host.take_messages_for(from) })
     }
 
     /// Whether a member of the node's cluster has called it, by whatever raft id.
-    pub fn is_called(&self) -> bool {
+    pub fn was_contacted(&self) -> bool {
         self.last_sender.is_some()
     }
 
     /// Looks at who knows this node by another raft id. A node without a log joins its caller. One that has founded its cluster
     /// has had the same raft id ever since: a caller of which it knows nothing is of the cluster that it belonged to before.
-    fn follow_caller(&mut self, local: &mut Local<'_>, caller: Sender) -> Result<(), Halt> {
+    fn handle_unknown_sender(&mut self, local: &mut Local<'_>, sender: Sender) -> Result<(), Halt> {
         let quorum = local.host.quorum();
-        let has_founded = local.host.machine().image().founder() == Some(quorum.id());
+        let is_first_node = local.host.machine().image().founder() == Some(quorum.id());
         if !quorum.is_member() {
-            self.last_sender = Some(caller);
-        } else if has_founded && quorum.members().member(caller.member).is_none() {
-            let reason = second_founding(&self.cluster_id, &caller);
+            self.last_sender = Some(sender);
+        } else if is_first_node && quorum.members().member(sender.member).is_none() {
+            let reason = second_bootstrap_message(&self.cluster_id, &sender);
             if !planted::is(Bug::SecondClusterFounded) {
-                identity::give_up(local.disk, &reason);
+                identity::abandon(local.disk, &reason);
                 return Err(Halt::Refused(reason));
             }
         }
@@ -269,11 +269,11 @@ impl Cluster {
         out: &mut Outbox,
     ) -> Result<JoinQuorumResponse, Halt> {
         let mut response = JoinQuorumResponse { error_code: ErrorCode::NotController.code(), ..Default::default() };
-        if local.host.may_decide() {
+        if local.host.is_active_controller() {
             let host = &*local.host;
             // A fence counts before it is committed: without a quorum that can take longer than the node's patience.
             let (decided, changes) =
-                decide_join(host.quorum(), host.machine().image(), request, |member| host.hears_of(member, now));
+                decide_join(host.quorum(), host.machine().image(), request, |member| host.is_reachable(member, now));
             if !changes.is_empty() {
                 // What cannot be done now is asked for again.
                 let _ = local.host.propose_members(local.disk, now, &changes)?;
@@ -307,11 +307,11 @@ impl Cluster {
     ) -> Result<(), Halt> {
         if id < FIRST_REQUEST_CONNECTION {
             let events = self.raft.handle(now.mono, id, input, out);
-            return handle_lane(now, local, events);
+            return handle_transport(now, local, events);
         }
         let events = self.forwarder.handle(now.mono, id, input, out);
         self.handle_forwarded(now, local, events)?;
-        if std::mem::take(&mut self.is_led_astray) {
+        if std::mem::take(&mut self.needs_other_peer) {
             let events = self.forwarder.look_elsewhere(now.mono, out);
             self.handle_forwarded(now, local, events)?;
         }
@@ -324,14 +324,14 @@ impl Cluster {
     /// As [`handle_peer`](Self::handle_peer).
     pub fn handle_timeout(&mut self, now: Now, local: &mut Local<'_>, out: &mut Outbox) -> Result<(), Halt> {
         let events = self.raft.handle_timeout(now.mono, out);
-        handle_lane(now, local, events)?;
+        handle_transport(now, local, events)?;
         let events = self.forwarder.handle_timeout(now.mono, out);
         self.handle_forwarded(now, local, events)?;
-        if local.host.may_decide() && self.promotion_at <= now.mono {
+        if local.host.is_active_controller() && self.promotion_at <= now.mono {
             self.promotion_at = now.mono + PROMOTION_INTERVAL;
             let host = &*local.host;
-            let (is_heard_of, is_silent) = (|it| host.hears_of(it, now), |it| host.is_silent(it, now));
-            let changes = decide_votes(host.quorum(), self.voters_wished, is_heard_of, is_silent);
+            let (is_reachable, is_silent) = (|it| host.is_reachable(it, now), |it| host.is_silent(it, now));
+            let changes = decide_voters(host.quorum(), self.voters_wanted, is_reachable, is_silent);
             if !changes.is_empty() {
                 let _ = local.host.propose_members(local.disk, now, &changes)?;
             }
@@ -342,11 +342,11 @@ impl Cluster {
     /// When [`handle_timeout`](Self::handle_timeout) or [`drive`](Self::drive) is due.
     pub fn poll_timeout(&self, host: &QuorumHost) -> Option<Instant> {
         let is_alone = host.quorum().members().iter().nth(1).is_none();
-        let promotion = (host.may_decide() && !is_alone).then_some(self.promotion_at);
-        let lifecycle = self.lifecycle.poll_timeout(host.view(), host.may_decide());
+        let promotion = (host.is_active_controller() && !is_alone).then_some(self.promotion_at);
+        let lifecycle = self.lifecycle.poll_timeout(host.view(), host.is_active_controller());
         let joining = self.joining.as_ref().filter(|_| self.wants_to_join(host));
         let joining = joining.and_then(|joining| joining.poll_timeout(self.anyone()));
-        let forgotten = self.leaderless_since.filter(|_| !self.is_forgotten).map(|since| since + self.forgotten_after);
+        let forgotten = self.leaderless_since.filter(|_| !self.may_be_removed).map(|since| since + self.rejoin_after);
         [self.raft.poll_timeout(), self.forwarder.poll_timeout(), promotion, lifecycle, joining, forgotten]
             .into_iter()
             .flatten()
@@ -365,7 +365,9 @@ impl Cluster {
         self.watch_leader(now.mono, local.host.quorum());
         self.follow_quorum(now, local, out)?;
         self.join(now, local, out)?;
-        if let Some(request) = self.lifecycle.next_request(now.mono, local.host.view(), local.host.may_decide()) {
+        if let Some(request) =
+            self.lifecycle.next_request(now.mono, local.host.view(), local.host.is_active_controller())
+        {
             self.ask(now, local, OWN, request, out)?;
         }
         if self.lifecycle.take_gone(now.mono) {
@@ -399,31 +401,31 @@ impl Cluster {
         wait: Duration,
         out: &mut Outbox,
     ) -> Result<(), Halt> {
-        if wait >= self.lead_kept_max && planted::is(Bug::HungDiskIgnored) {
+        if wait >= self.disk_wait_max && planted::is(Bug::HungDiskIgnored) {
             return Ok(());
         }
         if self.lifecycle.note_disk_wait(now.mono, wait) {
             let has_others = local.host.view().brokers().nth(1).is_some();
-            let hangs = self.lifecycle.is_hanging();
+            let hangs = self.lifecycle.is_disk_hung();
             out.events.push(if hangs { Event::DiskHangs { has_others } } else { Event::DiskAnswers });
         }
         let quorum = local.host.quorum();
         let may_go = quorum.leading_term().is_some() && !quorum.is_transferring();
-        let is_follower = |member: &Member| member.id() != quorum.id() && local.host.hears_of(member.id(), now);
-        if wait >= self.lead_kept_max && may_go && quorum.members().voters().any(is_follower) {
+        let is_follower = |member: &Member| member.id() != quorum.id() && local.host.is_reachable(member.id(), now);
+        if wait >= self.disk_wait_max && may_go && quorum.members().voters().any(is_follower) {
             return local.host.transfer(local.disk, now);
         }
         Ok(())
     }
 
     /// Answers of other brokers, for shards of this one.
-    pub fn take_answers(&mut self) -> Vec<Answered> {
-        std::mem::take(&mut self.answers)
+    pub fn take_responses(&mut self) -> Vec<ForwardedResponse> {
+        std::mem::take(&mut self.responses)
     }
 
     /// Follows who the members are and who leads them.
     fn follow_quorum(&mut self, now: Now, local: &mut Local<'_>, out: &mut Outbox) -> Result<(), Halt> {
-        let mut addresses: BTreeMap<BrokerId, Address> = self.told_leader.clone().into_iter().collect();
+        let mut addresses: BTreeMap<BrokerId, Address> = self.leader_hint.clone().into_iter().collect();
         let sender = self.last_sender.iter().filter(|sender| sender.broker != self.node);
         addresses.extend(sender.filter_map(|sender| Some((sender.broker, sender.address.clone()?))));
         for member in local.host.quorum().members().iter().filter(|member| member.broker() != self.node) {
@@ -435,11 +437,11 @@ impl Cluster {
         if let Some(addresses) = &changed {
             self.addresses.clone_from(addresses);
             let events = self.raft.set_addresses(now.mono, addresses, out);
-            handle_lane(now, local, events)?;
+            handle_transport(now, local, events)?;
         }
         let events = self.forwarder.set_active(now.mono, leader, changed.as_ref(), out);
         self.handle_forwarded(now, local, events)?;
-        if local.host.may_decide() {
+        if local.host.is_active_controller() {
             let events = self.forwarder.abandon(now.mono, out);
             self.handle_forwarded(now, local, events)?;
             for (origin, request) in self.forwarder.take_held() {
@@ -454,7 +456,7 @@ impl Cluster {
         let leads = quorum.leading_term().is_some();
         // Who is forgotten while it runs may have heard of that, and of nothing since.
         let is_removed = quorum.members().member(quorum.id()).is_none();
-        !quorum.is_member() || (self.is_displaced || self.is_forgotten || is_removed) && !leads
+        !quorum.is_member() || (self.is_displaced || self.may_be_removed || is_removed) && !leads
     }
 
     /// Whom to ask where nobody is known to lead: at the addresses that the node was given, or else one of those that it knows,
@@ -471,9 +473,9 @@ impl Cluster {
         self.leaderless_since = match quorum.members().is_voter(quorum.id()) {
             _ if !quorum.is_member() => None,
             true => self.leaderless_since.or(Some(now)).filter(|_| !is_led),
-            false => Some(self.called_at),
+            false => Some(self.contacted_at),
         };
-        self.is_forgotten = self.leaderless_since.is_some_and(|since| now >= since + self.forgotten_after);
+        self.may_be_removed = self.leaderless_since.is_some_and(|since| now >= since + self.rejoin_after);
     }
 
     fn join(&mut self, now: Now, local: &mut Local<'_>, out: &mut Outbox) -> Result<(), Halt> {
@@ -507,18 +509,18 @@ impl Cluster {
             member.or_else(|| sender.filter(|sender| sender.member == id).map(|sender| sender.broker))
         };
         let events = self.raft.send(now.mono, broker_of, &envelope, messages, out);
-        handle_lane(now, local, events)
+        handle_transport(now, local, events)
     }
 
     fn handle_forwarded(&mut self, now: Now, local: &mut Local<'_>, events: Vec<ForwardEvent>) -> Result<(), Halt> {
         for event in events {
             match event {
-                ForwardEvent::Answered { origin: OWN, response, .. } => self.handle_own_response(now, &response)?,
-                ForwardEvent::Answered { origin, response, image_offset } => {
-                    self.answers.push(Answered { origin, response, image_offset });
+                ForwardEvent::Responded { origin: OWN, response, .. } => self.handle_own_response(now, &response)?,
+                ForwardEvent::Responded { origin, response, image_offset } => {
+                    self.responses.push(ForwardedResponse { origin, response, image_offset });
                 }
-                ForwardEvent::Unanswered { origin: OWN, .. } => self.lifecycle.handle_lost(),
-                ForwardEvent::Unanswered { origin, request } => {
+                ForwardEvent::Failed { origin: OWN, .. } => self.lifecycle.handle_lost(),
+                ForwardEvent::Failed { origin, request } => {
                     let (entropy, seed) = Default::default();
                     local.host.refuse(&Request::Ask { origin, entropy, seed, request }, Refusal::Deposed);
                 }
@@ -536,10 +538,10 @@ impl Cluster {
     ) -> Result<(), Halt> {
         let wants_to_join = self.wants_to_join(host);
         let Some(joining) = &mut self.joining else { return Ok(()) };
-        match joining.handle_answer(now.mono, response) {
+        match joining.handle_response(now.mono, response) {
             // A node that wants to join again later asks that leader first.
-            Ok(Hint::Leader(broker, address)) => self.told_leader = Some((broker, address)),
-            Ok(Hint::Elsewhere) if wants_to_join => self.is_led_astray = true,
+            Ok(Hint::Leader(broker, address)) => self.leader_hint = Some((broker, address)),
+            Ok(Hint::Elsewhere) if wants_to_join => self.needs_other_peer = true,
             Err(refusal) if wants_to_join => return Err(Halt::Refused(refusal)),
             Ok(Hint::None | Hint::Elsewhere) | Err(_) => {}
         }
@@ -564,16 +566,16 @@ fn decide(now: Now, local: &mut Local<'_>, origin: Origin, request: ControllerRe
     let entropy = u128::from(local.random.next_u64()) << 64 | u128::from(local.random.next_u64());
     let mut seed = Seed::default();
     local.secrets.fill_bytes(&mut seed.0);
-    let (makes_more, request) = (request.makes_more(), Request::Ask { origin, entropy, seed, request });
-    if makes_more {
+    let (needs_disk_space, request) = (request.needs_disk_space(), Request::Ask { origin, entropy, seed, request });
+    if needs_disk_space {
         let Local { host, disk, .. } = local;
         return disk.growing(|disk| host.handle(disk, now, request));
     }
     local.host.handle(local.disk, now, request)
 }
 
-fn handle_lane(now: Now, local: &mut Local<'_>, events: LaneEvents) -> Result<(), Halt> {
-    for (member, message) in events.answers {
+fn handle_transport(now: Now, local: &mut Local<'_>, events: TransportEvents) -> Result<(), Halt> {
+    for (member, message) in events.responses {
         local.host.step(local.disk, now, member, message)?;
     }
     for member in events.unreached {
@@ -582,7 +584,7 @@ fn handle_lane(now: Now, local: &mut Local<'_>, events: LaneEvents) -> Result<()
     for broker in events.broken {
         local.host.report_broken(local.disk, now, broker)?;
     }
-    if local.host.may_decide() {
+    if local.host.is_active_controller() {
         for broker in events.refusing {
             local.host.handle(local.disk, now, Request::ConnectionLost { broker, is_refused: true })?;
         }
@@ -591,13 +593,13 @@ fn handle_lane(now: Now, local: &mut Local<'_>, events: LaneEvents) -> Result<()
 }
 
 /// What a node is told that has founded its cluster a second time.
-fn second_founding(cluster_id: &str, caller: &Sender) -> String {
-    let address = caller.address.as_ref().map_or_else(|| "HOST:PORT".to_owned(), ToString::to_string);
+fn second_bootstrap_message(cluster_id: &str, sender: &Sender) -> String {
+    let address = sender.address.as_ref().map_or_else(|| "HOST:PORT".to_owned(), ToString::to_string);
     format!(
         "it has founded a second cluster with the id {cluster_id}, of which it was a node before it lost its data: node {} \
          still knows it. Move its data directory away, set controller.quorum.bootstrap.servers to {address}, and start it again: it \
          joins the others and copies what they have. Records that it has taken alone are only in the old directory",
-        caller.broker
+        sender.broker
     )
 }
 

@@ -15,7 +15,7 @@ use crate::peer::{Peer, PeerEvent, Peers, PeersConfig};
 use crate::time::Instant;
 
 /// The connections for raft's messages.
-pub struct RaftLane {
+pub struct RaftTransport {
     peers: Peers<Recipient>,
     /// Brokers whose connection broke, until they answer on another one.
     broken: BTreeSet<BrokerId>,
@@ -30,9 +30,9 @@ struct Recipient {
 
 /// What has come of messages.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct LaneEvents {
+pub struct TransportEvents {
     /// What members have answered.
-    pub answers: Vec<(RaftId, Bytes)>,
+    pub responses: Vec<(RaftId, Bytes)>,
     /// Members that a message did not reach.
     pub unreached: Vec<RaftId>,
     /// Brokers whose connection broke.
@@ -41,7 +41,7 @@ pub struct LaneEvents {
     pub refusing: Vec<BrokerId>,
 }
 
-impl RaftLane {
+impl RaftTransport {
     /// No connections yet.
     pub fn new(config: PeersConfig) -> Self {
         Self { peers: Peers::new(config), broken: BTreeSet::new() }
@@ -53,7 +53,7 @@ impl RaftLane {
         now: Instant,
         addresses: &BTreeMap<BrokerId, Address>,
         out: &mut Outbox,
-    ) -> LaneEvents {
+    ) -> TransportEvents {
         let events = self.peers.set_brokers(now, addresses, out);
         self.broken.retain(|broker| addresses.contains_key(broker));
         self.events_of(events)
@@ -68,12 +68,12 @@ impl RaftLane {
         envelope: &RaftMessagesRequest,
         messages: Vec<(RaftId, Bytes)>,
         out: &mut Outbox,
-    ) -> LaneEvents {
+    ) -> TransportEvents {
         let mut batches: BTreeMap<RaftId, Vec<Bytes>> = BTreeMap::new();
         for (to, message) in messages {
             batches.entry(to).or_default().push(message);
         }
-        let mut events = LaneEvents::default();
+        let mut events = TransportEvents::default();
         for (to, messages) in batches {
             let has_room = |broker: &BrokerId| self.peers.waiting(Peer::Broker(*broker)) < QUORUM_REQUESTS_WAITING_MAX;
             let Some(broker) = broker_of(to).filter(has_room) else {
@@ -94,7 +94,7 @@ impl RaftLane {
     }
 
     /// Takes what happened on a connection.
-    pub fn handle(&mut self, now: Instant, id: ConnectionId, input: PeerInput, out: &mut Outbox) -> LaneEvents {
+    pub fn handle(&mut self, now: Instant, id: ConnectionId, input: PeerInput, out: &mut Outbox) -> TransportEvents {
         let events = self.peers.handle(now, id, input, out);
         self.events_of(events)
     }
@@ -105,20 +105,20 @@ impl RaftLane {
     }
 
     /// Gives up what has run out of time.
-    pub fn handle_timeout(&mut self, now: Instant, out: &mut Outbox) -> LaneEvents {
+    pub fn handle_timeout(&mut self, now: Instant, out: &mut Outbox) -> TransportEvents {
         let events = self.peers.handle_timeout(now, out);
         self.events_of(events)
     }
 
-    fn events_of(&mut self, events: Vec<PeerEvent<Recipient>>) -> LaneEvents {
-        let mut all = LaneEvents::default();
+    fn events_of(&mut self, events: Vec<PeerEvent<Recipient>>) -> TransportEvents {
+        let mut all = TransportEvents::default();
         for event in events {
             match event {
                 PeerEvent::Answered(Recipient { member, broker }, answer) => {
                     self.broken.remove(&broker);
                     // Raft asks again where an answer cannot be read.
                     let messages = answer.decode::<RaftMessagesRequest>().map(|response| response.messages);
-                    all.answers.extend(messages.into_iter().flatten().map(|message| (member, message)));
+                    all.responses.extend(messages.into_iter().flatten().map(|message| (member, message)));
                 }
                 // What was lost with the connection comes before the news that it broke.
                 PeerEvent::Lost { purpose: Recipient { member, broker }, .. } => {
@@ -136,9 +136,9 @@ impl RaftLane {
     }
 }
 
-impl LaneEvents {
+impl TransportEvents {
     fn extend(&mut self, other: Self) {
-        self.answers.extend(other.answers);
+        self.responses.extend(other.responses);
         self.unreached.extend(other.unreached);
         self.broken.extend(other.broken);
         self.refusing.extend(other.refusing);
@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn only_a_failure_after_the_connection_broke_is_a_refusal() {
-        let mut lane = RaftLane::new(config());
+        let mut lane = RaftTransport::new(config());
         let events = lane.events_of(vec![lost()]);
         assert_eq!((events.unreached, events.refusing), (vec![RaftId(7)], vec![]), "it may not have started yet");
         let events = lane.events_of(vec![lost(), PeerEvent::Broken(TWO)]);

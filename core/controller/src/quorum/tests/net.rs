@@ -50,7 +50,7 @@ pub struct Node {
 }
 
 /// A message on its way.
-struct Flying {
+struct InFlight {
     due: u64,
     from: (usize, RaftId),
     to: RaftId,
@@ -62,7 +62,7 @@ pub struct Net {
     pub random: ChaCha8Rng,
     pub now: u64,
     pub nodes: Vec<Node>,
-    flying: Vec<Flying>,
+    flying: Vec<InFlight>,
     /// Links that carry nothing, in one direction.
     pub cut: BTreeSet<(usize, usize)>,
     pub faults: Faults,
@@ -99,7 +99,7 @@ impl Net {
             });
             net.start(node);
         }
-        net.found(0);
+        net.bootstrap(0);
         net.settle();
         net.faults = faults;
         net
@@ -117,12 +117,12 @@ impl Net {
         Now { mono: Instant(self.now), ..Now::default() }
     }
 
-    fn found(&mut self, node: usize) {
+    fn bootstrap(&mut self, node: usize) {
         let now = self.time();
         let Node { disk, quorum, .. } = &mut self.nodes[node];
         let quorum = quorum.as_mut().expect("the founder runs");
         let founder = member(node, quorum.id());
-        quorum.found(disk, now, founder, Oracle::empty()).unwrap();
+        quorum.bootstrap(disk, now, founder, Oracle::empty()).unwrap();
         self.after(node);
     }
 
@@ -217,11 +217,11 @@ impl Net {
     }
 
     /// Asks a node for other members, as a controller would.
-    pub fn change(&mut self, node: usize, wishes: &[MemberChange]) -> bool {
+    pub fn change(&mut self, node: usize, changes: &[MemberChange]) -> bool {
         let now = self.time();
         let Node { disk, quorum, .. } = &mut self.nodes[node];
         let Some(quorum) = quorum else { return false };
-        let is_asked = quorum.propose_members(disk, now, wishes).unwrap().is_ok();
+        let is_asked = quorum.propose_members(disk, now, changes).unwrap().is_ok();
         self.after(node);
         is_asked
     }
@@ -235,15 +235,15 @@ impl Net {
             let Some(id) = self.nodes[node].quorum.as_ref().map(Quorum::id) else { continue };
             let gone: Vec<_> =
                 members.iter().filter(|member| member.node_id == node as i32 && member.id() != id).collect();
-            let wishes: Vec<_> = gone.iter().map(|member| MemberChange::Remove(member.id())).collect();
+            let changes: Vec<_> = gone.iter().map(|member| MemberChange::Remove(member.id())).collect();
             let matched = quorum.progress().find(|(known, _)| *known == id).map_or(0, |(_, matched)| matched);
-            let wishes = match members.member(id) {
-                None => [wishes, vec![MemberChange::AddLearner(member(node, id))]].concat(),
-                Some(_) if members.is_voter(id) || matched + 10 < last || !self.promotes => wishes,
-                Some(_) => [wishes, vec![MemberChange::Promote(id)]].concat(),
+            let changes = match members.member(id) {
+                None => [changes, vec![MemberChange::AddLearner(member(node, id))]].concat(),
+                Some(_) if members.is_voter(id) || matched + 10 < last || !self.promotes => changes,
+                Some(_) => [changes, vec![MemberChange::Promote(id)]].concat(),
             };
-            if !wishes.is_empty() {
-                self.change(leader, &wishes);
+            if !changes.is_empty() {
+                self.change(leader, &changes);
                 return;
             }
         }
@@ -390,7 +390,7 @@ impl Net {
         }
     }
 
-    fn deliver(&mut self, message: Flying) {
+    fn deliver(&mut self, message: InFlight) {
         let now = self.time();
         let runs = |node: &Node| node.quorum.as_ref().is_some_and(|quorum| quorum.id() == message.to);
         let Some(to) = self.nodes.iter().position(runs) else { return };
@@ -399,7 +399,7 @@ impl Net {
         }
         let paused_until = self.nodes[to].paused_until;
         if paused_until > self.now {
-            self.flying.push(Flying { due: paused_until, ..message });
+            self.flying.push(InFlight { due: paused_until, ..message });
             return;
         }
         let Node { disk, quorum, .. } = &mut self.nodes[to];
@@ -418,7 +418,7 @@ impl Net {
             for committed in quorum.take_committed() {
                 self.oracle.committed_on(node, quorum, committed);
             }
-            if quorum.wants_snapshot() || self.random.next_u64().is_multiple_of(150) && quorum.may_decide() {
+            if quorum.wants_snapshot() || self.random.next_u64().is_multiple_of(150) && quorum.is_active_controller() {
                 let applied = self.oracle.state(node);
                 quorum.save_snapshot(disk, now, applied).unwrap();
                 for committed in quorum.take_committed() {
@@ -459,7 +459,7 @@ impl Net {
         for _ in 0..copies {
             let slow = if self.faults.network && self.chance(5) { 2000 } else { 10 };
             let due = self.now + (1 + self.draw(slow)) * MS;
-            self.flying.push(Flying { due, from, to, bytes: bytes.clone() });
+            self.flying.push(InFlight { due, from, to, bytes: bytes.clone() });
         }
     }
 }

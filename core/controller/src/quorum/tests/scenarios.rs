@@ -44,19 +44,19 @@ fn sync(quorum: &mut Quorum, disk: &mut MemoryDisk) {
     }
 }
 
-fn found(disk: &mut MemoryDisk) -> Quorum {
+fn bootstrap(disk: &mut MemoryDisk) -> Quorum {
     let mut quorum = open(disk, 0).unwrap();
     let founder = member(0, quorum.id());
-    quorum.found(disk, Now::default(), founder, b"state".as_slice().into()).unwrap();
+    quorum.bootstrap(disk, Now::default(), founder, b"state".as_slice().into()).unwrap();
     quorum
 }
 
 #[test]
 fn a_lone_founder_leads_at_once_and_commits_with_one_sync() {
     let mut disk = MemoryDisk::new();
-    let mut quorum = found(&mut disk);
+    let mut quorum = bootstrap(&mut disk);
     assert_eq!(quorum.role(), Role::Leader);
-    assert!(quorum.may_decide(), "nobody else can have decided anything");
+    assert!(quorum.is_active_controller(), "nobody else can have decided anything");
     let index = quorum.propose(&mut disk, Now::default(), b"first".as_slice().into()).unwrap();
     assert!(quorum.applied_index() < index, "it is not durable");
     let dirty = quorum.dirty(&disk).unwrap();
@@ -74,7 +74,7 @@ fn a_lone_founder_leads_at_once_and_commits_with_one_sync() {
 #[test]
 fn who_loses_its_snapshot_loses_its_id_and_who_loses_it_after_use_does_not_start() {
     let mut disk = MemoryDisk::new();
-    let mut quorum = found(&mut disk);
+    let mut quorum = bootstrap(&mut disk);
     sync(&mut quorum, &mut disk);
     let mut lost = disk.clone();
     lost.remove(&LogPath::root().join("log").join("quorum-snapshot")).unwrap();
@@ -86,7 +86,7 @@ fn who_loses_its_snapshot_loses_its_id_and_who_loses_it_after_use_does_not_start
 #[test]
 fn a_log_that_lost_what_was_committed_is_damage() {
     let mut disk = MemoryDisk::new();
-    let mut quorum = found(&mut disk);
+    let mut quorum = bootstrap(&mut disk);
     quorum.propose(&mut disk, Now::default(), b"first".as_slice().into()).unwrap();
     sync(&mut quorum, &mut disk);
     quorum.checkpoint(&mut disk, Now::default()).unwrap();
@@ -103,7 +103,7 @@ fn a_log_that_lost_what_was_committed_is_damage() {
 #[test]
 fn an_entry_with_a_flipped_bit_is_damage_and_no_other_decision() {
     let mut disk = MemoryDisk::new();
-    let mut quorum = found(&mut disk);
+    let mut quorum = bootstrap(&mut disk);
     quorum.propose(&mut disk, Now::default(), b"first".as_slice().into()).unwrap();
     sync(&mut quorum, &mut disk);
     quorum.checkpoint(&mut disk, Now::default()).unwrap();
@@ -137,10 +137,10 @@ fn what_lies_below_the_recovery_point_is_committed_whatever_the_hard_state_says(
 #[test]
 fn an_interrupted_founding_is_begun_again_whatever_survived_of_it() {
     let mut disk = MemoryDisk::new();
-    let mut quorum = found(&mut disk);
+    let mut quorum = bootstrap(&mut disk);
     quorum.propose(&mut disk, Now::default(), b"first".as_slice().into()).unwrap();
     disk.remove(&LogPath::root().join("log").join("quorum-snapshot")).unwrap();
-    let mut quorum = found(&mut disk);
+    let mut quorum = bootstrap(&mut disk);
     sync(&mut quorum, &mut disk);
     let last = quorum.last_index();
     quorum.check();
@@ -252,8 +252,8 @@ fn several_changes_at_once_go_through_a_joint_configuration() {
     net.heal_and_converge();
     let at = leader(&net);
     let others: Vec<_> = (0..5).filter(|node| *node != at).map(|node| net.quorum(node).id()).collect();
-    let wishes = [MemberChange::Demote(others[0]), MemberChange::Remove(others[1])];
-    assert!(net.change(at, &wishes));
+    let changes = [MemberChange::Demote(others[0]), MemberChange::Remove(others[1])];
+    assert!(net.change(at, &changes));
     assert!(!net.change(at, &[MemberChange::Demote(others[2])]), "one change at a time");
     net.pass(1000 * MS);
     let members = net.quorum(at).members();
@@ -263,9 +263,9 @@ fn several_changes_at_once_go_through_a_joint_configuration() {
 #[test]
 fn impossible_changes_are_refused() {
     let mut disk = MemoryDisk::new();
-    let mut quorum = found(&mut disk);
+    let mut quorum = bootstrap(&mut disk);
     sync(&mut quorum, &mut disk);
-    let mut ask = |wish| quorum.propose_members(&mut disk, Now::default(), &[wish]).unwrap().unwrap_err();
+    let mut ask = |change| quorum.propose_members(&mut disk, Now::default(), &[change]).unwrap().unwrap_err();
     assert_eq!(ask(MemberChange::Remove(RaftId(9))), MemberChangeError::LastVoter);
     assert_eq!(ask(MemberChange::Demote(RaftId(9))), MemberChangeError::LastVoter);
     assert_eq!(ask(MemberChange::Promote(RaftId(9))), MemberChangeError::Mismatch(RaftId(9)));
@@ -311,7 +311,7 @@ fn a_log_that_a_snapshot_has_replaced_may_end_before_the_recovery_point() {
 #[test]
 pub fn a_leader_tells_nobody_of_a_term_that_it_may_forget() {
     let mut disk = MemoryDisk::new();
-    let mut quorum = found(&mut disk);
+    let mut quorum = bootstrap(&mut disk);
     let learner = MemberChange::AddLearner(member(1, RaftId(5)));
     quorum.propose_members(&mut disk, Now::default(), &[learner]).unwrap().unwrap();
     sync(&mut quorum, &mut disk);
@@ -326,7 +326,7 @@ pub fn a_leader_tells_nobody_of_a_term_that_it_may_forget() {
 #[test]
 pub fn what_a_snapshot_covers_stays_until_the_snapshot_is_durable() {
     let mut disk = MemoryDisk::new();
-    let mut quorum = found(&mut disk);
+    let mut quorum = bootstrap(&mut disk);
     quorum.propose(&mut disk, Now::default(), b"first".as_slice().into()).unwrap();
     sync(&mut quorum, &mut disk);
     // A sync is under way that does not cover the snapshot; then one that does not end.
@@ -347,7 +347,7 @@ pub fn what_a_snapshot_covers_stays_until_the_snapshot_is_durable() {
 #[test]
 fn a_full_disk_refuses_a_proposal_and_changes_nothing() {
     let mut disk = MemoryDisk::new();
-    let mut quorum = found(&mut disk);
+    let mut quorum = bootstrap(&mut disk);
     sync(&mut quorum, &mut disk);
     let last = quorum.last_index();
     disk.set_capacity(disk.used());

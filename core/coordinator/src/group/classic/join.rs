@@ -110,7 +110,7 @@ impl Classic<'_, '_> {
     fn accept(&mut self, join: &Join<'_>) -> Result<(), ErrorCode> {
         let (group, id, size_max) = (&self.group, join.request.member_id.as_str(), self.draft.config().max_size);
         let member = group.member(id);
-        let has_room = match group.state {
+        let fits = match group.state {
             State::Empty => true,
             State::PreparingRebalance(_) => {
                 member.is_some_and(|member| member.join.is_some()) || group.awaiting_join < size_max
@@ -118,12 +118,12 @@ impl Classic<'_, '_> {
             State::CompletingRebalance | State::Stable => member.is_some() || group.members.size() < size_max,
         };
         let bytes = group.bytes - member.map_or(0, |member| member.protocols.bytes()) + join.protocols().bytes();
-        if has_room && bytes <= CLASSIC_GROUP_BYTES_MAX {
+        if fits && bytes <= CLASSIC_GROUP_BYTES_MAX {
             return Ok(());
         }
         if group.members.contains_key(id) || group.pending_join.contains(id) {
             self.remove_member(id);
-            self.member_is_gone("a member was refused because the group is full");
+            self.rebalance_after_removal("a member was refused because the group is full");
         }
         Err(ErrorCode::GroupMaxSizeReached)
     }
@@ -170,11 +170,11 @@ impl Classic<'_, '_> {
         match self.group.state {
             State::PreparingRebalance(_) => self.update_member(join, "joins again"),
             // It may have missed the answer to its join.
-            State::CompletingRebalance if is_unchanged => self.answer_with_generation(join),
+            State::CompletingRebalance if is_unchanged => self.respond_with_generation(join),
             State::CompletingRebalance => self.update_member(join, "joins with other metadata"),
             // Topics may have changed, which only the leader looks after.
             State::Stable if self.group.is_leader(id) => self.update_member(join, "leads, and joins again"),
-            State::Stable if is_unchanged => self.answer_with_generation(join),
+            State::Stable if is_unchanged => self.respond_with_generation(join),
             State::Stable => self.update_member(join, "joins with other metadata"),
             State::Empty => return Err(ErrorCode::UnknownMemberId),
         }
@@ -183,12 +183,12 @@ impl Classic<'_, '_> {
 
     fn update_member(&mut self, join: &Join<'_>, what: &str) {
         let id = join.request.member_id.as_str();
-        self.answer_superseded(id, ErrorCode::RebalanceInProgress);
+        self.fail_superseded(id, ErrorCode::RebalanceInProgress);
         self.group.update(id, |member| join.fill(member));
         self.rebalance(&format!("{id} {what}; its reason: {}", join.reason()));
     }
 
-    fn answer_with_generation(&mut self, join: &Join<'_>) {
+    fn respond_with_generation(&mut self, join: &Join<'_>) {
         let response = self.group.generation_response(&join.request.member_id);
         self.draft.reply(join.origin, GroupResponse::JoinGroup(response));
     }
@@ -196,7 +196,7 @@ impl Classic<'_, '_> {
     /// A static member comes back without its id: it takes the place of its former self.
     fn replace_static_member(&mut self, join: &Join<'_>, replaced: &str, id: MemberId) {
         let leader = self.group.leader.as_deref().unwrap_or_default().to_owned();
-        self.answer_superseded(replaced, ErrorCode::FencedInstanceId);
+        self.fail_superseded(replaced, ErrorCode::FencedInstanceId);
         self.draft.cancel_timer(&self.id, GroupTimer::Session(replaced.into()));
         let mut member = Member::clone(&self.group.take(replaced).expect("a static name leads to its member"));
         let others_wait = self.group.others_wait_for(&member);
@@ -238,7 +238,7 @@ impl Classic<'_, '_> {
     }
 
     /// Answers the requests of a member that wait: something else has come in their place.
-    pub(super) fn answer_superseded(&mut self, id: &str, error: ErrorCode) {
+    pub(super) fn fail_superseded(&mut self, id: &str, error: ErrorCode) {
         let Some(member) = self.group.member(id).cloned() else { return };
         if let Some(origin) = member.join {
             self.draft.reply(origin, GroupResponse::JoinGroup(join_error(id, error)));

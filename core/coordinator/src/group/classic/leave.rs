@@ -23,7 +23,7 @@ impl Classic<'_, '_> {
         };
         let members = request.members.iter().map(&mut leave).collect();
         if let Some(member) = last {
-            self.member_is_gone(&format!("{member} has left"));
+            self.rebalance_after_removal(&format!("{member} has left"));
         }
         self.draft.reply(origin, GroupResponse::LeaveGroup(LeaveGroupResponse { members, ..Default::default() }));
     }
@@ -53,7 +53,7 @@ impl Classic<'_, '_> {
     pub fn session_timed_out(&mut self, id: &MemberId) {
         match self.group.member(id) {
             // The answer to its request begins the session anew.
-            Some(member) if member.is_heard_of() => return,
+            Some(member) if member.has_waiting_request() => return,
             Some(_) if self.group.state == State::PreparingRebalance(None) && planted::is(Bug::JoinNeverCompletes) => {
                 return;
             }
@@ -64,7 +64,7 @@ impl Classic<'_, '_> {
         self.remove_member(id);
         let (group, member) = (GroupId::clone(&self.id), MemberId::clone(id));
         self.draft.event(GroupEvent::MemberRemoved { group, member, reason: "nothing was heard of it".into() });
-        self.member_is_gone(&format!("{id} is gone: nothing was heard of it"));
+        self.rebalance_after_removal(&format!("{id} is gone: nothing was heard of it"));
     }
 
     /// Takes a member out and answers what it waits for: it may come back as somebody else.
@@ -81,7 +81,7 @@ impl Classic<'_, '_> {
     }
 
     /// Lets the rest of the group get on without who was taken out.
-    pub(super) fn member_is_gone(&mut self, reason: &str) {
+    pub(super) fn rebalance_after_removal(&mut self, reason: &str) {
         match self.group.state {
             State::Empty => {}
             State::PreparingRebalance(_) => self.maybe_complete_join(),

@@ -68,7 +68,7 @@ impl Member {
     }
 
     /// Whether a request that waits shows that it is alive.
-    pub fn is_heard_of(&self) -> bool {
+    pub fn has_waiting_request(&self) -> bool {
         !self.is_new && (self.join.is_some() || self.sync.is_some())
     }
 }

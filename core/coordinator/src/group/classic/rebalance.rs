@@ -39,7 +39,7 @@ impl Classic<'_, '_> {
 
     /// Begins a rebalance of a group that has members.
     pub fn prepare_rebalance(&mut self, reason: &str) {
-        self.refuse_syncs();
+        self.reject_syncs();
         self.group.pending_sync = Default::default();
         self.draft.cancel_timer(&self.id, GroupTimer::Sync);
         self.start(State::PreparingRebalance(None), reason);
@@ -56,7 +56,7 @@ impl Classic<'_, '_> {
     }
 
     /// Whoever waits for an assignment must join again; what the last generation assigned no longer counts.
-    fn refuse_syncs(&mut self) {
+    fn reject_syncs(&mut self) {
         if self.group.state != State::CompletingRebalance {
             return;
         }

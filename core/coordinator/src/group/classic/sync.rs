@@ -26,11 +26,11 @@ impl Classic<'_, '_> {
                 self.draft.reply(origin, GroupResponse::SyncGroup(response));
             }
             Ok(State::CompletingRebalance) => {
-                self.answer_superseded(id, ErrorCode::RebalanceInProgress);
+                self.fail_superseded(id, ErrorCode::RebalanceInProgress);
                 self.group.update(id, |member| member.sync = Some(origin));
                 self.has_synced(id);
                 if self.group.is_leader(id) {
-                    self.hand_out(request);
+                    self.distribute_assignment(request);
                 }
             }
             Ok(State::Stable) => {
@@ -49,7 +49,7 @@ impl Classic<'_, '_> {
     }
 
     /// Takes the leader's assignment over and answers everybody who waits for it.
-    fn hand_out(&mut self, request: &SyncGroupRequest) {
+    fn distribute_assignment(&mut self, request: &SyncGroupRequest) {
         let assignments: BTreeMap<&str, &Bytes> =
             request.assignments.iter().map(|one| (one.member_id.as_str(), &one.assignment)).collect();
         let members: Vec<_> = self.group.members().cloned().collect();
@@ -85,8 +85,8 @@ impl Classic<'_, '_> {
     /// Decides a heartbeat.
     pub fn heartbeat(&mut self, origin: Origin, request: &HeartbeatRequest) {
         let outcome = self.group.validate_heartbeat(request);
-        let is_heard = matches!(outcome, Ok(()) | Err(ErrorCode::RebalanceInProgress));
-        if is_heard && !planted::is(Bug::SessionNotRenewed) {
+        let is_alive = matches!(outcome, Ok(()) | Err(ErrorCode::RebalanceInProgress));
+        if is_alive && !planted::is(Bug::SessionNotRenewed) {
             let member = self.group.member(&request.member_id).expect("it was looked up").clone();
             self.restart_session(&member.id, member.session_timeout);
         }

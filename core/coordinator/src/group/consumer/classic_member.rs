@@ -44,7 +44,7 @@ impl Consumer<'_, '_> {
             "" => member_id(join.instance_id().unwrap_or(&join.client.id), join.entropy),
             id => id.into(),
         };
-        self.check_room(&id)?;
+        self.check_size(&id)?;
         let protocols = join.protocols();
         if request.protocol_type != CONSUMER_PROTOCOL_TYPE || !self.group.supports_classic(&protocols) {
             return Err(ErrorCode::InconsistentGroupProtocol);
@@ -60,14 +60,14 @@ impl Consumer<'_, '_> {
         let before = self.find_member(&id, join.instance_id(), may_be_new, None)?;
         let owned = to_reported(&subscription.owned_partitions, self.draft.coordinator.image());
         let updated = update(&before, join, protocols, subscription);
-        let change = self.take_over(&before, &updated, join.client)?;
+        let change = self.update_member(&before, &updated, join.client)?;
         self.check_topics(change.as_deref(), join.client);
         let had_consumers = before.classic.is_none() && before.instance_id.is_some();
         if had_consumers && self.can_downgrade() {
             // It takes over what its former self owned: there is nothing to join for, unless it wants something else, or somebody
             // was still to get partitions.
             let generation = self.group.epoch;
-            self.downgrade(change.is_some() || !self.group.is_settled());
+            self.downgrade(change.is_some() || !self.group.is_reconciled());
             return Ok(joined(&id, generation, protocol));
         }
         self.update_targets();
@@ -168,7 +168,7 @@ impl Consumer<'_, '_> {
 
 impl ConsumerGroup {
     /// Whether everybody owns what it is to own.
-    fn is_settled(&self) -> bool {
+    fn is_reconciled(&self) -> bool {
         self.members().all(|member| {
             let target = self.target(&member.id);
             let wanted = target.iter().flat_map(|(topic, indexes)| indexes.iter().map(move |index| (topic, index)));

@@ -47,7 +47,7 @@ impl Consumer<'_, '_> {
             classic.restart_session(&member.id, timeout);
         }
         if with_rebalance {
-            classic.record_unled();
+            classic.record_leaderless();
             classic.prepare_rebalance("the last member of the consumer protocol has left");
         } else {
             classic.record();
@@ -60,7 +60,7 @@ impl Consumer<'_, '_> {
         for member in members {
             self.remove(&member.id);
         }
-        self.forget_unused_regexes();
+        self.remove_unused_regexes();
         let key = ConsumerGroupTargetAssignmentMetadataKey { group_id: self.id.to_string() };
         self.record(GroupRecord::ConsumerGroupTargetAssignmentMetadata(key, None));
         let key = ConsumerGroupMetadataKey { group_id: self.id.to_string() };

@@ -26,7 +26,7 @@ use crate::group::timers::GroupTimer;
 use crate::group::{GroupId, MemberId};
 
 /// From this version on, a member makes its own id.
-const IDS_ARE_THE_CLIENTS: i16 = 1;
+const CLIENT_GENERATED_IDS: i16 = 1;
 
 /// The epoch of who leaves for good.
 const LEAVING: i32 = -1;
@@ -68,14 +68,14 @@ pub(in crate::group) fn error_response(error: ErrorCode) -> ConsumerGroupHeartbe
 fn validate(heartbeat: &Heartbeat<'_>) -> Result<(), ErrorCode> {
     let request = heartbeat.request;
     let is_empty = |text: &Option<String>| text.as_deref() == Some("");
-    let needs_id = request.member_epoch != 0 || heartbeat.version >= IDS_ARE_THE_CLIENTS;
-    let says_what_it_wants = request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
+    let needs_id = request.member_epoch != 0 || heartbeat.version >= CLIENT_GENERATED_IDS;
+    let has_subscription = request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
     let is_valid = match request.member_epoch {
         _ if request.group_id.is_empty() || is_empty(&request.instance_id) || is_empty(&request.rack_id) => false,
         _ if needs_id && request.member_id.is_empty() => false,
         0 => {
             let owns_nothing = request.topic_partitions.as_ref().is_some_and(Vec::is_empty);
-            request.rebalance_timeout_ms != -1 && owns_nothing && says_what_it_wants
+            request.rebalance_timeout_ms != -1 && owns_nothing && has_subscription
         }
         AWAY => request.instance_id.is_some(),
         epoch => epoch >= LEAVING,
@@ -97,7 +97,7 @@ fn leave(
     let member = consumer.group.validate_member(&request.member_id, request.instance_id.as_deref())?;
     let member = Arc::clone(member);
     if request.member_epoch == AWAY {
-        consumer.go_away(&member);
+        consumer.leave_temporarily(&member);
     } else {
         consumer.fence(vec![MemberId::clone(&member.id)], "it has left");
     }
@@ -145,12 +145,12 @@ impl Consumer<'_, '_> {
             "" => Uuid(heartbeat.entropy).to_string(),
             id => id.to_owned(),
         };
-        self.check_room(&id)?;
+        self.check_size(&id)?;
         let is_joining = request.member_epoch == 0;
-        let said = Said { epoch: request.member_epoch, owned: request.topic_partitions.as_deref() };
-        let before = self.find_member(&id, request.instance_id.as_deref(), is_joining, Some(said))?;
+        let reported = ReportedState { epoch: request.member_epoch, owned: request.topic_partitions.as_deref() };
+        let before = self.find_member(&id, request.instance_id.as_deref(), is_joining, Some(reported))?;
         let updated = update(&before, heartbeat);
-        let change = self.take_over(&before, &updated, heartbeat.client)?;
+        let change = self.update_member(&before, &updated, heartbeat.client)?;
         self.check_topics(change.as_deref(), heartbeat.client);
         self.update_targets();
         self.reconcile(&id, request.topic_partitions.as_deref());
@@ -160,18 +160,18 @@ impl Consumer<'_, '_> {
         let is_full = request.rebalance_timeout_ms != -1
             && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())
             && request.topic_partitions.is_some();
-        let tells = is_joining || is_full || partitions(&before.assigned) != partitions(&after.assigned);
+        let sends_assignment = is_joining || is_full || partitions(&before.assigned) != partitions(&after.assigned);
         Ok(ConsumerGroupHeartbeatResponse {
             member_id: Some(id),
             member_epoch: after.epoch,
             heartbeat_interval_ms: i32::try_from(times.heartbeat_interval.as_millis()).unwrap_or(i32::MAX),
-            assignment: tells.then(|| assignment(&after.assigned)),
+            assignment: sends_assignment.then(|| assignment(&after.assigned)),
             ..ConsumerGroupHeartbeatResponse::default()
         })
     }
 
     /// Whether there is room for the sender.
-    pub(super) fn check_room(&self, id: &str) -> Result<(), ErrorCode> {
+    pub(super) fn check_size(&self, id: &str) -> Result<(), ErrorCode> {
         let is_full = self.group.member_count() >= self.draft.config().consumer.max_size;
         if is_full && !self.group.members.contains_key(id) { Err(ErrorCode::GroupMaxSizeReached) } else { Ok(()) }
     }
@@ -183,7 +183,7 @@ impl Consumer<'_, '_> {
         id: &str,
         instance_id: Option<&str>,
         may_be_new: bool,
-        said: Option<Said<'_>>,
+        reported: Option<ReportedState<'_>>,
     ) -> Result<ConsumerMember, ErrorCode> {
         let former = instance_id.and_then(|instance_id| self.group.static_member(instance_id)).cloned();
         let member = match (instance_id, former) {
@@ -194,11 +194,11 @@ impl Consumer<'_, '_> {
             (Some(_), Some(former)) if *former.id == *id => ConsumerMember::clone(&former),
             (Some(_), Some(_)) if !may_be_new => return Err(ErrorCode::FencedInstanceId),
             (Some(_), Some(former)) => {
-                let is_released = former.classic.is_some() || former.epoch == AWAY || said.is_none();
+                let is_released = former.classic.is_some() || former.epoch == AWAY || reported.is_none();
                 return if is_released { Ok(self.replace(&former, id)) } else { Err(ErrorCode::UnreleasedInstanceId) };
             }
         };
-        said.map_or(Ok(()), |said| check_epoch(&member, &said)).map(|()| member)
+        reported.map_or(Ok(()), |reported| check_epoch(&member, &reported)).map(|()| member)
     }
 
     fn replace(&mut self, former: &Arc<ConsumerMember>, id: &str) -> ConsumerMember {
@@ -213,7 +213,7 @@ impl Consumer<'_, '_> {
     }
 
     /// Puts what a member says of itself into the log. Says so if it wants something else than before.
-    pub(super) fn take_over(
+    pub(super) fn update_member(
         &mut self,
         before: &ConsumerMember,
         updated: &ConsumerMember,
@@ -227,7 +227,7 @@ impl Consumer<'_, '_> {
             if let Some(regex) = &updated.regex {
                 self.resolve(regex, client)?;
             }
-            self.forget_unused_regexes();
+            self.remove_unused_regexes();
         }
         let has_changed = before.topics != updated.topics || before.regex != updated.regex;
         let what = if is_new { "joins" } else { "subscribes to something else" };
@@ -277,15 +277,17 @@ impl Consumer<'_, '_> {
 }
 
 /// What a heartbeat says of where its member is.
-pub(super) struct Said<'a> {
+pub(super) struct ReportedState<'a> {
     epoch: i32,
     owned: Option<&'a [TopicPartitions]>,
 }
 
 /// Whether the member is at the epoch that it says, or missed the answer that took it there.
-fn check_epoch(member: &ConsumerMember, said: &Said<'_>) -> Result<(), ErrorCode> {
-    let missed_an_answer = || said.epoch == member.previous_epoch && owns_no_more(said.owned, &member.assigned);
-    let is_known = said.epoch == 0 || said.epoch == member.epoch || said.epoch < member.epoch && missed_an_answer();
+fn check_epoch(member: &ConsumerMember, reported: &ReportedState<'_>) -> Result<(), ErrorCode> {
+    let missed_a_response =
+        || reported.epoch == member.previous_epoch && owns_no_more(reported.owned, &member.assigned);
+    let is_known =
+        reported.epoch == 0 || reported.epoch == member.epoch || reported.epoch < member.epoch && missed_a_response();
     if !refuses("a heartbeat at another epoch", !is_known) { Ok(()) } else { Err(ErrorCode::FencedMemberEpoch) }
 }
 

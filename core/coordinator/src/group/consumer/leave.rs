@@ -25,7 +25,7 @@ pub(in crate::group) fn decide_timeout(draft: &mut Draft<'_>, id: &GroupId, time
 
 impl Consumer<'_, '_> {
     /// A static member leaves for a while: what it owns is kept for it until its session ends.
-    pub(super) fn go_away(&mut self, member: &Arc<ConsumerMember>) {
+    pub(super) fn leave_temporarily(&mut self, member: &Arc<ConsumerMember>) {
         let timer = GroupTimer::Revocation(MemberId::clone(&member.id));
         self.draft.cancel_timer(&self.id, timer);
         self.record_assignment(&ConsumerMember {
@@ -50,7 +50,7 @@ impl Consumer<'_, '_> {
             let group = GroupId::clone(&self.id);
             self.draft.event(GroupEvent::MemberRemoved { group, member, reason: reason.into() });
         }
-        self.forget_unused_regexes();
+        self.remove_unused_regexes();
         if self.can_downgrade() {
             return self.downgrade(true);
         }

@@ -160,7 +160,7 @@ impl ConsumerGroup {
     }
 
     /// The topics that a member wants and that exist.
-    fn wanted_ids(&self, member: &ConsumerMember, image: &Image) -> BTreeSet<TopicId> {
+    fn subscribed_ids(&self, member: &ConsumerMember, image: &Image) -> BTreeSet<TopicId> {
         self.wanted(member).filter_map(|name| Some(image.topic(name)?.id)).collect()
     }
 

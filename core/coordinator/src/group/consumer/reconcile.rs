@@ -66,19 +66,19 @@ impl Consumer<'_, '_> {
 
 /// The member after its next step.
 fn next_step(group: &ConsumerGroup, member: &ConsumerMember, image: &Image, reported: Reported<'_>) -> ConsumerMember {
-    let wanted = group.wanted_ids(member, image);
-    let gives_up_more = member.assigned.keys().any(|topic| !wanted.contains(topic));
-    if member.is_reconciled_to(group.assignment_epoch) && !gives_up_more {
+    let wanted = group.subscribed_ids(member, image);
+    let revokes_more = member.assigned.keys().any(|topic| !wanted.contains(topic));
+    if member.is_reconciled_to(group.assignment_epoch) && !revokes_more {
         return member.clone();
     }
     if member.state == MemberState::Unrevoked && still_owns(reported, &member.revoking) {
-        return if gives_up_more { give_up_unwanted(member, &wanted) } else { member.clone() };
+        return if revokes_more { revoke_unsubscribed(member, &wanted) } else { member.clone() };
     }
     compute_next(group, member, &wanted, reported)
 }
 
 /// A member that has not given up what it must gives up more: what it does not want any longer.
-fn give_up_unwanted(member: &ConsumerMember, wanted: &BTreeSet<TopicId>) -> ConsumerMember {
+fn revoke_unsubscribed(member: &ConsumerMember, wanted: &BTreeSet<TopicId>) -> ConsumerMember {
     let (mut assigned, mut revoking) = (Owned::clone(&member.assigned), Owned::clone(&member.revoking));
     for (topic, partitions) in assigned.extract_if(.., |topic, _| !wanted.contains(topic)) {
         revoking.entry(topic).or_default().extend(partitions);

@@ -54,7 +54,7 @@ impl Consumer<'_, '_> {
     }
 
     /// Forgets regular expressions that nobody uses any more.
-    pub(super) fn forget_unused_regexes(&mut self) {
+    pub(super) fn remove_unused_regexes(&mut self) {
         let used: BTreeSet<Arc<str>> = self.group.members().filter_map(|member| member.regex.clone()).collect();
         let unused: Vec<Arc<str>> =
             self.group.resolved.keys().filter(|regex| !used.contains(*regex)).cloned().collect();

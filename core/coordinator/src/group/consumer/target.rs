@@ -57,7 +57,7 @@ impl ConsumerGroup {
     fn compute_targets(&self, image: &Image) -> BTreeMap<MemberId, Assignment> {
         let mut partition_counts = BTreeMap::new();
         let subscribers = self.members().map(|member| {
-            let topics = self.wanted_ids(member, image);
+            let topics = self.subscribed_ids(member, image);
             partition_counts.extend(topics.iter().filter_map(|topic| {
                 let count = image.topic_by_id(*topic)?.partition_count();
                 Some((*topic, i32::try_from(count).expect("partitions are numbered by an i32")))

@@ -40,7 +40,7 @@ pub(super) fn upgrade<'d, 'c>(
     let members: Option<Vec<_>> = classic.members().map(|member| convert(member, classic, image, &mut taken)).collect();
     let members = members.ok_or(ErrorCode::GroupIdNotFound)?;
     for member in classic.members() {
-        send_back(draft, member);
+        request_rejoin(draft, member);
     }
     draft.record(GroupRecord::GroupMetadata(GroupMetadataKey { group: id.to_string() }, None));
     let mut consumer = Consumer::new(draft, id, ConsumerGroup::default());
@@ -67,7 +67,7 @@ impl Consumer<'_, '_> {
 }
 
 /// A waiting member joins again, and finds a consumer group.
-fn send_back(draft: &mut Draft<'_>, member: &Member) {
+fn request_rejoin(draft: &mut Draft<'_>, member: &Member) {
     let error = ErrorCode::RebalanceInProgress;
     if let Some(origin) = member.join {
         draft.reply(origin, GroupResponse::JoinGroup(join_error(&member.id, error)));

@@ -114,7 +114,7 @@ fn has_expired(config: &GroupConfig, group: &Group, topic: &str, committed: &Com
 /// Since when an offset may have been unused; none if that cannot be told.
 fn unused_since(group: &Group, committed: &Committed) -> Option<WallMs> {
     if group.consumer.is_some() && !group.has_members() {
-        return Some(committed.committed_at.max(group.deserted_since));
+        return Some(committed.committed_at.max(group.empty_since));
     }
     let Some(group) = &group.classic else { return Some(committed.committed_at) };
     match group.state {

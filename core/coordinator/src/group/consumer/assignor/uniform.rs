@@ -58,7 +58,7 @@ struct Balance {
     /// The members of each class, the least loaded first.
     classes: Vec<BTreeSet<(usize, usize)>>,
     /// The classes that want each topic.
-    wanting: BTreeMap<TopicId, Vec<usize>>,
+    subscribed_classes: BTreeMap<TopicId, Vec<usize>>,
 }
 
 impl Balance {
@@ -73,16 +73,16 @@ impl Balance {
         for (member, class) in class_of.iter().enumerate() {
             classes[*class].insert((0, member));
         }
-        let mut wanting = BTreeMap::<TopicId, Vec<usize>>::new();
+        let mut subscribed_classes = BTreeMap::<TopicId, Vec<usize>>::new();
         for (topics, class) in numbers {
-            topics.iter().for_each(|topic| wanting.entry(*topic).or_default().push(class));
+            topics.iter().for_each(|topic| subscribed_classes.entry(*topic).or_default().push(class));
         }
-        Self { owners: BTreeMap::new(), loads: vec![0; class_of.len()], class_of, classes, wanting }
+        Self { owners: BTreeMap::new(), loads: vec![0; class_of.len()], class_of, classes, subscribed_classes }
     }
 
     /// Who has the least of those that want the topic.
     fn least_loaded(&self, topic: TopicId) -> Option<usize> {
-        let classes = self.wanting.get(&topic)?;
+        let classes = self.subscribed_classes.get(&topic)?;
         classes.iter().filter_map(|class| self.classes[*class].first()).min().map(|(_, member)| *member)
     }
 
