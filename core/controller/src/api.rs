@@ -1,13 +1,13 @@
-//! What the controller can be asked: requests of Kafka's protocol, by clients or by brokers.
+//! The Kafka requests that the controller handles, from clients and from brokers.
 //!
-//! A broker that is not the active controller passes them on as they are, so each is a message of the wire. Most are decided
-//! by the replicated machine; who votes, and how far the members of the quorum are, only the quorum's leader can tell.
+//! A broker that is not the active controller forwards them unchanged, so each is a wire message. The replicated state
+//! machine decides most of them. Only the quorum's leader can handle voter changes and report replication progress.
 
 use bytes::Bytes;
 use highwater_wire::api::Asker;
 use highwater_wire::{AnyRequest, AnyResponse, ApiKey, DecodeError, decode_response, with_apis};
 
-/// Takes the table of APIs row by row, keeps those that the controller answers, and defines its messages of them.
+/// Selects the controller's rows from the table of APIs, and defines its request and response enums from them.
 macro_rules! define_messages {
     (@rows [$($kept:tt)*]
      $name:ident = $key:literal, $module:ident, $request:ident, $response:ident, $asker:ident -> Controller;
@@ -20,7 +20,7 @@ macro_rules! define_messages {
         define_messages! { @rows [$($kept)*] $($rest)* }
     };
     (@rows [$($name:ident($module:ident, $request:ident, $response:ident))+]) => {
-        /// What the controller can be asked.
+        /// A request for the controller.
         #[derive(Clone, Debug, PartialEq)]
         pub enum ControllerRequest {
             $(
@@ -29,11 +29,11 @@ macro_rules! define_messages {
             )+
         }
 
-        /// The controller's answer, of the same kind as the request.
+        /// The controller's response, of the same variant as the request.
         #[derive(Clone, Debug, PartialEq)]
         pub enum ControllerResponse {
             $(
-                /// To a request of the same name.
+                /// The response to the request of the same name.
                 $name(highwater_wire::$response),
             )+
         }
@@ -46,15 +46,15 @@ macro_rules! define_messages {
                 }
             }
 
-            /// Whether a client may ask for it.
+            /// Whether this is a client API, as opposed to an inter-broker one.
             pub fn is_client_api(&self) -> bool {
                 self.api().asker() == Asker::Clients
             }
 
-            /// Reads the frame of a response to this request, without its length prefix.
+            /// Decodes a response frame for this request, without its length prefix.
             ///
             /// # Errors
-            /// The bytes are not such a response.
+            /// The bytes are not a valid response.
             pub fn decode_response(&self, frame: &Bytes, version: i16) -> Result<ControllerResponse, DecodeError> {
                 match self {
                     $(
@@ -82,7 +82,7 @@ macro_rules! define_messages {
             }
         }
 
-        /// A request that is not the controller's comes back.
+        /// Returns the request as the error if it is not for the controller.
         impl TryFrom<AnyRequest> for ControllerRequest {
             type Error = Box<AnyRequest>;
 
@@ -107,7 +107,8 @@ macro_rules! define_messages {
 with_apis!(define_messages);
 
 impl ControllerRequest {
-    /// Whether it is for new things, which need room; everything else may make some, or must go on without any.
+    /// Whether the request creates something and so needs free space. Other requests may free space, or must succeed on
+    /// a full disk.
     pub fn needs_disk_space(&self) -> bool {
         matches!(
             self,
@@ -120,8 +121,8 @@ impl ControllerRequest {
 }
 
 impl ControllerResponse {
-    /// Whether it answers a heartbeat and promises nothing: then it waits for nothing. A broker that is told that it may go
-    /// does go, so the decisions behind that must stand.
+    /// Whether this is a heartbeat response that promises nothing, and so need not wait for a commit. A broker acts on
+    /// `should_shut_down`, so the decisions behind that flag must be committed first.
     pub fn is_plain_heartbeat(&self) -> bool {
         matches!(self, Self::BrokerHeartbeat(response) if !response.should_shut_down)
     }

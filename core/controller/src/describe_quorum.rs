@@ -1,4 +1,4 @@
-//! What the active controller tells of the quorum: who is in it, and how far each has got.
+//! DescribeQuorum: the members of the quorum and their replication progress, as the active controller sees them.
 //!
 //! Source: KIP-836.
 
@@ -18,13 +18,13 @@ use highwater_wire::{ErrorCode, Uuid};
 use super::error::ApiError;
 use super::quorum::{Member, Quorum};
 
-/// What is not known.
+/// The wire value for an unknown offset or timestamp.
 const UNKNOWN: i64 = -1;
 
-/// When the leader last heard of each of the others, in its term.
+/// The leader's last contact with each other member in its term.
 #[derive(Debug, Default)]
 pub(super) struct Followers {
-    /// When this member began to listen.
+    /// When tracking began.
     since: Instant,
     contact: BTreeMap<RaftId, LastContact>,
 }
@@ -33,12 +33,12 @@ pub(super) struct Followers {
 struct LastContact {
     last: WallMs,
     at: Instant,
-    /// When the follower last had all that the leader had.
+    /// When the follower was last caught up with the leader.
     caught_up: Option<WallMs>,
 }
 
 impl Followers {
-    /// Takes note of a message of another member, which has been taken.
+    /// Records a message from another member, after Raft has processed it.
     pub fn record_contact(&mut self, quorum: &Quorum, member: RaftId, now: Now) {
         let is_follower = quorum.leading_term().is_some() && quorum.members().member(member).is_some();
         if !is_follower {
@@ -50,22 +50,22 @@ impl Followers {
         self.contact.insert(member, LastContact { last: now.wall, at: now.mono, caught_up });
     }
 
-    /// Nobody was heard of, and nobody before now.
+    /// Starts tracking at `now`, with no contacts.
     pub fn since(now: Instant) -> Self {
         Self { since: now, contact: BTreeMap::new() }
     }
 
-    /// For how long nothing came of a member.
+    /// The time since the last message from a member.
     pub fn silence(&self, member: RaftId, now: Instant) -> Duration {
         now.since(self.last_contact(member).unwrap_or(self.since))
     }
 
-    /// When something came of a member last.
+    /// When the last message from a member arrived.
     pub fn last_contact(&self, member: RaftId) -> Option<Instant> {
         self.contact.get(&member).map(|contact| contact.at)
     }
 
-    /// Answers DescribeQuorum on the leader.
+    /// Handles DescribeQuorum on the leader.
     pub fn describe(
         &self,
         quorum: &Quorum,
@@ -115,7 +115,7 @@ impl Followers {
         };
         let log_end_offset = match member.id() == quorum.id() {
             true => end_offset_after(quorum.last_index()),
-            // Nothing that a log holds has index 0.
+            // No log entry has index 0.
             false => matched(quorum, member.id()).filter(|matched| *matched > 0).map_or(UNKNOWN, end_offset_after),
         };
         ReplicaState {
@@ -128,13 +128,13 @@ impl Followers {
     }
 }
 
-/// Answers a DescribeQuorum request with one error.
+/// Rejects a DescribeQuorum request.
 pub(super) fn reject_describe(error: &ApiError) -> DescribeQuorumResponse {
     let error_message = Some(error.message.clone());
     DescribeQuorumResponse { error_code: error.code.code(), error_message, ..Default::default() }
 }
 
-/// Members in an order that means something to people.
+/// The members, sorted by node id.
 fn by_node<'a>(members: impl Iterator<Item = &'a Member>) -> Vec<&'a Member> {
     let mut members: Vec<_> = members.collect();
     members.sort_by_key(|member| (member.node_id, member.raft_id));
@@ -149,7 +149,7 @@ fn end_offset_after(index: u64) -> i64 {
     i64::try_from(index).map_or(i64::MAX, |index| index.saturating_add(1))
 }
 
-/// Where a member can be reached: nowhere, if it was founded without a listener for others.
+/// A member's listeners: none if it was bootstrapped without an inter-node listener.
 fn listeners(config: &BrokerConfig, member: &Member) -> Vec<Listener> {
     let port = u16::try_from(member.port).ok().filter(|port| *port > 0);
     let listener = |port| Listener { name: config.inter_broker_listener_name.clone(), host: member.host.clone(), port };

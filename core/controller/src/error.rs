@@ -1,24 +1,24 @@
-//! What a part of a request is refused with.
+//! The error for one part of a request.
 
 use highwater_metadata::config::Refusal;
 use highwater_wire::ErrorCode;
 
-/// Kafka's code and our words.
+/// A Kafka error code with a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApiError {
-    /// Kafka's code.
+    /// The Kafka error code.
     pub code: ErrorCode,
-    /// What exactly is wrong, for a person.
+    /// A human-readable description.
     pub message: String,
 }
 
 impl ApiError {
-    /// An error with words of its own.
+    /// An error with a custom message.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }
 
-    /// The code and the message of a row that has this error, or none.
+    /// The error code and message fields of a response entry, for an error or for success.
     pub fn on_wire(error: Option<&Self>) -> (i16, Option<String>) {
         error.map_or((ErrorCode::None.code(), None), |error| (error.code.code(), Some(error.message.clone())))
     }

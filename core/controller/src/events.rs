@@ -1,4 +1,4 @@
-//! What people want to hear of the controller's decisions.
+//! The controller's events, for logs and metrics.
 
 use highwater_base::ids::{BrokerId, KeyVersion, LeaderEpoch, Offset, PartitionId, PartitionIndex, TopicId};
 use highwater_metadata::record::{PartitionRecord, Record};
@@ -11,84 +11,84 @@ use super::ControllerRequest;
 use super::ControllerResponse;
 use crate::quorum::QuorumEvent;
 
-/// Something that the active controller has decided, or refused.
+/// A decision of the active controller, or a request that it rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ControllerEvent {
-    /// A broker has started. It leads nothing before it is unfenced.
+    /// A broker has registered. It leads no partition until it is unfenced.
     BrokerRegistered {
-        /// Which.
+        /// The broker.
         broker: BrokerId,
-        /// The epoch of this start.
+        /// The broker epoch.
         broker_epoch: i64,
     },
-    /// A broker may lead, and be in sync.
+    /// A broker may lead partitions and join ISRs.
     BrokerUnfenced {
-        /// Which.
+        /// The broker.
         broker: BrokerId,
     },
-    /// A broker leads nothing and is in no ISR any more: it has fallen silent.
+    /// A broker is fenced: it leads no partition and is in no ISR.
     BrokerFenced {
-        /// Which.
+        /// The broker.
         broker: BrokerId,
     },
-    /// A broker is forgotten.
+    /// A broker is unregistered.
     BrokerUnregistered {
-        /// Which.
+        /// The broker.
         broker: BrokerId,
     },
-    /// A leader was elected that may lack what was acknowledged.
+    /// A leader was elected that may lack acknowledged records.
     UncleanLeaderElected {
-        /// Of which partition.
+        /// The partition.
         partition: PartitionId,
         /// The topic's name.
         topic: String,
-        /// Who.
+        /// The new leader.
         leader: BrokerId,
-        /// In which epoch.
+        /// Its leader epoch.
         leader_epoch: LeaderEpoch,
     },
-    /// What is written to a topic is encrypted with a new data key.
+    /// A topic's new records are encrypted with a new data key.
     DataKeyAdded {
         /// The topic's name.
         topic: String,
-        /// The key's.
+        /// The key's version.
         version: KeyVersion,
     },
     /// An encrypted topic is deleted, and its keys are to be erased.
     DataKeysRetired {
-        /// Which.
+        /// The topic's id.
         topic_id: TopicId,
         /// Its name.
         topic: String,
-        /// Where in the metadata log.
+        /// The offset in the metadata log.
         offset: Offset,
     },
-    /// Data keys are wrapped by another master key; as they were wrapped before, they are to be erased.
+    /// The data keys are rewrapped with another master key. Their old wrapped forms are to be erased.
     MasterKeyChanged {
-        /// By which.
+        /// The new master key.
         master_key: MasterKeyId,
-        /// Where in the metadata log.
+        /// The offset in the metadata log.
         offset: Offset,
     },
-    /// A process may not be a broker of this cluster.
+    /// A broker's registration was rejected.
     RegistrationRefused {
-        /// Which broker it says that it is.
+        /// The broker id in the request.
         broker: BrokerId,
-        /// Why.
+        /// The reason.
         reason: ErrorCode,
     },
-    /// A process speaks for a start of its broker that is not the newest.
+    /// A heartbeat with a stale broker epoch was rejected.
     StaleBrokerRefused {
-        /// Which.
+        /// The broker.
         broker: BrokerId,
-        /// The epoch of its start.
+        /// The broker epoch.
         broker_epoch: i64,
     },
-    /// A node may not be a member of this cluster's quorum.
+    /// A node's request to join the quorum was rejected.
     JoinRefused {
-        /// Which node it says that it is.
+        /// The node id in the request.
         node: BrokerId,
-        /// Why.
+        /// The reason.
         reason: String,
     },
 }
@@ -102,12 +102,12 @@ pub enum HostEvent {
     Quorum(QuorumEvent),
     /// No file of this node still holds a wrapped key that was retired up to an offset.
     KeysErased {
-        /// In the metadata log.
+        /// The offset in the metadata log.
         offset: Offset,
     },
 }
 
-/// What these records do to an image that people want to hear of, once they are committed.
+/// The events to report once these records are committed.
 pub(super) fn of_records(image: &Image, records: &[Record]) -> Vec<ControllerEvent> {
     let mut events: Vec<_> = records.iter().filter_map(|record| of_record(image, record)).collect();
     events.dedup();
@@ -151,7 +151,7 @@ fn of_record(image: &Image, record: &Record) -> Option<ControllerEvent> {
     }
 }
 
-/// What becomes of the keys of a topic that is there.
+/// The event for a new or rewrapped data key of an existing topic.
 fn of_data_key(image: &Image, record: &DataKeyRecord) -> Option<ControllerEvent> {
     let (topic, version) = (image.topic_by_id(record.topic_id.into())?, KeyVersion(record.version));
     if version > topic.keys.as_ref()?.newest() {
@@ -161,14 +161,15 @@ fn of_data_key(image: &Image, record: &DataKeyRecord) -> Option<ControllerEvent>
     Some(ControllerEvent::MasterKeyChanged { master_key, offset: image.offset().advanced(1) })
 }
 
-/// Whether the partition gets a leader that nobody knew to have everything.
+/// The event for an unclean election, if the record is one.
 fn unclean(image: &Image, record: &PartitionRecord) -> Option<ControllerEvent> {
     let partition = PartitionId { topic: record.topic_id.into(), index: PartitionIndex(record.index) };
     let topic = image.topic_by_id(partition.topic)?;
     let before = topic.partition(partition.index)?;
     let leader = BrokerId(record.leader);
     let was_complete = before.isr.contains(&leader) || before.elr.contains(&leader);
-    // The decision that ends a move may take a new replica into the ISR and elect it: that one is not recovering.
+    // The decision that completes a reassignment may add a new replica to the ISR and elect it. That leader is not
+    // recovering.
     (record.leader >= 0 && record.is_recovering && !was_complete).then(|| ControllerEvent::UncleanLeaderElected {
         partition,
         topic: topic.name.to_string(),
@@ -177,7 +178,7 @@ fn unclean(image: &Image, record: &PartitionRecord) -> Option<ControllerEvent> {
     })
 }
 
-/// What was refused of a request, if people want to hear of that.
+/// The event for a rejected registration or heartbeat.
 pub(super) fn of_rejection(
     request: &ControllerRequest,
     replies: &[(Origin, ControllerResponse)],

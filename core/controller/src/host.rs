@@ -1,12 +1,13 @@
-//! The controller on one member of the quorum: it decides while the member leads, and follows while another one does.
+//! The controller on one member of the quorum. It decides while the member leads, and otherwise applies committed
+//! entries.
 //!
-//! A leader decides on everything that has been appended, and shows what is committed. Who loses the lead throws away
-//! what is not committed: the next leader may have another log.
+//! A leader decides on the state at the end of its log, but publishes only committed state. On losing leadership it
+//! discards its uncommitted state, because the next leader may have a different log.
 //!
 //! Invariants, asserted by [`QuorumHost::check`]:
 //! * The view is the state after the last committed entry, and never goes back.
-//! * Whoever does not lead has nothing parked, and its machine has applied exactly what is committed.
-//! * An answer waits for the end of the log as it was when the controller decided, in the term in which it decided.
+//! * A member that does not lead has no parked responses, and its machine has applied exactly the committed entries.
+//! * A response waits until the log is committed up to its end at the time of the decision, in the same term.
 
 mod erasure;
 mod voters;
@@ -42,59 +43,60 @@ use super::quorum::{
 use super::{ControllerRequest, ControllerResponse};
 use crate::events::HostEvent;
 
-/// What one entry of the log, or a snapshot, says.
+/// The payload of a log entry or a snapshot.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Records {
     #[prost(bytes = "bytes", repeated, tag = "1")]
     records: Vec<Bytes>,
 }
 
-/// The controller over its member of the quorum. See the module's head.
+/// The controller and its quorum member. See the module documentation.
 pub struct QuorumHost {
     quorum: Quorum,
     config: Arc<BrokerConfig>,
-    /// While leading, at the end of the log; else at the end of what is committed.
+    /// At the end of the log on a leader; otherwise at the last committed entry.
     machine: Controller,
-    /// What is committed.
+    /// The committed image.
     view: Arc<Image>,
-    /// The term in which this member decides, if it leads.
+    /// The term that this member leads, if any.
     term: Option<u64>,
-    /// The member that was last known to lead.
+    /// The last known leader.
     last_leader: Option<BrokerId>,
     parked: VecDeque<Parked>,
     released: Vec<(Origin, ControllerResponse)>,
     followers: Followers,
-    /// The change of the voters that somebody waits for.
+    /// A voter change whose response is pending.
     voter_change: Option<VoterChange>,
     events: Vec<HostEvent>,
-    /// The machine's time-outs are not looked at before: one was refused, which nobody else is told, or it has to listen first.
+    /// The machine's timeouts are deferred until then: after one could not be appended, or after a process pause, so
+    /// that pending heartbeats are read first.
     timeouts_deferred_until: Instant,
     wakefulness: Wakefulness,
-    /// Keys that were retired up to here are known to be off the disk.
+    /// Keys retired up to this offset are known to be erased from the disk.
     erased: Option<Offset>,
-    /// When to go on with erasing others.
+    /// When to take the next step of an erasure.
     erase_at: Instant,
 }
 
-/// How long the machine's time-outs wait after one was refused.
+/// The delay before a timeout whose decision was rejected is retried.
 const TIMEOUT_RETRY: Duration = Duration::from_millis(100);
 
-/// The state after an entry that is not committed, and who waits for that.
+/// The state after an uncommitted entry, and the responses that wait for its commit.
 struct Parked {
     index: u64,
     view: Arc<Image>,
-    /// For a refusal, should the lead be lost.
+    /// Kept to build an error response if leadership is lost.
     request: Option<Request>,
     replies: Vec<(Origin, ControllerResponse)>,
     events: Vec<ControllerEvent>,
 }
 
-/// What has become of a request.
+/// The outcome of a decision.
 struct Decided {
     /// The end of the log.
     index: u64,
     replies: Vec<(Origin, ControllerResponse)>,
-    /// What the decision means, once it is committed.
+    /// The events to report once the decision is committed.
     events: Vec<ControllerEvent>,
 }
 
@@ -102,7 +104,7 @@ impl QuorumHost {
     /// Opens the member whose log is in `dir`, or a new one; see [`Quorum::open`].
     ///
     /// # Errors
-    /// Damage, records of a newer version, or an I/O error.
+    /// Corruption, records of a newer version, or an I/O error.
     pub fn open(
         disk: &mut dyn Disk,
         dir: LogPath,
@@ -135,7 +137,7 @@ impl QuorumHost {
         Ok((host, recovery))
     }
 
-    /// Founds a new cluster with this member as its only voter, who leads at once.
+    /// Bootstraps a new quorum with this member as its only voter. It becomes leader immediately.
     ///
     /// # Errors
     /// An I/O error, or a full disk.
@@ -145,7 +147,7 @@ impl QuorumHost {
         self.catch_up(disk, now)
     }
 
-    /// The member of the quorum, to look at.
+    /// The quorum member.
     pub fn quorum(&self) -> &Quorum {
         &self.quorum
     }
@@ -155,21 +157,21 @@ impl QuorumHost {
         &self.machine
     }
 
-    /// What is committed.
+    /// The committed image.
     pub fn view(&self) -> &Arc<Image> {
         &self.view
     }
 
-    /// Whether requests are decided here; else they are refused.
+    /// Whether this is the active controller. If not, it rejects requests.
     pub fn is_active_controller(&self) -> bool {
         self.term.is_some() && self.quorum.is_active_controller()
     }
 
-    /// Decides a request and appends the decision. The answers come out of [`Self::take_released`] once it is committed;
-    /// where it cannot be decided, refusals do at once.
+    /// Decides a request and appends the decision. [`Self::take_released`] returns the responses once it is committed,
+    /// or error responses immediately if it cannot be decided.
     ///
     /// # Errors
-    /// The log cannot be written, so that its tail is unknown; or it holds what it cannot hold.
+    /// A write to the log failed, so its tail is unknown; or the log holds an invalid record.
     pub fn handle(&mut self, disk: &mut dyn Disk, now: Now, request: Request) -> Result<(), Halt> {
         if let Request::Ask { origin, request, .. } = &request
             && self.is_active_controller()
@@ -179,7 +181,7 @@ impl QuorumHost {
         }
         match self.decide(disk, now, &request)? {
             Ok(Decided { index, mut replies, events }) => {
-                // If these waited for a quorum, a broker would be silent for as long.
+                // A broker sends one heartbeat at a time, so its session could expire if these waited for a commit.
                 self.released.extend(replies.extract_if(.., |(_, reply)| reply.is_plain_heartbeat()));
                 let request = Some(request).filter(|_| !replies.is_empty());
                 self.parked.push_back(Parked { index, view: self.machine.view(), request, replies, events });
@@ -189,7 +191,7 @@ impl QuorumHost {
         self.catch_up(disk, now)
     }
 
-    /// Handles a request about the quorum itself, which no machine decides; false if it is another one.
+    /// Handles a request about the quorum itself. Returns false if the request is left to the state machine.
     fn handle_about_quorum(
         &mut self,
         disk: &mut dyn Disk,
@@ -212,35 +214,35 @@ impl QuorumHost {
         Ok(true)
     }
 
-    /// Answers a request that is not to be decided.
+    /// Rejects a request without deciding it.
     pub fn refuse(&mut self, request: &Request, refusal: Refusal) {
         self.released.extend(self.machine.refuse(request, refusal));
     }
 
-    /// The answers that may leave, in order.
+    /// The responses that are ready to send, in order.
     pub fn take_released(&mut self) -> Vec<(Origin, ControllerResponse)> {
         std::mem::take(&mut self.released)
     }
 
-    /// What is to be sent to other members; any of it may be lost.
+    /// The messages to send to other members. Any of them may be lost.
     pub fn take_messages(&mut self) -> Vec<(RaftId, Bytes)> {
         self.quorum.take_messages()
     }
 
-    /// What of that is for one member.
+    /// The messages to send to one member.
     pub fn take_messages_for(&mut self, member: RaftId) -> Vec<Bytes> {
         self.quorum.take_messages_for(member)
     }
 
-    /// What has happened in the quorum, and what was decided.
+    /// The events of the quorum and the controller.
     pub fn take_events(&mut self) -> Vec<HostEvent> {
         std::mem::take(&mut self.events)
     }
 
-    /// Takes a message of another member.
+    /// Handles a message from another member.
     ///
     /// # Errors
-    /// As [`Self::handle`]. Bytes that are no message are an event, not an error.
+    /// As [`Self::handle`]. A malformed message causes an event, not an error.
     pub fn step(&mut self, disk: &mut dyn Disk, now: Now, from: RaftId, message: Bytes) -> Result<(), Halt> {
         let is_usable = |_: u64, payload: &[u8]| {
             decode(&Bytes::copy_from_slice(payload)).map(drop).map_err(|error| error.to_string())
@@ -250,8 +252,8 @@ impl QuorumHost {
         self.after(disk, now, stepped)
     }
 
-    /// Asks for other members of the quorum; see [`Quorum::propose_members`]. A leader that would lose its own vote begins to give the
-    /// lead away instead.
+    /// Proposes a membership change; see [`Quorum::propose_members`]. A leader that would cease to be a voter starts a
+    /// leadership transfer instead.
     ///
     /// # Errors
     /// As [`Self::handle`].
@@ -270,7 +272,8 @@ impl QuorumHost {
         Ok(asked)
     }
 
-    /// Gives the lead to another voter; see [`Quorum::transfer`]: of those that were heard of lately, to the one that has most of the log.
+    /// Transfers leadership to another voter; see [`Quorum::transfer`]. Prefers reachable voters, and among them the
+    /// one with the longest log.
     ///
     /// # Errors
     /// As [`Self::handle`].
@@ -283,7 +286,7 @@ impl QuorumHost {
         self.after(disk, now, asked)
     }
 
-    /// Takes note that nothing reaches a member at the moment; see [`Quorum::report_unreachable`].
+    /// Reports that a member is unreachable; see [`Quorum::report_unreachable`].
     ///
     /// # Errors
     /// As [`Self::handle`].
@@ -292,7 +295,7 @@ impl QuorumHost {
         self.after(disk, now, reported)
     }
 
-    /// Takes note that the connection to another broker broke that had worked: a hint that its process has ended.
+    /// Reports that an established connection to a broker broke, which suggests that its process has ended.
     ///
     /// # Errors
     /// As [`Self::handle`].
@@ -314,13 +317,13 @@ impl QuorumHost {
         all.into_iter().flatten().min()
     }
 
-    /// When time alone makes the controller decide something.
+    /// The state machine's next deadline.
     fn decision_due(&self) -> Option<Instant> {
         let due = self.machine.poll_timeout().filter(|_| self.is_active_controller());
         due.map(|(due, _)| due.max(self.timeouts_deferred_until))
     }
 
-    /// The time of [`Self::poll_timeout`] has come.
+    /// Handles the deadline from [`Self::poll_timeout`].
     ///
     /// # Errors
     /// As [`Self::handle`].
@@ -342,17 +345,17 @@ impl QuorumHost {
         Ok(())
     }
 
-    /// Whether there is something that no sync was asked for yet.
+    /// Whether there are writes for which no sync has been requested.
     pub fn needs_sync(&self) -> bool {
         self.quorum.needs_sync()
     }
 
-    /// What the next sync must cover; see [`Quorum::dirty`].
+    /// The files that the next sync must cover; see [`Quorum::dirty`].
     pub fn dirty(&mut self, disk: &dyn Disk) -> Option<Dirty> {
         self.quorum.dirty(disk)
     }
 
-    /// The oldest sync under way has ended.
+    /// Handles the completion of the oldest sync in flight.
     ///
     /// # Errors
     /// As [`Self::handle`].
@@ -361,12 +364,12 @@ impl QuorumHost {
         self.after(disk, now, synced)
     }
 
-    /// Whether nobody waits, and everything is durable.
+    /// Whether no response is parked and all writes are durable.
     pub fn is_durable(&self) -> bool {
         self.parked.is_empty() && self.quorum.is_durable()
     }
 
-    /// Saves what recovery would otherwise have to read again.
+    /// Writes a checkpoint, so that recovery has less to read.
     ///
     /// # Errors
     /// An I/O error.
@@ -375,12 +378,12 @@ impl QuorumHost {
         saved.map_err(|error| self.io("cannot write a checkpoint in", error))
     }
 
-    /// Makes this member the only voter of its quorum, whose other voters are gone for good. It takes over everything that
-    /// its log holds. Returns the members that are left behind, and how many entries may never have been committed; see
-    /// [`Quorum::force_single_voter`] for what is left to do.
+    /// Makes this member the only voter, after the others are permanently lost. All entries of its log take effect.
+    /// Returns the dropped members, and the number of entries that may never have been committed. See
+    /// [`Quorum::force_single_voter`] for the remaining steps.
     ///
     /// # Errors
-    /// An I/O error, or the log holds what it cannot hold.
+    /// An I/O error, or the log holds an invalid record.
     pub fn force_single_voter(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(Vec<Member>, u64), Halt> {
         let applied = self.quorum.applied_index();
         let mut machine = Controller::at(Arc::clone(&self.view));
@@ -394,7 +397,7 @@ impl QuorumHost {
         Ok((lost, self.quorum.last_index() - applied))
     }
 
-    /// Asserts the invariants of the module's head, and all below. Slow: for tests and the simulator.
+    /// Asserts the invariants of this module and its parts. Slow: for tests and the simulator.
     pub fn check(&self) {
         self.quorum.check();
         self.machine.image().check();
@@ -408,7 +411,7 @@ impl QuorumHost {
         assert!(self.term.is_some() || follows, "who does not lead knows only what is committed");
     }
 
-    /// Decides and appends; the answers wait for the index.
+    /// Decides a request and appends its records. The responses must wait until the returned index is committed.
     fn decide(&mut self, disk: &mut dyn Disk, now: Now, request: &Request) -> Result<Result<Decided, Refusal>, Halt> {
         if !self.is_active_controller() {
             return Ok(Err(Refusal::Deposed));
@@ -416,7 +419,7 @@ impl QuorumHost {
         if self.parked.len() >= UNCOMMITTED_DECISIONS_MAX {
             return Ok(Err(Refusal::Busy));
         }
-        // A decision may rely on where it will lie: a broker's epoch is the index of its registration.
+        // A decision may depend on its position: a broker's epoch is the index of its registration.
         self.machine.advance(offset(self.quorum.last_index()));
         let Decision { records, replies, soft } = self.machine.decide(now, request);
         let events = events::of_records(self.machine.image(), &records);
@@ -442,7 +445,7 @@ impl QuorumHost {
         self.catch_up(disk, now)
     }
 
-    /// Takes over what the quorum has decided meanwhile: who leads, and what is committed.
+    /// Applies the quorum's leadership changes and newly committed entries.
     fn catch_up(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         loop {
             if self.term.is_some() && self.term != self.quorum.leading_term() {
@@ -471,7 +474,7 @@ impl QuorumHost {
         self.last_leader = leader.map(Member::broker).or(self.last_leader);
     }
 
-    /// Another member decides from now on: what is not committed may never be.
+    /// Discards the uncommitted state after losing leadership: those entries may never be committed.
     fn step_down(&mut self) {
         self.term = None;
         self.abandon_voter_change();
@@ -483,7 +486,7 @@ impl QuorumHost {
         }
     }
 
-    /// This member decides from now on, on everything that its log holds.
+    /// Becomes leader, and applies the whole log, including uncommitted entries.
     fn step_up(&mut self, now: Now) -> Result<(), Halt> {
         self.term = self.quorum.leading_term();
         self.followers = Followers::since(now.mono);
@@ -516,7 +519,7 @@ impl QuorumHost {
                 self.view = machine.view();
                 self.machine = machine;
             }
-            // What a leader has appended, it has applied.
+            // A leader has already applied the entries that it appended.
             Committed::Entry { index, .. } => self.show(index),
             Committed::Snapshot { index, payload } => {
                 assert!(self.term.is_none(), "a leader's log has no gap");
@@ -529,20 +532,20 @@ impl QuorumHost {
         Ok(())
     }
 
-    /// The entry at `index` is committed on the leader.
+    /// Publishes the state at `index`, which is now committed, on the leader.
     fn show(&mut self, index: u64) {
         while let Some(parked) = self.parked.pop_front_if(|parked| parked.index <= index) {
             self.view = parked.view;
             self.released.extend(parked.replies);
             self.events.extend(parked.events.into_iter().map(HostEvent::Controller));
         }
-        // The quorum's own entries change nothing but where the state stands.
+        // Raft's own entries only advance the offset.
         if self.view.offset() < offset(index) {
             Arc::make_mut(&mut self.view).advance(offset(index));
         }
     }
 
-    /// Answers that wait for nothing any more: their decisions changed nothing.
+    /// Releases the responses of decisions that appended nothing and depend only on committed entries.
     fn release(&mut self) {
         let applied = self.quorum.applied_index();
         while let Some(parked) = self.parked.pop_front_if(|parked| parked.index <= applied) {
@@ -566,7 +569,7 @@ impl QuorumHost {
     }
 }
 
-/// All records of an entry count at the entry's index.
+/// All records of an entry get the entry's index as their offset.
 fn apply(machine: &mut Controller, index: u64, records: &[Record]) {
     for record in records {
         machine.apply(offset(index), record);
@@ -590,7 +593,7 @@ fn decode(payload: &Bytes) -> Result<Vec<Record>, RecordError> {
     records.map(|value| record(value).and_then(check_level)).collect()
 }
 
-/// A higher level of the metadata feature means that records mean what this version does not know.
+/// Rejects a level of the metadata feature that this version cannot interpret.
 fn check_level(record: Record) -> Result<Record, RecordError> {
     let (feature, level_max) = METADATA_FEATURE;
     match &record {

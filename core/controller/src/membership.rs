@@ -19,14 +19,14 @@ use highwater_wire::{ErrorCode, JoinQuorumRequest, JoinQuorumResponse};
 
 use crate::quorum::{Member, MemberChange, Quorum};
 
-/// So many vote at least after votes were taken from voters that are silent: one more of them may go.
+/// The minimum number of voters after silent ones are demoted, which still tolerates one failure.
 const VOTERS_LEFT_MIN: usize = 3;
 
-/// What a node says of the member whose place it takes if its version knows nothing of that.
+/// The value of `replaced_raft_id` from a version that predates the field.
 const UNSPECIFIED: i64 = -1;
 
-/// What the leader does about a node that wants to be a member, and what it answers; `is_reachable` tells of members. The
-/// node asks again until it is a member, so a wish may come to nothing.
+/// Decides a node's request to join the quorum. Returns the response and the membership changes to propose. The node
+/// retries until it is a member, so the changes may be dropped.
 pub fn decide_join(
     quorum: &Quorum,
     image: &Image,
@@ -39,7 +39,7 @@ pub fn decide_join(
         ..Default::default()
     };
     if image.cluster_id().is_empty() {
-        // It is being founded.
+        // The cluster is being bootstrapped.
         return (refuse(ErrorCode::NotController, "there is no cluster yet".into()), Vec::new());
     }
     if request.cluster_id != image.cluster_id() {
@@ -73,7 +73,7 @@ pub fn decide_join(
         let member_raft_id = unnamed.raft_id as i64;
         return (JoinQuorumResponse { error_code, member_raft_id, ..Default::default() }, Vec::new());
     }
-    // A directory has one process at a time: who comes with the same one is no rival.
+    // Only one process can use a directory at a time, so a request with the same directory is not a duplicate.
     let is_elsewhere = |directory: u128| !names_replaced || directory != request.directory_id.0;
     let is_running = image.broker(broker).is_some_and(|it| !it.is_fenced && is_elsewhere(it.directory_id))
         || names_replaced && earlier.iter().any(|it| is_reachable(it.id()) && is_elsewhere(it.directory_id.bits()));
@@ -90,8 +90,7 @@ pub fn decide_join(
     (JoinQuorumResponse::default(), changes)
 }
 
-/// The members that get a vote now, of those that are heard of, where so many are wished to vote; and the voters that lose
-/// theirs because they are silent.
+/// The reachable learners to promote, given the wanted number of voters, and the silent voters to demote.
 pub fn decide_voters(
     quorum: &Quorum,
     voters_wanted: usize,
@@ -114,7 +113,7 @@ pub fn decide_voters(
     given.chain(silent.into_iter().take(taken).map(MemberChange::DemoteSilent)).collect()
 }
 
-/// How many votes to give to members that are ready, and how many to take from voters that are silent.
+/// How many ready learners to promote, and how many silent voters to demote.
 fn voter_changes(voters: usize, silent: usize, ready: usize, voters_wanted: usize) -> (usize, usize) {
     if silent == 0 {
         return (promotions(voters, ready, voters_wanted), 0);
@@ -127,7 +126,7 @@ fn voter_changes(voters: usize, silent: usize, ready: usize, voters_wanted: usiz
     (0, fewer.min().map_or(0, |left| voters - left))
 }
 
-/// How many votes to give, so that the largest odd number votes that is not above what is wished.
+/// How many learners to promote to reach the largest odd number of voters that does not exceed `voters_wanted`.
 fn promotions(voters: usize, ready: usize, voters_wanted: usize) -> usize {
     let reachable = voters_wanted.min(voters + ready);
     let odd = if reachable.is_multiple_of(2) { reachable.saturating_sub(1) } else { reachable };

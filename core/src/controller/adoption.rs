@@ -1,6 +1,6 @@
-//! Which answers wait for the broker's shards to work by an image.
+//! Holds responses until all data shards have adopted the image that they depend on.
 //!
-//! A client that is told of a new topic may produce to it the next moment, through any shard.
+//! A client that learns of a new topic may produce to it immediately, through any shard.
 
 use std::collections::VecDeque;
 
@@ -12,7 +12,7 @@ use crate::replicated::Origin;
 /// Before any image.
 const NEVER: Offset = Offset(i64::MIN);
 
-/// What was announced to the data shards, what they have adopted, and who waits for that.
+/// The image offsets announced to and adopted by the data shards, and the responses that wait for them.
 #[derive(Debug)]
 pub(super) struct Adoption {
     announced: Offset,
@@ -33,24 +33,24 @@ impl Adoption {
         (1..=last).map(ShardId)
     }
 
-    /// Whether the image at `offset` is newer than what was announced, which it then is.
+    /// Records the announcement of the image at `offset`. Returns whether it is newer than the last one.
     pub fn announce(&mut self, offset: Offset) -> bool {
         let is_new = offset > self.announced;
         self.announced = self.announced.max(offset);
         is_new
     }
 
-    /// Keeps an answer until everything announced so far is adopted.
+    /// Holds a response until every image announced so far is adopted.
     pub fn wait(&mut self, origin: Origin, response: ControllerResponse) {
         self.waiting.push_back((self.announced, origin, response));
     }
 
-    /// Keeps an answer of the active controller elsewhere until the image from which on it is true is adopted.
+    /// Holds a response from a remote active controller until the image that reflects it is adopted.
     pub fn wait_for(&mut self, image: Offset, origin: Origin, response: ControllerResponse) {
         self.waiting.push_back((self.announced.max(image), origin, response));
     }
 
-    /// A shard works by the image at `offset`.
+    /// Records that a shard has adopted the image at `offset`.
     pub fn adopted(&mut self, shard: ShardId, offset: Offset) {
         let at = usize::from(shard.0).checked_sub(1).expect("the controller's shard adopts nothing");
         assert!(offset <= self.announced, "a shard adopts what was announced");
@@ -58,7 +58,7 @@ impl Adoption {
         self.adopted[at] = offset;
     }
 
-    /// The answers that may leave, in order.
+    /// The responses that are ready to send, in order.
     pub fn take_ready(&mut self) -> Vec<(Origin, ControllerResponse)> {
         let everywhere = match planted::is(Bug::AnswersBeforeShardsKnow) {
             true => self.announced,

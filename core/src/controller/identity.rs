@@ -1,9 +1,8 @@
-//! Whose data directory this is.
+//! The identity of a data directory.
 //!
-//! The file `highwater.meta` in the data directory's root says which format the directory has, which cluster and node it
-//! belongs to, and the random id by which the directory itself is known. It is written when the directory is first
-//! used, and made durable by the same sync as the first records of the metadata log: if power is lost before that,
-//! either may be missing, and is made again from the other.
+//! The file `highwater.meta` in its root holds the directory's format, cluster id, node id and random directory id. It
+//! is written on first use, and becomes durable with the same sync as the first records of the metadata log. After a
+//! power loss before that sync either one may be missing, and is recreated from the other.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,8 +12,8 @@ use highwater_wire::Uuid;
 use crate::disk::{Disk, LogPath, OpenMode, read_file};
 use crate::ids::BrokerId;
 
-/// The format of the data directory that this version writes. Format 2 is format 1 with `write-ahead/`, so a directory goes over by its
-/// number alone. The number keeps versions out that would open logs without what was written ahead.
+/// The data directory format that this version writes. Format 2 is format 1 plus `write-ahead/`, so an upgrade changes
+/// only the number. It locks out older versions, which would open logs without replaying the WAL.
 pub(super) const FORMAT: u32 = 2;
 
 /// The file's name. A directory without it is new.
@@ -26,10 +25,10 @@ const ABANDONED_FILE: &str = "given-up";
 /// A file of Apache Kafka's data directories.
 const KAFKA_FILE: &str = "meta.properties";
 
-/// Bytes of the file that are worth reading.
+/// The maximum size of the file.
 const BYTES_MAX: u64 = 4096;
 
-/// What the file says.
+/// The contents of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Identity {
     pub format: u32,
@@ -81,7 +80,7 @@ impl Identity {
         disk.replace(&path(), text.as_bytes())
     }
 
-    /// Checks that the directory is the one that was meant.
+    /// Checks that the directory belongs to this node and cluster.
     pub fn check(&self, node_id: BrokerId, cluster_id: Option<&str>) -> Result<(), IdentityError> {
         if self.node_id != node_id {
             return Err(IdentityError::OtherNode { found: self.node_id, wanted: node_id });
@@ -115,9 +114,9 @@ impl Identity {
     }
 }
 
-/// Keeps every later start from using the directory.
+/// Prevents every later start from using the directory.
 pub(super) fn abandon(disk: &mut dyn Disk, reason: &str) {
-    // Where that cannot be written, the next start finds out as this one did. The process ends without another sync.
+    // If the write fails, the next start detects the problem as this one did. The process exits without another sync.
     let Ok(file) = disk.open(&LogPath::root().join(ABANDONED_FILE), OpenMode::New) else { return };
     let _ = disk.append(file, &[reason.as_bytes()]);
     disk.close(file);

@@ -1,13 +1,13 @@
-//! What of a broker's replicas is on its disk when it starts.
+//! Which of a broker's replicas are on its disk at startup.
 //!
-//! A replica whose directory is gone, although its recovery point says that it held something, has lost its log: it must not
-//! count as complete, be elected, and have whole copies cut to what it has. The broker tells that when it registers.
+//! A replica has lost its log if its directory is gone although its recovery point shows that it held records. It must
+//! not count as complete: if it were elected, complete replicas would truncate to match it. The broker reports such
+//! replicas when it registers.
 //!
-//! Where the data directory is not the one that the controller knows, or nobody can vouch for it, none of its replicas
-//! counts as complete. But a partition that has no other replica is served from what is there: to wait for a better one
-//! would be in vain.
+//! If the data directory is not the registered one, or cannot be trusted, none of its replicas counts as complete. A
+//! partition without other replicas is still served from it, since there is no better one to wait for.
 //!
-//! Deliberately absent: whether the logs are whole, which their recovery finds out.
+//! Deliberately absent: checking the logs for corruption, which log recovery does.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -20,19 +20,20 @@ use crate::log::RecoveryPoints;
 use crate::metadata::{Image, METADATA_PARTITION};
 use crate::partition::directory;
 
-/// See the module's head.
+/// See the module documentation.
 #[derive(Debug)]
 pub(super) struct Inventory {
     /// The partitions that have a directory.
     present: BTreeSet<PartitionId>,
-    /// The partitions that have none, although it is claimed that their logs held something.
+    /// The partitions that have no directory, although their recovery points show that they held records.
     missing: BTreeSet<PartitionId>,
-    /// The partitions whose directories the broker itself had put aside when it died. They count as missing, but are no cause for alarm.
+    /// The partitions whose directories the broker itself had renamed for deletion before it crashed. They count as
+    /// missing, but cause no warning.
     set_aside: BTreeSet<PartitionId>,
 }
 
 impl Inventory {
-    /// Looks at the partitions' directories, beside the recovery points of all shards.
+    /// Compares the partition directories with the recovery points of all shards.
     pub fn take(disk: &dyn Disk, points: &RecoveryPoints) -> io::Result<Self> {
         let entries = match disk.list(&LogPath::root().join(directory::PARTITIONS)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -51,11 +52,11 @@ impl Inventory {
         self.present.is_empty()
     }
 
-    /// The replicas that have lost their logs; none if they are more than can be told one by one.
+    /// The replicas that have lost their logs; `None` if there are too many to report individually.
     ///
-    /// What is missing of partitions that the image does not place here has left long ago, as a rule, and nobody wrote that
-    /// down. But the image may be a little older than what the broker had worked by, so they are told too, as far as there is
-    /// room: a controller that does not place them here does nothing about them.
+    /// A missing partition that the image does not assign to this broker was usually removed long ago. But the image
+    /// may be slightly older than the one that the broker last used, so these are reported too, up to the limit. The
+    /// controller ignores those that are not assigned to this broker.
     pub fn lost(&self, image: &Image, broker: BrokerId) -> Option<BTreeSet<PartitionId>> {
         let is_unknown = image.cluster_id().is_empty();
         let (placed, others): (BTreeSet<_>, BTreeSet<_>) =
@@ -64,8 +65,8 @@ impl Inventory {
         Some(placed.into_iter().chain(others.into_iter().take(remaining)).collect())
     }
 
-    /// The replicas that are there and have no others beside them, as far as this image tells: to be told if it does not know
-    /// this directory.
+    /// The present replicas that are their partitions' only ones according to `image`. Empty if the image has this
+    /// directory registered.
     pub fn sole(&self, image: &Image, broker: BrokerId, directory_id: u128) -> BTreeSet<PartitionId> {
         if image.broker(broker).is_some_and(|broker| broker.directory_id == directory_id) {
             return BTreeSet::new();
@@ -74,7 +75,7 @@ impl Inventory {
         self.present.iter().copied().filter(|id| !has_others(id)).take(SOLE_REPLICAS_MAX).collect()
     }
 
-    /// What people should hear of it; `is_suspect` says that nobody can vouch for what is there.
+    /// The warnings to report. `is_suspect` says that the directory's contents cannot be trusted.
     pub fn events(&self, image: &Image, broker: BrokerId, is_suspect: bool) -> Vec<Event> {
         let suspect = (is_suspect && !self.present.is_empty()).then_some(Event::DirectoryDoubted);
         let placed = self.missing.difference(&self.set_aside).filter(|id| is_placed(image, **id, broker));

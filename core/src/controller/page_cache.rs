@@ -1,11 +1,11 @@
-//! Whether the page cache still holds what earlier starts of the broker have written.
+//! Whether the page cache still holds the writes of the broker's earlier incarnations.
 //!
-//! A process that is killed leaves its writes to the operating system, and under `flush=page-cache` they count. They are lost
-//! with the machine's power, and after a sync that failed nobody knows what is left of them. The file `page-cache` names the
-//! boot of the machine in which it was written, and a random id for the time since then. A start registers by that id: if the
-//! start before it had the same one, its replicas are what they were.
+//! The writes of a killed process stay in the page cache, and under `flush=page-cache` they may be acknowledged. They
+//! are lost on a power loss, and their state is unknown after a failed fsync. The file `page-cache` holds the machine's
+//! boot id, and a random id for the period since the file was written. A broker registers with that id: if its previous
+//! incarnation had the same one, its replicas are intact.
 //!
-//! The file is never synced on purpose: after a loss of power it is not there, or names an earlier boot.
+//! The file is deliberately never fsynced. After a power loss it is missing, or names an earlier boot.
 
 use std::io;
 
@@ -17,11 +17,11 @@ use crate::ids::BootId;
 /// The file's name.
 const FILE: &str = "page-cache";
 
-/// Bytes of the file that are worth reading.
+/// The maximum size of the file.
 const BYTES_MAX: u64 = 128;
 
-/// The id of the time in which the page cache has lost nothing; `fresh` is a random one, for the case that such a time only
-/// begins. None where nobody could tell at the next start: the boot is not known, or the disk is full.
+/// The id of the period in which the page cache has lost nothing. `fresh` is a random id for a new period. Returns
+/// `None` if the next start could not verify it: the boot id is unknown, or the disk is full.
 pub(super) fn resume(disk: &mut dyn Disk, boot: Option<BootId>, fresh: u128) -> io::Result<Option<u128>> {
     let Some(boot) = boot else { return Ok(None) };
     let known = read_file(disk, &path(), BYTES_MAX)?.and_then(|bytes| parse(&bytes));
@@ -35,7 +35,7 @@ pub(super) fn resume(disk: &mut dyn Disk, boot: Option<BootId>, fresh: u128) -> 
     }
 }
 
-/// Takes note that a sync has failed: the next start must not rely on the page cache.
+/// Records a failed fsync: the next start must not rely on the page cache.
 pub(crate) fn distrust(disk: &mut dyn Disk) {
     // The disk has failed already, and the broker halts for that.
     let _ = disk.remove(&path());

@@ -1,4 +1,5 @@
-//! When a quorum is lost for good: its last member goes on alone, and the others join it anew.
+//! Recovery from the permanent loss of a quorum: one surviving member becomes the only voter, and the other nodes
+//! rejoin.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,23 +16,23 @@ use crate::metadata::METADATA_PARTITION;
 use crate::outbox::Halt;
 use crate::time::Now;
 
-/// What a node's metadata log was made into.
+/// The result of [`recover_quorum`].
 #[derive(Debug)]
 pub struct RecoveredQuorum {
     /// The node.
     pub node: BrokerId,
     /// Its cluster.
     pub cluster_id: String,
-    /// The other members, whose part of the log is given up.
+    /// The other members, which were removed from the quorum.
     pub lost: Vec<Member>,
-    /// How many of the last entries may never have been committed. They count now.
+    /// How many of the last entries may never have been committed. They are in effect now.
     pub uncertain_entries: u64,
-    /// What must be synced before anything else is done with the directory.
+    /// The files to sync before the directory is used again.
     pub unsynced: Option<Dirty>,
 }
 
-/// Makes the node whose data directory this is the only voter of its quorum. Decisions that it had not heard of are lost, and
-/// with them whatever brokers have done since by those decisions: topics, configuration, who was in sync where.
+/// Makes the node with this data directory the only voter of its quorum. Decisions that it had not received are lost:
+/// topics, configuration and ISR changes, along with what brokers did based on them.
 ///
 /// # Errors
 /// The directory is damaged, belongs to no member of a quorum, or cannot be written.
@@ -51,8 +52,8 @@ pub fn recover_quorum(disk: &mut dyn Disk, now: Now) -> Result<RecoveredQuorum, 
     Ok(RecoveredQuorum { node: identity.node_id, cluster_id: identity.cluster_id, lost, uncertain_entries, unsynced })
 }
 
-/// Lets a node do without its part of the metadata log, whose directory can be removed once what is returned is synced: the
-/// node joins a quorum as one that never was a member.
+/// Resets the recovery point of a node's metadata log. Once the returned files are synced, the log's directory can be
+/// removed, and the node joins a quorum as a new member.
 ///
 /// # Errors
 /// The directory is damaged, belongs to no node, or cannot be written.

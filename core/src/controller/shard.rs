@@ -1,13 +1,15 @@
-//! The controller on one broker: a shard of its own, with its own log and its own syncs.
+//! The controller's shard, with its own log and its own syncs.
 //!
-//! Opening it recovers the metadata log, founds a cluster where there is none, and appends this start's registration;
-//! nothing of that is seen by anybody before it is durable. From then on every committed image goes to the data shards.
+//! Opening it recovers the metadata log, bootstraps a cluster if there is none, and appends this incarnation's
+//! registration. None of that is visible before it is durable. From then on, every committed image is sent to the data
+//! shards.
 //!
 //! Invariants:
-//! * No image leaves that does not hold this start's registration: an older one would have the shards resume epochs in
-//!   which the broker may have promised what it has lost.
-//! * No image leaves before the last start's rings are gone (`write_ahead`): the shards open their logs with the first one.
-//! * At most one sync is under way; what is appended meanwhile shares the next.
+//! * Every published image contains this incarnation's registration. With an older one, the shards would resume leader
+//!   epochs in which the broker may have acknowledged data that it has lost.
+//! * No image is published before the previous incarnation's WALs are replayed and removed: the shards open their logs
+//!   with the first image.
+//! * At most one sync is in flight. Entries appended meanwhile share the next one.
 
 use std::io;
 use std::sync::Arc;
@@ -43,15 +45,15 @@ use crate::replicated::{Asker, Origin, Refusal};
 use crate::time::{Instant, Now, Reason};
 use crate::wal::Replayed;
 
-/// Why a node that has been part of a cluster founds none.
+/// Why a node that has been part of a cluster does not bootstrap a new one.
 const MEMBERSHIP_LOST: &str = "its metadata log (cluster-metadata) is missing, and it is told of no other node; restore that \
     directory from a copy, or set controller.quorum.bootstrap.servers to the internal listeners of the other nodes to join \
     them anew";
 
-/// The controller's shard. See the module's head.
+/// The controller's shard. See the module documentation.
 pub struct ControllerShard {
     disk: DiskWithReserve,
-    /// When to look whether there is room for what is missing of the reserve.
+    /// When to try again to refill the disk reserve.
     refill_at: Instant,
     config: Arc<BrokerConfig>,
     incarnation: Incarnation,
@@ -61,41 +63,41 @@ pub struct ControllerShard {
     recovery_points: RecoveryPoints,
     replayed: Replayed,
     random: ChaCha12Rng,
-    /// What data keys are made of.
+    /// The randomness for data keys.
     secrets: ChaCha12Rng,
-    /// Directories whose names are not yet durable, the log's own aside.
+    /// The directories that need a sync, besides the log's own.
     directories: Vec<LogPath>,
     sync: SyncState,
     stop: StopState,
     /// How many data shards have stopped.
     stopped: usize,
-    /// Whether this node says nothing to others yet: the metadata log that it gets must not be taken for the one that it has
-    /// lost, so it must be durable first that nothing is claimed of that.
+    /// Whether this node must not contact others yet. The reset of the lost metadata log's recovery point must be
+    /// durable first, so that the new log is not mistaken for the lost one.
     is_silent: bool,
-    /// What opening found, to be reported with the first input.
+    /// The events from opening, to be reported with the first input.
     events: Vec<Event>,
-    /// The version of the roster that the driver has been told.
+    /// The roster version last reported to the driver.
     roster_reported: i64,
-    /// When the node founds its cluster, unless others that hold it call before.
+    /// When the node bootstraps its cluster, unless an existing member contacts it first.
     pending_bootstrap: Option<(Instant, Identity)>,
 }
 
-/// Where the one sync stands.
+/// The state of the shard's syncs.
 #[derive(Debug)]
 struct SyncState {
-    /// Something was written since the last one was asked for.
+    /// Whether there were writes since the last sync was requested.
     is_due: bool,
-    /// The one under way, and whether it covers anything of the quorum's.
+    /// The sync in flight, and whether it covers files of the quorum.
     in_flight: Option<(SyncToken, bool)>,
     next_token: SyncToken,
 }
 
-/// How far stopping has got.
+/// The progress of a shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum StopState {
-    /// Nobody wants to stop.
+    /// No shutdown was requested.
     Serving,
-    /// Nothing new is decided; what was appended is not yet durable.
+    /// New requests are rejected, and appended entries are not yet durable.
     Draining,
     /// A checkpoint is written and not yet durable.
     Checkpointing,
@@ -104,8 +106,8 @@ enum StopState {
 }
 
 impl ControllerShard {
-    /// Recovers the metadata log, or founds a cluster, and registers this start of the broker. `seed` must be different
-    /// for every start; `boot` names that of the machine, if it is known; `shards` is the number of data shards.
+    /// Recovers the metadata log or bootstraps a cluster, and registers this incarnation of the broker. `seed` must
+    /// differ on every start, `boot` is the machine's boot id if known, and `shards` is the number of data shards.
     ///
     /// # Errors
     /// The directory is another node's, another cluster's or of a newer version, it is damaged, or the disk fails.
@@ -214,12 +216,12 @@ impl ControllerShard {
         Ok(shard)
     }
 
-    /// What is committed, for a driver that wants to look; none before this start is registered.
+    /// The committed image; `None` until this incarnation is registered.
     pub fn image(&self) -> Option<&Arc<Image>> {
         Some(self.host.view()).filter(|image| self.is_registered(image))
     }
 
-    /// The member of the quorum, for a driver that wants to look.
+    /// This node's quorum member.
     pub fn quorum(&self) -> &Quorum {
         self.host.quorum()
     }
@@ -234,8 +236,7 @@ impl ControllerShard {
         self.disk.downcast_mut().expect("tests use a disk in memory")
     }
 
-    /// Makes the identity and the log agree, whichever of them there is already; founds a cluster where there is none to
-    /// join.
+    /// Reconciles the identity file with the log. Bootstraps a cluster if there is none to join.
     fn bootstrap_or_check(&mut self, now: Now, found: Option<Identity>, identity: &Identity) -> Result<(), Halt> {
         let image = Arc::clone(self.host.machine().image());
         if found.as_ref() != Some(identity) {
@@ -244,7 +245,7 @@ impl ControllerShard {
         }
         if !self.host.quorum().is_member() && self.config.controller_quorum_bootstrap_servers.is_empty() {
             let delay = self.config.controller_quorum_founding_delay;
-            // An id that somebody has given to the cluster is there for other nodes, which may hold it.
+            // A configured cluster id suggests that other nodes exist, which may already form the cluster.
             let is_shared = self.config.cluster_id.is_some() && self.config.internal_listener().is_some();
             if is_shared && delay > Duration::ZERO && !planted::is(Bug::SecondClusterFounded) {
                 self.pending_bootstrap = Some((now.mono + delay, identity.clone()));
@@ -261,7 +262,7 @@ impl ControllerShard {
         Ok(())
     }
 
-    /// Founds the cluster, if it is time and nobody has called.
+    /// Bootstraps the cluster if the delay has passed and no member has made contact.
     fn maybe_bootstrap(&mut self, now: Now) -> Result<(), Halt> {
         let Some((_, identity)) = self.pending_bootstrap.take_if(|(at, _)| *at <= now.mono) else { return Ok(()) };
         let has_others = self.host.quorum().is_member() || self.cluster.was_contacted();
@@ -295,7 +296,7 @@ impl ControllerShard {
         }
     }
 
-    /// Registers this start, if this member decides: nobody else would.
+    /// Registers this incarnation locally, if this node is the active controller.
     fn register(&mut self, now: Now, registration: Registration) -> Result<(), Halt> {
         if !self.host.is_active_controller() || !self.config.is_broker {
             return Ok(());
@@ -304,12 +305,13 @@ impl ControllerShard {
         if self.is_registered(self.host.machine().image()) {
             return Ok(());
         }
-        // The only refusal that one request can meet in an idle log of its own.
+        // On an idle local log, only a full disk can reject the registration.
         let error = io::ErrorKind::StorageFull.into();
         Err(Halt::Io { action: "cannot register the broker in", path: METADATA_LOG.into(), error })
     }
 
-    /// Whether an image is one to work by: a node that is no broker promises nothing that it could have forgotten.
+    /// Whether the shards may use an image. A controller-only node needs no registration, since it acknowledges no
+    /// partition data.
     fn is_registered(&self, image: &Image) -> bool {
         if !self.config.is_broker {
             return !image.cluster_id().is_empty();
@@ -366,7 +368,7 @@ impl ControllerShard {
         mut is_forwarded: bool,
         out: &mut Outbox,
     ) -> Result<(), Halt> {
-        // The driver asks this by the listener between nodes, and does not know who is active.
+        // The driver sends this request over the inter-node listener without knowing the active controller.
         if let ControllerRequest::AdmitNode(admission) = &mut request {
             is_forwarded = std::mem::replace(&mut admission.is_passed_on, true);
         }
@@ -388,7 +390,7 @@ impl ControllerShard {
         Ok(())
     }
 
-    /// What the node has to do with others, and the part of it that decides.
+    /// Borrows the cluster communication and the local decision state separately.
     fn split(&mut self) -> (&mut Cluster, Local<'_>) {
         let Self { cluster, host, disk, random, secrets, .. } = self;
         (cluster, Local { host, disk, random, secrets })
@@ -412,13 +414,13 @@ impl ControllerShard {
         self.host.handle_synced(&mut self.disk, now)?;
         match self.recovery_points.record(&mut self.disk, &[(METADATA_PARTITION, self.host.quorum().recovery_point())])
         {
-            // The older point stays, which only makes recovery read more.
+            // The older recovery point stays, which only makes recovery read more.
             Err(error) if error.kind() == io::ErrorKind::StorageFull => Ok(()),
             recorded => recorded.map_err(cannot_record),
         }
     }
 
-    /// Asks for the next sync, if one is due and none is under way.
+    /// Requests the next sync, if one is due and none is in flight.
     fn maybe_sync(&mut self, out: &mut Outbox) {
         if !self.is_sync_due() {
             return;
@@ -478,24 +480,24 @@ impl ControllerShard {
         Ok(())
     }
 
-    /// Leaves word for the next start that nothing was lost, if the data shards have stopped before.
+    /// Writes the clean shutdown marker, if all data shards have stopped.
     fn record_clean_stop(&mut self) -> Result<(), Halt> {
         let own = self.image().and_then(|image| image.broker(self.config.node_id)).map(|broker| broker.epoch);
         let Some(broker_epoch) = own.filter(|_| self.stopped == self.adoption.shards().count()) else { return Ok(()) };
         self.directories.push(LogPath::root());
         match clean_stop::write(&mut self.disk, broker_epoch) {
-            // The next start takes itself for one after a crash.
+            // The next start treats this shutdown as a crash.
             Err(error) if error.kind() == io::ErrorKind::StorageFull => Ok(()),
             Err(error) => Err(Halt::Io { action: "cannot write to", path: "clean-stop".into(), error }),
             Ok(()) => Ok(()),
         }
     }
 
-    /// Sends out what has become committed or adopted.
+    /// Publishes events, committed images and the responses that are ready.
     fn deliver(&mut self, now: Now, out: &mut Outbox) {
         out.events.append(&mut self.events);
         out.events.extend(self.host.take_events().into_iter().map(Event::from));
-        // Also before this start is registered: the node may need a connection for that which only the newest roster allows.
+        // This also happens before registration, which may need a connection that only the latest roster allows.
         let roster = self.host.view().roster();
         if std::mem::replace(&mut self.roster_reported, roster.version) != roster.version {
             out.events.push(Event::Roster(Arc::clone(roster)));
@@ -511,7 +513,7 @@ impl ControllerShard {
                     out.halt(halt);
                 }
             } else if response.is_plain_heartbeat() {
-                // Other brokers must not fall silent because a shard of this one is busy.
+                // Other brokers' heartbeats must not wait for a busy shard of this one.
                 out.shards.push(answer(origin, response));
             } else {
                 self.adoption.wait(origin, response);
@@ -616,7 +618,7 @@ impl From<IdentityError> for Halt {
     }
 }
 
-/// The identity that the directory has, or else gets: what its log says, or a new one.
+/// The directory's identity: from its file, else from its log, else a new one.
 fn load_or_create_identity(
     config: &BrokerConfig,
     host: &QuorumHost,

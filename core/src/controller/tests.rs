@@ -252,7 +252,7 @@ fn a_full_disk_refuses_decisions_until_there_is_room() {
     assert_eq!(driver.created(), [(2, ErrorCode::None)]);
 }
 
-/// A broker that was stopped on a full disk did not start again: it could not write down that it had.
+/// A broker that was stopped on a full disk must start again, although starting needs a write.
 #[test]
 fn a_full_disk_takes_deletions_and_starts() {
     let mut driver = Driver::open(&MemoryDisk::new(), 1);
@@ -346,7 +346,7 @@ fn a_directory_of_another_node_or_cluster_is_refused() {
 const NAMED: [(&str, &str); 2] =
     [("cluster.id", "AAAAAAAAAAAAAAAAAAAAAQ"), ("listeners", "PLAINTEXT://a:1,INTERNAL://a:2")];
 
-/// Node 2 calls node 1 by the raft id that it had before it lost its disk.
+/// Node 2 addresses node 1 by the Raft id that it had before it lost its disk.
 fn call() -> Input {
     let messages = RaftMessagesRequest {
         cluster_id: NAMED[0].1.into(),
@@ -382,8 +382,8 @@ fn a_founder_without_its_disk_joins_who_calls_it() {
     }
 }
 
-/// A founder lost its disk and founded its cluster a second time. It acknowledged records that the others never saw, and took
-/// them for strangers.
+/// The first node loses its disk and bootstraps its cluster a second time. It must stop, or it would acknowledge
+/// records that the others never see.
 #[test]
 fn who_has_founded_its_cluster_twice_stops_for_good() {
     let at_once = [&NAMED[..], &[("controller.quorum.founding.delay.ms", "0")]].concat();
@@ -462,7 +462,7 @@ fn a_partition_whose_only_log_is_gone_has_no_leader_and_people_are_told() {
     assert_eq!(told.collect::<Vec<_>>(), [("b", false)]);
 }
 
-/// A broker that died while it cleared a partition's place told its operator, at the next start, that a log was lost.
+/// A broker crashes while it removes a partition's directory. The next start must not report a lost log.
 #[test]
 fn a_log_that_the_broker_had_put_aside_is_not_reported_lost() {
     let mut disk = half_of_two_topics();
@@ -511,7 +511,7 @@ fn remove_metadata(disk: &mut MemoryDisk) {
     disk.remove(&log).unwrap();
 }
 
-/// Who was told to move a damaged metadata log away and join anew had a node that did not start.
+/// An operator removes a corrupt metadata log, as the error message advises. The node must then start and rejoin.
 #[test]
 fn a_node_that_has_lost_its_metadata_log_joins_as_another_member_and_founds_nothing() {
     let mut driver = Driver::open(&MemoryDisk::new(), 1);
@@ -538,7 +538,7 @@ fn a_node_that_has_lost_its_metadata_log_joins_as_another_member_and_founds_noth
     assert!(driver.out.peers.is_empty(), "what is claimed of the old log must not be taken for the next one's");
     driver.end_sync();
     assert!(!driver.out.peers.is_empty(), "it asks to be let in");
-    // The next start finds an empty log that nobody claims anything of.
+    // The next start finds an empty log without a recovery point.
     let disk = driver.disk();
     assert!(Driver::try_open(&disk, 4, &peer).is_ok());
 }

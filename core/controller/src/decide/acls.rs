@@ -1,4 +1,4 @@
-//! Adding and removing rules (KIP-140).
+//! Creating and deleting ACLs (KIP-140).
 
 use highwater_base::limits::{ACL_FILTERS_MAX, ACLS_MAX};
 use highwater_metadata::record::{AclRecord, Record};
@@ -11,7 +11,7 @@ use super::draft::Draft;
 use super::features::{check_limit, check_security};
 use crate::error::ApiError;
 
-/// Decides a CreateAcls request. Every rule succeeds or fails by itself, and one that is there already succeeds.
+/// Decides a CreateAcls request. Each ACL succeeds or fails independently. Creating an existing ACL succeeds.
 pub(super) fn decide_create(draft: &mut Draft, request: &CreateAclsRequest) -> CreateAclsResponse {
     if let Err(error) = check_security(draft.image()) {
         return reject_create(request, &error);
@@ -20,12 +20,12 @@ pub(super) fn decide_create(draft: &mut Draft, request: &CreateAclsRequest) -> C
     CreateAclsResponse { results: results.collect(), ..Default::default() }
 }
 
-/// Answers every rule of such a request with the same error.
+/// Rejects every ACL of a CreateAcls request with the same error.
 pub(super) fn reject_create(request: &CreateAclsRequest, error: &ApiError) -> CreateAclsResponse {
     CreateAclsResponse { results: vec![created(Some(error)); request.creations.len()], ..Default::default() }
 }
 
-/// Decides a DeleteAcls request. A rule that several filters match is listed under each of them.
+/// Decides a DeleteAcls request. An ACL that matches several filters is listed under each of them.
 pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteAclsRequest) -> DeleteAclsResponse {
     if request.filters.len() > ACL_FILTERS_MAX {
         return reject_delete(request, &invalid(format!("a request may have {ACL_FILTERS_MAX} filters")));
@@ -51,15 +51,15 @@ pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteAclsRequest) -> D
     DeleteAclsResponse { filter_results: filter_results.collect(), ..Default::default() }
 }
 
-/// Answers every filter of such a request with the same error.
+/// Rejects every filter of a DeleteAcls request with the same error.
 pub(super) fn reject_delete(request: &DeleteAclsRequest, error: &ApiError) -> DeleteAclsResponse {
     DeleteAclsResponse { filter_results: vec![deleted(Err(error)); request.filters.len()], ..Default::default() }
 }
 
-/// Reads a filter.
+/// Parses an ACL filter.
 ///
 /// # Errors
-/// One of its codes means nothing.
+/// One of its codes is unknown.
 pub fn acl_filter(filter: &DeleteAclsFilter) -> Result<AclFilter<'_>, ApiError> {
     fn any_or<T>(code: i8, from_code: fn(i8) -> Option<T>) -> Result<Option<T>, ApiError> {
         if code == AclFilter::ANY { Ok(None) } else { known(code, from_code).map(Some) }

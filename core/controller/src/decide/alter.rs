@@ -30,10 +30,10 @@ pub(super) const TOPIC_RESOURCE: i8 = 2;
 pub(super) const BROKER_RESOURCE: i8 = 4;
 const GROUP_RESOURCE: i8 = 32;
 
-/// Keys of topics, and of brokers as their defaults, that say who may lead.
+/// Topic keys, and their broker defaults, that affect leader election.
 const LEADER_KEYS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
 
-/// Keys of topics, and of brokers as their defaults, that say when a record counts.
+/// Topic keys, and their broker defaults, that determine whether a record needs an fsync before it is acknowledged.
 const FLUSH_KEYS: [&str; 2] = ["flush", "log.flush"];
 
 /// Codes of IncrementalAlterConfigs' operations.
@@ -42,19 +42,19 @@ const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
-/// Whose configuration changes.
+/// The resource whose configuration changes.
 #[derive(Clone, Copy, Debug)]
 enum Owner<'a> {
     Topic(TopicId),
-    /// A topic that does not exist, which is said only of a change that could have been made.
+    /// A topic that does not exist. This is reported only if the change is otherwise valid.
     MissingTopic,
     Broker(Option<BrokerId>),
     /// A group, which need not exist.
     Group(&'a str),
 }
 
-/// Decides an AlterConfigs request: what a resource does not name loses its value, but for a topic's encryption. Every resource
-/// succeeds or fails by itself.
+/// Decides an AlterConfigs request. Keys that a resource omits are reset, except for a topic's encryption keys. Each
+/// resource succeeds or fails independently.
 pub(super) fn decide_replace(draft: &mut Draft, request: &AlterConfigsRequest, seed: &Seed) -> AlterConfigsResponse {
     let twice = named_twice(request.resources.iter().map(|one| (one.resource_type, one.resource_name.as_str())));
     let mut responses = Vec::new();
@@ -71,13 +71,13 @@ pub(super) fn decide_replace(draft: &mut Draft, request: &AlterConfigsRequest, s
     AlterConfigsResponse { responses, ..AlterConfigsResponse::default() }
 }
 
-/// Answers every resource of an AlterConfigs request with the same error.
+/// Rejects every resource of an AlterConfigs request with the same error.
 pub(super) fn reject_replace(request: &AlterConfigsRequest, error: &ApiError) -> AlterConfigsResponse {
     let responses = request.resources.iter().map(|resource| replace_outcome(resource, Some(error))).collect();
     AlterConfigsResponse { responses, ..AlterConfigsResponse::default() }
 }
 
-/// Decides an IncrementalAlterConfigs request. Every resource succeeds or fails by itself.
+/// Decides an IncrementalAlterConfigs request. Each resource succeeds or fails independently.
 pub(super) fn decide_incremental(
     draft: &mut Draft,
     request: &IncrementalAlterConfigsRequest,
@@ -98,7 +98,7 @@ pub(super) fn decide_incremental(
     IncrementalAlterConfigsResponse { responses, ..IncrementalAlterConfigsResponse::default() }
 }
 
-/// Answers every resource of an IncrementalAlterConfigs request with the same error.
+/// Rejects every resource of an IncrementalAlterConfigs request with the same error.
 pub(super) fn reject_incremental(
     request: &IncrementalAlterConfigsRequest,
     error: &ApiError,
@@ -160,7 +160,7 @@ fn change_key(
     Ok(())
 }
 
-/// Checks what has changed and adds its records.
+/// Validates the changed keys and adds their records to the draft.
 fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs, seed: &Seed) -> Result<(), ApiError> {
     if let Owner::MissingTopic = owner {
         check_topic_name(name)?;
@@ -188,7 +188,8 @@ fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs, seed:
         draft.push(Record::Config(ConfigRecord { owner: Some(owner.clone()), key, value }));
     }
     if is_about_leaders && !planted::is(Bug::MinimumSettledLater) {
-        // In the same decision: a leader must not go by a new minimum while an ELR stems from the old one.
+        // This must be in the same decision: a leader must not use a new minimum with an ELR that stems from the old
+        // one.
         let is_concerned = |topic: &Topic| !matches!(&owner, ConfigOwner::Topic(id) if topic.id != (*id).into());
         transition_all(draft, |topic, _| is_concerned(topic), |transition| transition);
     }
@@ -200,7 +201,7 @@ fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs, seed:
     Ok(())
 }
 
-/// The topics whose records count when they are written.
+/// The topics with `flush=page-cache`.
 fn cached_topics(image: &Image) -> BTreeSet<TopicId> {
     image.topics().filter(|topic| topic.config.flush == Flush::PageCache).map(|topic| topic.id).collect()
 }
@@ -215,7 +216,7 @@ impl Owner<'_> {
         }
     }
 
-    /// The value that counts while the owner's own are `configs`.
+    /// The effective value of `key`, given the resource's overrides `configs`.
     fn effective(self, image: &Image, key: &'static Key, configs: &Configs) -> String {
         image
             .with_layers(|layers| match (self, configs.get(key.name)) {

@@ -1,4 +1,4 @@
-//! Brokers that live, fall silent, want to stop, or are gone for good.
+//! Broker heartbeats, fencing, controlled shutdown and unregistration.
 //!
 //! Sources: KIP-631 (heartbeats, fencing), KIP-841 (controlled shutdown).
 
@@ -19,8 +19,8 @@ use super::roster;
 use super::transition::transition_all;
 use crate::error::ApiError;
 
-/// Decides a heartbeat. A broker that has caught up with its registration is unfenced; one that wants to stop hands over
-/// what others can lead, and may go once all of them have heard of that.
+/// Decides a heartbeat. A broker that has caught up with its registration is unfenced. A broker in controlled shutdown
+/// hands over the partitions that others can lead, and may stop once all other active brokers have seen that.
 pub(super) fn decide_heartbeat(
     draft: &mut Draft,
     liveness: &Liveness,
@@ -49,18 +49,18 @@ pub(super) fn decide_heartbeat(
     (response, Some(contact))
 }
 
-/// Answers a heartbeat with an error.
+/// Rejects a heartbeat.
 pub(super) fn reject_heartbeat(code: ErrorCode) -> BrokerHeartbeatResponse {
     BrokerHeartbeatResponse { error_code: code.code(), ..Default::default() }
 }
 
-/// Takes a broker to the state that it wants to be in.
+/// Moves a broker to the state that its heartbeat requests.
 fn change(draft: &mut Draft, broker: &Broker, is_caught_up: bool, request: &BrokerHeartbeatRequest) {
     let same = BrokerChangeRecord { broker_id: broker.id.0, ..Default::default() };
     let changed = match (broker.is_fenced, request.want_fence, request.want_shut_down) {
         (true, false, false) if is_caught_up => BrokerChangeRecord { is_fenced: Some(false), ..same },
         (false, true, _) => BrokerChangeRecord { is_fenced: Some(true), ..same },
-        // Who wanted to hand over because its disk hung goes on when it answers again.
+        // A broker that began to hand over because of a hung disk resumes when the disk responds again.
         (false, false, is_stopping) if broker.stopping_since.is_some() != is_stopping => {
             BrokerChangeRecord { is_stopping: Some(is_stopping), ..same }
         }
@@ -69,7 +69,8 @@ fn change(draft: &mut Draft, broker: &Broker, is_caught_up: bool, request: &Brok
     apply_change(draft, changed);
 }
 
-/// Fences brokers that have been silent for too long: all at once, since whoever was in sync until now has everything.
+/// Fences the brokers whose sessions have expired. They are fenced together, since each one that was in sync until now
+/// has all acknowledged records.
 pub(super) fn decide_fencing(draft: &mut Draft, silent: &[BrokerId]) {
     for broker in silent {
         let fenced = BrokerChangeRecord { broker_id: broker.0, is_fenced: Some(true), ..Default::default() };
@@ -80,19 +81,19 @@ pub(super) fn decide_fencing(draft: &mut Draft, silent: &[BrokerId]) {
     }
 }
 
-/// A connection to a broker broke: it has one more heartbeat interval to show that it lives.
+/// Suspects a broker whose connection broke: its session ends soon unless its next heartbeat arrives.
 pub(super) fn suspect(draft: &Draft, now: Instant, broker: BrokerId) -> Soft {
     Soft::Suspected { broker, deadline: suspect_deadline(draft.image(), now) }
 }
 
-/// Adds a change of a broker, and what follows from it for its partitions.
+/// Adds a broker change to the draft, with the resulting partition changes.
 pub(super) fn apply_change(draft: &mut Draft, changed: BrokerChangeRecord) {
     let broker = BrokerId(changed.broker_id);
     draft.push(Record::BrokerChange(changed));
     transition_all(draft, |_, partition| partition.replicas.contains(&broker), |transition| transition);
 }
 
-/// Decides an UnregisterBroker request. What the broker has had of its partitions counts as lost, and its key is revoked.
+/// Decides an UnregisterBroker request. The broker's replicas count as lost, and its node key is revoked.
 pub(super) fn decide_unregister(
     draft: &mut Draft,
     now_ms: i64,
@@ -113,10 +114,10 @@ pub(super) fn decide_unregister(
     UnregisterBrokerResponse::default()
 }
 
-/// Whether a broker can be forgotten.
+/// Checks that a broker can be unregistered.
 pub(crate) fn check_unregister(image: &Image, id: BrokerId) -> Result<(), ApiError> {
     match image.broker(id) {
-        // It is only a controller, or has never started.
+        // The node is only a controller, or has never started.
         None if roster::knows(image, id) => Ok(()),
         None => Err(ApiError::new(ErrorCode::BrokerIdNotRegistered, format!("no broker {id} is registered"))),
         Some(broker) if !broker.is_fenced => {
@@ -126,7 +127,7 @@ pub(crate) fn check_unregister(image: &Image, id: BrokerId) -> Result<(), ApiErr
     }
 }
 
-/// Answers an UnregisterBroker request with an error.
+/// Rejects an UnregisterBroker request.
 pub(crate) fn reject_unregister(error: &ApiError) -> UnregisterBrokerResponse {
     let error_message = Some(error.message.clone());
     UnregisterBrokerResponse { error_code: error.code.code(), error_message, ..Default::default() }

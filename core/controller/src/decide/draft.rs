@@ -1,4 +1,4 @@
-//! A decision in the making.
+//! A decision under construction.
 
 use std::sync::Arc;
 
@@ -6,8 +6,7 @@ use highwater_base::ids::Offset;
 use highwater_metadata::Image;
 use highwater_metadata::record::Record;
 
-/// The image as it would be if what has been decided so far were appended: the second topic of a request must see the
-/// first.
+/// The records decided so far, and the image with them applied: the second topic of a request must see the first.
 pub(super) struct Draft {
     before: Arc<Image>,
     image: Arc<Image>,
@@ -19,12 +18,12 @@ impl Draft {
         Self { before: Arc::clone(image), image: Arc::clone(image), records: Vec::new() }
     }
 
-    /// The image with everything that was pushed.
+    /// The image with all pushed records applied.
     pub fn image(&self) -> &Image {
         &self.image
     }
 
-    /// An offset above everything that was there before the decision, and not above where it will lie itself.
+    /// An offset above all earlier records, and not above the offset that this decision will get.
     pub fn offset(&self) -> Offset {
         self.before.offset().advanced(1)
     }
@@ -36,7 +35,7 @@ impl Draft {
         self.records.push(record);
     }
 
-    /// Forgets everything: the request only asked what would happen.
+    /// Drops all records, for a `validate_only` request.
     pub fn discard(&mut self) {
         self.image = Arc::clone(&self.before);
         self.records.clear();

@@ -1,5 +1,7 @@
-//! Brokers that are to get rid of their replicas: leadership goes at once where another can lead, replicas a few at a time
-//! to the brokers that hold the fewest. A replica for which there is no other broker stays until there is one.
+//! Draining brokers.
+//!
+//! Leadership moves immediately where another replica can lead. Replicas are reassigned a few at a time, to the brokers
+//! that hold the fewest. A replica stays until some other broker can take it.
 
 use highwater_base::ids::BrokerId;
 use highwater_base::limits::MOVED_PARTITIONS_MAX;
@@ -15,7 +17,7 @@ use super::reassignment::towards;
 use super::transition::Transition;
 use crate::error::ApiError;
 
-/// Decides that a broker is to get rid of its replicas, or is not to any longer; what is under way then still ends.
+/// Starts or stops draining a broker. Reassignments in progress still complete after a drain is stopped.
 pub(super) fn decide_drain(draft: &mut Draft, request: &DrainBrokerRequest) -> DrainBrokerResponse {
     let DrainBrokerRequest { broker_id, is_drained } = *request;
     let Some(before) = draft.image().broker(BrokerId(broker_id)) else {
@@ -28,13 +30,13 @@ pub(super) fn decide_drain(draft: &mut Draft, request: &DrainBrokerRequest) -> D
     DrainBrokerResponse::default()
 }
 
-/// Answers a DrainBroker request with an error.
+/// Rejects a DrainBroker request.
 pub(super) fn reject_drain(error: &ApiError) -> DrainBrokerResponse {
     DrainBrokerResponse { error_code: error.code.code(), error_message: Some(error.message.clone()) }
 }
 
-/// Begins to move replicas off drained brokers, as many as may be moved at once. Called after every decision: whatever it
-/// was, it may have ended a move, or brought a broker that can take one.
+/// Starts reassignments away from drained brokers, up to the concurrency limit. Called after every decision, because
+/// any decision may complete a reassignment or add a broker that can take a replica.
 pub(super) fn advance(draft: &mut Draft) {
     let image = draft.image();
     let drained: Vec<_> = image.brokers().filter(|broker| broker.is_drained).map(|broker| broker.id).collect();
@@ -57,7 +59,7 @@ pub(super) fn advance(draft: &mut Draft) {
     begun.into_iter().for_each(|record| draft.push(record));
 }
 
-/// Where a partition without reassignment is to live instead; none if it may stay, or must.
+/// The new replicas of a partition that is not being reassigned; `None` if it need not or cannot move.
 fn target(image: &Image, partition: &Partition, drained: &[BrokerId], load: &Load) -> Option<Vec<BrokerId>> {
     if partition.is_reassigning() || partition.leader.is_none() {
         return None;

@@ -1,4 +1,4 @@
-//! Elections that somebody asks for, and leadership given back to preferred leaders by time.
+//! Requested leader elections, and the periodic preferred leader election.
 //!
 //! Sources: KIP-183, KIP-460.
 
@@ -18,8 +18,8 @@ use crate::error::ApiError;
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
 
-/// Decides an ElectLeaders request. Every partition succeeds or fails by itself; where all are meant, every topic is named, but
-/// only the partitions that needed an election.
+/// Decides an ElectLeaders request. Each partition succeeds or fails independently. The response to a request for all
+/// partitions lists every topic, but only the partitions that needed an election.
 pub(super) fn decide_elect(draft: &mut Draft, request: &ElectLeadersRequest) -> ElectLeadersResponse {
     let election = match request.election_type {
         PREFERRED => Election::Preferred,
@@ -46,7 +46,7 @@ pub(super) fn decide_elect(draft: &mut Draft, request: &ElectLeadersRequest) -> 
     ElectLeadersResponse { replica_election_results, ..Default::default() }
 }
 
-/// Answers every partition that an ElectLeaders request names with the same error.
+/// Rejects every partition that an ElectLeaders request names with the same error.
 pub(super) fn reject_elect(request: &ElectLeadersRequest, error: &ApiError) -> ElectLeadersResponse {
     let refuse = |topic: &TopicPartitions| ReplicaElectionResult {
         topic: topic.topic.clone(),
@@ -56,7 +56,7 @@ pub(super) fn reject_elect(request: &ElectLeadersRequest, error: &ApiError) -> E
     ElectLeadersResponse { error_code: error.code.code(), replica_election_results, ..Default::default() }
 }
 
-/// Gives leadership back to preferred leaders that are in sync.
+/// Elects preferred leaders that are in sync.
 pub(super) fn decide_balance(draft: &mut Draft) {
     let is_imbalanced = |partition: &Partition| partition.leader.is_some() && !has_preferred_leader(partition);
     transition_all(

@@ -1,4 +1,4 @@
-//! The levels of [features](highwater_metadata::features), and what brokers know of them.
+//! The levels of [features](highwater_metadata::features), and which of them each broker supports.
 
 use highwater_base::ids::BrokerId;
 use highwater_metadata::features::{Knowledge, SUPPORTED, TRANSACTION_VERSION, has_security, has_transactions, level};
@@ -10,7 +10,7 @@ use highwater_wire::{ErrorCode, UpdateFeaturesRequest, UpdateFeaturesResponse};
 use super::draft::Draft;
 use crate::error::ApiError;
 
-/// Decides an UpdateFeatures request: all of its changes, or none.
+/// Decides an UpdateFeatures request atomically.
 pub(super) fn decide_update(draft: &mut Draft, request: &UpdateFeaturesRequest) -> UpdateFeaturesResponse {
     let mut results = Vec::new();
     for update in &request.feature_updates {
@@ -29,7 +29,7 @@ pub(super) fn decide_update(draft: &mut Draft, request: &UpdateFeaturesRequest) 
     UpdateFeaturesResponse { results, ..Default::default() }
 }
 
-/// Answers it with an error.
+/// Rejects an UpdateFeatures request.
 pub(super) fn reject_update(error: &ApiError) -> UpdateFeaturesResponse {
     UpdateFeaturesResponse {
         error_code: error.code.code(),
@@ -38,7 +38,8 @@ pub(super) fn reject_update(error: &ApiError) -> UpdateFeaturesResponse {
     }
 }
 
-/// What a broker must know to be part of the cluster: an older one could not read what its logs may hold.
+/// The capability level that a broker needs to register. An older broker could not read what the cluster's logs may
+/// hold.
 pub(super) fn needed(image: &Image) -> Knowledge {
     if image.access().to_records().next().is_some() {
         Knowledge::Security
@@ -49,8 +50,9 @@ pub(super) fn needed(image: &Image) -> Knowledge {
     }
 }
 
-/// A broker knows so much, and the controller's own what this version does. The metadata do not say so yet if an older controller has
-/// registered them. The others are named again, since the snapshots that the broker made before its upgrade have left the field out.
+/// Records the capability level of broker `id`, and that of the controller's own broker. The metadata lacks these
+/// levels if an older controller registered the brokers. The levels of the other brokers are written again, because
+/// snapshots that the broker took before its upgrade omit the field.
 pub(super) fn note_upgraded(draft: &mut Draft, id: BrokerId, knowledge: Knowledge) {
     let image = draft.image();
     let known = |broker: &Broker| match broker.id {
@@ -69,13 +71,13 @@ pub(super) fn note_upgraded(draft: &mut Draft, id: BrokerId, knowledge: Knowledg
     }
 }
 
-/// Refuses users, rules and quotas while a broker would stop at their records.
+/// Rejects users, ACLs and quotas while some broker is too old to read their records.
 pub fn check_security(image: &Image) -> Result<(), ApiError> {
     let message = "users, rules and quotas are served when every broker of the cluster is upgraded";
     has_security(image).then_some(()).ok_or_else(|| ApiError::new(ErrorCode::UnsupportedVersion, message))
 }
 
-/// Refuses to add more of something than the metadata may hold.
+/// Rejects additions beyond a limit of the metadata.
 pub(super) fn check_limit(what: &str, count: usize, added: usize, max: usize) -> Result<(), ApiError> {
     let fits = added == 0 || count + added <= max;
     fits.then_some(())

@@ -1,5 +1,7 @@
-//! The cluster's own topics get the replicas that they lack when there are brokers for them: each is made when a client first looks
-//! for a coordinator, which may be long before the second broker comes.
+//! Raises the replication factor of the internal topics as brokers join.
+//!
+//! Each of these topics is created when a client first looks for a coordinator, possibly long before the second broker
+//! starts.
 
 use highwater_base::limits::MOVED_PARTITIONS_MAX;
 use highwater_metadata::coordinator_topics;
@@ -10,8 +12,8 @@ use super::placement::{Load, replacement};
 use super::reassignment::towards;
 use super::transition::Transition;
 
-/// Begins to add replicas, as many as may be added at once. Called after every decision: whatever it was, it may have ended
-/// a move, or brought a broker.
+/// Starts reassignments that add replicas, up to the concurrency limit. Called after every decision, because any
+/// decision may complete a reassignment or add a broker.
 pub(super) fn advance(draft: &mut Draft) {
     for (topic, config) in coordinator_topics(draft.image().broker_config()) {
         grow(draft, topic, usize::try_from(config.replication_factor).unwrap_or(1));

@@ -1,7 +1,7 @@
-//! AlterPartition: a leader proposes another ISR.
+//! AlterPartition: a leader proposes a new ISR.
 //!
-//! Sources: KIP-497, KIP-841 (ineligible replicas), KIP-903 (broker epochs). Unlike Kafka, a member without a broker epoch is
-//! not accepted: that check cannot be left out.
+//! Sources: KIP-497, KIP-841 (ineligible replicas), KIP-903 (broker epochs). Unlike Kafka, the controller rejects a
+//! member without a broker epoch, so that check cannot be skipped.
 
 use highwater_base::ids::{BrokerId, PartitionIndex, TopicId};
 use highwater_base::planted::{self, Bug, refuses};
@@ -16,7 +16,7 @@ use super::draft::Draft;
 use super::transition::Transition;
 use crate::error::ApiError;
 
-/// Decides an AlterPartition request. Every partition succeeds or fails by itself.
+/// Decides an AlterPartition request. Each partition succeeds or fails independently.
 pub(super) fn decide_alter(draft: &mut Draft, request: &AlterPartitionRequest) -> AlterPartitionResponse {
     let leader = BrokerId(request.broker_id);
     let is_current = draft.image().broker(leader).is_some_and(|broker| broker.epoch == request.broker_epoch);
@@ -39,7 +39,7 @@ pub(super) fn decide_alter(draft: &mut Draft, request: &AlterPartitionRequest) -
     AlterPartitionResponse { topics, ..Default::default() }
 }
 
-/// Answers an AlterPartition request with one error.
+/// Rejects an AlterPartition request.
 pub(super) fn reject_alter(error: &ApiError) -> AlterPartitionResponse {
     AlterPartitionResponse { error_code: error.code.code(), ..Default::default() }
 }
@@ -66,10 +66,10 @@ fn alter(
     Ok(result)
 }
 
-/// Whether the proposal is about the partition as it is.
+/// Checks that the proposal is based on the partition's current state.
 fn check_epochs(partition: &Partition, leader: BrokerId, proposal: &PartitionData) -> Result<(), ErrorCode> {
     if proposal.leader_epoch > partition.leader_epoch.0 || proposal.partition_epoch > partition.partition_epoch.0 {
-        // The leader has seen what this controller has not: another decides by now.
+        // The leader has seen newer metadata than this controller, so another controller is active.
         return Err(ErrorCode::NotController);
     }
     if refuses("an ISR of an earlier leader epoch", proposal.leader_epoch < partition.leader_epoch.0) {
@@ -84,7 +84,7 @@ fn check_epochs(partition: &Partition, leader: BrokerId, proposal: &PartitionDat
     Ok(())
 }
 
-/// Whether the proposed members may be in the ISR.
+/// Checks that the proposed members may be in the ISR.
 fn check_members(
     image: &Image,
     partition: &Partition,
@@ -99,7 +99,7 @@ fn check_members(
         return Err(ErrorCode::InvalidRequest);
     }
     if proposal.is_synced && !partition.elr.is_empty() {
-        // Nobody knows what they have synced.
+        // It is unknown what the ELR members have fsynced.
         return Err(ErrorCode::InvalidRequest);
     }
     let are_eligible = proposal.new_isr_with_epochs.iter().all(|member| is_eligible(image, partition, member));
@@ -107,8 +107,8 @@ fn check_members(
     if are_eligible && proposal.new_isr.is_empty() { Ok(()) } else { Err(ErrorCode::IneligibleReplica) }
 }
 
-/// Whether a broker may be a member: it is the one that has caught up, not one that started since, and if it is new in
-/// the ISR, it is neither fenced nor about to stop.
+/// Whether a broker may be in the ISR. It must not have restarted since it caught up, and a new member must be neither
+/// fenced nor shutting down.
 fn is_eligible(image: &Image, partition: &Partition, member: &BrokerState) -> bool {
     let id = BrokerId(member.broker_id);
     let is_known = image.broker(id).is_some_and(|broker| broker.epoch == member.broker_epoch);
@@ -120,7 +120,7 @@ fn members(proposal: &PartitionData) -> impl Iterator<Item = BrokerId> {
     with_epochs.chain(proposal.new_isr.iter().copied()).map(BrokerId)
 }
 
-/// The state that the leader is told.
+/// The partition state for the response to the leader.
 fn outcome(index: PartitionIndex, asked: BrokerId, partition: &Partition) -> PartitionResult {
     let code = if partition.leader == Some(asked) { ErrorCode::None } else { ErrorCode::NewLeaderElected };
     PartitionResult {

@@ -1,9 +1,11 @@
-//! The data keys of encrypted topics: making them, wrapping them anew, and having them erased.
+//! The data keys of encrypted topics: creation, rewrapping and retirement.
 //!
 //! Invariants:
-//! * A key is wrapped only by a master key that every registered broker has. An older broker, which would stop at these records, has none.
-//! * A topic is encrypted from its creation on, or never: no segment has batches of both kinds.
-//! * A decision that takes a wrapped key out of the metadata says so, and every node then erases it from its files.
+//! * A key is wrapped only by a master key that every registered broker has. A broker too old to read these records has
+//!   none.
+//! * A topic is encrypted from its creation or never, so no segment mixes encrypted and plain batches.
+//! * A decision that removes a wrapped key from the metadata records that, and every node then erases the key from its
+//!   files.
 
 use highwater_base::ids::{KeyVersion, TopicId};
 use highwater_base::limits::DATA_KEYS_MAX;
@@ -17,7 +19,7 @@ use super::draft::Draft;
 use super::features::check_limit;
 use crate::error::ApiError;
 
-/// The first key of a topic that is to be made with these values, if it is to be encrypted.
+/// The first data key of a new topic with this configuration, if it is encrypted.
 pub(super) fn first_key(
     image: &Image,
     topic: TopicId,
@@ -28,7 +30,7 @@ pub(super) fn first_key(
     version.map(|version| new_key(image, topic, version, seed)).transpose()
 }
 
-/// The key that a topic gets with these values in place of its own, if it gets one.
+/// The new data key, if any, that a topic needs when its configuration changes to `after`.
 pub(super) fn next_key(image: &Image, topic: &Topic, after: &Configs, seed: &Seed) -> Result<Option<Record>, ApiError> {
     let refuse = |message: String| Err(ApiError::new(ErrorCode::InvalidConfig, message));
     match (topic.keys.as_ref().map(|keys| keys.newest()), image.topic_defaults().resolve(after).key_version) {
@@ -59,8 +61,8 @@ fn shared_master_key(image: &Image) -> Result<&MasterKey, ApiError> {
     })
 }
 
-/// Wraps all keys anew once every broker prefers the master key that the controller does. So a node whose list of keys is outdated
-/// undoes no rotation.
+/// Rewraps all data keys once every broker prefers the same master key as the controller. A node with an outdated key
+/// list therefore cannot undo a rotation.
 pub(super) fn advance(draft: &mut Draft) {
     let records = rewrapped(draft.image());
     if !records.is_empty() {
@@ -82,7 +84,7 @@ fn rewrapped(image: &Image) -> Vec<DataKeyRecord> {
     all.filter(|(record, _)| record.master_key_id != preferred.id().0).filter_map(wrap).collect()
 }
 
-/// Says that this decision takes wrapped keys out of the metadata.
+/// Records that this decision removes wrapped keys from the metadata.
 pub(super) fn retire(draft: &mut Draft) {
     if draft.image().keys_retired_at() != Some(draft.offset()) {
         draft.push(Record::KeysRetired(KeysRetiredRecord { offset: draft.offset().0 }));

@@ -1,4 +1,4 @@
-//! When each broker was last heard of: what no log holds, and every new controller learns anew.
+//! Broker sessions. They are not in the log, so each new active controller rebuilds them from heartbeats.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,64 +8,64 @@ use highwater_base::planted::{self, Bug};
 use highwater_base::time::{Instant, Reason};
 use highwater_metadata::Image;
 
-/// What is known of the brokers beyond the image.
+/// The controller's soft state about brokers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Liveness {
     last_contact: BTreeMap<BrokerId, LastContact>,
-    /// When leadership is next given back to preferred leaders.
+    /// When the next preferred leader election is due.
     balance_at: Option<Instant>,
 }
 
 /// The last heartbeat of a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct LastContact {
-    /// In which of its epochs.
+    /// The broker epoch.
     epoch: i64,
-    /// When it counts as gone.
+    /// When the session expires.
     deadline: Instant,
-    /// How far it has got in the metadata log.
+    /// The broker's position in the metadata log.
     metadata_offset: Offset,
 }
 
-/// A change of what a failover may lose.
+/// A change of soft state, which a failover may lose.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Soft {
-    /// A term begins: everybody whom nobody has heard of yet counts as gone only at this time.
+    /// A term begins: every broker gets a new session.
     TermBegan {
-        /// When.
+        /// When the session expires.
         deadline: Instant,
-        /// When leadership is next given back to preferred leaders.
+        /// When the next preferred leader election is due.
         balance_at: Option<Instant>,
-        /// Who there is, with its epoch.
+        /// The registered brokers, with their epochs.
         brokers: Vec<(BrokerId, i64)>,
     },
     /// A broker has registered or sent a heartbeat.
     Heartbeat {
-        /// Which.
+        /// The broker.
         broker: BrokerId,
-        /// Its epoch.
+        /// The broker epoch.
         epoch: i64,
-        /// When it counts as gone.
+        /// When the session expires.
         deadline: Instant,
-        /// How far it has got in the metadata log.
+        /// The broker's position in the metadata log.
         metadata_offset: Offset,
     },
-    /// There are signs that a broker is gone: it is so soon, unless it is heard of.
+    /// A broker is suspected to have failed. Its session ends early unless a heartbeat arrives.
     Suspected {
-        /// Which.
+        /// The broker.
         broker: BrokerId,
-        /// When it counts as gone at the latest.
+        /// The latest time at which its session expires.
         deadline: Instant,
     },
-    /// Leadership was given back to preferred leaders.
+    /// A preferred leader election has run.
     Balanced {
-        /// When it next is.
+        /// When the next one is due.
         next: Option<Instant>,
     },
 }
 
 impl Liveness {
-    /// Takes over a change.
+    /// Applies a change.
     pub fn absorb(&mut self, soft: Soft) {
         match soft {
             Soft::TermBegan { deadline, balance_at, brokers } => {
@@ -93,31 +93,32 @@ impl Liveness {
         self.last_contact(image, broker).is_some_and(|last_contact| last_contact.deadline > now)
     }
 
-    /// The brokers that have been silent for too long.
+    /// The brokers whose sessions have expired.
     pub fn silent(&self, image: &Image, now: Instant) -> Vec<BrokerId> {
         self.watched(image).filter(|(_, last_contact)| last_contact.deadline <= now).map(|(broker, _)| broker).collect()
     }
 
-    /// Whether preferred leaders are due to get their leadership back.
+    /// Whether a preferred leader election is due.
     pub fn is_balance_due(&self, now: Instant) -> bool {
         self.balance_at.is_some_and(|at| at <= now)
     }
 
-    /// When time alone next changes something, and what.
+    /// The next deadline, and its reason.
     pub fn poll_timeout(&self, image: &Image) -> Option<(Instant, Reason)> {
         let silence = self.watched(image).map(|(_, last_contact)| (last_contact.deadline, "a broker's session")).min();
-        // A broker alone leads whatever it can.
+        // A single broker already leads all that it can.
         let balance = self.balance_at.filter(|_| image.brokers().nth(1).is_some());
         silence.into_iter().chain(balance.map(|at| (at, "balance of leaders"))).min()
     }
 
-    /// Whether all active brokers but this one have got as far as `offset`.
+    /// Whether all active brokers other than `except` have reached `offset`.
     pub fn have_all_reached(&self, image: &Image, offset: Offset, except: BrokerId) -> bool {
         let mut others = image.brokers().map(|broker| broker.id).filter(|id| *id != except && image.is_active(*id));
         others.all(|id| self.last_contact(image, id).is_some_and(|last_contact| last_contact.metadata_offset >= offset))
     }
 
-    /// Brokers that are fenced when they fall silent. The controller's own lives as long as the controller, if it has one.
+    /// The brokers that are fenced when their sessions expire. The controller's own broker is exempt: it runs in the
+    /// same process.
     fn watched(&self, image: &Image) -> impl Iterator<Item = (BrokerId, LastContact)> {
         let config = image.broker_config();
         let own = config.is_broker.then_some(config.node_id);
@@ -137,7 +138,7 @@ impl Liveness {
     }
 }
 
-/// What a controller knows when its term begins.
+/// The soft state at the start of a term.
 pub(super) fn begin_term(image: &Image, now: Instant) -> Soft {
     Soft::TermBegan {
         deadline: deadline(image, now),
@@ -146,18 +147,18 @@ pub(super) fn begin_term(image: &Image, now: Instant) -> Soft {
     }
 }
 
-/// When a broker that is heard of now counts as gone.
+/// When a session that is renewed now expires.
 pub(super) fn deadline(image: &Image, now: Instant) -> Instant {
     now + image.broker_config().broker_session_timeout
 }
 
-/// When a broker of which there are bad signs now counts as gone: the time between two heartbeats, and as much as a half
-/// for the way of one.
+/// When the session of a broker that is suspected now expires: after one heartbeat interval, plus half of one for
+/// transit.
 pub(crate) fn suspect_deadline(image: &Image, now: Instant) -> Instant {
     now + image.broker_config().broker_heartbeat_interval * 3 / 2
 }
 
-/// When leadership is next given back to preferred leaders, if it is done by time.
+/// When the next preferred leader election is due, if `auto.leader.rebalance.enable` is set.
 pub(super) fn next_balance(image: &Image, now: Instant) -> Option<Instant> {
     let config = image.broker_config();
     let interval: Duration = config.leader_imbalance_check_interval;
@@ -173,8 +174,8 @@ mod tests {
 
     use super::*;
 
-    /// A node was killed, and started again with `process.roles=controller`. While it was the active controller, the broker that it had been
-    /// went on leading partitions that nobody served.
+    /// A node restarts with `process.roles=controller` and becomes the active controller. Its former broker must be
+    /// fenced, or that broker would remain the leader of partitions that no process serves.
     #[test]
     fn a_controller_that_is_no_broker_any_more_misses_the_one_that_it_was() {
         let silent = |is_broker| {

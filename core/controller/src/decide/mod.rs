@@ -1,4 +1,4 @@
-//! The controller's decisions, as a machine over its log.
+//! The controller's decisions, as a state machine over the metadata log.
 
 mod acls;
 mod alter;
@@ -46,70 +46,70 @@ pub use self::topics::check_topic_name;
 use crate::error::ApiError;
 use crate::{ControllerRequest, ControllerResponse, describe_quorum, host};
 
-/// Decides about the cluster's metadata. Its state is the newest appended [`Image`], and who was heard of when.
+/// Decides changes to the cluster's metadata. Its state is the latest appended [`Image`] and the broker sessions.
 #[derive(Clone, Debug)]
 pub struct Controller {
     image: Arc<Image>,
     liveness: Liveness,
 }
 
-/// What the controller decides about.
+/// An input of the controller.
 #[derive(Clone, Debug)]
 pub enum Request {
-    /// An empty directory starts a new cluster.
+    /// Bootstraps a new cluster from an empty directory.
     Found {
-        /// Its id.
+        /// The cluster id.
         cluster_id: String,
-        /// The member of the quorum that founds it.
+        /// The quorum member of the first node.
         founder: Option<RaftId>,
     },
     /// The controller's own broker has started.
     Register(Registration),
-    /// This controller decides from now on: every broker gets a fresh period to be heard of, but for the one that has
-    /// decided until now a short one. There was a reason to elect another.
+    /// This controller has become active. Every broker gets a new session. That of the previous active controller is
+    /// short, since its failure may have caused the election.
     BeginTerm {
-        /// Who has decided until now, if this controller knows.
+        /// The previous active controller, if known.
         last_active: Option<BrokerId>,
     },
     /// A connection to a broker broke.
     ConnectionLost {
-        /// Which broker.
+        /// The broker.
         broker: BrokerId,
-        /// Whether another one cannot be made.
+        /// Whether reconnecting has failed too.
         is_refused: bool,
     },
-    /// What [`StateMachine::poll_timeout`] has said is due.
+    /// The deadline from [`StateMachine::poll_timeout`] has passed.
     Timeout,
-    /// Somebody asks.
+    /// A request from a client or a broker.
     Ask {
-        /// Who.
+        /// Where the response goes.
         origin: Origin,
-        /// Random bits for what the decision must draw: deciding has none of its own.
+        /// Random bits for the decision, which has no source of randomness of its own.
         entropy: u128,
-        /// The same for keys: ids are made of `entropy`, and give it away.
+        /// Random bits for keys. Ids reveal `entropy`, so keys cannot use it.
         seed: Seed,
-        /// What.
+        /// The request.
         request: ControllerRequest,
     },
 }
 
 impl Controller {
-    /// A controller that knows nothing yet, on a broker with this configuration.
+    /// A controller with an empty image, on a node with this configuration.
     pub fn new(config: Arc<BrokerConfig>) -> Self {
         Self { image: Arc::new(Image::new(config)), liveness: Liveness::default() }
     }
 
-    /// A controller that knows this much, and nothing that is not in the log.
+    /// A controller with this image and no soft state.
     pub fn at(image: Arc<Image>) -> Self {
         Self { image, liveness: Liveness::default() }
     }
 
-    /// Takes note that the log was applied up to here.
+    /// Records that the log is applied up to `offset`.
     pub fn advance(&mut self, offset: Offset) {
         Arc::make_mut(&mut self.image).advance(offset);
     }
 
-    /// Everything that has been appended.
+    /// The image at the end of the log, including uncommitted records.
     pub fn image(&self) -> &Arc<Image> {
         &self.image
     }
@@ -138,7 +138,7 @@ impl StateMachine for Controller {
                 soft.extend(last_active.map(|broker| brokers::suspect(&draft, now, broker)));
             }
             Request::ConnectionLost { broker, is_refused: false } => soft.push(brokers::suspect(&draft, now, *broker)),
-            // Who does not listen any more has ended.
+            // The broker no longer accepts connections, so its process has ended.
             Request::ConnectionLost { broker, is_refused: true } => {
                 soft.push(Soft::Suspected { broker: *broker, deadline: now });
             }
@@ -234,7 +234,7 @@ impl Controller {
             Req::ListPartitionReassignments(request) => {
                 Resp::ListPartitionReassignments(reassignment::list(draft.image(), request))
             }
-            // The host of a quorum answers in its stead: without one, there is nothing to describe.
+            // `QuorumHost` handles these. Without a host there is no quorum.
             Req::DescribeQuorum(_) | Req::AddRaftVoter(_) | Req::RemoveRaftVoter(_) => {
                 refuse_request(request, &ErrorCode::NotController.into())
             }
@@ -265,7 +265,7 @@ impl Controller {
     }
 }
 
-/// Answers a request, and each of its parts, with an error.
+/// Builds the response that rejects a request, and each of its parts, with `error`.
 pub fn refuse_request(request: &ControllerRequest, error: &ApiError) -> ControllerResponse {
     use ControllerRequest as Req;
     use ControllerResponse as Resp;

@@ -14,7 +14,7 @@ use super::placement::{check_new_assignment, place};
 use super::topics::{decide_each, push_partition, spend};
 use crate::error::ApiError;
 
-/// Decides a CreatePartitions request. Every topic succeeds or fails by itself.
+/// Decides a CreatePartitions request. Each topic succeeds or fails independently.
 pub(super) fn decide_create(
     draft: &mut Draft,
     request: &CreatePartitionsRequest,
@@ -34,7 +34,7 @@ pub(super) fn decide_create(
     CreatePartitionsResponse { results, ..CreatePartitionsResponse::default() }
 }
 
-/// Answers every topic of a CreatePartitions request with the same error.
+/// Rejects every topic of a CreatePartitions request with the same error.
 pub(super) fn reject_create(request: &CreatePartitionsRequest, error: &ApiError) -> CreatePartitionsResponse {
     let results = request.topics.iter().map(|topic| outcome(topic, Some(error))).collect();
     CreatePartitionsResponse { results, ..CreatePartitionsResponse::default() }

@@ -1,11 +1,10 @@
-//! Which brokers get which replicas.
+//! Replica placement.
 //!
-//! Promised, as by Kafka, for brokers that are neither fenced nor about to stop nor drained (others are used only where
-//! there are too few of those):
-//! * The replicas of a partition lie in as many racks as there are, and as evenly over them as they can; brokers of which
-//!   no rack is known lie in one.
-//! * The leaders of a topic, and then its replicas, are spread evenly over the brokers; what cannot be even is made up
-//!   between topics.
+//! As in Kafka, the following holds for brokers that are not fenced, shutting down or drained. Other brokers are used
+//! only if there are too few of those.
+//! * A partition's replicas are spread as evenly as possible over all racks. Brokers without a rack count as one rack.
+//! * A topic's leaders, and then its replicas, are spread evenly over the brokers. Any remainder is balanced across
+//!   topics.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +14,7 @@ use highwater_wire::ErrorCode;
 
 use crate::error::ApiError;
 
-/// How many replicas a topic gets whose creator does not say, where there are enough brokers.
+/// The default replication factor, if there are enough brokers.
 pub(super) const SAFE_REPLICATION_FACTOR: usize = 3;
 
 /// How many partitions each broker leads and holds.
@@ -26,7 +25,7 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// By the preferences of all partitions, not by who happens to lead.
+    /// Counts preferred leaders, not current ones.
     pub fn of(image: &Image) -> Self {
         let mut load = Self::default();
         for (_, _, partition) in image.partitions() {
@@ -45,7 +44,7 @@ impl Load {
         }
     }
 
-    /// Puts the replica first that leads the fewest partitions.
+    /// Moves the replica whose broker leads the fewest partitions to the front.
     pub fn prefer_idle(&self, replicas: &mut [BrokerId]) {
         let idle = (0..replicas.len()).min_by_key(|at| self.leaders(replicas[*at]));
         if let Some(idle) = idle {
@@ -62,8 +61,8 @@ impl Load {
     }
 }
 
-/// How many replicas a topic gets whose creator does not say: what is configured, else three, or as many as there are
-/// brokers.
+/// The default replication factor: the configured one, or else the number of brokers that are not drained, at most
+/// three.
 pub(super) fn default_replication_factor(image: &Image) -> i16 {
     match image.broker_config().default_replication_factor {
         Some(factor) => factor,
@@ -74,8 +73,8 @@ pub(super) fn default_replication_factor(image: &Image) -> i16 {
     }
 }
 
-/// Assigns `replication_factor` brokers to each of `partitions` partitions, the preferred leader first. Where brokers are
-/// equal, it begins wherever `start` says.
+/// Assigns `replication_factor` brokers to each of `partitions` partitions, the preferred leader first. `start` breaks
+/// ties between brokers.
 ///
 /// # Errors
 /// If there are not enough brokers, or none that could lead.
@@ -130,14 +129,14 @@ fn place_one(image: &Image, brokers: &[&Broker], factor: usize, topic: &Load, ev
     replicas
 }
 
-/// The broker that is to take over a replica: none if all that could have one already.
+/// The broker to take over a replica; `None` if every candidate already has one.
 pub(super) fn replacement(image: &Image, staying: &[BrokerId], load: &Load) -> Option<BrokerId> {
     let free = image.brokers().filter(|broker| placement_penalty(image, broker) == 0 && !staying.contains(&broker.id));
     let best = free.min_by_key(|broker| (in_rack(image, broker, staying), load.replicas(broker.id), broker.id));
     best.map(|broker| broker.id)
 }
 
-/// How little a broker is wanted for new replicas.
+/// A broker's rank for new replicas. Lower is better.
 fn placement_penalty(image: &Image, broker: &Broker) -> u8 {
     match (image.is_active(broker.id), broker.is_drained) {
         (true, false) => 0,
@@ -152,10 +151,10 @@ fn in_rack(image: &Image, broker: &Broker, replicas: &[BrokerId]) -> usize {
     replicas.iter().filter(|replica| rack(replica) == broker.rack.as_ref()).count()
 }
 
-/// Checks an assignment of a new partition that was made by hand.
+/// Validates a manual assignment for a new partition.
 ///
 /// # Errors
-/// As [`check_assignment`], or if nobody could lead it.
+/// As [`check_assignment`], or if none of the brokers can lead.
 pub(super) fn check_new_assignment(image: &Image, brokers: &[i32]) -> Result<Vec<BrokerId>, ApiError> {
     let replicas = check_assignment(image, brokers)?;
     if replicas.iter().any(|replica| image.is_active(*replica)) {
@@ -165,7 +164,7 @@ pub(super) fn check_new_assignment(image: &Image, brokers: &[i32]) -> Result<Vec
     Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message))
 }
 
-/// Checks an assignment that was made by hand.
+/// Validates a manual assignment.
 ///
 /// # Errors
 /// If it is empty, repeats a broker or names one that does not exist.

@@ -11,7 +11,7 @@ use super::features::{check_limit, check_security};
 use super::topics::named_twice;
 use crate::error::ApiError;
 
-/// Decides an AlterClientQuotas request. An entity's changes are all made, or none.
+/// Decides an AlterClientQuotas request. The changes of each entity are atomic.
 pub(super) fn decide_alter(draft: &mut Draft, request: &AlterClientQuotasRequest) -> AlterClientQuotasResponse {
     let entries = request.entries.iter().map(|change| outcome(change, alter(draft, change).err().as_ref())).collect();
     if request.validate_only {
@@ -20,7 +20,7 @@ pub(super) fn decide_alter(draft: &mut Draft, request: &AlterClientQuotasRequest
     AlterClientQuotasResponse { entries, ..Default::default() }
 }
 
-/// Answers every entity of such a request with the same error.
+/// Rejects every entity of such a request with the same error.
 pub(super) fn reject_alter(request: &AlterClientQuotasRequest, error: &ApiError) -> AlterClientQuotasResponse {
     let entries = request.entries.iter().map(|change| outcome(change, Some(error))).collect();
     AlterClientQuotasResponse { entries, ..Default::default() }

@@ -1,8 +1,8 @@
-//! Moving replicas to other brokers.
+//! Partition reassignment.
 //!
-//! A partition under reassignment has its old replicas and its new ones, the new ones first; it loses the old ones when the
-//! new ones are in sync (see `transition`). Another reassignment, or none, may be asked for meanwhile: what only the first
-//! one would have added goes at once.
+//! During a reassignment a partition has both its new replicas, listed first, and its old ones. The old ones are
+//! removed when the new ones are in sync (see `transition`). A reassignment can be replaced or cancelled: replicas that
+//! only the earlier one was adding are then removed immediately.
 //!
 //! Sources: KIP-455, KIP-860.
 
@@ -25,7 +25,7 @@ use super::placement::check_assignment;
 use super::transition::Transition;
 use crate::error::ApiError;
 
-/// Decides an AlterPartitionReassignments request. Every partition succeeds or fails by itself.
+/// Decides an AlterPartitionReassignments request. Each partition succeeds or fails independently.
 pub(super) fn decide_alter(
     draft: &mut Draft,
     request: &AlterPartitionReassignmentsRequest,
@@ -46,19 +46,19 @@ pub(super) fn decide_alter(
     AlterPartitionReassignmentsResponse { allow_replication_factor_change: may_resize, responses, ..Default::default() }
 }
 
-/// Answers an AlterPartitionReassignments request with one error.
+/// Rejects an AlterPartitionReassignments request.
 pub(super) fn reject_alter(error: &ApiError) -> AlterPartitionReassignmentsResponse {
     let error_message = Some(error.message.clone());
     AlterPartitionReassignmentsResponse { error_code: error.code.code(), error_message, ..Default::default() }
 }
 
-/// Answers a ListPartitionReassignments request with one error.
+/// Rejects a ListPartitionReassignments request.
 pub(super) fn reject_list(error: &ApiError) -> ListPartitionReassignmentsResponse {
     let error_message = Some(error.message.clone());
     ListPartitionReassignmentsResponse { error_code: error.code.code(), error_message, ..Default::default() }
 }
 
-/// Answers ListPartitionReassignments.
+/// Handles a ListPartitionReassignments request.
 pub(super) fn list(image: &Image, request: &ListPartitionReassignmentsRequest) -> ListPartitionReassignmentsResponse {
     let ongoing = |topic: &Topic, indexes: Option<&[i32]>| {
         let is_wanted = |index: PartitionIndex| indexes.is_none_or(|indexes| indexes.contains(&index.0));
@@ -107,7 +107,7 @@ fn alter(draft: &mut Draft, name: &str, wanted: &ReassignablePartition, may_resi
 /// The reassignment of a partition to `target`.
 ///
 /// # Errors
-/// If too few would have everything without what an earlier reassignment has added.
+/// Too few complete replicas would remain without those that an earlier reassignment added.
 pub(super) fn towards(transition: Transition<'_>, target: Vec<BrokerId>) -> Result<Transition<'_>, ApiError> {
     let partition = transition.before();
     let before: Vec<_> = partition.replicas_before().collect();
@@ -118,8 +118,8 @@ pub(super) fn towards(transition: Transition<'_>, target: Vec<BrokerId>) -> Resu
     Ok(transition.with_replicas(replicas, adding, removing))
 }
 
-/// Whether enough of the ISR is left if at once only these replicas are, so that somebody leads on; and enough of all that have everything: the
-/// broker of the only whole copy may be down for a moment.
+/// Checks that `replicas` retain enough of the ISR to keep a leader, and enough of ISR and ELR together: the broker
+/// with the only complete replica may be down briefly.
 fn check_remaining(partition: &Partition, replicas: &[BrokerId]) -> Result<(), ApiError> {
     let keeps_enough = |members: &[BrokerId]| {
         let staying = members.iter().filter(|member| replicas.contains(member)).count();

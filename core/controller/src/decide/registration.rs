@@ -1,4 +1,4 @@
-//! Founding a cluster, registering brokers, handing out producer ids.
+//! Cluster bootstrap, broker registration and producer id allocation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ use super::features;
 use super::liveness::{Liveness, Soft, deadline};
 use super::transition::{Transition, transition_each};
 
-/// The feature that says how to read the metadata log itself, and the highest level that this version knows.
+/// The feature that versions the metadata log itself, and the highest level that this version supports.
 pub const METADATA_FEATURE: (&str, i32) = ("highwater.metadata", 1);
 
 /// A broker that has started.
@@ -31,7 +31,7 @@ pub const METADATA_FEATURE: (&str, i32) = ("highwater.metadata", 1);
 pub struct Registration {
     /// Its `node.id`.
     pub broker: BrokerId,
-    /// This start of its process.
+    /// The incarnation of its process.
     pub incarnation: Incarnation,
     /// Its data directory.
     pub directory_id: u128,
@@ -39,17 +39,17 @@ pub struct Registration {
     pub rack: Option<String>,
     /// Where it can be reached, by the listener's name.
     pub endpoints: Vec<Endpoint>,
-    /// The epoch that it had when it last stopped, if it has since lost nothing that was only in the page cache.
+    /// Its broker epoch at its last clean shutdown, if it has lost no data from the page cache since.
     pub previous_epoch: Option<i64>,
     /// The replicas that have lost their logs.
     pub lost: BTreeSet<PartitionId>,
-    /// Where the directory is not the one that the broker had: the partitions that are there, and nowhere else.
+    /// If the data directory is not the registered one: the partitions in it that have no other replica.
     pub sole: BTreeSet<PartitionId>,
-    /// The time in which its page cache has lost nothing, if that is known.
+    /// Identifies the period in which its page cache has lost no data, if known.
     pub page_cache_id: Option<u128>,
-    /// What its version knows.
+    /// The capability level of its version.
     pub knowledge: Knowledge,
-    /// Its master keys, the one that it prefers first.
+    /// Its master keys, the preferred one first.
     pub master_keys: Vec<MasterKeyId>,
 }
 
@@ -82,10 +82,10 @@ impl Registration {
         }
     }
 
-    /// What a broker has sent to its controller.
+    /// Parses a BrokerRegistration request.
     ///
     /// # Errors
-    /// If it has not exactly one data directory.
+    /// The request does not name exactly one data directory.
     pub fn from_request(request: &BrokerRegistrationRequest) -> Result<Self, ErrorCode> {
         let [named] = request.log_dirs[..] else { return Err(ErrorCode::InvalidRegistration) };
         let directory_id = if request.directory_id == Uuid::ZERO { named } else { request.directory_id };
@@ -95,7 +95,7 @@ impl Registration {
             port: listener.port.into(),
             security_protocol: listener.security_protocol.into(),
         };
-        // A version that knows transactions and no more says so by its features alone.
+        // A version whose highest capability is transactions announces that only in its features.
         let has_transactions = request.features.iter().any(|feature| feature.name == TRANSACTION_VERSION);
         Ok(Self {
             broker: BrokerId(request.broker_id),
@@ -112,7 +112,7 @@ impl Registration {
         })
     }
 
-    /// What the broker sends to its controller.
+    /// Builds the BrokerRegistration request.
     pub fn to_request(&self, cluster_id: &str) -> BrokerRegistrationRequest {
         let listeners = self.endpoints.iter().map(|endpoint| Listener {
             name: endpoint.listener.clone(),
@@ -120,7 +120,8 @@ impl Registration {
             port: u16::try_from(endpoint.port).expect("it was a listener's"),
             security_protocol: i16::try_from(endpoint.security_protocol).expect("it was a listener's"),
         });
-        // A controller that does not read what is lost must take the directory for another one, which no other start names.
+        // An older controller ignores `lost_replicas`. It must see a different directory id, which no other incarnation
+        // uses.
         let is_whole = self.lost.is_empty();
         let named = if is_whole { self.directory_id } else { self.incarnation.0 };
         BrokerRegistrationRequest {
@@ -165,7 +166,7 @@ fn to_wire(replicas: &BTreeSet<PartitionId>) -> Vec<Replicas> {
     topics.into_iter().map(|(topic, partitions)| Replicas { topic_id: Uuid(topic.0), partitions }).collect()
 }
 
-/// Decides the first records of a log.
+/// Decides the first records of a new cluster.
 pub(super) fn decide_bootstrap(draft: &mut Draft, cluster_id: &str, founder: Option<RaftId>) {
     assert!(draft.image().cluster_id().is_empty(), "a cluster is founded once");
     draft.push(Record::Cluster(ClusterRecord {
@@ -181,7 +182,7 @@ pub(super) fn decide_bootstrap(draft: &mut Draft, cluster_id: &str, founder: Opt
     }
 }
 
-/// Decides a registration that has come as a request.
+/// Decides a BrokerRegistration request.
 pub(super) fn decide_request(
     draft: &mut Draft,
     liveness: &Liveness,
@@ -207,23 +208,24 @@ pub(super) fn decide_request(
     }
 }
 
-/// Whether another process with the broker's id is alive. A directory has one process at a time, so who comes with the same
-/// one has taken its predecessor's place.
+/// Whether another live process has the broker's id. Only one process can use a directory at a time, so a registration
+/// with the same directory replaces its predecessor.
 fn is_duplicate(image: &Image, liveness: &Liveness, now: Instant, registration: &Registration) -> bool {
     let Some(before) = image.broker(registration.broker) else { return false };
-    // A controller that had no processor finds every session over, and fences nobody before it has read what waits for it.
+    // After a process pause all sessions look expired, and the controller fences no broker before it has read its
+    // pending input.
     let awaits_fence = !before.is_fenced && before.id != image.broker_config().node_id;
     before.directory_id != registration.directory_id
         && (awaits_fence || liveness.is_alive(image, before.id, now))
         && !planted::is(Bug::RegistrationUnchecked)
 }
 
-/// Answers a registration with an error.
+/// Rejects a registration.
 pub(super) fn reject_registration(code: ErrorCode) -> BrokerRegistrationResponse {
     BrokerRegistrationResponse { error_code: code.code(), ..Default::default() }
 }
 
-/// Who has registered is alive.
+/// A successful registration starts the broker's session.
 pub(super) fn contact(
     image: &Image,
     now: Instant,
@@ -238,9 +240,9 @@ pub(super) fn contact(
     })
 }
 
-/// Decides a registration; gives the broker's epoch. A new incarnation resumes no epoch: whatever its broker leads, somebody
-/// leads in a new one, since what it had promised before may be forgotten. It is fenced until it has caught up with the
-/// metadata, but for the controller itself, which has.
+/// Decides a registration, and returns the broker epoch. Each partition that the broker led gets a new leader epoch,
+/// because a new incarnation may have lost what it promised in the old one. The broker is fenced until it has caught up
+/// with the metadata, unless it is the active controller.
 pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration) -> i64 {
     let id = registration.broker;
     let before = draft.image().broker(id).cloned();
@@ -277,19 +279,20 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
     epoch
 }
 
-/// Which replicas of a broker have lost what counted, so that nobody may take them for complete, besides those that it names.
-/// Synced bytes are lost with directories only: a broker that finds damage among them does not start.
+/// The acknowledged data that a broker may have lost, besides the replicas that it reports as lost. Affected replicas
+/// no longer count as complete. Fsynced data is lost only with its directory: a broker that finds it corrupt does not
+/// start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Loss {
     Nothing,
-    /// What was not synced.
+    /// Data that was not fsynced.
     PageCache,
     Everything,
 }
 
 impl Loss {
     fn of(registration: &Registration, before: Option<&Broker>) -> Self {
-        // A broker that nobody knows is in no ISR and in no ELR.
+        // An unregistered broker is in no ISR or ELR.
         let Some(before) = before else { return Self::Nothing };
         if registration.directory_id != before.directory_id {
             Self::Everything
@@ -303,8 +306,8 @@ impl Loss {
         }
     }
 
-    /// Whether the replica of this partition is among them. A sole replica that has something stays what it is: to wait for
-    /// a better one would be in vain.
+    /// Whether the loss affects the replica of this partition. A sole replica that still has data stays eligible, since
+    /// there is no better one to wait for.
     fn concerns(self, transition: &Transition<'_>, registration: &Registration, id: PartitionId) -> bool {
         let is_sole = transition.before().replicas.len() == 1;
         if registration.lost.contains(&id) && !planted::is(Bug::LostReplicaKept) {
@@ -322,13 +325,13 @@ impl Loss {
     }
 }
 
-/// Whether only the broker's process has ended since it registered last, and not its machine.
+/// Whether only the broker's process has restarted since its last registration, and not its machine.
 fn has_kept_page_cache(registration: &Registration, before: &Broker) -> bool {
     let is_same = registration.page_cache_id == before.page_cache_id;
     registration.page_cache_id.is_some() && is_same && !planted::is(Bug::KillCountsAsPowerLoss)
 }
 
-/// Decides which producer ids a broker gets.
+/// Allocates a block of producer ids to a broker.
 pub(super) fn decide_producer_ids(
     draft: &mut Draft,
     request: &AllocateProducerIdsRequest,
@@ -343,7 +346,7 @@ pub(super) fn decide_producer_ids(
     }
 }
 
-/// Answers that a broker gets no producer ids.
+/// Rejects an AllocateProducerIds request.
 pub(super) fn reject_producer_ids(error: ErrorCode) -> AllocateProducerIdsResponse {
     AllocateProducerIdsResponse { error_code: error.code(), ..Default::default() }
 }

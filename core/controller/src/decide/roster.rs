@@ -1,9 +1,9 @@
-//! Who is a node, where nodes know each other by their keys: invitations, admissions, and the end of both.
+//! The roster of a secure cluster: invitations, admission of node keys, and revocation.
 //!
 //! Invariants:
-//! * An invitation admits one key. The same key may ask again, since an answer may be lost.
-//! * A key without an invitation is admitted only while no other node has one.
-//! * The roster's version rises with every change of its keys.
+//! * An invitation admits one key. The same key may retry, since a response may be lost.
+//! * A key without an invitation is admitted only while no other node has a key.
+//! * The roster's version increases with every change of its keys.
 
 use highwater_base::Address;
 use highwater_base::ids::BrokerId;
@@ -23,7 +23,7 @@ pub(super) fn decide_invite(draft: &mut Draft, now_ms: i64, request: &InviteNode
     invite(draft, now_ms, request).unwrap_or_else(|error| reject_invite(&error))
 }
 
-/// Answers an InviteNode request with an error.
+/// Rejects an InviteNode request.
 pub(super) fn reject_invite(error: &ApiError) -> InviteNodeResponse {
     let error_message = Some(error.message.clone());
     InviteNodeResponse { error_code: error.code.code(), error_message, ..Default::default() }
@@ -47,7 +47,7 @@ pub(super) fn decide_admit(draft: &mut Draft, now_ms: i64, request: &AdmitNodeRe
     AdmitNodeResponse { roster_version: roster.version, key_hashes, ..Default::default() }
 }
 
-/// Answers an AdmitNode request with an error.
+/// Rejects an AdmitNode request.
 pub(super) fn reject_admit(error: &ApiError) -> AdmitNodeResponse {
     let error_message = Some(error.message.clone());
     AdmitNodeResponse { error_code: error.code.code(), error_message, ..Default::default() }
@@ -59,15 +59,15 @@ pub(super) fn knows(image: &Image, node: BrokerId) -> bool {
     roster.key_of(node).is_some() || roster.invitations.iter().any(|invitation| invitation.node_id == node.0)
 }
 
-/// Takes the key and the invitations of a node that is forgotten.
+/// Revokes the key and the invitations of a node that is being unregistered.
 pub(super) fn revoke(draft: &mut Draft, now_ms: i64, node: BrokerId) {
     if knows(draft.image(), node) {
         draft.push(Record::Roster(without(draft.image().roster(), node, now_ms)));
     }
 }
 
-/// The next version of a roster, with nothing of `node`. Versions follow the clock, so that they go on rising after `quorum recover`
-/// has dropped changes that some nodes have seen.
+/// The next version of a roster, without `node`. Versions follow the clock, so that they keep increasing after `quorum
+/// recover` has dropped changes that some nodes have seen.
 fn without(roster: &Roster, node: BrokerId, now_ms: i64) -> Roster {
     let mut next = Roster { version: roster.version.saturating_add(1).max(now_ms), ..roster.clone() };
     next.nodes.retain(|key| key.node_id != node.0);
@@ -102,14 +102,14 @@ fn invite(draft: &mut Draft, now_ms: i64, request: &InviteNodeRequest) -> Result
     Ok(response)
 }
 
-/// An id that nobody has, has had or is invited for: partitions may still name a broker that was forgotten.
+/// An id that was never used and has no invitation: partitions may still name an unregistered broker.
 fn next_node_id(image: &Image, roster: &Roster) -> Result<i32, ApiError> {
     let invited = roster.invitations.iter().map(|invitation| invitation.node_id);
     let highest = image.brokers().map(|broker| broker.id.0).chain(invited).fold(roster.node_id_max, i32::max);
     highest.checked_add(1).ok_or_else(|| invalid("there is no higher node.id: name one".to_owned()))
 }
 
-/// A node that can let `invited` in: this one, or else a broker that runs.
+/// The node that `invited` should contact to join: this one, or else a running broker.
 fn join_contact(image: &Image, invited: BrokerId) -> Result<(&NodeKey, Address), ApiError> {
     let (config, roster) = (image.broker_config(), image.roster());
     let own = config.internal_listener().map(|listener| {
@@ -207,7 +207,7 @@ mod tests {
         decide_invite(draft, now_ms, &InviteNodeRequest { node_id: -1, secret_hash: hash(secret), valid_ms: MINUTE_MS })
     }
 
-    /// How many keys the roster has then.
+    /// Returns the resulting number of keys in the roster.
     fn admit(draft: &mut Draft, now_ms: i64, (node_id, key, secret): (i32, u8, Option<u8>)) -> Result<usize, String> {
         let secret_hash = secret.map(hash).unwrap_or_default();
         let request = AdmitNodeRequest { node_id, key_hash: hash(key), secret_hash, is_passed_on: true };

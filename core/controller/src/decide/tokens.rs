@@ -1,6 +1,6 @@
-//! Delegation tokens (KIP-48). The broker that was asked has checked who may make one for whom, and has named the requester.
+//! Delegation tokens (KIP-48). The broker that received the request has authorized it and filled in the requester.
 //!
-//! Deliberately absent: a timer. A token that has expired lets nobody in, and goes when the next one is made.
+//! Deliberately absent: a timer. An expired token fails authentication, and is removed when the next token is created.
 
 use highwater_base::limits::{TOKEN_RENEWERS_MAX, TOKENS_MAX};
 use highwater_base::time::WallMs;
@@ -44,7 +44,7 @@ pub(super) fn decide_create(
     }
 }
 
-/// Answers it without a token.
+/// Builds a CreateDelegationToken response without a token.
 pub(super) fn reject_create(request: &CreateDelegationTokenRequest, code: ErrorCode) -> CreateDelegationTokenResponse {
     let (principal_type, principal_name) = token_owner(request);
     CreateDelegationTokenResponse {
@@ -60,7 +60,7 @@ pub(super) fn reject_create(request: &CreateDelegationTokenRequest, code: ErrorC
     }
 }
 
-/// Type and name of the principal in whose name a new token is to act.
+/// The type and name of the principal that owns a new token.
 pub fn token_owner(request: &CreateDelegationTokenRequest) -> (&str, &str) {
     match request.owner_principal_name.as_deref() {
         None | Some("") => (Principal::USER_TYPE, &request.requester),
@@ -82,7 +82,7 @@ pub(super) fn decide_renew(
     })
 }
 
-/// Answers it with an error.
+/// Rejects a RenewDelegationToken request.
 pub(super) fn reject_renew(code: ErrorCode) -> RenewDelegationTokenResponse {
     RenewDelegationTokenResponse { error_code: code.code(), expiry_timestamp_ms: -1, ..Default::default() }
 }
@@ -100,7 +100,7 @@ pub(super) fn decide_expire(
     })
 }
 
-/// Answers it with an error.
+/// Rejects an ExpireDelegationToken request.
 pub(super) fn reject_expire(code: ErrorCode) -> ExpireDelegationTokenResponse {
     ExpireDelegationTokenResponse { error_code: code.code(), expiry_timestamp_ms: -1, ..Default::default() }
 }
@@ -132,7 +132,8 @@ fn new_token<'a>(
     Ok((token, config))
 }
 
-/// Lets the token with this secret expire after a time, or go at once if that is negative. Returns when it expires.
+/// Sets the token with this HMAC to expire after `period_ms`, or removes it if that is negative. Returns the expiry
+/// time.
 fn end_after(draft: &mut Draft, hmac: &[u8], requester: &str, now: WallMs, period_ms: i64) -> Result<i64, ErrorCode> {
     let key = &config(draft.image())?.secret_key;
     let found = draft.image().access().tokens().find(|(id, _)| is_token_hmac(key, id, hmac));
@@ -154,7 +155,7 @@ fn config(image: &Image) -> Result<&TokenConfig, ErrorCode> {
     image.broker_config().access.tokens.as_ref().ok_or(ErrorCode::DelegationTokenAuthDisabled)
 }
 
-/// What a client wishes for, where nothing above 0 means the limit.
+/// The requested duration, capped at the limit. Zero or less means the limit.
 fn at_most(limit_ms: i64, requested_ms: i64) -> i64 {
     if requested_ms > 0 { requested_ms.min(limit_ms) } else { limit_ms }
 }

@@ -23,10 +23,10 @@ use super::placement::{check_new_assignment, default_replication_factor, place};
 use super::transition::first_state;
 use crate::error::ApiError;
 
-/// Checks a topic's name.
+/// Validates a topic name.
 ///
 /// # Errors
-/// What is wrong with it.
+/// The name is invalid. The message says why.
 pub fn check_topic_name(name: &str) -> Result<(), ApiError> {
     let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     let message = match name {
@@ -43,7 +43,7 @@ pub fn check_topic_name(name: &str) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::InvalidTopicException, message))
 }
 
-/// Decides a CreateTopics request. Every topic succeeds or fails by itself.
+/// Decides a CreateTopics request. Each topic succeeds or fails independently.
 pub(super) fn decide_create(
     draft: &mut Draft,
     request: &CreateTopicsRequest,
@@ -70,16 +70,16 @@ pub(super) fn decide_create(
     CreateTopicsResponse { topics, ..CreateTopicsResponse::default() }
 }
 
-/// Answers every topic of a CreateTopics request with the same error.
+/// Rejects every topic of a CreateTopics request with the same error.
 pub(super) fn reject_create(request: &CreateTopicsRequest, error: &ApiError) -> CreateTopicsResponse {
     let topics = request.topics.iter().map(|topic| create_error(&topic.name, error)).collect();
     CreateTopicsResponse { topics, ..CreateTopicsResponse::default() }
 }
 
-/// Decides a DeleteTopics request. Every topic succeeds or fails by itself.
+/// Decides a DeleteTopics request. Each topic succeeds or fails independently.
 pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteTopicsRequest) -> DeleteTopicsResponse {
     let wanted = wanted_deletions(request);
-    // What is named by both its name and its id is refused by itself.
+    // An entry with both a name and an id is rejected separately.
     let named = wanted.iter().filter(|topic| topic.name.is_none() || topic.topic_id == Uuid::ZERO);
     let names = named_twice(named.clone().filter_map(|topic| topic.name.as_deref()));
     let ids = named_twice(named.map(|topic| topic.topic_id).filter(|id| *id != Uuid::ZERO));
@@ -109,13 +109,13 @@ pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteTopicsRequest) ->
     DeleteTopicsResponse { responses, ..DeleteTopicsResponse::default() }
 }
 
-/// Answers every topic of a DeleteTopics request with the same error.
+/// Rejects every topic of a DeleteTopics request with the same error.
 pub(super) fn reject_delete(request: &DeleteTopicsRequest, error: &ApiError) -> DeleteTopicsResponse {
     let responses = wanted_deletions(request).iter().map(|topic| delete_error(topic, error)).collect();
     DeleteTopicsResponse { responses, ..DeleteTopicsResponse::default() }
 }
 
-/// Decides every topic that a request names, once and in its order; what is named twice is refused.
+/// Decides each topic of a request once, in order. A topic that is named twice is rejected.
 pub(super) fn decide_each<'a, T, R>(
     topics: &'a [T],
     name: impl Fn(&T) -> &str,
@@ -150,14 +150,14 @@ pub(super) fn push_partition(draft: &mut Draft, id: TopicId, index: usize, repli
     draft.push(Record::Partition(record));
 }
 
-/// Takes `wanted` new partitions off what one request may create.
+/// Deducts `wanted` new partitions from the request's budget.
 pub(super) fn spend(budget: &mut usize, wanted: usize) -> Result<(), ApiError> {
     let message = "the request creates too many partitions at once";
     *budget = budget.checked_sub(wanted).ok_or_else(|| ApiError::new(ErrorCode::PolicyViolation, message))?;
     Ok(())
 }
 
-/// Different bits for each thing that one decision draws: a Weyl sequence, which repeats only after 2^128 steps.
+/// Distinct bits for each random value of one decision: a Weyl sequence, with a period of 2^128.
 struct Entropy(pub u128);
 
 impl Iterator for Entropy {
@@ -169,7 +169,7 @@ impl Iterator for Entropy {
     }
 }
 
-/// How many partitions a request asks for, whether they can be made or not.
+/// How many partitions a request asks for, valid or not.
 fn created_partitions(image: &Image, request: &CreateTopicsRequest) -> i64 {
     let count = |topic: &CreatableTopic| match (topic.assignments.len(), topic.num_partitions) {
         (0, -1) => i64::from(image.broker_config().num_partitions),
@@ -302,7 +302,7 @@ fn checked_configs(image: &Image, topic: &CreatableTopic) -> Result<Configs, Api
         configs.insert(config.name.clone(), value.clone());
     }
     if image.broker_config().encryption.is_default {
-        // Written into the topic, which stays what it is when the broker's key changes.
+        // Stored in the topic's configuration, so that a change of the broker default does not affect the topic.
         configs.entry(ENCRYPTION.to_owned()).or_insert_with(|| "on".to_owned());
     }
     configs.iter().try_for_each(|(name, value)| check_topic_value(name, value))?;
@@ -310,8 +310,8 @@ fn checked_configs(image: &Image, topic: &CreatableTopic) -> Result<Configs, Api
     Ok(configs)
 }
 
-/// An id that no topic has and that stands for nothing else: Kafka gives 0 and 1 meanings of their own, and an id that
-/// starts with `-` looks like an option to command-line tools.
+/// An unused topic id. Kafka reserves 0 and 1, and an id that starts with `-` looks like an option to command-line
+/// tools.
 fn new_topic_id(image: &Image, entropy: u128) -> TopicId {
     let is_free =
         |id: &TopicId| id.0 > 1 && !Uuid(id.0).to_string().starts_with('-') && image.topic_by_id(*id).is_none();

@@ -1,16 +1,16 @@
-//! How a partition gets from one state to the next. Every change of an existing partition passes through here, and this is
-//! the only place where a leader is elected.
+//! Partition state transitions. Every change of an existing partition passes through here, and this is the only place
+//! where a leader is elected.
 //!
-//! Whatever a change is about, the state that it leads to is *settled*:
-//! * No fenced broker is in the ISR, and one that wants to stop only where nobody else is.
-//! * A reassignment whose new replicas are in sync, enough of them, is complete.
-//! * Whoever leaves an ISR that is then below its minimum goes over to the ELR, unless it has lost bytes (KIP-966): the
-//!   high watermark does not move without it.
-//! * If anybody of ISR or ELR can lead, somebody does. Nobody else ever does, not even who led last, unless an unclean
-//!   election is allowed.
+//! Invariants of the state after every transition:
+//! * No fenced broker is in the ISR. A broker in controlled shutdown stays only if too few other members are active.
+//! * A reassignment is complete once enough of its target replicas, including all added ones, are in sync.
+//! * A replica that leaves an ISR which is then below its minimum joins the ELR, unless it has lost data (KIP-966): the
+//!   high watermark cannot advance without it.
+//! * If a member of the ISR or ELR can lead, the partition has a leader. No other replica is elected, not even the last
+//!   leader, unless an unclean election is allowed.
 //!
-//! Sources: KIP-497, KIP-841, KIP-966, KIP-455 (reassignments). Unlike Kafka, a removed reason for an ELR removes the ELR,
-//! and not every change of the minimum.
+//! Sources: KIP-497, KIP-841, KIP-966, KIP-455 (reassignments). Unlike Kafka, a change of the minimum clears the ELR
+//! only if the ISR then reaches the minimum.
 
 use std::cmp::Reverse;
 
@@ -22,18 +22,18 @@ use highwater_metadata::{Image, Partition, Topic};
 use super::draft::Draft;
 use super::placement::SAFE_REPLICATION_FACTOR;
 
-/// Who is elected, if there is a choice.
+/// The election policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Election {
-    /// Who leads goes on, where it can.
+    /// Keeps the current leader if possible.
     Keep,
-    /// The preferred leader, if it is in sync; else as before.
+    /// Elects the preferred leader if it is in sync; otherwise as [`Election::Keep`].
     Preferred,
-    /// As [`Election::Keep`], but if nobody who has everything lives, anybody will do.
+    /// As [`Election::Keep`], but elects any active replica if no complete one is available.
     Unclean,
 }
 
-/// A change of one partition in the making.
+/// A change of one partition, under construction.
 pub(super) struct Transition<'a> {
     image: &'a Image,
     topic: &'a Topic,
@@ -45,13 +45,13 @@ pub(super) struct Transition<'a> {
 }
 
 impl<'a> Transition<'a> {
-    /// A change of nothing yet.
+    /// A transition without changes.
     pub fn new(image: &'a Image, topic: &'a Topic, before: &'a Partition) -> Self {
         let after = before.clone();
         Self { image, topic, before, after, election: Election::Keep, lost: None, is_new_term: false }
     }
 
-    /// The state that is changed.
+    /// The state before the transition.
     pub fn before(&self) -> &'a Partition {
         self.before
     }
@@ -61,14 +61,14 @@ impl<'a> Transition<'a> {
         self.topic
     }
 
-    /// The leader proposes another ISR.
+    /// Sets the ISR that the leader proposes.
     pub fn with_isr(mut self, isr: Vec<BrokerId>, is_recovering: bool) -> Self {
         self.after.isr = isr;
         self.after.is_recovering = is_recovering;
         self
     }
 
-    /// The replicas are to be these, of which some are new and some will go.
+    /// Sets the replicas, and which of them are being added and removed.
     pub fn with_replicas(mut self, replicas: Vec<BrokerId>, adding: Vec<BrokerId>, removing: Vec<BrokerId>) -> Self {
         self.after.isr.retain(|member| replicas.contains(member));
         self.after.replicas = replicas;
@@ -77,38 +77,39 @@ impl<'a> Transition<'a> {
         self
     }
 
-    /// This replica has lost bytes that counted.
+    /// Removes a replica that has lost acknowledged data from the ISR and the ELR.
     pub fn without(mut self, lost: BrokerId) -> Self {
         self.after.isr.retain(|member| *member != lost);
         self.lost = Some(lost);
         self
     }
 
-    /// Records that were only written count, and are to be synced from now on. A new epoch tells what followers have since.
+    /// Marks that acknowledged records may be only in the page cache, although the topic now requires fsync. A new
+    /// leader epoch tells which records followers have received since.
     pub fn cached(mut self) -> Self {
         self.after.is_cached = true;
         self.in_new_term()
     }
 
-    /// The ISR has synced all that counts.
+    /// Marks that the ISR has fsynced all acknowledged records.
     pub fn synced(mut self) -> Self {
         self.after.is_cached = false;
         self
     }
 
-    /// Whoever leads, leads in a new epoch: what it promised in the old one may be forgotten.
+    /// Forces a new leader epoch: the leader may have lost what it promised in the old one.
     pub fn in_new_term(mut self) -> Self {
         self.is_new_term = true;
         self
     }
 
-    /// Says who is elected, if there is a choice.
+    /// Sets the election policy.
     pub fn electing(mut self, election: Election) -> Self {
         self.election = election;
         self
     }
 
-    /// The settled state, or none if nothing changes.
+    /// The resulting state; `None` if nothing changes.
     pub fn finish(mut self) -> Option<Partition> {
         self.retire();
         self.maybe_complete();
@@ -117,7 +118,7 @@ impl<'a> Transition<'a> {
         self.after.elr = if is_clean { self.eligible() } else { Vec::new() };
         self.after.last_known_leader = match self.after.leader {
             Some(_) => None,
-            // Who has lost its log is the worst choice of all.
+            // A replica that lost its log is elected last.
             None => self.before.leader.or(self.before.last_known_leader).filter(|last| self.lost != Some(*last)),
         };
         let has_lost_replica = self.before.replicas.iter().any(|replica| !self.after.replicas.contains(replica));
@@ -134,19 +135,20 @@ impl<'a> Transition<'a> {
         Some(self.after)
     }
 
-    /// Takes out of the ISR who must not be in it.
+    /// Removes fenced and stopping brokers from the ISR.
     fn retire(&mut self) {
         let image = self.image;
         self.after.isr.retain(|member| image.is_unfenced(*member));
-        // Without enough others, nothing is gained by whoever leaves early.
+        // Removing a stopping broker early gains nothing if the ISR would fall below its minimum.
         let active = self.after.isr.iter().filter(|member| image.is_active(**member)).count();
         if active >= minimum(image, self.topic, &self.after) {
             self.after.isr.retain(|member| image.is_active(*member));
         }
     }
 
-    /// Ends a reassignment whose new replicas are in sync, if those that stay are enough: as many as records have needed so far. Else
-    /// a partition that goes from three replicas to two could drop one that has everything, and keep one that is about to be lost.
+    /// Completes a reassignment whose new replicas are in sync, if the remaining ISR meets both the old and the new
+    /// minimum. Otherwise a partition that shrinks from three replicas to two could drop a complete replica and keep
+    /// one that is about to be lost.
     fn maybe_complete(&mut self) {
         if !self.after.is_reassigning() {
             return;
@@ -162,7 +164,7 @@ impl<'a> Transition<'a> {
         }
     }
 
-    /// Elects a leader, if there must be another one. Tells whether it has everything that was acknowledged.
+    /// Elects a leader if a new one is needed. Returns false if the election is unclean.
     fn elect(&mut self) -> bool {
         self.after.leader = self.best(&self.after.isr);
         if self.after.leader.is_some() {
@@ -179,7 +181,7 @@ impl<'a> Transition<'a> {
         leader.is_none() || is_clean
     }
 
-    /// Who may lead although it may lack something, if that is allowed: best who led last.
+    /// The leader for an unclean election, if one is allowed. The last leader is preferred.
     fn any(&self) -> Option<BrokerId> {
         let is_allowed = self.election == Election::Unclean || self.topic.config.unclean_leader_election_enable;
         let candidates = self.candidates(&self.after.replicas);
@@ -193,7 +195,7 @@ impl<'a> Transition<'a> {
         brokers.iter().copied().filter(|broker| self.image.is_active(*broker)).collect()
     }
 
-    /// The one that is to lead.
+    /// The best leader among `candidates`.
     fn best(&self, candidates: &[BrokerId]) -> Option<BrokerId> {
         let rank = |broker: &BrokerId| {
             let is_wanted = self.image.broker(*broker).is_some_and(|broker| !broker.is_drained);
@@ -211,7 +213,7 @@ impl<'a> Transition<'a> {
         candidates.iter().copied().min_by_key(rank)
     }
 
-    /// Who else has all that was ever below the high watermark.
+    /// The ELR: the replicas outside the ISR that have all records up to the high watermark.
     fn eligible(&self) -> Vec<BrokerId> {
         let stays = |member: &BrokerId| {
             let is_lost = self.lost == Some(*member) && !planted::is(Bug::LostReplicaEligible);
@@ -228,7 +230,7 @@ impl<'a> Transition<'a> {
     }
 }
 
-/// Takes the partitions that are concerned through a change; tells how many get to another state.
+/// Applies `change` to the partitions that `concerned` selects. Returns how many changed.
 pub(super) fn transition_all(
     draft: &mut Draft,
     concerned: impl Fn(&Topic, &Partition) -> bool,
@@ -237,7 +239,7 @@ pub(super) fn transition_all(
     transition_each(draft, concerned, |_, transition| change(transition))
 }
 
-/// As [`transition_all`], for a change that is not the same for every partition.
+/// As [`transition_all`], for a change that depends on the partition.
 pub(super) fn transition_each(
     draft: &mut Draft,
     concerned: impl Fn(&Topic, &Partition) -> bool,
@@ -257,8 +259,8 @@ pub(super) fn transition_each(
     count
 }
 
-/// The record of a partition that did not exist before, one of whose brokers at least is running. While those that run are
-/// too few for the high watermark to move, the others lack nothing either.
+/// The record of a new partition, which needs at least one active replica. If the active replicas are too few for the
+/// high watermark to advance, the others miss no records and start in the ELR.
 pub(super) fn first_state(
     image: &Image,
     topic: &Topic,
@@ -289,8 +291,9 @@ pub(super) fn first_state(
     partition.to_record(topic.id, index)
 }
 
-/// How many replicas must be in sync: what was set, else two of the three that there are, or were before a reassignment. What cannot
-/// be reached while a partition has fewer replicas, before or after a reassignment, does not count.
+/// The effective `min.insync.replicas`: the configured value, or else 2 if the partition has at least three replicas
+/// (before any reassignment in progress). It is capped at the smaller replication factor, before or after the
+/// reassignment.
 fn minimum(image: &Image, topic: &Topic, partition: &Partition) -> usize {
     let factor = match partition.is_reassigning() && planted::is(Bug::MinimumOfAllReplicas) {
         true => partition.replicas.len(),

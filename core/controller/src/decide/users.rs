@@ -1,4 +1,4 @@
-//! Users and their passwords (KIP-554).
+//! SCRAM credentials (KIP-554).
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use super::features::{check_limit, check_security};
 use super::topics::named_twice;
 use crate::error::ApiError;
 
-/// Decides an AlterUserScramCredentials request. A user's changes are all made, or none.
+/// Decides an AlterUserScramCredentials request. The changes of each user are atomic.
 pub(super) fn decide_alter(
     draft: &mut Draft,
     request: &AlterUserScramCredentialsRequest,
@@ -43,7 +43,7 @@ pub(super) fn decide_alter(
     AlterUserScramCredentialsResponse { results: results.collect(), ..Default::default() }
 }
 
-/// Answers every user of such a request with the same error.
+/// Rejects every user of such a request with the same error.
 pub(super) fn reject_alter(
     request: &AlterUserScramCredentialsRequest,
     error: &ApiError,

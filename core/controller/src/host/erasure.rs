@@ -1,4 +1,4 @@
-//! Every node erases retired keys from its own files, and says when it has.
+//! Erasure of retired keys. Each node erases them from its own files, and reports when it is done.
 
 use std::io;
 
@@ -37,10 +37,10 @@ impl QuorumHost {
     }
 }
 
-/// Every wrapped data key that can be found in a data directory, oldest first, whether the metadata still have it or not.
+/// Every wrapped data key in a data directory, oldest first, including those that were removed from the metadata.
 ///
 /// # Errors
-/// An I/O error, or the metadata are damaged or of a newer version.
+/// An I/O error, or the metadata is corrupt or of a newer version.
 pub fn stored_data_keys(disk: &mut dyn Disk) -> io::Result<Vec<DataKeyRecord>> {
     let mut keys = Vec::new();
     for payload in stored_payloads(disk, &LogPath::root().join(METADATA_LOG))? {

@@ -1,12 +1,12 @@
-//! Who votes, where somebody asks for it: AddRaftVoter and RemoveRaftVoter on the quorum's leader.
+//! Manual voter changes: AddRaftVoter and RemoveRaftVoter on the quorum's leader.
 //!
-//! An answer waits until the change is in force, and one change is made at a time. A leader that is to lose its vote gives
-//! the lead away first, and has whoever asks ask its successor.
+//! One change runs at a time, and its response waits until it is in effect. A leader that is to be removed transfers
+//! leadership first, and the client retries with the new leader.
 //!
-//! Who is removed goes on as a member without a vote, and gets none by itself ([`Member::is_dismissed`]). A broker that is
-//! forgotten is a member no longer.
+//! A removed voter remains a learner, and is not promoted automatically ([`Member::is_dismissed`]). An unregistered
+//! broker leaves the quorum.
 //!
-//! Source: KIP-853. Kafka lets a voter be removed whose absence leaves no majority of voters that answer; we do not.
+//! Source: KIP-853. Unlike Kafka, the leader rejects a removal that would leave no majority of reachable voters.
 
 use std::time::Duration;
 
@@ -26,13 +26,13 @@ use crate::decide::{check_unregister, reject_unregister};
 use crate::error::ApiError;
 use crate::quorum::{Member, MemberChange, MemberChangeError};
 
-/// How long a change may take where the request does not say.
+/// The maximum duration of a change, and the timeout of requests that carry none.
 const CHANGE_MAX: Duration = Duration::from_secs(10);
 
-/// What is said while another change is under way, in Kafka's words.
+/// Kafka's message for a request that arrives during another change.
 const EARLIER_CHANGE: &str = "Request timed out waiting for leader to handle previous voter change request";
 
-/// A change of the voters that somebody waits for.
+/// A voter change whose response is pending.
 #[derive(Debug)]
 pub(super) struct VoterChange {
     origin: Origin,
@@ -53,7 +53,7 @@ impl VoterChange {
 }
 
 impl QuorumHost {
-    /// Gives a member a vote that somebody asks for.
+    /// Handles AddRaftVoter.
     pub(super) fn add_voter(
         &mut self,
         disk: &mut dyn Disk,
@@ -73,7 +73,7 @@ impl QuorumHost {
         Ok(())
     }
 
-    /// Takes the vote of a member, as somebody asks for.
+    /// Handles RemoveRaftVoter.
     pub(super) fn remove_voter(
         &mut self,
         disk: &mut dyn Disk,
@@ -92,8 +92,8 @@ impl QuorumHost {
         Ok(())
     }
 
-    /// Takes a broker that is to be forgotten out of the quorum, before the machine decides about the broker. True if that
-    /// cannot be done now, which is answered.
+    /// Removes a broker from the quorum before the state machine unregisters it. Returns true if that is not possible
+    /// now, in which case an error response is released.
     pub(super) fn remove_members(
         &mut self,
         disk: &mut dyn Disk,
@@ -108,7 +108,7 @@ impl QuorumHost {
         if is_refused || removed.is_empty() {
             return Ok(false);
         }
-        // No fence tells whether a node runs that is no broker.
+        // A controller-only node is never fenced, so only its Raft messages show that it is running.
         let is_reachable = |member: &Member| self.is_reachable(member.id(), now);
         let runs =
             self.machine.image().broker(broker).is_none() && self.quorum.members().of_broker(broker).any(is_reachable);
@@ -126,20 +126,20 @@ impl QuorumHost {
         Ok(true)
     }
 
-    /// Whether nothing has come of a voter for so long that another one is to vote in its place. Never before an election
-    /// time-out: a healthy voter is silent between two heartbeats too.
+    /// Whether a voter has been silent long enough to be replaced. The limit is at least one election timeout, because
+    /// a healthy voter is also silent between heartbeats.
     pub fn is_silent(&self, member: RaftId, now: Now) -> bool {
         let limit = self.config.controller_quorum_voter_silence_max.max(self.config.controller_quorum_election_timeout);
         member != self.quorum.id() && self.followers.silence(member, now.mono) > limit
     }
 
-    /// Whether a member has sent something within an election time-out, on the leader.
+    /// On the leader: whether a member has sent a message within the last election timeout.
     pub fn is_reachable(&self, member: RaftId, now: Now) -> bool {
         let limit = self.config.controller_quorum_election_timeout;
         member == self.quorum.id() || self.followers.last_contact(member).is_some_and(|at| now.mono.since(at) <= limit)
     }
 
-    /// Answers who waits for a change of the voters that is in force.
+    /// Responds to the pending voter change once it is in effect.
     pub(super) fn complete_voter_change(&mut self) {
         let members = self.quorum.members();
         let is_done =
@@ -149,18 +149,18 @@ impl QuorumHost {
         }
     }
 
-    /// This member leads no longer.
+    /// Fails the pending voter change after losing leadership.
     pub(super) fn abandon_voter_change(&mut self) {
         let change = self.voter_change.take();
         self.released.extend(change.map(|change| change.response(Some(&Refusal::Deposed.into()))));
     }
 
-    /// When a change of the voters takes too long.
+    /// The deadline of the pending voter change.
     pub(super) fn voter_change_due(&self) -> Option<Instant> {
         self.voter_change.as_ref().map(|change| change.deadline)
     }
 
-    /// Time has passed for a change of the voters.
+    /// Times out the pending voter change, or retries its leadership transfer.
     pub(super) fn tick_voter_change(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         if let Some(change) = self.voter_change.take_if(|change| change.deadline <= now.mono) {
             let message = "the voters could not be changed in time; whether they are yet to change is not known";
@@ -188,7 +188,7 @@ impl QuorumHost {
         Ok(())
     }
 
-    /// Who is to get a vote.
+    /// Validates an AddRaftVoter request, and returns the member to promote.
     fn addition(&self, now: Now, request: &AddRaftVoterRequest) -> Result<RaftId, ApiError> {
         self.check_cluster(request.cluster_id.as_deref())?;
         if request.voter_id < 0 || request.voter_directory_id == Uuid::ZERO {
@@ -223,7 +223,7 @@ impl QuorumHost {
         Ok(member.id())
     }
 
-    /// Who is to lose its vote.
+    /// Validates a RemoveRaftVoter request, and returns the member to demote.
     fn removal(&self, now: Now, request: &RemoveRaftVoterRequest) -> Result<RaftId, ApiError> {
         self.check_cluster(request.cluster_id.as_deref())?;
         if request.voter_id < 0 || request.voter_directory_id == Uuid::ZERO {
@@ -275,13 +275,13 @@ impl QuorumHost {
     }
 }
 
-/// Answers an AddRaftVoter request with an error.
+/// Rejects an AddRaftVoter request.
 pub(crate) fn reject_add(error: &ApiError) -> AddRaftVoterResponse {
     let error_message = Some(error.message.clone());
     AddRaftVoterResponse { error_code: error.code.code(), error_message, ..Default::default() }
 }
 
-/// Answers a RemoveRaftVoter request with an error.
+/// Rejects a RemoveRaftVoter request.
 pub(crate) fn reject_remove(error: &ApiError) -> RemoveRaftVoterResponse {
     let error_message = Some(error.message.clone());
     RemoveRaftVoterResponse { error_code: error.code.code(), error_message, ..Default::default() }
@@ -291,7 +291,7 @@ fn is_member(member: &Member, node_id: i32, directory: Uuid) -> bool {
     member.node_id == node_id && member.directory_id.bits() == directory.0
 }
 
-/// A voter for people: its node and its directory.
+/// Formats a voter as its node id and directory id.
 fn key(node_id: i32, directory: Uuid) -> String {
     format!("{node_id} ({directory})")
 }

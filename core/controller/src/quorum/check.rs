@@ -1,8 +1,8 @@
-//! What a peer's message must be like before raft may see it.
+//! Validation of a peer's message before Raft sees it.
 //!
-//! The library trusts its peers: it panics on a heartbeat that commits beyond the log, on entries with a gap before
-//! them, on an acknowledgement of what was never sent, on an impossible configuration, on a term that has no successor.
-//! Whatever passes here, it takes.
+//! The library trusts its peers. It panics on a heartbeat that commits beyond the log, on a gap before entries, on an
+//! acknowledgement of entries that were never sent, on an invalid configuration, and on a term that has no successor.
+//! It can safely process every message that passes these checks.
 
 use highwater_base::ids::RaftId;
 use highwater_base::limits::QUORUM_TERM_JUMP_MAX;
@@ -13,24 +13,24 @@ use super::files::{Position, SavedSnapshot};
 use super::store::Store;
 use super::wire::{Change, Entry, Message};
 
-/// Why a peer's message is refused.
+/// Why a peer's message is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MessageError {
-    /// The bytes are no message.
+    /// The bytes cannot be decoded.
     #[error("it is malformed: {0}")]
     Malformed(String),
-    /// Nobody sends such a message over the network.
+    /// Messages of this type are never sent over the network.
     #[error("messages of type {0} are not sent between members")]
     Kind(i32),
-    /// It is for somebody else, or says that it is from somebody else.
+    /// The sender or the recipient is wrong.
     #[error("it goes from {from} to {to}")]
     Address {
-        /// Who has sent it, as it says.
+        /// The sender named in the message.
         from: u64,
-        /// For whom it is, as it says.
+        /// The recipient named in the message.
         to: u64,
     },
-    /// A term that cannot be.
+    /// The term is out of range.
     #[error("its term {0} is impossible")]
     Term(u64),
     /// It contradicts the log or itself.
@@ -41,7 +41,7 @@ pub enum MessageError {
     Snapshot(String),
 }
 
-/// Checks a message from `from`; `is_usable` looks at what a snapshot says. Returns the message's type.
+/// Validates a message from `from`, and returns its type. `is_usable` validates the payload of a snapshot.
 pub(super) fn check(
     node: &RawNode<Store>,
     from: RaftId,
@@ -52,7 +52,7 @@ pub(super) fn check(
     if message.from != from.0 || message.to != own || from.0 == own || from.0 == 0 {
         return Err(MessageError::Address { from: message.from, to: message.to });
     }
-    // A local message has no term; and the term after this one must have a leader epoch, however many follow.
+    // Term 0 marks a local message. Later terms must still fit a leader epoch.
     let newest = node.raft.term.saturating_add(QUORUM_TERM_JUMP_MAX).min(i32::MAX as u64 - 1);
     if message.term == 0 || message.term > newest {
         return Err(MessageError::Term(message.term));
@@ -72,7 +72,7 @@ pub(super) fn check(
     Ok(kind)
 }
 
-/// The types that go from member to member. Nobody forwards proposals or reads: whoever does not lead says so.
+/// The types that members send to each other. Proposals and reads are not forwarded: a follower rejects them.
 fn kind_of(kind: i32) -> Result<MessageType, MessageError> {
     Ok(match kind {
         3 => MessageType::MsgAppend,
@@ -97,7 +97,7 @@ fn check_append(node: &RawNode<Store>, message: &Message) -> Result<(), MessageE
         require(entry.term >= before.term.max(1) && entry.term <= message.term, "its entries' terms are out of order")?;
         require(i64::try_from(entry.index).is_ok_and(|index| index < i64::MAX - 1), "an index is out of range")?;
         check_entry(entry)?;
-        // What is committed here is committed for good.
+        // A committed entry must never be replaced.
         let committed = node.raft.raft_log.committed;
         let own = node.store().term_of(entry.index).filter(|_| entry.index <= committed && message.index >= committed);
         require(own.is_none_or(|term| term == entry.term), "an entry contradicts a committed one")?;

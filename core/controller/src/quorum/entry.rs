@@ -1,7 +1,7 @@
-//! Entries as batches of the log: one batch of one record each.
+//! Raft entries as log batches, each with one record.
 //!
-//! The batch's offset is the entry's index, its leader epoch the entry's term. The record's value says what the entry
-//! is; what a decision is, only its owner knows.
+//! The batch's offset is the entry's index, and its leader epoch is the entry's term. The record's value holds the
+//! entry's kind and data. Decisions are opaque to this module.
 
 use std::io;
 
@@ -15,31 +15,31 @@ use highwater_wire::records::{BatchBuilder, BatchError, Compression, Record, Sou
 use prost::Message as _;
 use raft::eraftpb::{Entry, EntryType};
 
-/// Bytes of a batch besides those of its decision.
+/// The bytes that a batch needs besides its decision.
 pub(super) const BATCH_OVERHEAD_BYTES: usize = 256;
 
-/// Bytes that reading takes at once, but for a batch that is larger.
+/// The size of one read, unless a batch is larger.
 const READ_BYTES: u64 = 1024 * 1024;
 
-/// What an entry says.
+/// The record value of an entry.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Value {
     #[prost(oneof = "Body", tags = "1, 2")]
     body: Option<Body>,
 }
 
-/// A term's first entry says nothing and has no body.
+/// The first entry of a term is empty and has no body.
 #[derive(Clone, PartialEq, prost::Oneof)]
 enum Body {
-    /// What the owner has decided.
+    /// A decision of the quorum's owner.
     #[prost(bytes = "bytes", tag = "1")]
     Decision(Bytes),
-    /// A change of the members, as raft has it; empty where a joint configuration ends.
+    /// A membership change in Raft's encoding; empty when leaving a joint configuration.
     #[prost(bytes = "bytes", tag = "2")]
     Members(Bytes),
 }
 
-/// Why a log does not hold the entries that it should.
+/// Why the entries of a log cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum EntryError {
     #[error(transparent)]

@@ -1,7 +1,7 @@
-//! Getting old entries off the disk at once, where it matters that they are gone and not only that nobody reads them.
+//! Prompt removal of old entries from the disk, for entries that must be physically gone and not merely unreachable.
 //!
-//! The segment that is written to is closed, a snapshot takes the place of all that is in the closed ones, they go as after any
-//! snapshot, and a sync makes that durable. Each step follows from what the files hold, so a crash in between loses nothing.
+//! The active segment is closed, a snapshot replaces the closed segments, they are deleted as after any snapshot, and a
+//! sync makes the deletion durable. Each step is derived from the files, so erasure resumes after a crash.
 
 use std::io;
 
@@ -14,21 +14,21 @@ use highwater_storage::log::inspect::{Found, SegmentReader};
 use super::files::{FileError, SavedSnapshot};
 use super::{Quorum, entry, payload_of};
 
-/// How far an erasure has got.
+/// The progress of an erasure.
 #[derive(Debug, Default)]
 pub(super) struct Erasure {
-    /// A snapshot is wanted that reaches this index.
+    /// The index that the next snapshot must reach.
     pub snapshot_due: u64,
-    /// Before which index the files were found clean, and which change of the journal makes that durable.
+    /// The index below which no entries remain in files, and the journal change that makes that durable.
     clean: Option<(u64, u64)>,
 }
 
 impl Quorum {
-    /// Takes the next step to get the entries before `index`, which is applied, and every older snapshot off the disk. True once no
-    /// loss of power brings them back. To be called until then, with syncs in between.
+    /// Takes the next step to erase the entries before the applied `index`, and all older snapshots. Returns true once
+    /// a power loss cannot bring them back. Call it repeatedly until then, with syncs in between.
     ///
     /// # Errors
-    /// An I/O error. A full disk is none: the erasure waits.
+    /// An I/O error. A full disk only delays the erasure.
     pub fn erase_before(&mut self, disk: &mut dyn Disk, now: Now, index: u64) -> io::Result<bool> {
         if let Some((_, change)) = self.erasure.clean.filter(|(clean, _)| *clean == index) {
             return Ok(self.journal.is_change_synced(change));
@@ -56,10 +56,10 @@ impl Quorum {
     }
 }
 
-/// All that the files of a member in `dir` hold of its owner's, oldest first, be it committed or not, part of the log or left over.
+/// All payloads in the files of the member in `dir`, oldest first, including uncommitted and obsolete ones.
 ///
 /// # Errors
-/// An I/O error, or a damaged snapshot. A segment is read as far as it is whole.
+/// An I/O error, or a corrupt snapshot. A segment is read up to its first invalid batch.
 pub fn stored_payloads(disk: &mut dyn Disk, dir: &LogPath) -> io::Result<Vec<Bytes>> {
     let snapshot = SavedSnapshot::read(disk, dir).map_err(|error| match error {
         FileError::Io(error) => error,

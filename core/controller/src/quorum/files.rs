@@ -1,8 +1,8 @@
 //! The small files beside the quorum's log: the hard state and the snapshot.
 //!
-//! The snapshot is the member's birth certificate too: it holds its raft id, and a log without one is not this
-//! member's. A node that founds a quorum writes the snapshot at index 1 that says so; one that joins gets its first
-//! snapshot from the leader. Whatever was acknowledged was acknowledged after a sync that covered it.
+//! The snapshot file also holds the member's Raft id, and a log without a snapshot belongs to no member. The node that
+//! bootstraps a quorum writes a snapshot at index 1; a joining node receives its first one from the leader. A member
+//! acknowledges nothing before a sync has covered its snapshot.
 
 use std::io;
 
@@ -27,40 +27,40 @@ const SNAPSHOT_TAG: [u8; 4] = *b"HWqs";
 const HARD_STATE_TAG: [u8; 4] = *b"HWqh";
 const VERSION: u16 = 1;
 
-/// Bytes of the hard state's file that are worth reading.
+/// The maximum size of the hard state file.
 const HARD_STATE_BYTES_MAX: u64 = 4096;
 
-/// Bytes that the snapshot's file has besides the state itself.
+/// The maximum size of the snapshot file's framing, besides the state itself.
 const SNAPSHOT_FRAME_BYTES_MAX: u64 = 1024 * 1024;
 
-/// An entry's place: no two entries share one.
+/// Index and term, which identify an entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Position {
     pub index: u64,
     pub term: u64,
 }
 
-/// What a member must never forget.
+/// The Raft state that must survive a crash.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub(super) struct HardState {
-    /// The newest term that it has heard of.
+    /// The latest term that the member has seen.
     #[prost(uint64, tag = "1")]
     pub term: u64,
-    /// Whom it has given its vote in that term, or 0.
+    /// The member that it voted for in that term, or 0.
     #[prost(uint64, tag = "2")]
     pub vote: u64,
-    /// Up to where the log is known to be committed, and was synced.
+    /// The index up to which the log is known to be committed and synced.
     #[prost(uint64, tag = "3")]
     pub commit: u64,
 }
 
-/// A snapshot with everything that a member needs to go on from it.
+/// A snapshot, with all that a member needs to resume from it.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct SavedSnapshot {
     pub position: Position,
     pub configuration: Configuration,
     pub members: Vec<Member>,
-    /// The state, as its owner wrote it down.
+    /// The state, as encoded by the quorum's owner.
     pub payload: Bytes,
 }
 
@@ -71,12 +71,12 @@ struct SnapshotFile {
     raft_id: u64,
     #[prost(message, required, tag = "2")]
     snapshot: Snapshot,
-    /// Where a leader's snapshot parts from the log that was there: what follows is to be cut off. 0 for an own one.
+    /// For a leader's snapshot, the index from which the local log must be truncated. 0 for a local snapshot.
     #[prost(uint64, tag = "3")]
     truncate_from: u64,
 }
 
-/// The member's own part of the snapshot's file.
+/// The member-specific fields of the snapshot file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Own {
     pub raft_id: RaftId,
@@ -128,7 +128,7 @@ impl SavedSnapshot {
         disk.replace(&dir.join(SNAPSHOT), &small_file::frame(SNAPSHOT_TAG, VERSION, &file.encode_to_vec()))
     }
 
-    /// A snapshot as it came from a peer, with everything that raft relies on checked.
+    /// Parses a peer's snapshot, and validates everything that Raft relies on.
     pub fn from_wire(snapshot: Snapshot) -> Result<Self, &'static str> {
         let metadata = snapshot.metadata.ok_or("a snapshot says where it stands")?;
         let configuration = metadata.configuration.ok_or("a snapshot has a configuration")?;

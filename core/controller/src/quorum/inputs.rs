@@ -1,4 +1,4 @@
-//! What a member is told: proposals, messages, time, syncs, wishes.
+//! A member's inputs: proposals, membership changes, messages, timeouts and completed syncs.
 
 use std::io;
 
@@ -20,8 +20,8 @@ use super::members::{Member, MemberChange, MemberChangeError};
 use super::{ELECTION_TICKS, HEARTBEAT_TICKS, MessageError, ProposeError, Quorum, QuorumEvent, check, entry, wire};
 
 impl Quorum {
-    /// Appends a payload to the log, if this member leads. Returns its index, at which it comes back once it is committed,
-    /// unless this member loses the lead before.
+    /// Appends a payload to the log, if this member leads. Returns the index at which it will be committed, unless
+    /// leadership is lost first.
     ///
     /// # Errors
     /// Nothing was appended; after an I/O error the log's tail is unknown.
@@ -51,11 +51,11 @@ impl Quorum {
         Ok(entry.index)
     }
 
-    /// Asks for another membership, if this member leads; an event tells when it is in force. A leader that would lose its
-    /// own vote must give the lead away first.
+    /// Proposes a membership change, if this member leads. An event reports when it takes effect. A leader that would
+    /// cease to be a voter must transfer leadership first.
     ///
     /// # Errors
-    /// Nothing was asked for.
+    /// The outer error is an I/O error. The inner one means that nothing was proposed.
     pub fn propose_members(
         &mut self,
         disk: &mut dyn Disk,
@@ -67,8 +67,8 @@ impl Quorum {
         Ok(proposed)
     }
 
-    /// Gives the lead to another voter, if this member leads. Nothing can be decided until that one takes it, or has not for as long as
-    /// an election takes.
+    /// Transfers leadership to another voter, if this member leads. Proposals are rejected until the transfer completes
+    /// or an election timeout passes.
     ///
     /// # Errors
     /// An I/O error.
@@ -77,8 +77,8 @@ impl Quorum {
         self.pump(disk, now)
     }
 
-    /// Takes a message of a peer, whose connection says that it is `from`. `is_usable` looks at the payload of a snapshot.
-    /// What cannot be a peer's message changes nothing and is told by an event.
+    /// Handles a message from the peer that the connection identifies as `from`. `is_usable` validates the payload of a
+    /// snapshot. An invalid message causes an event and has no other effect.
     ///
     /// # Errors
     /// An I/O error.
@@ -94,7 +94,7 @@ impl Quorum {
             Ok(message) => {
                 #[cfg(planted)]
                 super::planted::maybe_take_again(&mut self.node.raft, &message);
-                // The library refuses answers of those it does not know, which is well.
+                // The library rejects responses from unknown members, which is harmless.
                 _ = self.node.step(message);
                 #[cfg(planted)]
                 super::planted::maybe_commit_early(&mut self.node.raft);
@@ -104,7 +104,7 @@ impl Quorum {
         self.pump(disk, now)
     }
 
-    /// A message to this member could not be delivered. To be told of every one, or at least of the last one.
+    /// Reports that a message to `to` could not be delivered. At least the last such failure must be reported.
     ///
     /// # Errors
     /// An I/O error.
@@ -113,14 +113,14 @@ impl Quorum {
         self.pump(disk, now)
     }
 
-    /// The connection to a member broke that had worked. If that member leads, its process may have ended: unless its next
-    /// heartbeat comes, this member wants to lead, and keeps nobody else from it. Whoever still hears of the leader refuses
-    /// (pre-vote).
+    /// Reports that an established connection to a member broke. If that member is the leader, its process may have
+    /// ended. This member then grants votes, and campaigns unless the next heartbeat arrives. Members that still reach
+    /// the leader reject the pre-vote.
     ///
     /// # Errors
     /// An I/O error.
     pub fn report_broken(&mut self, disk: &mut dyn Disk, now: Now, to: RaftId) -> io::Result<()> {
-        // One after the other, lest they split the votes.
+        // Voters campaign one after another, to avoid a split vote.
         let own = self.id();
         let earlier = self.members.voters().map(Member::id).filter(|voter| *voter != to && *voter < own).count();
         let limit = (HEARTBEAT_TICKS + 1 + earlier).min(ELECTION_TICKS);
@@ -133,38 +133,38 @@ impl Quorum {
         self.pump(disk, now)
     }
 
-    /// The time of [`Self::poll_timeout`] has come.
+    /// Handles the deadline from [`Self::poll_timeout`].
     ///
     /// # Errors
     /// An I/O error.
     pub fn handle_timeout(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         if self.poll_timeout().is_some_and(|due| due <= now.mono) {
-            // A process that was stopped must not catch up: time that nobody saw has not passed for anybody.
+            // Ticks that were missed during a process pause are skipped, not replayed.
             self.next_tick = now.mono + self.tick;
             self.tick();
         }
         self.pump(disk, now)
     }
 
-    /// When [`Self::handle_timeout`] is due; none for a member that leads nobody. A learner's time passes too: it may have a
-    /// vote that it has not heard of, and gives none before its leader was silent for long enough.
+    /// When [`Self::handle_timeout`] is due; `None` for a leader without peers. Learners tick too: one may have been
+    /// promoted without knowing it, and grants no vote until its leader has been silent for long enough.
     pub fn poll_timeout(&self) -> Option<Instant> {
         let has_peers = !(self.leading_term().is_some() && self.members.is_alone(self.id()));
         (has_peers && self.is_member() || self.journal.is_full()).then_some(self.next_tick)
     }
 
-    /// Whether there is something that no sync was asked for yet.
+    /// Whether there are writes for which no sync has been requested.
     pub fn needs_sync(&self) -> bool {
         self.journal.needs_sync()
     }
 
-    /// What the next sync must cover; none if nothing was written. Each answer must come back through
-    /// [`Self::handle_synced`], in order.
+    /// The files that the next sync must cover; `None` if nothing was written. Each returned value must be followed by
+    /// a call of [`Self::handle_synced`], in order.
     pub fn dirty(&mut self, disk: &dyn Disk) -> Option<Dirty> {
         self.journal.dirty(disk)
     }
 
-    /// The oldest sync that was asked for has ended.
+    /// Handles the completion of the oldest sync in flight.
     ///
     /// # Errors
     /// An I/O error.
@@ -174,7 +174,8 @@ impl Quorum {
         self.maybe_trim(disk, now)
     }
 
-    /// Whether [`Self::save_snapshot`] is asked for: the log has grown, somebody needs one, or entries are to be erased.
+    /// Whether [`Self::save_snapshot`] should be called: the log has grown, a follower needs a snapshot, or entries are
+    /// to be erased.
     pub fn wants_snapshot(&self) -> bool {
         let store = self.node.store();
         let newest = store.snapshot().map_or(0, |snapshot| snapshot.position.index);
@@ -182,8 +183,8 @@ impl Quorum {
         is_wanted && self.applied > newest || (newest + 1..=self.applied).contains(&self.erasure.snapshot_due)
     }
 
-    /// Takes the owner's state after the last entry that was handed out. A state that is too large is not taken: the log
-    /// grows on.
+    /// Saves the owner's state after the last applied entry. A state that is too large is skipped, and the log keeps
+    /// growing.
     ///
     /// # Errors
     /// An I/O error.
@@ -202,9 +203,10 @@ impl Quorum {
         self.pump(disk, now)
     }
 
-    /// Makes this member the only voter, with `payload` as the state after the last entry of its log, committed or not: for
-    /// when the others are gone for good. What only they had is lost; should they come back, there are two clusters. Takes
-    /// effect when the sync has ended and the member is opened again, which is all that may be done with this one.
+    /// Makes this member the only voter, after the others are permanently lost. `payload` is the state after the last
+    /// entry of its log, committed or not. Entries that only the others had are lost, and if they return there are two
+    /// clusters. The change takes effect after the next sync and a reopen; this instance must not be used for anything
+    /// else.
     ///
     /// # Errors
     /// An I/O error, or a full disk.
@@ -223,12 +225,12 @@ impl Quorum {
         if self.journal.is_full() { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
 
-    /// Whether everything that this member has taken over is durable.
+    /// Whether all requested writes are durable.
     pub fn is_durable(&self) -> bool {
         self.journal.is_durable()
     }
 
-    /// Saves what recovery would otherwise have to read again.
+    /// Writes a checkpoint, so that recovery has less to read.
     ///
     /// # Errors
     /// An I/O error.
@@ -242,7 +244,7 @@ impl Quorum {
     fn tick(&mut self) {
         let is_leader = self.leading_term().is_some();
         let raft_log = &self.node.raft.raft_log;
-        // Who wants to lead must hold durably what it would lead with.
+        // A candidate's whole log must be durable.
         let may_campaign = raft_log.persisted == raft_log.last_index();
         if is_leader {
             self.node.tick();

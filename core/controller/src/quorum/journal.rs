@@ -1,16 +1,17 @@
-//! Everything of a member that is on the disk: its log, its hard state, its snapshot.
+//! A member's on-disk state: its log, hard state and snapshot.
 //!
-//! Raft asks for writes in an order; they are done in that order, as far as there is room and as far as one may follow
-//! another: what must be durable before the next write can be undone by no power loss. After a *mark* in that queue, what
-//! stands before it is written; once a sync has covered that, the mark comes back and its messages may leave.
+//! Writes are queued and performed in the order in which Raft requests them. A write waits while the disk is full, or
+//! until the earlier writes that it depends on are durable. A *mark* in the queue is returned once a sync has covered
+//! all writes before it, and only then may its messages be sent.
 //!
 //! Invariants:
-//! * Marks come back in order, each only when everything before it is durable.
-//! * An entry is appended only when the cut before it is durable: power loss may undo a cut and keep what was written
-//!   behind it, and the log would be a mixture of two that recovery cannot tell from one.
-//! * A leader's snapshot is durable before the entries that it replaces are cut: this member may have acknowledged them.
-//! * The commit index that is written down is not beyond what is synced. Neither is the recovery point, nor any checkpoint
-//!   of the log, beyond what is committed: nothing that claims to be durable is ever cut.
+//! * Marks are returned in order, each only when all writes before it are durable.
+//! * An entry is appended only when the preceding truncation is durable. A power loss could otherwise undo the
+//!   truncation and keep later writes, leaving a mix of two logs that recovery cannot detect.
+//! * A leader's snapshot is durable before the entries that it replaces are truncated: this member may have
+//!   acknowledged them.
+//! * The stored commit index never exceeds the synced end of the log. The recovery point and the log's checkpoints
+//!   never exceed the commit index, so nothing that is recorded as durable is ever truncated.
 
 use std::collections::VecDeque;
 use std::io;
@@ -25,26 +26,26 @@ use raft::eraftpb::{Entry, Message};
 use super::entry::to_batch;
 use super::files::{HardState, Own, SavedSnapshot};
 
-/// The disk side of a member.
+/// A member's on-disk state, and its queue of writes.
 pub(super) struct Journal {
     log: Log,
     raft_id: RaftId,
     writes: VecDeque<Write>,
-    /// How many changes were made to files, how many of them syncs were asked for, and how many are durable.
+    /// Counters of file changes: performed, submitted for a sync, and durable.
     changes: u64,
     submitted_changes: u64,
     synced_changes: u64,
-    /// Whether a small file of our own has changed since the last sync was asked for.
+    /// Whether the hard state or the snapshot has changed since the last sync was requested.
     is_directory_dirty: bool,
     submitted: VecDeque<Submitted>,
     /// Marks whose writes are done, with the last change that they wait for.
     written: VecDeque<(u64, Mark)>,
-    /// What the newest hard state on the disk, and the newest snapshot, say of commits: written, and durable.
+    /// The commit index of the latest hard state, and the index of the latest snapshot: as written, and as durable.
     written_commit: u64,
     durable_commit: u64,
     written_snapshot: u64,
     durable_snapshot: u64,
-    /// Marks that wait, and stand behind a change of term or vote.
+    /// The number of pending marks that follow a change of term or vote.
     undurable_terms: usize,
     /// Whether the last attempt to write met a full disk.
     is_full: bool,
@@ -52,33 +53,33 @@ pub(super) struct Journal {
 
 /// Something to write, or to wait for.
 pub(super) enum Write {
-    /// The commit index is lowered to what is synced.
+    /// Writes the hard state, with its commit index capped at the synced end of the log.
     HardState(HardState),
-    /// A snapshot, and from which index on the log is not part of it.
+    /// Writes a snapshot, with the index from which the log must be truncated.
     Snapshot(SavedSnapshot, u64),
-    /// Cut the log so that it ends before this index.
+    /// Truncates the log so that it ends before this index.
     Truncate(u64),
-    /// Append, but for what is there already.
+    /// Appends the entries that are not in the log yet.
     Append(Vec<Entry>),
-    /// Wait until everything before is durable.
+    /// Waits until all earlier writes are durable.
     Barrier,
-    /// Everything that one step of raft wanted to be durable stands before this.
+    /// Ends the writes of one Raft `Ready`.
     Mark(Mark),
 }
 
-/// What may happen once some writes are durable.
+/// The actions that wait until some writes are durable.
 pub(super) struct Mark {
-    /// Raft's number of the step.
+    /// The number of the Raft `Ready`.
     pub ready: u64,
-    /// What may be sent then.
+    /// The messages to send.
     pub messages: Vec<Message>,
     /// Whether a term or vote is among the writes.
     pub has_term: bool,
 }
 
-/// A sync that was asked for.
+/// A sync in flight.
 struct Submitted {
-    /// What the log is to be told of, if it has a part in the sync.
+    /// The offset up to which the sync covers the log, if it covers any of it.
     log_upto: Option<Offset>,
     changes: u64,
     commit: u64,
@@ -86,7 +87,7 @@ struct Submitted {
 }
 
 impl Journal {
-    /// The journal of an open log, of which nothing that was read counts as durable yet.
+    /// The journal of an opened log. Nothing that was read counts as durable yet.
     pub fn new(log: Log, raft_id: RaftId, commit: u64, snapshot: u64) -> Self {
         let recovered = Mark { ready: 0, messages: Vec::new(), has_term: true };
         Self {
@@ -99,7 +100,7 @@ impl Journal {
             is_directory_dirty: true,
             submitted: VecDeque::new(),
             written: VecDeque::from([(1, recovered)]),
-            // What was read back is as good as written: nothing leaves before the first sync.
+            // Recovered state may be only in the page cache, so no message is sent before the first sync.
             written_commit: commit,
             durable_commit: commit,
             written_snapshot: snapshot,
@@ -117,12 +118,12 @@ impl Journal {
         self.log.dir()
     }
 
-    /// Whether every term and vote that raft has taken over is durable.
+    /// Whether Raft's current term and vote are durable.
     pub fn is_term_durable(&self) -> bool {
         self.undurable_terms == 0
     }
 
-    /// The commit index that this member will remember whatever happens.
+    /// The commit index that survives any crash.
     pub fn durable_commit(&self) -> u64 {
         self.durable_commit
     }
@@ -132,22 +133,22 @@ impl Journal {
         self.durable_snapshot
     }
 
-    /// Whether something waits for room on the disk.
+    /// Whether a write is waiting for free space.
     pub fn is_full(&self) -> bool {
         self.is_full
     }
 
-    /// Whether everything that was asked for is durable.
+    /// Whether all requested writes are durable.
     pub fn is_durable(&self) -> bool {
         self.writes.is_empty() && self.written.is_empty() && self.synced_changes == self.changes
     }
 
-    /// Whether there is something that no sync was asked for yet.
+    /// Whether there are writes for which no sync has been requested.
     pub fn needs_sync(&self) -> bool {
         self.submitted_changes < self.changes
     }
 
-    /// Adds something to be written.
+    /// Queues a write.
     pub fn push(&mut self, write: Write) {
         if let Write::Mark(Mark { has_term: true, .. }) = &write {
             self.undurable_terms += 1;
@@ -155,16 +156,16 @@ impl Journal {
         self.writes.push_back(write);
     }
 
-    /// Appends a leader's own entry ahead of raft, so that a full disk is known before anything was promised. None if
-    /// other writes must come first.
+    /// Appends a leader's own entry before Raft does, to detect a full disk before anything is promised. Returns `None`
+    /// if other writes must come first.
     pub fn append_ahead(&mut self, disk: &mut dyn Disk, now: Now, entry: &Entry) -> Option<Result<(), AppendError>> {
         self.writes.is_empty().then(|| self.append(disk, now, entry))
     }
 
-    /// Writes as much as may be written now.
+    /// Performs all queued writes that need not wait.
     ///
     /// # Errors
-    /// An I/O error, after which the log's tail is unknown. A full disk is none: what finds no room waits.
+    /// An I/O error, after which the log's tail is unknown. A full disk only delays the writes.
     pub fn flush(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         while let Some(write) = self.writes.pop_front() {
             match self.write(disk, now, &write) {
@@ -193,12 +194,12 @@ impl Journal {
         Some(mark)
     }
 
-    /// What the next sync must cover; none if nothing was written. Each answer must come back through
-    /// [`Self::handle_synced`], in order.
+    /// The files that the next sync must cover; `None` if nothing was written. Each returned value must be followed by
+    /// a call of [`Self::handle_synced`], in order.
     pub fn dirty(&mut self, disk: &dyn Disk) -> Option<Dirty> {
         let log = self.log.dirty(disk);
         if log.is_none() && !self.is_directory_dirty {
-            // What was asked for has changed nothing: the newest sync covers it.
+            // The requested writes changed no file, so the latest sync covers them.
             self.submitted_changes = self.changes;
             let covered = self.submitted.back_mut().map_or(&mut self.synced_changes, |newest| &mut newest.changes);
             *covered = self.changes;
@@ -216,7 +217,7 @@ impl Journal {
         Some(dirty)
     }
 
-    /// The oldest sync that is under way has ended.
+    /// Handles the completion of the oldest sync in flight.
     pub fn handle_synced(&mut self) {
         let synced = self.submitted.pop_front().expect("only what was asked for is reported as synced");
         if let Some(upto) = synced.log_upto {
@@ -227,7 +228,7 @@ impl Journal {
         self.durable_snapshot = self.durable_snapshot.max(synced.snapshot);
     }
 
-    /// Lets go of entries that a durable snapshot covers. `applied` is where the log is known to be committed.
+    /// Deletes the entries that a durable snapshot covers. The log is known to be committed up to `applied`.
     ///
     /// # Errors
     /// An I/O error.
@@ -243,15 +244,15 @@ impl Journal {
             Err(DeleteRecordsError::OutOfRange { .. }) => unreachable!("it is not beyond the log's end"),
             Ok(()) => {}
         }
-        // Files go with a checkpoint, which must not cover what may still be cut.
+        // Deleting files writes a checkpoint, which must not cover entries that may still be truncated.
         if self.log.end_offset() <= Self::offset_after(applied) {
             self.log.apply_retention(disk, now, start)?;
         }
         Ok(())
     }
 
-    /// Closes the segments that hold entries before `index`, if no write waits that might cut them. Returns the index of the last entry
-    /// in them.
+    /// Closes the segments with entries before `index`, unless a queued write might truncate them. Returns the index of
+    /// their last entry.
     ///
     /// # Errors
     /// The disk fails or is full.
@@ -269,15 +270,15 @@ impl Journal {
         self.log.has_files_before(Self::offset_of(index))
     }
 
-    /// Has the next sync cover the names in the directory. Returns the change that it then covers.
+    /// Includes the directory in the next sync. Returns the change that this sync will cover.
     pub fn touch_directory(&mut self) -> u64 {
         self.is_directory_dirty = true;
         self.changes += 1;
         self.changes
     }
 
-    /// Whether a sync has covered what was read back. A process that was killed may have left its snapshot in the page cache, and
-    /// no entry may go for that one.
+    /// Whether a sync has covered the recovered state. A killed process may have left its snapshot only in the page
+    /// cache, and no entry may be deleted on the strength of that.
     pub fn has_synced(&self) -> bool {
         self.synced_changes > 0
     }
@@ -287,7 +288,7 @@ impl Journal {
         change <= self.synced_changes
     }
 
-    /// Saves what recovery would otherwise have to read again, if all of the log is committed.
+    /// Writes a checkpoint if the whole log is committed, so that recovery has less to read.
     ///
     /// # Errors
     /// An I/O error.
@@ -299,7 +300,7 @@ impl Journal {
         Ok(())
     }
 
-    /// The offset of the entry behind this one.
+    /// The offset of the entry after `index`.
     pub fn offset_after(index: u64) -> Offset {
         Offset(Self::offset_of(index).0.saturating_add(1))
     }
@@ -308,7 +309,7 @@ impl Journal {
         Offset(i64::try_from(index).expect("indexes are offsets"))
     }
 
-    /// Does one write; false if it has to wait.
+    /// Performs one write. Returns false if it has to wait.
     fn write(&mut self, disk: &mut dyn Disk, now: Now, write: &Write) -> io::Result<bool> {
         match write {
             Write::HardState(state) => self.write_hard_state(disk, *state)?,

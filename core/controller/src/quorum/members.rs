@@ -1,4 +1,4 @@
-//! Who takes part in the quorum, and how that may change.
+//! Quorum membership, and changes to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,10 +29,10 @@ pub struct Member {
     /// The port of its internal listener.
     #[prost(uint32, tag = "5")]
     pub port: u32,
-    /// Whether it never gets a vote.
+    /// Whether the node lacks the controller role, and so never becomes a voter.
     #[prost(bool, tag = "6")]
     pub never_votes: bool,
-    /// Whether its vote was taken from it on purpose: it gets none before somebody asks for that.
+    /// Whether an operator removed it from the voters. It is then promoted only on request.
     #[prost(bool, tag = "7")]
     pub is_dismissed: bool,
 }
@@ -43,57 +43,57 @@ impl Member {
         RaftId(self.raft_id)
     }
 
-    /// The broker that it is.
+    /// The member's node id.
     pub fn broker(&self) -> BrokerId {
         BrokerId(self.node_id)
     }
 }
 
-/// A wish for another membership. Several at once go through a joint configuration.
+/// A requested membership change. Several at once go through a joint configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberChange {
-    /// A node follows without a vote from now on; or, if it does already, can be reached elsewhere.
+    /// Adds a learner, or updates the address of an existing member.
     AddLearner(Member),
-    /// A learner gets a vote.
+    /// Promotes a learner to voter.
     Promote(RaftId),
-    /// A voter loses its vote and goes on as a learner, one that is dismissed.
+    /// Demotes a voter to a dismissed learner, which is not promoted automatically.
     Demote(RaftId),
-    /// A voter loses its vote and goes on as a learner, which may get one again.
+    /// Demotes a voter to a learner that may be promoted automatically.
     DemoteSilent(RaftId),
-    /// A member is one no longer.
+    /// Removes a member.
     Remove(RaftId),
 }
 
-/// Why the membership cannot be changed like this.
+/// Why a membership change is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MemberChangeError {
-    /// Somebody else leads.
+    /// This member is not the leader.
     #[error("this member does not lead the quorum")]
     NotLeader,
-    /// An earlier change is not through yet.
+    /// An earlier change is still in progress.
     #[error("another change of the quorum's members is in progress")]
     InProgress,
-    /// This member leads and would lose its vote: it must give the lead to another one first, who can then be asked.
+    /// The change would demote or remove the leader, which must transfer leadership first.
     #[error("the leader would lose its vote, and gives the lead to another member first")]
     Transferring,
-    /// Nobody would be left to vote.
+    /// No voter would remain.
     #[error("the quorum needs a voter")]
     LastVoter,
-    /// Somebody is not a member, or not of the right kind.
+    /// The node is not a member, or has the wrong role.
     #[error("member {0:?} is not in the state that the change is for")]
     Mismatch(RaftId),
-    /// A learner that has acknowledged nothing would count for nothing, and for ever so if it lost its id.
+    /// A learner that has acknowledged nothing cannot help to form a majority, and never could if it lost its id.
     #[error("member {0:?} has not caught up")]
     NotCaughtUp(RaftId),
     /// There are too many members.
     #[error("a quorum has at most {QUORUM_MEMBERS_MAX} members")]
     TooMany,
-    /// The log takes nothing at the moment.
+    /// The log does not accept proposals at the moment.
     #[error("the log cannot be written now")]
     Busy,
 }
 
-/// The configuration that is in force, and who its members are.
+/// The current configuration, and the details of its members.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Members {
     pub(super) configuration: Configuration,
@@ -107,7 +107,7 @@ impl Members {
         new
     }
 
-    /// The configuration is this from now on; `members` are new or have changed.
+    /// Replaces the configuration. `members` are new or have changed.
     pub(super) fn replace(&mut self, configuration: Configuration, members: impl IntoIterator<Item = Member>) {
         self.known.extend(members.into_iter().map(|member| (member.id(), member)));
         let ids: BTreeSet<_> = configuration.ids().collect();
@@ -125,12 +125,12 @@ impl Members {
         self.known.get(&id)
     }
 
-    /// The members that are this broker: one, unless it has lost its directory and come back as another.
+    /// The members with this node id: one, unless the node lost its directory and rejoined under another Raft id.
     pub fn of_broker(&self, broker: BrokerId) -> impl Iterator<Item = &Member> {
         self.known.values().filter(move |member| member.broker() == broker)
     }
 
-    /// Whether a member has a vote; those about to lose it in a joint configuration have one.
+    /// Whether a member is a voter, including the outgoing voters of a joint configuration.
     pub fn is_voter(&self, id: RaftId) -> bool {
         self.configuration.voters.contains(&id.0) || self.configuration.voters_outgoing.contains(&id.0)
     }
@@ -140,27 +140,27 @@ impl Members {
         self.known.values().filter(|member| self.is_voter(member.id()))
     }
 
-    /// The members without a vote.
+    /// The learners.
     pub fn learners(&self) -> impl Iterator<Item = &Member> {
         self.known.values().filter(|member| !self.is_voter(member.id()))
     }
 
-    /// Whether the configuration is between two.
+    /// Whether the configuration is a joint one.
     pub fn is_joint(&self) -> bool {
         !self.configuration.voters_outgoing.is_empty()
     }
 
-    /// Whether this member alone decides, and nobody follows.
+    /// Whether `id` is the only member.
     pub(super) fn is_alone(&self, id: RaftId) -> bool {
         self.is_sole_voter(id) && self.configuration.learners.is_empty()
     }
 
-    /// Whether this member alone decides.
+    /// Whether `id` is the only voter.
     pub(super) fn is_sole_voter(&self, id: RaftId) -> bool {
         self.configuration.voters == [id.0] && !self.is_joint()
     }
 
-    /// The configuration change that grants `requested`, as raft's entry has it.
+    /// Encodes the requested changes as the data of a Raft configuration entry.
     pub(super) fn plan(&self, own: RaftId, requested: &[MemberChange]) -> Result<Bytes, MemberChangeError> {
         let mut voters: BTreeSet<u64> = self.configuration.voters.iter().copied().collect();
         let mut ids: BTreeSet<RaftId> = self.known.keys().copied().collect();
@@ -170,7 +170,7 @@ impl Members {
             changes.push(SingleChange { kind: kind as i32, raft_id: id.0 });
             match request {
                 MemberChange::AddLearner(member) => {
-                    // To say again where a voter can be reached must not take its vote away.
+                    // Updating a voter's address must not demote it.
                     if let Some(change) = changes.last_mut().filter(|_| self.is_voter(id)) {
                         change.kind = ConfChangeType::AddNode as i32;
                     }
@@ -208,7 +208,7 @@ impl Members {
         Ok(Change { transition, changes, context }.encode_to_vec().into())
     }
 
-    /// A member, if it has to be told otherwise whether it is dismissed.
+    /// The updated member, if its `is_dismissed` flag has to change.
     fn dismissed(&self, id: RaftId, is_dismissed: bool) -> Option<Member> {
         let member = self.member(id).filter(|member| member.is_dismissed != is_dismissed)?;
         Some(Member { is_dismissed, ..member.clone() })
@@ -230,13 +230,13 @@ impl Members {
 }
 
 impl Configuration {
-    /// Everybody in it.
+    /// The ids of all members.
     pub fn ids(&self) -> impl Iterator<Item = RaftId> {
         let all = self.voters.iter().chain(&self.learners).chain(&self.voters_outgoing).chain(&self.learners_next);
         all.copied().map(RaftId)
     }
 
-    /// Whether raft can take it over: the library panics where it cannot.
+    /// Whether the configuration is valid. The library panics on an invalid one.
     pub fn is_sound(&self) -> bool {
         let set = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<_>>();
         let lists = [&self.voters, &self.learners, &self.voters_outgoing, &self.learners_next];

@@ -1,25 +1,24 @@
-//! One member of the quorum that keeps the cluster's metadata: raft over a log on a [`Disk`], without input or output.
+//! One member of the metadata quorum: sans-IO Raft over a log on a [`Disk`].
 //!
-//! [`Quorum`] knows nothing of what it replicates: its owner proposes payloads ([`Quorum::propose`]), and gets back, in
-//! order and once each, what is committed ([`Quorum::take_committed`]). Time arrives through
-//! [`Quorum::handle_timeout`], peers' messages through [`Quorum::step`], and every effect is fetched: what to sync
-//! ([`Quorum::dirty`], answered by [`Quorum::handle_synced`]), what to send ([`Quorum::take_messages`]) and what has
-//! happened ([`Quorum::take_events`]).
+//! Payloads are opaque to [`Quorum`]. Its owner proposes them ([`Quorum::propose`]), and receives each committed one
+//! once, in order ([`Quorum::take_committed`]). Time arrives through [`Quorum::handle_timeout`], and peers' messages
+//! through [`Quorum::step`]. The owner polls for effects: files to sync ([`Quorum::dirty`], completed by
+//! [`Quorum::handle_synced`]), messages to send ([`Quorum::take_messages`]) and events ([`Quorum::take_events`]).
 //!
-//! The log: an entry is a batch of one record, its index the batch's offset, its term the batch's leader epoch. Index 1 is
-//! the founding, which is no entry but a snapshot: every log begins behind one, a joining member's behind its leader's.
-//! Offsets that only a snapshot covers are missing in the log.
+//! An entry is a batch of one record. Its index is the batch's offset, and its term is the batch's leader epoch. Index
+//! 1 is the bootstrap snapshot, not an entry: every log begins after a snapshot, and a joining member's log begins
+//! after its leader's. Offsets that only a snapshot covers are absent from the log.
 //!
 //! Invariants, asserted by [`Quorum::check`] and by the journal:
-//! * Messages that promise something leave when that is durable; a leader's other messages at once, unless its term is
-//!   not durable: alone, it could come to lead the same term twice.
-//! * A change of the members counts once this member is sure to remember it: two changes forgotten at once could leave
+//! * A message that makes a promise is sent once the promise is durable. A leader's other messages are sent
+//!   immediately, unless its term is not durable: a sole voter could otherwise lead the same term twice.
+//! * A membership change takes effect once its commit is durable on this member. Losing two changes at once could leave
 //!   two quorums that do not overlap.
-//! * Whatever a peer sends is checked before raft sees it (`check`).
-//! * Nothing is drawn from the world: election timeouts are a function of the seed, the term and the attempt.
+//! * Every message from a peer is validated before Raft sees it (`check`).
+//! * There is no outside randomness: election timeouts are a function of the seed, the term and the attempt.
 //!
-//! Sources: Ongaro's dissertation (raft, pre-vote, check-quorum, joint consensus), tikv's `raft`.
-//! Deliberately absent: reading without the log, forwarding of proposals. Who does not lead says so.
+//! Sources: Ongaro's dissertation (Raft, pre-vote, check-quorum, joint consensus), TiKV's `raft`.
+//! Deliberately absent: reads that bypass the log, and forwarding of proposals. A follower rejects them.
 
 mod check;
 mod entry;
@@ -61,24 +60,24 @@ use raft::{RawNode, StateRole};
 use store::Store;
 pub use view::{EntryView, QuorumView};
 
-/// Ticks of silence from the leader after which somebody else wants to lead; up to twice as many, by lot.
+/// The minimum election timeout in ticks. Random jitter makes it up to twice as long.
 const ELECTION_TICKS: usize = 10;
 
 /// Ticks between two heartbeats of a leader.
 const HEARTBEAT_TICKS: usize = 2;
 
-/// How a member starts.
+/// A member's startup parameters.
 #[derive(Clone, Debug)]
 pub struct QuorumConfig {
-    /// Time without a leader after which a voter wants to lead (`controller.quorum.election.timeout.ms`).
+    /// The time without a leader after which a voter campaigns (`controller.quorum.election.timeout.ms`).
     pub election_timeout: Duration,
-    /// Differs for every start: election timeouts are drawn from it.
+    /// The seed for election timeouts. It must differ on every start.
     pub seed: u64,
-    /// A random id that no member has, for a member that has no log.
+    /// A random, unused id, for a member that has no log.
     pub fresh_id: RaftId,
 }
 
-/// One member of the quorum. See the module's head.
+/// One member of the quorum. See the module documentation.
 pub struct Quorum {
     node: RawNode<Store>,
     journal: Journal,
@@ -86,11 +85,11 @@ pub struct Quorum {
     seed: u64,
     tick: Duration,
     next_tick: Instant,
-    /// How often this member has wanted to lead: part of what the next timeout is drawn from.
+    /// The number of campaigns so far, an input of the next election timeout.
     campaigns: u64,
-    /// What is committed and not yet applied.
+    /// Committed entries and snapshots that are not applied yet.
     held: VecDeque<Held>,
-    /// The index of the last entry that was handed out.
+    /// The index of the last entry that was returned as committed.
     applied: u64,
     /// Bytes that were appended since the newest snapshot.
     log_bytes: u64,
@@ -103,7 +102,7 @@ pub struct Quorum {
     reported: Standing,
 }
 
-/// Something committed, before it counts.
+/// A committed entry or snapshot that is not applied yet.
 enum Held {
     Entry(Entry),
     Snapshot(SavedSnapshot),
@@ -118,87 +117,87 @@ impl Held {
     }
 }
 
-/// Something that is committed.
+/// A committed entry or snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Committed {
     /// The next entry.
     Entry {
-        /// Its place in the log.
+        /// The entry's index.
         index: u64,
-        /// What was proposed; none for an entry of the quorum's own.
+        /// The proposed payload; `None` for Raft's own entries.
         payload: Option<Bytes>,
     },
-    /// The state up to here, in place of all entries: this member had fallen too far behind.
+    /// The state up to an index, which replaces all earlier entries.
     Snapshot {
-        /// The index of the last entry that the state has taken over.
+        /// The index of the last entry that the state includes.
         index: u64,
-        /// What was given to [`Quorum::save_snapshot`] or [`Quorum::bootstrap`].
+        /// The payload given to [`Quorum::save_snapshot`] or [`Quorum::bootstrap`].
         payload: Bytes,
     },
 }
 
-/// What a member is.
+/// A member's Raft role.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Role {
-    /// It leads: proposals are its.
+    /// Accepts proposals and replicates them.
     Leader,
-    /// It wants to lead.
+    /// Campaigns for leadership.
     Candidate,
-    /// It follows a leader, or waits for one, and may vote.
+    /// A voter that follows a leader, or waits for one.
     #[default]
     Follower,
-    /// It follows, and does not vote.
+    /// Replicates the log, but is not a voter.
     Learner,
 }
 
-/// Where a member stands.
+/// A member's role, term and leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Standing {
-    /// What it is.
+    /// The member's role.
     pub role: Role,
-    /// In which term.
+    /// The current term.
     pub term: u64,
-    /// Who leads, if it knows.
+    /// The leader, if known.
     pub leader: Option<RaftId>,
 }
 
-/// Something worth knowing about the quorum.
+/// An event of the quorum, for logs and metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum QuorumEvent {
-    /// This member's role, its term or its leader is another one. `BecameLeader` is `standing.role == Leader`.
+    /// This member's role, term or leader has changed.
     Standing(Standing),
-    /// A node is a member, or reachable elsewhere, from now on.
+    /// A member was added, or its details have changed.
     MemberAdded(Member),
-    /// A member has got a vote, or lost it.
+    /// A member was promoted to voter, or demoted.
     VoteChanged {
-        /// Who.
+        /// The member.
         member: Member,
-        /// Whether it votes now.
+        /// Whether it is a voter now.
         is_voter: bool,
     },
-    /// A node is a member no longer.
+    /// A member was removed.
     MemberRemoved(Member),
-    /// This member was too far behind, and has taken over its leader's snapshot.
+    /// This member was too far behind, and has installed its leader's snapshot.
     SnapshotInstalled {
         /// The index of its last entry.
         index: u64,
     },
-    /// A peer has sent what no peer sends. Nothing came of it.
+    /// An invalid message from a peer was dropped.
     MessageRefused {
-        /// Which.
+        /// The sender.
         from: RaftId,
-        /// What was wrong.
+        /// What is wrong.
         reason: MessageError,
     },
 }
 
-/// Why a payload was not proposed. Nothing came of it.
+/// Why a payload was not proposed.
 #[derive(Debug, thiserror::Error)]
 pub enum ProposeError {
-    /// Somebody else leads, or is about to.
+    /// This member is not the leader, or is transferring leadership.
     #[error("this member does not lead the quorum")]
     NotLeader,
-    /// Too much waits to be committed.
+    /// Too much data is uncommitted.
     #[error("too much waits to be committed")]
     Busy,
     /// The payload is larger than an entry may be.
@@ -214,12 +213,11 @@ pub enum ProposeError {
 
 /// Starting.
 impl Quorum {
-    /// Starts the member whose log is in `dir`, or a new one that knows nothing and waits for a leader; see
-    /// [`Self::is_member`]. What the log is known to hold committed is handed out by the first
-    /// [`Self::take_committed`].
+    /// Opens the member whose log is in `dir`, or an empty one that waits for a leader; see [`Self::is_member`]. The
+    /// first [`Self::take_committed`] returns the part of the log that is known to be committed.
     ///
     /// # Errors
-    /// Damage, or an I/O error.
+    /// Corruption, or an I/O error.
     pub fn open(
         disk: &mut dyn Disk,
         dir: LogPath,
@@ -261,8 +259,8 @@ impl Quorum {
         Ok((quorum, opened.recovery))
     }
 
-    /// Makes a member that knows nothing the first voter of a new quorum, with `payload` as its state. `member` has this
-    /// member's id. It leads at once.
+    /// Bootstraps a new quorum with this empty member as its only voter, and `payload` as its state. `member` must have
+    /// this member's id. It becomes leader immediately.
     ///
     /// # Errors
     /// An I/O error, or a full disk.
@@ -285,7 +283,7 @@ impl Quorum {
         self.maybe_campaign(disk, now)
     }
 
-    /// A lone voter need not wait for anybody.
+    /// A sole voter need not wait for an election timeout.
     fn maybe_campaign(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         if self.members.is_sole_voter(self.id()) && self.node.raft.state != StateRole::Leader {
             self.campaigns += 1;
@@ -295,25 +293,25 @@ impl Quorum {
     }
 }
 
-/// What it is.
+/// State.
 impl Quorum {
     /// This member's id.
     pub fn id(&self) -> RaftId {
         RaftId(self.node.raft.id)
     }
 
-    /// Whether there is a quorum that it belongs to. A node that knows nothing founds one, or asks a leader to add it as
-    /// a learner by its [`Self::id`], which is another one after each start until then.
+    /// Whether this node belongs to a quorum. An empty node either bootstraps one, or asks a leader to add it as a
+    /// learner. Until then, its [`Self::id`] changes on every start.
     pub fn is_member(&self) -> bool {
         self.node.store().snapshot().is_some()
     }
 
-    /// Everybody in the quorum, and where to find them.
+    /// The members and their addresses.
     pub fn members(&self) -> &Members {
         &self.members
     }
 
-    /// What it is, in which term, and who leads.
+    /// A member's role, term and leader.
     pub fn standing(&self) -> Standing {
         let raft = &self.node.raft;
         let role = match raft.state {
@@ -326,7 +324,7 @@ impl Quorum {
         Standing { role, term: raft.term, leader }
     }
 
-    /// What it is.
+    /// The member's role.
     pub fn role(&self) -> Role {
         self.standing().role
     }
@@ -336,8 +334,8 @@ impl Quorum {
         (self.node.raft.state == StateRole::Leader).then_some(self.node.raft.term)
     }
 
-    /// Whether it leads, and what was decided before it did is committed: what it decides contradicts nobody. A lone
-    /// voter's log holds all that was ever decided.
+    /// Whether this member leads and has applied an entry of its own term, so that its decisions cannot contradict
+    /// earlier ones. A sole voter need not wait: its log holds every decision.
     pub fn is_active_controller(&self) -> bool {
         let is_term_applied = self.node.store().term_of(self.applied) == Some(self.node.raft.term);
         self.leading_term().is_some() && (is_term_applied || self.members.is_sole_voter(self.id()))
@@ -348,17 +346,17 @@ impl Quorum {
         self.node.raft.raft_log.last_index()
     }
 
-    /// The index of the last entry that was handed out as committed.
+    /// The index of the last entry that was returned as committed.
     pub fn applied_index(&self) -> u64 {
         self.applied
     }
 
-    /// What was proposed behind `index`, committed or not.
+    /// The payloads after `index`, committed or not.
     pub fn payloads_after(&self, index: u64) -> impl Iterator<Item = (u64, Option<Bytes>)> {
         self.node.store().after(index).map(|entry| (entry.index, payload_of(entry)))
     }
 
-    /// For DescribeQuorum, on the leader: how far each member's log reaches, by what it has acknowledged.
+    /// On the leader: the last index that each member has acknowledged.
     pub fn progress(&self) -> impl Iterator<Item = (RaftId, u64)> {
         let mut progress: Vec<_> =
             self.node.raft.prs().iter().map(|(id, progress)| (RaftId(*id), progress.matched)).collect();
@@ -366,22 +364,22 @@ impl Quorum {
         progress.into_iter()
     }
 
-    /// Whether a member has, by what it has acknowledged, everything that is applied here; for the leader.
+    /// On the leader: whether a member has acknowledged all applied entries.
     pub fn is_caught_up(&self, member: RaftId) -> bool {
         self.progress().any(|(id, matched)| id == member && matched >= self.applied)
     }
 
-    /// Whether this member leads and is about to give the lead away.
+    /// Whether a leadership transfer is in progress.
     pub fn is_transferring(&self) -> bool {
         self.node.raft.lead_transferee.is_some()
     }
 
-    /// Whether a change of the members was asked for that is not through yet.
+    /// Whether a membership change is in progress.
     pub fn is_changing_members(&self) -> bool {
         self.node.raft.has_pending_conf() || self.members.is_joint()
     }
 
-    /// Everything below is durable and will never be cut: the recovery point.
+    /// The recovery point: entries below it are durable and will never be truncated.
     pub fn recovery_point(&self) -> Offset {
         self.journal.log().synced_offset().min(Journal::offset_after(self.applied))
     }
@@ -404,7 +402,7 @@ impl Quorum {
         assert!(self.applied <= raft.raft_log.committed, "what is applied is committed");
         assert!(raft.raft_log.committed <= raft.raft_log.last_index(), "what is committed is in the log");
         assert!(self.journal.durable_commit() <= raft.raft_log.committed, "no commit is remembered that was not");
-        // Raft takes a snapshot's members over at once, this member when the snapshot is durable.
+        // Raft adopts a snapshot's members immediately, but this member only when the snapshot is durable.
         let is_installing = self.held.iter().any(|held| matches!(held, Held::Snapshot(_)));
         let is_same = self.members.configuration == raft.prs().conf().to_conf_state().into();
         assert!(is_same || is_installing, "the members are raft's");
@@ -413,22 +411,22 @@ impl Quorum {
 
 /// Effects.
 impl Quorum {
-    /// What is to be sent, and to whom. A message may be lost.
+    /// The messages to send, with their recipients. Any of them may be lost.
     pub fn take_messages(&mut self) -> Vec<(RaftId, Bytes)> {
         std::mem::take(&mut self.messages)
     }
 
-    /// What of that is for one member.
+    /// The messages to send to one member.
     pub fn take_messages_for(&mut self, member: RaftId) -> Vec<Bytes> {
         self.messages.extract_if(.., |(to, _)| *to == member).map(|(_, message)| message).collect()
     }
 
-    /// What has become committed, in order.
+    /// The newly committed entries and snapshots, in order.
     pub fn take_committed(&mut self) -> Vec<Committed> {
         std::mem::take(&mut self.committed)
     }
 
-    /// What has happened.
+    /// The events since the last call.
     pub fn take_events(&mut self) -> Vec<QuorumEvent> {
         std::mem::take(&mut self.events)
     }
@@ -453,13 +451,13 @@ fn raft_config_of(id: RaftId, applied: u64) -> raft::Config {
         check_quorum: !highwater_base::planted::is(Bug::NoCheckQuorum),
         max_size_per_msg: QUORUM_MESSAGE_BYTES,
         max_inflight_msgs: QUORUM_MESSAGES_IN_FLIGHT_MAX,
-        // Raft counts what is proposed only: ours strikes first.
+        // Raft counts only proposals. The limit in `propose` is reached first.
         max_uncommitted_size: 2 * QUORUM_UNCOMMITTED_BYTES_MAX as u64,
         ..raft::Config::default()
     }
 }
 
-/// Core has no log lines: what matters comes out as events.
+/// The core does not log; it reports events.
 fn discard_logger() -> slog::Logger {
     slog::Logger::root(slog::Discard, slog::o!())
 }

@@ -1,8 +1,8 @@
-//! Starting a member: what the disk says, or a new quorum of one.
+//! Opening a member from its files, and the first snapshot of a new quorum.
 //!
 //! A log belongs to the snapshot beside it. Without a snapshot nothing was ever acknowledged, because every
-//! acknowledgement came after a sync that covered one: whatever is there is thrown away, and the member is a new one. So is
-//! a member whose whole directory is gone: its id went with that, and its votes.
+//! acknowledgement follows a sync that covered one. The log is then discarded, and the node starts as a new member. The
+//! same holds if the whole directory is gone: the member's id and votes are lost with it.
 
 use std::collections::VecDeque;
 use std::io;
@@ -28,7 +28,7 @@ pub enum OpenQuorumError {
     /// The log cannot be opened.
     #[error(transparent)]
     Log(#[from] OpenLogError),
-    /// A file is not what it was when it was synced.
+    /// A file has changed since it was synced.
     #[error("{file} is damaged: {reason}; {}", remedy(.dir))]
     Damaged {
         /// The log's directory.
@@ -43,12 +43,12 @@ pub enum OpenQuorumError {
     Io {
         /// The log's directory.
         dir: LogPath,
-        /// What the operating system said.
+        /// The operating system's error.
         error: io::Error,
     },
 }
 
-/// What the disk says of a member.
+/// A member's recovered state.
 pub(super) struct Opened {
     pub journal: Journal,
     pub store: Store,
@@ -57,8 +57,8 @@ pub(super) struct Opened {
     pub recovery: Recovery,
 }
 
-/// Reads what there is. `fresh` is a random id for a member that has no log. Everything below `recovery_point` was
-/// synced, and is committed.
+/// Recovers a member. `fresh` is a random id for a member that has no log. Entries below `recovery_point` are synced
+/// and committed.
 pub(super) fn open(
     disk: &mut dyn Disk,
     dir: LogPath,
@@ -77,8 +77,9 @@ pub(super) fn open(
         let file = dir.join(files::SNAPSHOT);
         return Err(OpenQuorumError::Damaged { dir, file, reason });
     }
-    // A leader's snapshot takes the place of the log from `truncate_from` on. Power may have been lost when that was cut, and the recovery point
-    // not yet lowered to where the log ends since. The snapshot has what is missing, if the recovery point is not beyond it.
+    // A leader's snapshot replaces the log from `truncate_from` on. Power may have been lost after that truncation,
+    // before the recovery point was lowered. The snapshot covers the missing entries unless the recovery point is
+    // beyond it.
     let has_replaced = |(own, snapshot): &(Own, SavedSnapshot)| {
         let replaced = own.truncate_from..=snapshot.position.index.saturating_add(1);
         own.truncate_from > 0 && u64::try_from(recovery_point.0).is_ok_and(|point| replaced.contains(&point))
@@ -98,7 +99,7 @@ pub(super) fn open(
     }
 }
 
-/// What to do about damage in the member's directory.
+/// The advice for a corrupt metadata directory.
 fn remedy(dir: &LogPath) -> String {
     format!(
         "restore {dir} from a copy; or, if other nodes have the metadata too, move it away and start this one again: it joins \
@@ -131,8 +132,8 @@ fn holds_records(disk: &mut dyn Disk, dir: &LogPath) -> io::Result<bool> {
     Ok(false)
 }
 
-/// The snapshot with which a new quorum begins, with one voter: at index 1, or behind what an interrupted start has left in
-/// the log, which it thereby replaces.
+/// The first snapshot of a new quorum with one voter. It is at index 1, or after the entries that an interrupted start
+/// left in the log, which it replaces.
 pub(super) fn bootstrap_snapshot(log: &Log, member: Member, payload: Bytes) -> SavedSnapshot {
     let configuration = Configuration { voters: vec![member.raft_id], ..Configuration::default() };
     let index = u64::try_from(log.end_offset().0).unwrap_or(0).max(1);
@@ -140,7 +141,7 @@ pub(super) fn bootstrap_snapshot(log: &Log, member: Member, payload: Bytes) -> S
     SavedSnapshot { position: Position { index, term }, configuration, members: vec![member], payload }
 }
 
-/// A member that knows nothing. What an interrupted start has left of a log goes when there is a snapshot.
+/// Opens an empty member. Entries left by an interrupted start are removed once there is a snapshot.
 fn begin(disk: &mut dyn Disk, log: Log, recovery: Recovery, raft_id: RaftId) -> Result<Opened, OpenQuorumError> {
     let journal = Journal::new(log, raft_id, 0, 0);
     let dir = journal.dir().clone();
@@ -171,7 +172,7 @@ fn resume(
     let position = snapshot.position;
     let last = entries.back().map_or(position, |entry| Position { index: entry.index, term: entry.term });
     let remembered = state.commit.max(position.index);
-    // What was committed may be forgotten as such; but nobody may come to cut what recovery counts on.
+    // The stored commit index may lag, but entries that recovery relies on must never be truncated.
     let counted_on = recovery_point.max(log.checkpointed());
     let commit = remembered.max(u64::try_from(counted_on.0).unwrap_or(0).saturating_sub(1));
     if commit > last.index {
@@ -182,14 +183,14 @@ fn resume(
         journal.push(Write::Truncate(own.truncate_from));
         journal.push(Write::Barrier);
     }
-    // An entry may have come through a power loss that its term did not: no vote was given in that term.
+    // An entry may survive a power loss that its term did not. No vote was cast in that term.
     let vote = if state.term >= last.term { state.vote } else { 0 };
     let state = HardState { term: state.term.max(last.term), vote, commit };
     let store = Store::new(state.into_raft(), Some(snapshot.clone()), entries);
     Ok(Opened { journal, store, snapshot: Some(snapshot), raft_id: own.raft_id, recovery })
 }
 
-/// The entries that follow the snapshot, and whether others must be cut off the log first.
+/// The entries after the snapshot, and whether others must be truncated first.
 fn entries_after_snapshot(
     snapshot: &SavedSnapshot,
     own: Own,
@@ -199,7 +200,7 @@ fn entries_after_snapshot(
     let is_foreign = own.truncate_from > 0;
     let at_snapshot = entries.iter().find(|entry| entry.index == index);
     if is_foreign && (at_snapshot.is_some() || entries.last().is_some_and(|last| last.index < index)) {
-        // A leader's snapshot is here, and the entries that it replaces are not gone: none of the log is behind it.
+        // The entries that a leader's snapshot replaces are still present, so no entry of the log follows the snapshot.
         let needs_truncation = entries.last().is_some_and(|last| last.index >= own.truncate_from);
         return Ok((VecDeque::new(), needs_truncation));
     }
@@ -217,7 +218,7 @@ fn entries_after_snapshot(
     Ok((behind, false))
 }
 
-/// The log keeps everything until a snapshot covers it, and takes whatever time its records have.
+/// The log keeps all entries until a snapshot covers them, and accepts any timestamp.
 fn log_config() -> LogConfig {
     LogConfig {
         segment_bytes: QUORUM_LOG_BYTES,

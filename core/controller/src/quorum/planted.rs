@@ -1,5 +1,5 @@
-//! The [planted bugs](highwater_base::planted) of raft itself. The library's state is public, so they need no copy of it: each does to that
-//! state what a faulty library would.
+//! The [planted bugs](highwater_base::planted) of Raft itself. The library's state is public, so no fork is needed:
+//! each bug changes that state as a faulty library would.
 
 use highwater_base::planted::{self, Bug};
 use raft::eraftpb::{Message, MessageType};
@@ -7,7 +7,7 @@ use raft::{Raft, StateRole};
 
 use super::store::Store;
 
-/// Takes entries or a snapshot that the log has already, in place of all that came behind them.
+/// Accepts duplicate entries or an old snapshot, and drops all later entries.
 pub(super) fn maybe_take_again(raft: &mut Raft<Store>, message: &Message) {
     if message.term != raft.term {
         return;
@@ -32,7 +32,7 @@ pub(super) fn maybe_take_again(raft: &mut Raft<Store>, message: &Message) {
     }
 }
 
-/// Commits by a leader's count of copies where raft does not.
+/// Commits by counting replicas in cases where Raft does not.
 pub(super) fn maybe_commit_early(raft: &mut Raft<Store>) {
     if raft.state != StateRole::Leader {
         return;

@@ -1,4 +1,4 @@
-//! Carrying what raft wants: from its steps to the journal, and from what is durable back to raft, to peers, to the owner.
+//! Raft's `Ready` loop: writes go to the journal, and durable results go to Raft, the peers and the owner.
 
 use std::hash::Hasher;
 use std::io;
@@ -20,7 +20,7 @@ use super::wire::{self, Change};
 use super::{Committed, ELECTION_TICKS, Held, Quorum, QuorumEvent, payload_of};
 
 impl Quorum {
-    /// Carries what raft wants as far as it goes without the world.
+    /// Runs the `Ready` loop until it needs a sync, a message or a tick.
     pub(super) fn pump(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         loop {
             self.pin_election_timeout();
@@ -41,13 +41,13 @@ impl Quorum {
         Ok(())
     }
 
-    /// Raft draws its timeouts from the system's entropy; ours are drawn from the seed.
+    /// Replaces Raft's randomized election timeout, which uses system entropy, with one derived from the seed.
     fn pin_election_timeout(&mut self) {
         let jitter = self.election_jitter();
         self.node.raft.set_randomized_election_timeout(ELECTION_TICKS + jitter);
     }
 
-    /// By how many ticks this member waits longer than it must: below [`ELECTION_TICKS`].
+    /// The ticks added to the minimum election timeout; less than [`ELECTION_TICKS`].
     pub(super) fn election_jitter(&self) -> usize {
         let mut hasher = SipHasher13::new_with_keys(self.seed, self.node.raft.id);
         hasher.write_u64(self.node.raft.term);
@@ -91,10 +91,10 @@ impl Quorum {
         self.node.advance_append_async(ready);
     }
 
-    /// A leader's snapshot takes the place of the log, and of what was not applied yet.
+    /// Replaces the log and the unapplied entries with a leader's snapshot.
     fn install(&mut self, ready: &Ready) {
         let snapshot = snapshot_from_raft(ready.snapshot());
-        // What is committed here is committed there: beyond that, the log may be another one.
+        // Committed entries match the leader's log. Later ones may diverge.
         let truncate_from = self.held.iter().rev().find_map(Held::entry).map_or(self.applied, |entry| entry.index) + 1;
         self.held.clear();
         self.journal.push(Write::Snapshot(snapshot.clone(), truncate_from));
@@ -106,7 +106,7 @@ impl Quorum {
         self.held.push_back(Held::Snapshot(snapshot));
     }
 
-    /// What is durable may be told.
+    /// Sends the messages whose writes are durable.
     fn release(&mut self) -> bool {
         let mut has_progressed = false;
         while let Some(mark) = self.journal.take_durable() {
@@ -124,13 +124,13 @@ impl Quorum {
                 self.messages.push((RaftId(to), wire::encode(message)));
             }
             if is_snapshot {
-                // Whether it arrives shows in what the member acknowledges next; until then a heartbeat asks again.
+                // The member's next acknowledgement shows whether the snapshot arrived. Heartbeats probe until then.
                 self.node.report_snapshot(to, SnapshotStatus::Finish);
             }
         }
     }
 
-    /// Hands out what is committed, as far as this member is sure to remember what the next entry relies on.
+    /// Applies committed entries. A membership change or a snapshot waits until it is durable.
     fn apply(&mut self) -> bool {
         let mut has_progressed = false;
         while let Some(held) = self.held.front() {
@@ -153,7 +153,7 @@ impl Quorum {
         has_progressed
     }
 
-    /// Whether the commit index on the disk has reached `index`; if not, that it does is asked for.
+    /// Whether the durable commit index has reached `index`. If not, requests a write of the hard state.
     fn is_commit_durable(&mut self, index: u64) -> bool {
         if self.journal.durable_commit() >= index {
             return true;
@@ -178,10 +178,10 @@ impl Quorum {
     }
 
     fn apply_members(&mut self, data: Bytes) {
-        // What cannot be read or granted changes nothing, here as on every other member.
+        // An invalid change is ignored, on every member alike.
         let Ok((change, members)) = Change::read(data) else { return };
         let Ok(configuration) = self.node.apply_conf_change(&change) else { return };
-        // It was elected with a predecessor's entry in its log that takes its vote. Raft would let it lead on, and drop its proposals.
+        // This leader inherited an entry that demotes it. Raft would let it keep leading, and drop its proposals.
         if let Some(term) = self.leading_term().filter(|_| !self.node.raft.promotable()) {
             self.node.raft.become_follower(term, raft::INVALID_ID);
         }
@@ -224,7 +224,7 @@ impl Quorum {
         }
     }
 
-    /// Lets go of what a durable snapshot covers.
+    /// Deletes the entries that a durable snapshot covers.
     pub(super) fn maybe_trim(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         let store = self.node.store();
         let newest = store.snapshot().map_or(0, |snapshot| snapshot.position.index);
@@ -240,7 +240,7 @@ impl Quorum {
     }
 }
 
-/// A snapshot that raft has accepted, and `check` before it.
+/// Converts a snapshot that `check` and Raft have accepted.
 fn snapshot_from_raft(snapshot: &eraftpb::Snapshot) -> SavedSnapshot {
     let metadata = wire::SnapshotMetadata {
         configuration: Some(snapshot.get_metadata().get_conf_state().clone().into()),

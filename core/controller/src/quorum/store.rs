@@ -1,8 +1,8 @@
-//! What raft reads: the entries since the snapshot, in memory, and the snapshot.
+//! Raft's in-memory storage: the snapshot and the entries after it.
 //!
 //! Invariants, asserted by [`Store::check`]:
-//! * Entries follow one another without a gap, the first one right behind `start`.
-//! * Their terms never go back.
+//! * Entries are contiguous, and the first one directly follows `start`.
+//! * Their terms never decrease.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -14,7 +14,7 @@ use super::files::{Position, SavedSnapshot};
 
 /// The log as raft sees it.
 pub(super) struct Store {
-    /// What the process before had written down: only read when raft starts.
+    /// The recovered state, which Raft reads only at startup.
     initial: (HardState, ConfState),
     /// The entry before the first one that is here.
     start: Position,
@@ -39,7 +39,7 @@ impl Store {
         self.start.index + self.entries.len() as u64
     }
 
-    /// Where the snapshot stands that the log starts with.
+    /// The position of the snapshot that the log follows.
     pub fn start(&self) -> Position {
         self.start
     }
@@ -49,12 +49,12 @@ impl Store {
         self.snapshot.as_ref()
     }
 
-    /// Whether a newer snapshot is wanted for somebody who cannot use the one there is.
+    /// Whether a follower needs a newer snapshot.
     pub fn is_snapshot_wanted(&self) -> bool {
         self.is_snapshot_wanted.get()
     }
 
-    /// The entries behind `index`.
+    /// The entries after `index`.
     pub fn after(&self, index: u64) -> impl Iterator<Item = &Entry> {
         let skipped = usize::try_from(index.saturating_sub(self.start.index)).unwrap_or(usize::MAX);
         self.entries.iter().skip(skipped)
@@ -71,7 +71,7 @@ impl Store {
         if index == self.start.index { Some(self.start.term) } else { self.entry(index).map(|entry| entry.term) }
     }
 
-    /// Takes entries that follow the last one.
+    /// Appends entries that directly follow the last one.
     pub fn append(&mut self, entries: &[Entry]) {
         for entry in entries {
             assert_eq!(entry.index, self.last() + 1, "entries follow one another");
@@ -79,20 +79,20 @@ impl Store {
         }
     }
 
-    /// Forgets the entries from `index` on.
+    /// Removes the entries from `index` on.
     pub fn truncate(&mut self, index: u64) {
         assert!(index > self.start.index, "what a snapshot covers is committed");
         let kept = usize::try_from(index - self.start.index - 1).expect("entries are in memory");
         self.entries.truncate(kept);
     }
 
-    /// A snapshot of our own state is there for those who need it.
+    /// Makes a local snapshot available to followers.
     pub fn offer(&mut self, snapshot: SavedSnapshot) {
         self.is_snapshot_wanted.set(false);
         self.snapshot = Some(snapshot);
     }
 
-    /// Forgets the entries that the snapshot covers.
+    /// Removes the entries that the snapshot covers.
     pub fn compact(&mut self) {
         let Some(snapshot) = &self.snapshot else { return };
         assert_eq!(self.term_of(snapshot.position.index), Some(snapshot.position.term), "a snapshot is of this log");
@@ -102,7 +102,7 @@ impl Store {
         }
     }
 
-    /// A leader's snapshot takes the place of the whole log.
+    /// Replaces the whole log with a leader's snapshot.
     pub fn install(&mut self, snapshot: SavedSnapshot) {
         self.start = snapshot.position;
         self.entries.clear();
@@ -162,7 +162,7 @@ impl Storage for Store {
     }
 
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
-        // Who is not in a snapshot's configuration refuses it.
+        // A member rejects a snapshot whose configuration does not include it.
         let usable = self.snapshot.as_ref().filter(|snapshot| {
             let knows = snapshot.configuration.ids().any(|id| id.0 == to);
             knows && snapshot.position.index >= request_index.max(self.start.index)

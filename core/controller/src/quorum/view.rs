@@ -1,47 +1,47 @@
-//! What a driver may look at: simulators compare the members of a quorum.
+//! Read-only views of a member, with which the simulator compares the members of a quorum.
 
 use highwater_base::ids::RaftId;
 
 use super::{Quorum, Role};
 
-/// One member, as it is now.
+/// The current state of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumView {
-    /// Which.
+    /// The member's id.
     pub id: RaftId,
-    /// What it is.
+    /// The member's role.
     pub role: Role,
-    /// In which term.
+    /// The current term.
     pub term: u64,
-    /// Whom it has voted for in this term, if for anybody.
+    /// The member that it voted for in this term, if any.
     pub vote: Option<RaftId>,
-    /// Whether a loss of power loses neither term nor vote: somebody may have heard of them.
+    /// Whether term and vote are durable, so that other members may have seen them.
     pub is_term_durable: bool,
-    /// Index and term of the entry that the snapshot ends with, behind which the log begins.
+    /// Index and term of the snapshot's last entry, after which the log begins.
     pub start: (u64, u64),
     /// Index and term of the last entry.
     pub last: (u64, u64),
-    /// Up to which index the log is known to be committed.
+    /// The commit index.
     pub commit: u64,
-    /// Up to which index that was handed out.
+    /// The index of the last entry that was returned as committed.
     pub applied: u64,
-    /// Up to which index a loss of power loses nothing.
+    /// The index up to which the log survives a power loss.
     pub durable: u64,
 }
 
 /// An entry, as it is in one member's log.
 #[derive(Clone, Copy, Debug)]
 pub struct EntryView<'a> {
-    /// Its place.
+    /// The entry's index.
     pub index: u64,
-    /// The term of the leader that has made it.
+    /// The term of the leader that appended it.
     pub term: u64,
-    /// What it says.
+    /// The entry's data.
     pub data: &'a [u8],
 }
 
 impl Quorum {
-    /// What this member is now, if it is one.
+    /// The current state; `None` if this node is not a member.
     pub fn look(&self) -> Option<QuorumView> {
         let (raft, store) = (&self.node.raft, self.node.store());
         let start = store.start();
@@ -60,13 +60,14 @@ impl Quorum {
         })
     }
 
-    /// The entries behind `index`, as far as no snapshot has taken their place.
+    /// The entries after `index` that no snapshot has replaced.
     pub fn entries_after(&self, index: u64) -> impl Iterator<Item = EntryView<'_>> {
         let entries = self.node.store().after(index);
         entries.map(|entry| EntryView { index: entry.index, term: entry.term, data: &entry.data })
     }
 
-    /// Whose votes count: majorities of both lists, of which the second is empty but between two configurations.
+    /// The incoming and the outgoing voters. A decision needs a majority of each; the second list is empty except in a
+    /// joint configuration.
     pub fn voter_ids(&self) -> [Vec<RaftId>; 2] {
         let ids = |ids: &[u64]| ids.iter().copied().map(RaftId).collect();
         let configuration = &self.members.configuration;

@@ -1,10 +1,10 @@
-//! Raft's messages and configuration as bytes: in frames between brokers, and in our files.
+//! The encoding of Raft's messages and configuration, on the wire and on disk.
 //!
-//! The fields and numbers are those of raft's own protobuf schema. The library's decoder is not used on what a peer has
-//! sent, because it recurses as deep as the bytes say; prost does not.
+//! Fields and tags are those of the library's protobuf schema. Its decoder is not used on input from peers, because its
+//! recursion depth is unbounded; that of prost is not.
 //!
-//! A message ends with a checksum: TCP's misses some damage, and a flipped bit would be another vote, or another decision. Earlier
-//! versions send none, and skip it as a field that they do not know.
+//! A message ends with a checksum: TCP's checksum misses some corruption, and a flipped bit could change a vote or a
+//! decision. Earlier versions send none, and skip it as an unknown field.
 
 use bytes::Bytes;
 use prost::{DecodeError, Message as _};
@@ -69,7 +69,7 @@ pub(super) struct Snapshot {
     pub metadata: Option<SnapshotMetadata>,
 }
 
-/// Where a snapshot stands in the log.
+/// A snapshot's position and configuration.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct SnapshotMetadata {
     #[prost(message, optional, tag = "1")]
@@ -80,7 +80,7 @@ pub(super) struct SnapshotMetadata {
     pub term: u64,
 }
 
-/// What a snapshot says, raft's own part aside.
+/// The part of a snapshot that is opaque to Raft.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct SnapshotData {
     #[prost(message, repeated, tag = "1")]
@@ -89,7 +89,7 @@ pub(super) struct SnapshotData {
     pub payload: Bytes,
 }
 
-/// Who votes and who only listens.
+/// The voters and learners.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Configuration {
     #[prost(uint64, repeated, tag = "1")]
@@ -125,14 +125,14 @@ pub(super) struct SingleChange {
     pub raft_id: u64,
 }
 
-/// Who the members are that a change adds.
+/// The details of the members that a change adds or updates.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct ChangeContext {
     #[prost(message, repeated, tag = "1")]
     pub members: Vec<Member>,
 }
 
-/// What a message of the library is on the wire.
+/// Encodes a message of the library for the wire.
 pub(super) fn encode(mut message: eraftpb::Message) -> Bytes {
     let snapshot = message.snapshot.take().map(|mut snapshot| {
         let metadata = snapshot.metadata.take().map(|mut metadata| SnapshotMetadata {
@@ -165,15 +165,16 @@ pub(super) fn encode(mut message: eraftpb::Message) -> Bytes {
     bytes.into()
 }
 
-/// Field 16: four bytes that tell the end of a message from whatever earlier versions may end with, then a checksum of all before
-/// the field. The first of them begins no field, so that nothing can be read out of here where a length is damaged.
+/// The start of field 16: four marker bytes that no message of an earlier version ends with, followed by a checksum of
+/// all bytes before the field. The first marker byte is not a valid tag, so a corrupt length cannot make it parse as a
+/// field.
 const CHECKSUM_PREFIX: [u8; 7] = [0x82, 0x01, 8, 7, b'H', b'W', b'r'];
 
 impl Message {
-    /// Reads what a peer has sent.
+    /// Decodes a message from a peer.
     ///
     /// # Errors
-    /// What is wrong with the bytes.
+    /// The checksum is wrong, or the bytes are malformed.
     pub fn read(bytes: Bytes) -> Result<Self, String> {
         if let Some((rest, checksum)) = bytes.split_last_chunk::<4>()
             && let Some(checksummed) = rest.strip_suffix(&CHECKSUM_PREFIX)
@@ -227,7 +228,7 @@ impl From<eraftpb::Entry> for Entry {
 }
 
 impl Entry {
-    /// The entry for the library. One of an unknown kind says nothing; `check` lets none in.
+    /// Converts to the library's entry. `check` has already rejected unknown kinds.
     pub fn into_raft(self) -> eraftpb::Entry {
         let mut entry = eraftpb::Entry::default();
         entry.set_entry_type(match self.kind {
@@ -274,7 +275,7 @@ impl From<Configuration> for eraftpb::ConfState {
 }
 
 impl Change {
-    /// The change for the library, with the members that it tells of.
+    /// Decodes the library's change, and the members that it carries.
     pub fn read(data: Bytes) -> Result<(eraftpb::ConfChangeV2, Vec<Member>), DecodeError> {
         let read = Self::decode(data)?;
         let members = ChangeContext::decode(read.context)?.members;

@@ -1,4 +1,4 @@
-//! What the controller decides about several brokers, as stories.
+//! Scenarios of the controller's decisions about several brokers.
 
 mod placement;
 mod upgrades;
@@ -38,7 +38,7 @@ struct Cluster {
     offset: i64,
     incarnations: u128,
     running: BTreeMap<i32, i64>,
-    /// What people were told.
+    /// The reported events.
     told: Vec<ControllerEvent>,
 }
 
@@ -148,7 +148,7 @@ impl Cluster {
         self.send(broker, request)
     }
 
-    /// Time passes; whoever runs is heard of.
+    /// Advances time. Running brokers send heartbeats.
     fn pass(&mut self, ms: u64) {
         self.now = self.now + Duration::from_millis(ms);
         let running: Vec<_> = self.running.keys().copied().collect();
@@ -160,7 +160,7 @@ impl Cluster {
         }
     }
 
-    /// Brokers end without a word, and the controller finds out.
+    /// Kills brokers, and waits until the controller notices.
     fn kill(&mut self, brokers: &[i32]) {
         self.running.retain(|broker, _| !brokers.contains(broker));
         self.pass(2000);
@@ -314,7 +314,7 @@ fn a_silent_broker_leads_no_longer_and_comes_back_as_a_follower() {
     cluster.check("t", "on 1,2,3 isr 2,3,1 led by 2 in 1");
 }
 
-/// One hung disk stopped every partition that its broker led, for as long as it hung.
+/// A hung disk must not block the partitions that its broker leads for as long as it hangs.
 #[test]
 fn a_broker_whose_disk_hangs_hands_over_and_is_taken_back() {
     let mut cluster = Cluster::new(3);
@@ -398,7 +398,7 @@ fn registrations_are_checked() {
     let ControllerResponse::BrokerRegistration(response) = response else { panic!("{response:?}") };
     assert_eq!((response.error_code, response.broker_epoch), (InconsistentClusterId.code(), -1));
 
-    // The same directory cannot have two processes, so the old one is gone; what it still sends is refused.
+    // Only one process can use a directory, so the old one is gone, and its late requests are rejected.
     let (code, epoch) = cluster.register(1, Start::Unclean, Option::None);
     assert_eq!(code, None);
     assert!(epoch > cluster.running[&1]);
@@ -408,7 +408,7 @@ fn registrations_are_checked() {
     assert_eq!(cluster.register(1, Start::Directory(9), Option::None).0, None);
 }
 
-/// A request may be sent again because its answer was lost.
+/// A request may be retried because its response was lost.
 #[test]
 fn the_same_incarnation_registers_once() {
     let mut cluster = Cluster::new(1);
@@ -493,8 +493,8 @@ fn without(cluster: &mut Cluster, broker: i32, lost: &[&str]) -> Registration {
     }
 }
 
-/// Somebody moved a damaged log away, as he was told. The broker that had led last led again after a crash of all, with an
-/// empty log, and whole copies were cut to nothing.
+/// An operator removes a corrupt log, and then all brokers crash. The last leader must not be elected with its empty
+/// log, or the complete replicas would be truncated to nothing.
 #[test]
 fn a_replica_that_has_lost_its_log_is_not_complete_and_the_others_stay() {
     let mut cluster = Cluster::new(3);
@@ -560,7 +560,7 @@ fn an_unclean_restart_counts_as_loss_only_under_page_cache() {
     cluster.check("alone", "on 1 isr 1 led by 1 in 4");
 }
 
-/// All replicas of a partition were killed, and nobody led it ever again, although no machine had lost anything.
+/// All replicas of a partition are killed, but no machine loses data. The partition must get a leader again.
 #[test]
 fn who_was_killed_has_lost_nothing_under_page_cache() {
     let mut cluster = Cluster::new(2);
@@ -575,7 +575,7 @@ fn who_was_killed_has_lost_nothing_under_page_cache() {
     cluster.check("t", "on 1,2 led by nobody in 3");
 }
 
-/// A topic was to be synced from now on, and all brokers lost power before their next sync. They were taken for complete.
+/// A topic switches to fsync, and all brokers lose power before their next sync. They must not count as complete.
 #[test]
 fn what_was_only_cached_may_be_lost_until_all_have_synced_it() {
     let mut cluster = Cluster::new(2);
@@ -649,8 +649,8 @@ fn the_elr_ends_when_the_minimum_falls_to_the_isr() {
     assert_eq!(cluster.partition("t").isr_min, 2);
 }
 
-/// Its only running replica lost its disk before another one had caught up. Nothing was acknowledged, and yet nobody led
-/// the partition ever again.
+/// The only running replica loses its disk before another one has caught up. Nothing was acknowledged, so the partition
+/// must get a leader again.
 #[test]
 fn a_partition_made_while_one_replica_ran_outlives_that_one() {
     let mut cluster = Cluster::new(3);

@@ -1,4 +1,4 @@
-//! Three controllers, of which one decides: what a change of the leader does to what was decided and asked.
+//! Three controllers: how a leader change affects decisions and pending requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ const SILENCE_MS: &str = "10000";
 /// A broker that is no controller.
 const ANOTHER: BrokerId = BrokerId(7);
 
-/// Controllers whose syncs end at once and whose messages arrive at once, but for those who are cut off.
+/// Controllers with instant syncs and instant message delivery, except for partitioned nodes.
 pub(super) struct Hosts {
     pub now: Now,
     pub hosts: Vec<(MemoryDisk, QuorumHost)>,
@@ -75,7 +75,7 @@ impl Hosts {
         hosts
     }
 
-    /// One more node follows without a vote.
+    /// Adds one more node as a learner.
     pub fn join(&mut self) {
         let (mut disk, node) = (MemoryDisk::new(), self.hosts.len());
         let host = open(&mut disk, node, self.now, SILENCE_MS);
@@ -264,7 +264,7 @@ fn a_controller_that_loses_the_lead_takes_back_what_nobody_has_seen() {
 #[test]
 fn a_new_controller_decides_on_all_that_its_log_holds() {
     let mut hosts = Hosts::new();
-    // The entry reaches another member, whose answer does not come back.
+    // The entry reaches another member, whose response is lost.
     let now = hosts.now;
     let ask = |name: &str| {
         let topic =
@@ -288,7 +288,7 @@ fn a_new_controller_decides_on_all_that_its_log_holds() {
     assert_eq!(hosts.answers(new[0]), [ErrorCode::TopicAlreadyExists]);
 }
 
-/// Where a voter was allowed less silence than lies between two heartbeats, the votes of a healthy cluster changed hands without end.
+/// A silence limit below the heartbeat interval must not make a healthy cluster replace its voters endlessly.
 #[test]
 fn a_voter_is_not_silent_between_two_heartbeats() {
     let hosts = Hosts::with_silence("100");
@@ -300,8 +300,8 @@ fn a_voter_is_not_silent_between_two_heartbeats() {
     assert_eq!([300, 1100].map(is_silent_after), [false, true]);
 }
 
-/// A broker has one heartbeat under way. While no quorum answered, all of them waited, and every healthy broker was fenced for its
-/// silence afterwards.
+/// A broker has one heartbeat in flight. If heartbeats waited for a quorum, every healthy broker would be fenced after
+/// an outage.
 #[test]
 fn a_heartbeat_is_answered_whatever_waits_for_a_quorum() {
     let mut hosts = Hosts::new();
@@ -315,8 +315,7 @@ fn a_heartbeat_is_answered_whatever_waits_for_a_quorum() {
     assert!(matches!(&released[..], [(_, ControllerResponse::BrokerHeartbeat(_))]), "{released:?}");
 }
 
-/// On a machine under heavy load the controller had no processor for seconds. Its first deed was to fence brokers whose heartbeats it had not
-/// read yet.
+/// After a process pause of several seconds, the controller must read pending heartbeats before it fences brokers.
 #[test]
 fn a_controller_that_stood_still_listens_before_it_fences() {
     let mut hosts = Hosts::new();
@@ -338,7 +337,7 @@ fn a_controller_that_stood_still_listens_before_it_fences() {
     assert!(is_fenced(&hosts), "it is silent indeed");
 }
 
-/// With its disk full, a controller could not fence who had fallen silent, and was due for that without end.
+/// A controller with a full disk cannot fence a broker, and must not retry in a busy loop.
 #[test]
 fn a_refused_time_out_is_due_again_a_little_later() {
     let mut hosts = Hosts::new();

@@ -1,4 +1,4 @@
-//! What the leader of the quorum says to nodes that want to be members.
+//! The leader's responses to join requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -88,7 +88,7 @@ fn from(directory: u128, request: JoinQuorumRequest) -> JoinQuorumRequest {
     JoinQuorumRequest { directory_id: Uuid(directory), ..request }
 }
 
-/// What node 2 hears that comes with raft id 23 in the place of `replaced`, and what becomes of the members.
+/// The response and the membership changes when node 2 joins with Raft id 23 to replace `replaced`.
 fn ask_anew(directory: u128, replaced: i64, is_reachable: bool) -> (ErrorCode, i64, Vec<MemberChange>) {
     let (host, request) = (joined(), from(directory, request(2, 23)));
     let request = JoinQuorumRequest { replaced_raft_id: replaced, ..request };
@@ -107,8 +107,8 @@ fn a_node_with_an_empty_disk_takes_the_place_of_its_former_self() {
     assert_eq!(ask_anew(3, -1, true), ask_anew(3, 22, false), "older versions name nobody");
 }
 
-/// A node asked to join, crashed, and joined in its next life. The first request had been delayed: it evicted the living member,
-/// which then took its own id for another node's.
+/// A node sends a join request, crashes, and joins in its next incarnation. The delayed first request must not evict
+/// the live member.
 #[test]
 fn a_late_request_of_an_earlier_start_evicts_nobody() {
     for named_then in [0, 21] {

@@ -1,8 +1,8 @@
-//! Random clusters and requests: after every step no acknowledged record can have been lost by what was decided.
+//! Random clusters and requests: no decision may lose an acknowledged record.
 //!
-//! A ghost keeps, for every partition, which brokers have all that was ever acknowledged. Leaders are assumed to acknowledge
-//! as soon as they may: when enough replicas are in sync, whoever is not has missed something. A broker that was wiped, or
-//! has lost its page cache under `flush=page-cache`, has nothing.
+//! A model tracks which brokers have all acknowledged records of each partition. Leaders are assumed to acknowledge as
+//! soon as they may: if enough replicas are in sync, all others have missed records. A broker that was wiped, or lost
+//! its page cache under `flush=page-cache`, has none.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -41,7 +41,7 @@ enum Restart {
     Unclean,
     /// Some logs are gone.
     Damaged,
-    /// Nobody can vouch for the directory.
+    /// The directory cannot be trusted.
     Suspected,
     Wiped,
 }
@@ -150,7 +150,7 @@ struct World {
     incarnations: u128,
     directories: BTreeMap<i32, u128>,
     late: Vec<Proposal>,
-    /// Who has everything that was acknowledged.
+    /// The brokers that have all acknowledged records.
     complete: BTreeMap<PartitionId, BTreeSet<BrokerId>>,
 }
 
@@ -224,7 +224,7 @@ impl World {
         self.incarnations += 1;
         if matches!(how, Restart::Wiped | Restart::Suspected) {
             self.directories.insert(broker, 1000 + self.incarnations);
-            // Who looks the same is its predecessor: a wiped broker is let in when that is fenced.
+            // A wiped broker has its predecessor's id, and can register once that one is fenced.
             self.pass(2000, broker);
         }
         let before = self.image();
@@ -275,7 +275,7 @@ impl World {
         }
     }
 
-    /// What the ghost says about a broker that comes back.
+    /// Updates the model for a broker that restarts.
     fn lose(&mut self, broker: BrokerId, how: Restart, is_known: bool, lost: &BTreeSet<PartitionId>) {
         let image = self.image();
         for (id, complete) in &mut self.complete {
@@ -313,7 +313,7 @@ impl World {
         Some((topic.name.to_string(), PartitionId { topic: topic.id, index }))
     }
 
-    /// A proposal of a partition's leader: itself and whoever else of the replicas it says has caught up.
+    /// A leader's proposal: itself, and the replicas that it claims have caught up.
     fn propose(&mut self, at: usize, members: u8, is_late: bool) {
         let image = self.image();
         let Some((_, id)) = self.nth(at) else { return };
@@ -518,7 +518,7 @@ fn planted_bugs_are_found() {
     assert!(missed.is_empty(), "{missed:?}");
 }
 
-/// Who has all that was acknowledged of a new partition: everybody, while nothing can be.
+/// The complete replicas of a new partition: all of them, as long as nothing can be acknowledged.
 fn at_first(partition: &Partition) -> BTreeSet<BrokerId> {
     let can_acknowledge = partition.isr.len() >= partition.isr_min;
     if can_acknowledge { partition.isr.iter() } else { partition.replicas.iter() }.copied().collect()

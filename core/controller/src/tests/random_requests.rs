@@ -1,4 +1,4 @@
-//! Random requests: whatever is decided, the log alone gives the same image, and a cut log gives an earlier one.
+//! Random requests: replaying the log gives the same image, and a truncated log gives an earlier one.
 
 use std::sync::Arc;
 
@@ -113,7 +113,7 @@ fn register(broker: i32, incarnation: u128) -> Request {
     Request::Register(Registration::new(&config, Incarnation(incarnation), 1))
 }
 
-/// A lone controller, whose cluster is founded if there is none.
+/// A single controller, which bootstraps a cluster if there is none.
 fn open(disk: &mut MemoryDisk) -> QuorumHost {
     let (dir, broker) = (LogPath::root().join("log"), Arc::new(BrokerConfig::default()));
     let (seed, fresh_id) = (1, RaftId(7));

@@ -324,7 +324,7 @@ fn one_request_creates_a_bounded_number_of_partitions() {
     assert_eq!(harness.create_one(topic("a", 6000, 1)), ok());
 }
 
-/// The differential test found both: Kafka looks at a topic's values before its replicas, and at the last of two.
+/// Kafka validates a topic's configuration before its replicas, and uses the last value of a repeated key.
 #[test]
 fn a_new_topics_values_are_checked_before_its_replicas_as_they_stand_last() {
     let mut harness = Harness::new(&[]);
@@ -335,7 +335,7 @@ fn a_new_topics_values_are_checked_before_its_replicas_as_they_stand_last() {
     assert_eq!(harness.topic_configs("t"), "retention.ms=5");
 }
 
-/// The differential test found it: Kafka tells what is wrong with a change before it looks for the topic.
+/// Kafka validates a change before it looks up the topic.
 #[test]
 fn a_change_is_checked_before_its_topic() {
     let mut harness = Harness::new(&[]);
@@ -441,7 +441,7 @@ fn a_topics_configuration_changes_key_by_key() {
     check(&[(9, "retention.ms", Some("1"))], InvalidRequest, "there is no operation 9", "retention.ms=5");
     check(&[(DELETE, "retention.ms", Option::None), (DELETE, "nope", Option::None)], None, "", "");
     check(&[(APPEND, "cleanup.policy", Some("compact"))], None, "", "cleanup.policy=delete,compact");
-    // The differential test found it: what is there already stays where it is.
+    // As in Kafka, an existing element keeps its position.
     check(&[(APPEND, "cleanup.policy", Some("compact,delete"))], None, "", "cleanup.policy=delete,compact");
     check(&[(SUBTRACT, "cleanup.policy", Some("delete"))], None, "", "cleanup.policy=compact");
     check(

@@ -1,4 +1,4 @@
-//! Votes that somebody takes or gives by hand.
+//! Manual and automatic voter changes.
 
 use highwater_base::ids::{BrokerId, Incarnation, RaftId, ShardId, Ticket};
 use highwater_metadata::config::BrokerConfig;
@@ -45,7 +45,7 @@ impl Hosts {
         self.codes(at)
     }
 
-    /// What has been answered.
+    /// The error codes of the responses.
     fn codes(&mut self, at: usize) -> Vec<ErrorCode> {
         let code = |response| match response {
             ControllerResponse::AddRaftVoter(response) => (response.error_code, response.error_message),
@@ -106,7 +106,7 @@ fn who_joins_gets_a_vote_only_while_it_is_heard_of() {
     assert_eq!(decide_voters(host.quorum(), 5, |member| host.is_reachable(member, hosts.now), |_| false), []);
 }
 
-/// Two of three voters died months apart, and the metadata stood still although two other nodes had followed all the time.
+/// Two of three voters fail months apart. Learners must replace them, or the metadata would become unavailable.
 #[test]
 fn a_vote_goes_on_from_who_is_gone_to_who_follows() {
     let mut hosts = Hosts::new();
@@ -161,7 +161,7 @@ fn the_active_controller_gives_the_lead_away_before_its_vote_goes() {
     assert_eq!((hosts.decides(), hosts.voters(0)), (next, vec![1, 2]));
 }
 
-/// The voter that had most of the log was the one that had just died, and the lead was offered to it again and again.
+/// The voter with the longest log has just failed. Leadership must not be offered to it again and again.
 #[test]
 fn the_lead_goes_to_somebody_who_lives() {
     for gone in [1, 2] {
@@ -175,8 +175,8 @@ fn the_lead_goes_to_somebody_who_lives() {
     }
 }
 
-/// The lead was offered to a voter that had stalled, and to the same one at every time-out again: at that moment nobody counted as
-/// heard of.
+/// A transfer to a stalled voter times out, and at that moment no voter counts as reachable. The next attempt must
+/// choose another one.
 #[test]
 fn a_lead_that_nobody_takes_is_offered_to_another() {
     for gone in [1, 2] {

@@ -1,4 +1,4 @@
-//! Finds who decides about a request: the protocol of its group, or the coordinator as a whole.
+//! Routes a request to its group's protocol, or to the coordinator as a whole.
 
 use highwater_metadata::config::GroupConfig;
 use highwater_metadata::replicated::Origin;
@@ -30,8 +30,8 @@ pub(super) fn decide(draft: &mut Draft<'_>, request: &GroupRequest) {
     }
 }
 
-/// Groups that cannot go on as the log says rebalance: those that are larger than today's limit allows, where whoever joins
-/// again first stays, and those whose rebalance after a change of protocol a failover has interrupted.
+/// Starts a rebalance in loaded groups that need one: those above the current size limit, where the first members to
+/// rejoin stay, and those whose rebalance after a downgrade was interrupted by a failover.
 fn rebalance_loaded(draft: &mut Draft<'_>) {
     let (coordinator, size_max) = (draft.coordinator, draft.config().max_size);
     for (id, group) in coordinator.groups() {
@@ -77,14 +77,14 @@ fn decide_call(draft: &mut Draft<'_>, origin: Origin, entropy: u128, client: &Cl
     draft.reply(origin, response);
 }
 
-/// A copy of the group's members to decide on, if it is one of the classic protocol.
+/// A working copy of the group, if it is a classic group.
 fn classic<'d, 'c>(draft: &'d mut Draft<'c>, id: &str) -> Option<Classic<'d, 'c>> {
     let (id, group) = draft.coordinator.groups().get_key_value(id)?;
     let classic = group.classic.clone()?;
     Some(Classic::new(draft, GroupId::clone(id), classic))
 }
 
-/// A copy of the group to decide on, if it is one of the consumer protocol that has members.
+/// A working copy of the group, if it is a consumer group with members.
 fn consumer<'d, 'c>(draft: &'d mut Draft<'c>, id: &str) -> Option<Consumer<'d, 'c>> {
     let (id, group) = draft.coordinator.groups().get_key_value(id)?;
     let consumer = group.consumer.clone().filter(|consumer| consumer.member_count() > 0)?;
@@ -121,7 +121,7 @@ fn reject_join(draft: &mut Draft<'_>, join: &Join<'_>, error: ErrorCode) {
     draft.reply(join.origin, GroupResponse::JoinGroup(response));
 }
 
-/// The error for who says that it is a member of a group that has none: of one that only commits, or of none at all.
+/// The error for a join with a member id, if the group only stores offsets or does not exist.
 fn unknown_member_error(draft: &Draft<'_>, join: &Join<'_>) -> ErrorCode {
     let group = draft.coordinator.group(&join.request.group_id).filter(|group| group.consumer.is_none());
     match group {
@@ -143,7 +143,7 @@ fn check_join(config: &GroupConfig, request: &JoinGroupRequest) -> Result<(), Er
     Ok(())
 }
 
-/// The error for a request that needs a member, where there is no group that could have one.
+/// The error for a member's request to a group that does not exist.
 fn missing_group(id: &str) -> ErrorCode {
     if id.is_empty() { ErrorCode::InvalidGroupId } else { ErrorCode::UnknownMemberId }
 }
@@ -194,7 +194,7 @@ fn decide_leave(draft: &mut Draft<'_>, origin: Origin, request: &LeaveGroupReque
     draft.reply(origin, GroupResponse::LeaveGroup(response));
 }
 
-/// Decides about the earliest deadline that has passed; the next one comes in a decision of its own.
+/// Handles the earliest expired deadline. Each further one gets its own decision.
 fn decide_timeout(draft: &mut Draft<'_>) {
     let coordinator = draft.coordinator;
     let Some(key) = coordinator.timers().due(draft.now.mono) else { return };
@@ -207,7 +207,7 @@ fn decide_timeout(draft: &mut Draft<'_>) {
                 GroupTimer::Join => classic.join_timed_out(),
                 GroupTimer::Sync => classic.sync_timed_out(),
                 GroupTimer::Session(member) => classic.session_timed_out(member),
-                // Of the consumer group that it was.
+                // Left over from before the group's downgrade.
                 GroupTimer::Revocation(_) | GroupTimer::ClassicJoin(_) | GroupTimer::ClassicSync(_) => {}
             }
             classic.finish();

@@ -1,4 +1,4 @@
-//! A decision in the making.
+//! A decision under construction.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,29 +21,29 @@ use super::{GroupCoordinator, GroupId};
 /// A change that is not in the log.
 #[derive(Clone, Debug)]
 pub enum Soft {
-    /// A classic group has moved on.
+    /// The state of a classic group has changed.
     Classic(GroupId, Box<ClassicGroup>),
-    /// A deadline is set, in place of the one of the same name.
+    /// Sets a deadline, replacing any with the same key.
     SetTimer(TimerKey, Instant),
-    /// A deadline is given up.
+    /// Cancels a deadline.
     CancelTimer(TimerKey),
     /// The cluster's metadata has changed.
     Image(Arc<Image>),
-    /// The log has been applied as a whole.
+    /// The whole log has been applied.
     Loaded(Now),
-    /// The group at which a sweep goes on; none if it has been through, or is to begin again.
+    /// The group at which a sweep resumes; `None` if it has finished or must restart.
     SweptUpTo(Sweep, Option<GroupId>),
-    /// A consumer group has been held against this metadata.
+    /// A consumer group's subscriptions were checked against this metadata.
     Seen(GroupId, Seen),
     /// A consumer group has lost a member, maybe its last.
     Left(GroupId, WallMs),
     /// A rebalance has begun.
     Rebalanced(GroupId, Rebalance),
-    /// Something worth knowing has happened.
+    /// An event to report.
     Event(GroupEvent),
 }
 
-/// The metadata that a consumer group was last held against.
+/// The metadata that a consumer group's subscriptions were last checked against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
     /// The image's offset.
@@ -52,9 +52,9 @@ pub struct Seen {
     pub at: Instant,
 }
 
-/// What one request is going to change, and what is answered.
+/// The records, responses and soft changes of one request.
 pub(super) struct Draft<'a> {
-    /// Everything as it was before the request.
+    /// The coordinator's state before the request.
     pub coordinator: &'a GroupCoordinator,
     pub now: Now,
     decision: Decision<GroupCoordinator>,
@@ -74,7 +74,7 @@ impl<'a> Draft<'a> {
         self.decision.records.push(record);
     }
 
-    /// Forgets everything: the request is refused.
+    /// Drops all changes, because the request is rejected.
     pub fn discard(&mut self) {
         self.decision = Decision { records: Vec::new(), replies: Vec::new(), soft: Vec::new() };
     }

@@ -1,56 +1,56 @@
-//! What groups report: typed, for log lines and metrics.
+//! Group events, for logs and metrics.
 
 use super::{GroupId, MemberId};
 
-/// Something worth knowing about a group.
+/// An event of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupEvent {
-    /// A group stands differently from before: it is new, or has another state, generation or number of members. When its
-    /// coordinator has read its log, every group that has or had members is told of once.
+    /// A group is new, or its state, generation or member count has changed. After loading its log, a coordinator
+    /// reports this once for every group that has or had members.
     Changed {
-        /// Which group.
+        /// The group.
         group: GroupId,
-        /// How it stands now.
+        /// Its new status.
         standing: Standing,
     },
     /// A rebalance begins.
     Rebalancing {
-        /// Which group.
+        /// The group.
         group: GroupId,
         /// Its generation or epoch so far.
         generation: i32,
-        /// Why.
+        /// The reason.
         reason: Box<str>,
     },
-    /// A member has left or was put out.
+    /// A member has left or was removed.
     MemberRemoved {
-        /// Which group.
+        /// The group.
         group: GroupId,
-        /// Who.
+        /// The member.
         member: MemberId,
-        /// Why.
+        /// The reason.
         reason: Box<str>,
     },
-    /// How far a group has got: its lag is what lies between here and the partition's end. Told at each commit, and again
-    /// whenever expired offsets are looked for.
+    /// A group's committed offset, from which its lag is computed. Reported at each commit, and again by each sweep for
+    /// expired offsets.
     Committed {
-        /// Which group.
+        /// The group.
         group: GroupId,
-        /// In which topic.
+        /// The topic.
         topic: Box<str>,
-        /// In which partition.
+        /// The partition.
         partition: i32,
         /// The next offset to read.
         offset: i64,
     },
     /// A group and its offsets are gone.
     Removed {
-        /// Which group.
+        /// The group.
         group: GroupId,
     },
 }
 
-/// Where a group is, in a word and three numbers.
+/// A summary of a group's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
     /// Its protocol: `classic` or `consumer`.

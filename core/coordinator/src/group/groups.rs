@@ -1,4 +1,4 @@
-//! Groups as administrators see them: described, listed, removed.
+//! DescribeGroups, ListGroups and DeleteGroups.
 
 use highwater_wire::delete_groups::DeletableGroupResult;
 use highwater_wire::describe_groups::DescribedGroup;
@@ -63,7 +63,7 @@ fn list_one(id: &GroupId, group: &Group) -> ListedGroup {
     }
 }
 
-/// Decides a DeleteGroups request. Every group succeeds or fails by itself.
+/// Decides a DeleteGroups request. Each group succeeds or fails independently.
 pub(super) fn decide_delete(draft: &mut Draft<'_>, ids: &[String]) -> Vec<DeletableGroupResult> {
     let outcome = |id: &String| {
         let error_code = delete_one(draft, id).err().unwrap_or(ErrorCode::None).code();
@@ -83,7 +83,7 @@ fn delete_one(draft: &mut Draft<'_>, id: &str) -> Result<(), ErrorCode> {
     Ok(())
 }
 
-/// Removes a group that has no members. Its offsets go by themselves.
+/// Removes a group that has no members. Its offsets are removed separately.
 pub(super) fn remove(draft: &mut Draft<'_>, id: &GroupId, group: &Group) {
     draft.event(GroupEvent::Removed { group: GroupId::clone(id) });
     if let Some(consumer) = &group.consumer {

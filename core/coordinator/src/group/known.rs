@@ -1,5 +1,6 @@
-//! All groups of a coordinator at one point of its log. A copy costs next to nothing, so that readers need not wait for what
-//! is not committed: they are answered from the groups as they are where the log is.
+//! All groups of a coordinator at one point of its log.
+//!
+//! Cloning is cheap, so reads are served from a committed snapshot and need not wait for uncommitted records.
 
 use std::sync::Arc;
 
@@ -10,12 +11,12 @@ use rpds::RedBlackTreeMapSync as Map;
 use super::machine::Group;
 use super::{GroupCall, GroupId, GroupResponse, Standing, consumer, groups, offsets};
 
-/// The groups that a coordinator knows, by what is committed.
+/// A snapshot of a coordinator's groups.
 #[derive(Clone, Debug)]
 pub struct KnownGroups {
     pub(super) groups: Map<GroupId, Group>,
     pub(super) pending: offsets::PendingOffsets,
-    /// The metadata that they were last held against.
+    /// The latest metadata image.
     pub(super) image: Arc<Image>,
 }
 
@@ -25,7 +26,7 @@ impl KnownGroups {
         Self { groups: Map::new_sync(), pending: offsets::PendingOffsets::default(), image }
     }
 
-    /// The answer to a call that changes nothing; none to others.
+    /// The response to a read-only call; `None` for other calls.
     pub fn read(&self, call: &GroupCall) -> Option<GroupResponse> {
         Some(match call {
             GroupCall::OffsetFetch { group, requires_stable } => {
@@ -49,7 +50,7 @@ impl KnownGroups {
         })
     }
 
-    /// How each group stands, where it has ever had members.
+    /// The status of each group that has or had members.
     pub fn standings(&self) -> impl Iterator<Item = (&str, Standing)> {
         self.groups.iter().filter_map(|(id, group)| Some((&**id, group.standing()?)))
     }
@@ -61,7 +62,7 @@ impl KnownGroups {
         })
     }
 
-    /// The group of this name that it must change, made if there is none.
+    /// The group with this id, created if it does not exist.
     pub(super) fn entry(&mut self, id: &str) -> &mut Group {
         if !self.groups.contains_key(id) {
             self.groups.insert_mut(id.into(), Group::default());

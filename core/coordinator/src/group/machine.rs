@@ -1,4 +1,4 @@
-//! The coordinator as a machine over its log.
+//! The coordinator as a state machine over its log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,34 +30,34 @@ pub struct GroupCoordinator {
     config: Arc<GroupConfig>,
     known: KnownGroups,
     timers: Timers,
-    /// Where the search for offsets to remove goes on.
+    /// The group at which a sweep in progress resumes.
     swept_up_to: BTreeMap<Sweep, GroupId>,
-    /// What the log tells before was reported when it happened.
+    /// Whether loading has finished. Replayed records cause no events, since they were reported when they were written.
     is_loaded: bool,
     events: Vec<GroupEvent>,
-    /// The groups that may stand differently since events were taken.
+    /// The groups whose status may have changed since events were last taken.
     touched: BTreeSet<GroupId>,
 }
 
-/// What is known of one group. One that has lost its last offset is still a group, without members, until the next sweep
-/// removes it: as in Kafka, and like there a failover may be quicker, since the log says nothing of such a group.
+/// The state of one group. As in Kafka, an empty group that has lost its last offset remains until the next sweep. A
+/// failover may drop it sooner, since the log has no record of it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Group {
-    /// What the log says of its members.
+    /// The latest record of a classic group.
     pub recorded: Option<Arc<GroupMetadataValue>>,
-    /// What it has committed.
+    /// Its committed offsets.
     pub offsets: Offsets,
-    /// Its members now; none while the log is being applied, and in groups that only commit.
+    /// Its classic state; `None` while the log is loading, and in groups that only store offsets.
     pub classic: Option<ClassicGroup>,
-    /// Its members, if it is one of the consumer protocol.
+    /// Its state as a consumer group.
     pub consumer: Option<ConsumerGroup>,
-    /// The metadata that it was last held against, if it is one of the consumer protocol.
+    /// For a consumer group: the metadata that its subscriptions were last checked against.
     pub seen: Option<Seen>,
-    /// Since when it may have no members, if it is one of the consumer protocol: the log does not say when the last one has left.
+    /// For a consumer group: since when it may have been empty. The log does not record when the last member left.
     pub empty_since: WallMs,
-    /// The last rebalance that has begun here.
+    /// The last rebalance that began on this coordinator.
     pub last_rebalance: Option<Rebalance>,
-    /// How it stood when that was told last.
+    /// The last reported status.
     reported_standing: Option<Standing>,
 }
 
@@ -69,7 +69,7 @@ pub struct Rebalance {
 }
 
 impl Group {
-    /// Its members; who only commits has none.
+    /// Its classic state, which is empty for a group that only stores offsets.
     pub fn classic(&self) -> ClassicGroup {
         self.classic.clone().unwrap_or_else(|| ClassicGroup::new(WallMs::default()))
     }
@@ -80,7 +80,7 @@ impl Group {
             || self.consumer.as_ref().is_some_and(|consumer| consumer.member_count() > 0)
     }
 
-    /// Whether a member reads the topic, as far as that can be told.
+    /// Whether a member is, or may be, subscribed to the topic.
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         match &self.consumer {
             Some(consumer) => consumer.is_subscribed_to(topic),
@@ -94,7 +94,7 @@ impl Group {
         Some(LastRebalance { began_ms: began.0, reason: reason.to_string() })
     }
 
-    /// Where it is; nowhere if it never had members.
+    /// Its status; `None` if it never had members.
     pub fn standing(&self) -> Option<Standing> {
         if let Some(consumer) = &self.consumer {
             let (state, members) = (consumer.state().name(), consumer.member_count());
@@ -111,8 +111,7 @@ impl Group {
 }
 
 impl GroupCoordinator {
-    /// A coordinator that knows nothing yet. It is ready once its log and then [`GroupRequest::Loaded`] have been
-    /// handled.
+    /// An empty coordinator. It is ready once it has applied its log and handled [`GroupRequest::Loaded`].
     pub fn new(config: Arc<GroupConfig>, image: Arc<Image>) -> Self {
         Self {
             config,
@@ -125,7 +124,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// What has happened since this was last asked. A decision that is not committed may be among it.
+    /// The events since the last call. They may stem from uncommitted decisions.
     pub fn take_events(&mut self) -> Vec<GroupEvent> {
         let mut events = std::mem::take(&mut self.events);
         for id in std::mem::take(&mut self.touched) {
@@ -147,12 +146,12 @@ impl GroupCoordinator {
         &self.known.image
     }
 
-    /// Everything that has been appended.
+    /// The groups at the end of the log, including uncommitted records.
     pub(super) fn known(&self) -> &KnownGroups {
         &self.known
     }
 
-    /// What members of a consumer group must keep to.
+    /// The session timeout and heartbeat interval of a consumer group.
     pub(super) fn member_times(&self, group: &str) -> MemberTimes {
         self.image().member_times(group).unwrap_or(self.config.consumer.times)
     }
@@ -169,12 +168,12 @@ impl GroupCoordinator {
         &self.timers
     }
 
-    /// Where a sweep that is under way goes on.
+    /// The group at which a sweep in progress resumes.
     pub(super) fn swept_up_to(&self, sweep: Sweep) -> Option<&GroupId> {
         self.swept_up_to.get(&sweep)
     }
 
-    /// Asserts the invariants of the module's head, but for the one about replaying. Slow: for tests and the simulator.
+    /// Asserts the module's invariants, except the one about replay. Slow: for tests and the simulator.
     pub fn check(&self) {
         self.timers.check();
         for (id, group) in self.groups() {
@@ -270,7 +269,7 @@ impl StateMachine for GroupCoordinator {
             GroupRecord::ConsumerGroupRegularExpression(key, value) => {
                 self.apply_consumer(&key.group_id, record, value.is_some());
             }
-            // Kafka 4.0 and older kept what topics looked like; a hash in the group's own record says enough.
+            // Kafka 4.0 and older stored topic metadata here. The hash in the group's own record replaces it.
             GroupRecord::ConsumerGroupPartitionMetadata(..) => {}
         }
     }
@@ -347,7 +346,7 @@ impl GroupCoordinator {
         self.remove_if_vacant(id);
     }
 
-    /// Takes over a record of a consumer group. A tombstone of one that is gone says nothing.
+    /// Applies a record of a consumer group. A tombstone for a group that does not exist is ignored.
     fn apply_consumer(&mut self, id: &str, record: &GroupRecord, has_value: bool) {
         self.touched.insert(id.into());
         if has_value {
@@ -363,14 +362,14 @@ impl GroupCoordinator {
         self.remove_if_vacant(id);
     }
 
-    /// A group of which nothing is known any more does not exist.
+    /// Removes a group that has no state left.
     fn remove_if_vacant(&mut self, id: &str) {
         if self.group(id).is_some_and(Group::is_vacant) {
             self.known.groups.remove_mut(id);
         }
     }
 
-    /// Everybody whom the log tells of has the time of a session to show up.
+    /// Gives every loaded member a full session timeout to contact the new coordinator.
     fn begin_sessions(&mut self, now: Now) {
         self.is_loaded = true;
         let default = self.config.consumer.times;

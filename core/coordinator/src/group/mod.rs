@@ -1,17 +1,17 @@
-//! The group coordinator: who is in which group, what they read, how far they have got.
+//! The group coordinator: membership, assignments and committed offsets.
 //!
-//! [`GroupCoordinator`] is a decide/apply machine over one partition of `__consumer_offsets`, in Kafka's own records. What
-//! its log says is durable: offsets, and the last complete state of each group. What a failover may lose is soft: joins in
-//! progress, deadlines, requests that wait. A request that waits keeps its [`Origin`](highwater_metadata::replicated::Origin) in the
-//! soft state, and a later decision answers it.
+//! [`GroupCoordinator`] is a decide/apply state machine over one partition of `__consumer_offsets`, in Kafka's record
+//! format. The log holds the durable state: offsets, and the last complete state of each group. A failover may lose the
+//! soft state: joins in progress, deadlines and waiting requests. A waiting request keeps its
+//! [`Origin`](highwater_metadata::replicated::Origin) in the soft state, and a later decision responds to it.
 //!
 //! Invariants, asserted by [`GroupCoordinator::check`]:
-//! * A classic group has its record in the log; one that does not move is what that record says.
-//! * A group is of one protocol.
-//! * Whoever is in a group has a session that can end, unless a request of it waits.
+//! * Every classic group has a record in the log, and equals that record unless it is rebalancing.
+//! * A group uses one protocol.
+//! * Every member has a session deadline, unless it has a waiting request.
 //! * Applying the records of all decisions to a new coordinator gives the same durable state.
 //!
-//! Sources: KIP-62, KIP-211 (expiry of offsets), KIP-345, KIP-394, KIP-496, KIP-848, and the behaviour of Kafka 4.3.
+//! Sources: KIP-62, KIP-211 (offset expiry), KIP-345, KIP-394, KIP-496, KIP-848, and the behaviour of Kafka 4.3.
 //! Deliberately absent: share groups and streams groups.
 
 mod classic;
@@ -43,7 +43,7 @@ pub type GroupId = Arc<str>;
 /// A member's id: unique for as long as the coordinator remembers it.
 pub type MemberId = Arc<str>;
 
-/// Bytes of a client's or static member's name in a member id, which must be a string on the wire.
+/// The maximum length of the client id or instance id within a member id, which must fit a wire string.
 const MEMBER_NAME_BYTES_MAX: usize = 1024;
 
 /// A new id for a member of this name.
@@ -55,7 +55,7 @@ fn member_id(name: &str, entropy: u128) -> MemberId {
     format!("{}-{a:08x}-{b:04x}-{c:04x}-{d:04x}-{e:012x}", &name[..end]).into()
 }
 
-/// A time-out as requests carry it; a negative one is none at all.
+/// Converts a timeout from a request. A negative one becomes zero.
 fn millis(ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }

@@ -1,7 +1,7 @@
-//! What a coordinator can be asked, and what it answers.
+//! The group coordinator's requests and responses.
 //!
-//! The messages are Kafka's own. The gateway splits what names several groups or shards, resolves topic ids and names
-//! into both, and removes what the answer's version cannot say.
+//! The messages are Kafka's. The gateway splits requests that span groups or shards, fills in both topic ids and names,
+//! and removes what the response's version cannot carry.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -27,25 +27,25 @@ use highwater_wire::{
 use super::{consumer, offsets};
 use crate::txn::InTransaction;
 
-/// What a coordinator decides about.
+/// An input of the coordinator.
 #[derive(Clone, Debug)]
 pub enum GroupRequest {
-    /// A client asks.
+    /// A client's request.
     Call {
-        /// Who asks, and where the answer goes: perhaps much later.
+        /// Where the response goes, possibly much later.
         origin: Origin,
-        /// Random bits for what the decision must draw: deciding has none of its own.
+        /// Random bits for the decision, which has no source of randomness of its own.
         entropy: u128,
-        /// The client, as it calls itself.
+        /// The client.
         client: Client,
-        /// What it asks.
+        /// The request.
         call: Box<GroupCall>,
     },
-    /// The time of [`poll_timeout`](highwater_metadata::replicated::StateMachine::poll_timeout) has come.
+    /// The deadline from [`poll_timeout`](highwater_metadata::replicated::StateMachine::poll_timeout) has passed.
     Timeout,
     /// The cluster's metadata has changed.
     Image(Arc<Image>),
-    /// The whole log has been applied: sessions begin anew, since their deadlines were not in it.
+    /// The whole log has been applied. Sessions restart, since their deadlines are not in the log.
     Loaded,
 }
 
@@ -56,7 +56,7 @@ pub struct Client {
     pub id: String,
     /// Its address.
     pub peer: IpAddr,
-    /// In whose name it acts.
+    /// Its authenticated principal.
     pub principal: Principal,
 }
 
@@ -72,9 +72,9 @@ impl Client {
 pub struct GroupAsk {
     /// The client.
     pub client: Client,
-    /// Whether the client still waits for the answer to something that it has asked before: then it must see what becomes of that.
+    /// Whether an earlier request of the client is still pending. If so, this one must see its effects.
     pub is_behind: bool,
-    /// What it asks.
+    /// The request.
     pub call: Box<GroupCall>,
 }
 
@@ -89,9 +89,9 @@ pub enum GroupCall {
         /// The request.
         request: JoinGroupRequest,
     },
-    /// Hands out or fetches a classic group's assignment.
+    /// Distributes or fetches a classic group's assignment.
     SyncGroup(SyncGroupRequest),
-    /// Keeps a member of a classic group.
+    /// Renews the session of a member of a classic group.
     Heartbeat(HeartbeatRequest),
     /// Removes members. Versions without `members` come as a list of one.
     LeaveGroup(LeaveGroupRequest),
@@ -102,14 +102,14 @@ pub enum GroupCall {
         /// The request.
         request: OffsetCommitRequest,
     },
-    /// Looks offsets up; topics have their names and, where they exist, their ids.
+    /// Fetches offsets. Topics have their names and, if they exist, their ids.
     OffsetFetch {
         /// The group, and its topics.
         group: OffsetFetchRequestGroup,
-        /// Whether the client would rather wait than be told offsets that a successor of this coordinator has replaced.
+        /// The request's `require_stable`: the client would rather wait than read offsets that may be superseded.
         requires_stable: bool,
     },
-    /// Forgets offsets.
+    /// Deletes offsets.
     OffsetDelete(OffsetDeleteRequest),
     /// Describes groups as the classic protocol sees them.
     DescribeGroups {
@@ -122,9 +122,9 @@ pub enum GroupCall {
     ListGroups(ListGroupsRequest),
     /// Removes groups that have no members.
     DeleteGroups(Vec<String>),
-    /// Joins, keeps and leaves a consumer group.
+    /// Joins or leaves a consumer group, or renews a member's session.
     ConsumerGroupHeartbeat {
-        /// The request's version: from 1 on, members make their own ids.
+        /// The request's version: from 1 on, members generate their own ids.
         version: i16,
         /// The request.
         request: ConsumerGroupHeartbeatRequest,
@@ -153,37 +153,38 @@ impl GroupRequest {
     }
 }
 
-/// The answer, of the same kind as the request.
+/// The response, of the same variant as the request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum GroupResponse {
-    /// To a request of the same name.
+    /// The response to the request of the same name.
     JoinGroup(JoinGroupResponse),
-    /// To a request of the same name.
+    /// The response to the request of the same name.
     SyncGroup(SyncGroupResponse),
-    /// To a request of the same name.
+    /// The response to the request of the same name.
     Heartbeat(HeartbeatResponse),
-    /// To a request of the same name.
+    /// The response to the request of the same name.
     LeaveGroup(LeaveGroupResponse),
-    /// To a request of the same name.
+    /// The response to the request of the same name.
     OffsetCommit(OffsetCommitResponse),
-    /// To a request of the same name.
+    /// The response to the request of the same name.
     OffsetFetch(OffsetFetchResponseGroup),
-    /// To a request of the same name.
+    /// The response to the request of the same name.
     OffsetDelete(OffsetDeleteResponse),
-    /// To a request of the same name.
+    /// The response to the request of the same name.
     DescribeGroups(Vec<DescribedGroup>),
-    /// To a request of the same name.
+    /// The response to the request of the same name.
     ListGroups(Result<Vec<ListedGroup>, ErrorCode>),
-    /// To a request of the same name.
+    /// The response to the request of the same name.
     DeleteGroups(Vec<DeletableGroupResult>),
-    /// To a request of the same name.
+    /// The response to the request of the same name.
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse),
-    /// To a request of the same name.
+    /// The response to the request of the same name.
     ConsumerGroupDescribe(Vec<consumer_group_describe::DescribedGroup>),
 }
 
 impl GroupCall {
-    /// The answer that says nothing but `error`: for whom the coordinator is not there, or cannot write.
+    /// The response that fails the whole call with `error`, for example if the coordinator is unavailable or cannot
+    /// write.
     pub fn error_response(&self, error: ErrorCode) -> GroupResponse {
         let error_code = error.code();
         match self {
@@ -219,7 +220,7 @@ impl GroupCall {
     }
 }
 
-/// The code for what could not be written, in the words that group clients understand.
+/// Maps a failed write to an error code that group clients handle.
 pub(super) fn write_error_code(call: &GroupCall, refusal: Refusal) -> ErrorCode {
     match refusal {
         Refusal::Busy | Refusal::TooFewReplicas => ErrorCode::CoordinatorNotAvailable,
@@ -239,7 +240,7 @@ pub(super) fn sync_error(error: ErrorCode) -> SyncGroupResponse {
     SyncGroupResponse { error_code: error.code(), ..Default::default() }
 }
 
-/// What became of one leaving member.
+/// The result for one member of a LeaveGroup request.
 pub(super) fn member_response(identity: &MemberIdentity, outcome: Result<(), ErrorCode>) -> MemberResponse {
     MemberResponse {
         member_id: identity.member_id.clone(),

@@ -1,4 +1,4 @@
-//! Deadlines by name: at most one for each name, and the earliest at hand.
+//! Deadlines by key: at most one per key, ordered by time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -10,9 +10,9 @@ use super::{GroupId, MemberId};
 /// What a deadline is for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TimerKey {
-    /// All groups are looked through for what counts no more.
+    /// A sweep of all groups.
     Sweep(Sweep),
-    /// Something of one group.
+    /// A timer of one group.
     Group(GroupId, GroupTimer),
 }
 
@@ -21,7 +21,7 @@ pub enum TimerKey {
 pub enum Sweep {
     /// Offsets of deleted topics, soon after the metadata has changed.
     Deleted,
-    /// Those, expired offsets and groups of which nothing is left, now and then.
+    /// Those, plus expired offsets and empty groups, periodically.
     Expired,
 }
 
@@ -32,9 +32,9 @@ pub enum GroupTimer {
     Join,
     /// The members of a classic group to fetch their assignments.
     Sync,
-    /// A sign of life from a member.
+    /// A member's next heartbeat.
     Session(MemberId),
-    /// A member of a consumer group to give partitions up.
+    /// A member of a consumer group to revoke partitions.
     Revocation(MemberId),
     /// A member of a consumer group that speaks the classic protocol to join again.
     ClassicJoin(MemberId),
@@ -81,7 +81,7 @@ impl Timers {
         }
     }
 
-    /// Forgets all that a group waits for.
+    /// Cancels all deadlines of a group.
     pub fn cancel_group(&mut self, group: &GroupId) {
         let first = TimerKey::Group(GroupId::clone(group), GroupTimer::Join);
         let of_group = |key: &TimerKey| matches!(key, TimerKey::Group(id, _) if id == group);
@@ -104,7 +104,7 @@ impl Timers {
         self.deadlines.get(key).copied()
     }
 
-    /// What is waited for.
+    /// The keys of all deadlines.
     pub fn keys(&self) -> impl Iterator<Item = &TimerKey> {
         self.deadlines.keys()
     }

@@ -1,8 +1,8 @@
-//! Regular expressions that clients send, over names of topics and transactional ids.
+//! Regular expressions from clients, matched against topic names and transactional ids.
 //!
-//! An expression must match the whole of a name. The states that names lead to are worked out once, by the first name
-//! that gets there, and after that a character is one step. What leads to too many of them is refused: that bounds the work, while
-//! an expression may be as long as people write them. Names of topics are ASCII, and so are classes like `\w`.
+//! An expression must match the whole name. It runs as a lazy DFA: each state is built on first use, and after that a
+//! character costs one step. An expression that needs too many states is rejected, which bounds the work while still
+//! allowing long expressions. Topic names are ASCII, and so are classes like `\w`.
 
 mod re2;
 
@@ -18,7 +18,7 @@ pub struct Pattern(DFA);
 
 impl Pattern {
     /// # Errors
-    /// It is no regular expression, or too large a one.
+    /// The expression is invalid or too large.
     pub fn new(pattern: &str) -> Result<Self, ErrorCode> {
         if pattern.len() > REGEX_BYTES_MAX {
             return Err(ErrorCode::InvalidRegularExpression);
@@ -46,7 +46,7 @@ impl Pattern {
     /// The items whose whole names match.
     ///
     /// # Errors
-    /// It takes too much work to tell.
+    /// Matching needs too many DFA states.
     pub fn select<T>(&self, items: impl Iterator<Item = T>, name_of: impl Fn(&T) -> &str) -> Result<Vec<T>, ErrorCode> {
         let mut cache = self.0.create_cache();
         let mut found = Vec::new();
@@ -89,7 +89,7 @@ mod tests {
         assert!(Pattern::new(r"[(?u)]\(?u").is_ok(), "these are not flags");
     }
 
-    /// Kafka's broker takes all of these, and consumers could not subscribe by them.
+    /// Kafka accepts all of these, so consumers must be able to subscribe with them.
     #[test]
     fn a_pattern_may_be_as_long_as_people_write_them() {
         let fifteen: Vec<String> =

@@ -1,7 +1,8 @@
-//! Regular expressions as Kafka's broker reads them (RE2), in the words of the library that matches them here.
+//! Translates Kafka's regular expression syntax (RE2) to that of the matching library.
 //!
-//! Names of topics are made of ASCII letters, digits, dots, dashes and underscores. So a class of Unicode is what it has of those.
-//! Deliberately absent: scripts other than Latin, of which no name has a letter.
+//! Topic names consist of ASCII letters, digits, dots, dashes and underscores, so a Unicode class is reduced to those
+//! characters.
+//! Deliberately absent: scripts other than Latin, whose letters occur in no name.
 
 use std::fmt::Write as _;
 
@@ -42,7 +43,7 @@ impl ast::Visitor for NoUnicodeFlag {
     }
 }
 
-/// Says the same without what only RE2 knows: quotes (`\Q…\E`) and classes of Unicode (`\pL`, `\P{Nd}`, `\p{^Lu}`).
+/// Rewrites the RE2-only syntax: quotes (`\Q…\E`) and Unicode classes (`\pL`, `\P{Nd}`, `\p{^Lu}`).
 ///
 /// # Errors
 /// There is no such class.
@@ -82,7 +83,7 @@ fn push_literal(translated: &mut String, char: char) {
     translated.push(char);
 }
 
-/// The name of a class, in braces or of one letter, and what comes behind it.
+/// Splits off a class name, which is one letter or in braces.
 fn class_name(text: &str) -> Option<(&str, &str)> {
     match text.strip_prefix('{') {
         Some(braced) => braced.split_once('}'),
@@ -90,9 +91,9 @@ fn class_name(text: &str) -> Option<(&str, &str)> {
     }
 }
 
-/// What a class has of the characters that names of topics are made of.
+/// The members of a Unicode class that can occur in topic names.
 fn members(class: &str) -> Option<&'static str> {
-    /// Something that is in no name.
+    /// A class that matches no name.
     const NOTHING: &str = r"\x80-\xff";
     Some(match class {
         "Any" => r"\x00-\xff",

@@ -1,8 +1,8 @@
-//! What a transaction coordinator reports.
+//! The transaction coordinator's events.
 
 use highwater_base::ids::ProducerId;
 
-/// Something that an operator may want to know about transactions.
+/// An event for the operator's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TxnEvent {
     /// The coordinator aborts a transaction that was open for longer than its timeout.

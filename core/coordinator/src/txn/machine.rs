@@ -1,4 +1,4 @@
-//! The coordinator as a machine over its log.
+//! The coordinator as a state machine over its log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,7 +29,7 @@ pub struct TxnCoordinator {
     events: Vec<TxnEvent>,
 }
 
-/// All ids of a coordinator at one point of its log, each with the offset of its last record. A copy costs next to nothing.
+/// All ids of a coordinator at one point of its log, each with the offset of its last record. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct KnownTransactions(Map<TransactionalId, (Offset, TxnState)>);
 
@@ -38,12 +38,12 @@ pub struct KnownTransactions(Map<TransactionalId, (Offset, TxnState)>);
 pub enum Soft {
     /// When an id's transaction times out, or the id expires.
     Deadline(TransactionalId, Option<Instant>),
-    /// Something worth knowing has happened.
+    /// An event to report.
     Event(TxnEvent),
 }
 
 impl TxnCoordinator {
-    /// A coordinator that knows nothing yet. It is ready once its log and then [`TxnRequest::Loaded`] have been handled.
+    /// An empty coordinator. It is ready once it has applied its log and handled [`TxnRequest::Loaded`].
     pub fn new(config: TransactionConfig) -> Self {
         Self {
             config,
@@ -72,12 +72,12 @@ impl TxnCoordinator {
         self.known.0.get(id).map(|(offset, _)| *offset).filter(|offset| self.prepared.contains_key(offset))
     }
 
-    /// What has happened since this was last asked. A decision that is not committed may be among it.
+    /// The events since the last call. They may stem from uncommitted decisions.
     pub fn take_events(&mut self) -> Vec<TxnEvent> {
         std::mem::take(&mut self.events)
     }
 
-    /// Asserts the invariants of the module's head.
+    /// Asserts the module's invariants.
     pub fn check(&self) {
         for (id, state) in self.known.iter() {
             let is_prepared = matches!(state.status, Status::Prepared(_));
@@ -127,7 +127,7 @@ impl TxnCoordinator {
         if must_ask_again { Err(ErrorCode::ConcurrentTransactions) } else { Ok(TxnAnswer::Producer(producer)) }
     }
 
-    /// Aborts the transaction, or forgets the id, whose time was over first.
+    /// Handles the earliest expired deadline: aborts the transaction, or expires the id.
     fn decide_timeout(&self, decision: &mut Decision<Self>, now: Now) {
         let Some((_, id)) = self.due.first().filter(|(at, _)| *at <= now.mono) else { return };
         let state = self.known.get(id).expect("deadlines end with their ids");
@@ -144,7 +144,7 @@ impl TxnCoordinator {
         }
     }
 
-    /// Takes an id to its next state, if that is another one.
+    /// Moves an id to its next state, if that differs.
     fn step(&self, decision: &mut Decision<Self>, now: Now, id: &TransactionalId, mut next: TxnState) {
         let before = self.known.get(id);
         if before == Some(&next) {
@@ -159,7 +159,8 @@ impl TxnCoordinator {
         decision.records.push(TxnRecord(id.clone(), Some(next)));
     }
 
-    /// When time changes a state. The wall clock is asked once, for what has passed at another coordinator: its steps move no deadline.
+    /// A state's deadline. The wall clock is read once, to account for time spent at another coordinator, so later
+    /// clock jumps do not move the deadline.
     fn deadline(&self, now: Now, state: &TxnState) -> Option<Instant> {
         let (WallMs(since), allowed_ms) = match state.status {
             Status::Prepared(_) => return None,

@@ -1,4 +1,4 @@
-//! The state of a transactional id as a record of Kafka's.
+//! The state of a transactional id in Kafka's record format.
 
 use bytes::Bytes;
 use highwater_base::features::TRANSACTIONS_BUMP_EPOCHS;
@@ -11,7 +11,7 @@ use highwater_wire::transaction_records::{
 
 use super::{PartitionNames, Status, TransactionalId, TxnState};
 
-/// What an id is from now on; nothing if it is forgotten.
+/// The new state of an id; `None` is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TxnRecord(pub(super) TransactionalId, pub(super) Option<TxnState>);
 

@@ -1,4 +1,4 @@
-//! What a coordinator of transactions can be asked, and what it answers. The gateway knows the versions of the wire.
+//! The transaction coordinator's requests and responses. The gateway handles wire versions.
 
 use highwater_base::ids::{Offset, Producer, ProducerId};
 use highwater_metadata::replicated::Origin;
@@ -7,50 +7,50 @@ use highwater_wire::records::ControlType;
 
 use super::{KnownTransactions, PartitionNames, TransactionalId};
 
-/// What a coordinator decides about.
+/// An input of the coordinator.
 #[derive(Clone, Debug)]
 pub enum TxnRequest {
-    /// A client or a broker asks about a transactional id.
+    /// A request from a client or a broker about a transactional id.
     Call(Origin, TransactionalId, TxnCall),
     /// Every partition has the marker of the decision at this offset.
     MarkersWritten(Offset),
-    /// The time of [`poll_timeout`](highwater_metadata::replicated::StateMachine::poll_timeout) has come.
+    /// The deadline from [`poll_timeout`](highwater_metadata::replicated::StateMachine::poll_timeout) has passed.
     Timeout,
     /// The whole log has been applied.
     Loaded,
 }
 
-/// What is asked about a transactional id.
+/// An operation on a transactional id.
 #[derive(Clone, Debug)]
 pub enum TxnCall {
     /// Gives a producer an epoch that fences all others.
     Init {
         /// How long its transactions may be open.
         timeout_ms: i32,
-        /// What the producer was until now, if it has not just started.
+        /// The producer's current id and epoch, unless it has just started.
         current: Option<Producer>,
         /// An unused id, in case one is needed.
         spare: ProducerId,
     },
     /// Makes partitions part of the transaction, which begins with the first.
     Add {
-        /// Who asks.
+        /// The producer.
         producer: Producer,
         /// The partitions.
         partitions: PartitionNames,
-        /// Whether the producer has an epoch for each transaction: then a partition's leader asks for it.
+        /// Whether the producer bumps its epoch for each transaction. The partition's leader then sends this call.
         bumps_epoch: bool,
     },
-    /// Says which of some partitions the open transaction lacks.
+    /// Returns those of the partitions that are not in the open transaction.
     Verify {
-        /// For whom a partition's leader asks.
+        /// The producer that a partition's leader is verifying.
         producer: Producer,
         /// The partitions.
         partitions: PartitionNames,
     },
     /// Commits or aborts.
     End {
-        /// Who asks.
+        /// The producer.
         producer: Producer,
         /// Which of the two.
         control: ControlType,
@@ -59,17 +59,17 @@ pub enum TxnCall {
         /// An unused id, if the producer has no epochs left.
         spare: Option<ProducerId>,
     },
-    /// Shows all that the coordinator knows, of any id.
+    /// Returns the state of all ids.
     Look,
 }
 
-/// What a call comes to.
+/// The result of a call.
 pub type TxnResponse = Result<TxnAnswer, ErrorCode>;
 
-/// The answer to a call that is not refused.
+/// The response to a successful call.
 #[derive(Clone, Debug)]
 pub enum TxnAnswer {
-    /// To `Init` and `End`: what the producer is from now on.
+    /// To `Init` and `End`: the producer's id and epoch from now on.
     Producer(Producer),
     /// To `Add` and `Verify`: the partitions that the transaction lacks.
     Lacks(PartitionNames),

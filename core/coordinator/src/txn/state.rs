@@ -1,4 +1,4 @@
-//! One transactional id, and the steps that it can take.
+//! The state of one transactional id, and its transitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use highwater_wire::records::ControlType;
 pub struct TxnState {
     /// The only producer that may use the id.
     pub producer: Producer,
-    /// How far its last transaction is.
+    /// The status of its last transaction.
     pub status: Status,
     /// The partitions of a transaction that is not complete.
     pub partitions: PartitionNames,
@@ -25,7 +25,7 @@ pub struct TxnState {
     /// Whether its end raises the epoch.
     pub bumps_epoch: bool,
     pub(super) updated: WallMs,
-    /// The epoch of a producer that may not have heard of the current one.
+    /// The previous epoch, for a producer that may have missed the current one.
     pub(super) last_epoch: Option<ProducerEpoch>,
     /// The same for the id, where the last step has changed that.
     pub(super) previous_id: Option<ProducerId>,
@@ -33,7 +33,7 @@ pub struct TxnState {
     pub(super) next_id: Option<ProducerId>,
 }
 
-/// How far a transaction is.
+/// The status of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
     /// The producer has begun none.
@@ -70,8 +70,8 @@ impl TxnState {
         }
     }
 
-    /// Starts a producer, or gives a new epoch to the `current` one; `fresh` is what a new id would begin with. An open transaction is
-    /// aborted instead, and the producer has to ask again.
+    /// Starts a producer, or bumps the epoch of the `current` one. `fresh` is the state for a new producer id. An open
+    /// transaction is aborted instead, and the producer must retry.
     pub(super) fn init(&self, current: Option<Producer>, fresh: Self) -> Result<Self, ErrorCode> {
         if current.is_some_and(|current| current.id != self.producer.id && !self.has_replaced(current)) {
             return Err(ErrorCode::ProducerFenced);
@@ -85,7 +85,7 @@ impl TxnState {
         let wanted = match last_epoch {
             None => self.bumped(),
             Some(epoch) if epoch == self.producer.epoch => self.bumped(),
-            // It has not heard the answer, or not of its time-out.
+            // The producer missed the response, or does not know that its transaction timed out.
             Some(_) if last_epoch == self.last_epoch => self.producer,
             Some(_) => return Err(ErrorCode::ProducerFenced),
         };
@@ -126,8 +126,9 @@ impl TxnState {
         }
     }
 
-    /// Ends the transaction of a producer that gets a new epoch for the next. With the epoch before, it repeats its request. With the
-    /// current one it may abort although nothing is open: it cannot know whether a write without an answer has begun a transaction.
+    /// Ends the transaction of a producer that bumps its epoch for each one. A request with the previous epoch is a
+    /// retry. With the current epoch the producer may abort even if nothing is open: it cannot know whether a write
+    /// without a response began a transaction.
     pub(super) fn end_and_bump(
         &self,
         producer: Producer,
@@ -136,13 +137,13 @@ impl TxnState {
         now: WallMs,
     ) -> Result<Self, ErrorCode> {
         let is_replaced = self.has_replaced(producer) && self.producer.epoch.0 == 0;
-        // Unless the last end has raised the epoch, a successor has, and that end was the successor's.
+        // If the last EndTxn did not bump the epoch, a successor did, and that EndTxn was the successor's.
         let is_repeated =
             is_replaced || self.bumps_epoch && producer.epoch.0.checked_add(1) == Some(self.producer.epoch.0);
         match self.status {
             Status::Prepared(_) if producer == self.successor() => Err(ErrorCode::ConcurrentTransactions),
             _ if producer.id != self.producer.id && !is_replaced => Err(ErrorCode::InvalidProducerIdMapping),
-            // A time-out has taken the last epoch, and had no id at hand.
+            // A timeout used up the last epoch, and had no spare producer id.
             Status::Complete(_) if is_repeated && self.producer.epoch > Self::EPOCH_MAX => {
                 Ok(Self { next_id: spare, ..self.end_again(control)? }.completed(control))
             }
@@ -158,7 +159,7 @@ impl TxnState {
         }
     }
 
-    /// Decides the transaction. Markers with a bumped epoch fence whatever the producer still has on its way.
+    /// Decides the transaction. Markers with a bumped epoch fence the producer's writes in flight.
     pub(super) fn prepared(&self, control: ControlType, bumps_epoch: bool, spare: Option<ProducerId>) -> Self {
         let prepared = Self { status: Status::Prepared(control), bumps_epoch, previous_id: None, ..self.clone() };
         if !bumps_epoch {
@@ -185,7 +186,7 @@ impl TxnState {
         self.next_id.map_or(self.producer, |id| Producer::new(id.0, 0))
     }
 
-    /// Answers a request to end what is not open: it must ask for what was decided.
+    /// Handles EndTxn without an open transaction. It must match the earlier decision.
     fn end_again(&self, control: ControlType) -> Result<Self, ErrorCode> {
         match self.status {
             Status::Complete(ControlType::Commit) if planted::is(Bug::CommitToldAsAbort) => {

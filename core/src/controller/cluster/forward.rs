@@ -1,11 +1,11 @@
-//! Passes requests on to the active controller, where that is another broker.
+//! Forwards requests to the active controller on another node.
 //!
-//! A client's request travels in an envelope, whose answer says which image the client must wait for; a broker's own goes
-//! as it is. While nobody is known to be active, requests are held for a while.
+//! A client's request travels in an Envelope, whose response names the image that the client must wait for. A broker's
+//! own requests are sent as they are. While no active controller is known, requests are held for a limited time.
 //!
 //! Invariants:
-//! * Every request ends in one event, in bounded time.
-//! * Nobody waits for a controller that another one has followed: what it was asked ends unanswered.
+//! * Every request ends in exactly one event, in bounded time.
+//! * Requests in flight to a controller fail as soon as another one is known to be active.
 //!
 //! Source: KIP-590.
 
@@ -25,19 +25,19 @@ use crate::peer::{Peer, PeerEvent, Peers, PeersConfig};
 use crate::replicated::Origin;
 use crate::time::Instant;
 
-/// How long a request may wait for somebody to be active.
+/// How long a request may wait for an active controller.
 const HOLD_MAX: Duration = Duration::from_secs(10);
 
-/// The requests of this broker for another one that is the active controller.
+/// This broker's requests to a remote active controller.
 pub struct Forwarder {
     peers: Peers<Sent>,
     held: VecDeque<Forwarded>,
     active: Option<BrokerId>,
-    /// Who was asked last.
+    /// The controller that requests were last sent to.
     asked: Option<BrokerId>,
 }
 
-/// A request on its way.
+/// A request that is held or in flight.
 #[derive(Debug)]
 struct Forwarded {
     origin: Origin,
@@ -45,43 +45,43 @@ struct Forwarded {
     deadline: Instant,
 }
 
-/// What something was sent for.
+/// The purpose of a request in flight.
 #[derive(Debug)]
 enum Sent {
     Request(Box<Forwarded>),
     Join,
 }
 
-/// What has become of something.
+/// The outcome of a request.
 #[derive(Debug)]
 pub enum ForwardEvent {
-    /// The active controller has answered.
+    /// The active controller has responded.
     Responded {
-        /// Who asked.
+        /// The requester.
         origin: Origin,
-        /// The answer.
+        /// The response.
         response: ControllerResponse,
-        /// The image from which on it is true, if that matters.
+        /// The offset of the first image that reflects the response, if the requester must wait for it.
         image_offset: Option<Offset>,
     },
-    /// Nobody has answered in time; the request may have been decided all the same.
+    /// No response arrived in time. The request may still have been decided.
     Failed {
-        /// Who asked.
+        /// The requester.
         origin: Origin,
-        /// What.
+        /// The request.
         request: ControllerRequest,
     },
-    /// The answer to [`Forwarder::join`]; none if there is none.
+    /// The response to [`Forwarder::join`]; `None` if the request failed.
     Joined(Option<JoinQuorumResponse>),
 }
 
 impl Forwarder {
-    /// No connections yet, and nobody is active.
+    /// A forwarder with no connections and no known active controller.
     pub fn new(config: PeersConfig) -> Self {
         Self { peers: Peers::new(config), held: VecDeque::new(), active: None, asked: None }
     }
 
-    /// Takes over where the brokers are, and which of the others is active.
+    /// Updates the brokers' addresses and the remote active controller.
     pub fn set_active(
         &mut self,
         now: Instant,
@@ -99,19 +99,19 @@ impl Forwarder {
         events
     }
 
-    /// Gives up what somebody was asked who is not active any more.
+    /// Fails the requests in flight to a controller that is no longer active.
     pub fn abandon(&mut self, now: Instant, out: &mut Outbox) -> Vec<ForwardEvent> {
         let Some(asked) = self.asked.take() else { return Vec::new() };
         let events = self.peers.abandon(now, asked, out);
         self.events_of(now, events)
     }
 
-    /// Takes back what waits for somebody to be active: this broker is.
+    /// Returns the held requests, when this broker has become the active controller.
     pub fn take_held(&mut self) -> Vec<(Origin, ControllerRequest)> {
         std::mem::take(&mut self.held).into_iter().map(|held| (held.origin, held.request)).collect()
     }
 
-    /// Passes a request on, or holds it until somebody is active.
+    /// Forwards a request, or holds it until an active controller is known.
     pub fn forward(
         &mut self,
         now: Instant,
@@ -126,7 +126,7 @@ impl Forwarder {
         self.send_held(now, out)
     }
 
-    /// Asks to become a member of the quorum: somebody certain, or whoever answers.
+    /// Sends a join request to a specific node, or to any bootstrap server.
     pub fn join(
         &mut self,
         now: Instant,
@@ -138,13 +138,13 @@ impl Forwarder {
         self.events_of(now, events)
     }
 
-    /// Whoever was asked cannot help: others are asked next.
+    /// Switches to another node, because the last one could not help.
     pub fn look_elsewhere(&mut self, now: Instant, out: &mut Outbox) -> Vec<ForwardEvent> {
         let events = self.peers.look_elsewhere(now, out);
         self.events_of(now, events)
     }
 
-    /// Takes what happened on a connection.
+    /// Handles an input from a connection.
     pub fn handle(&mut self, now: Instant, id: ConnectionId, input: PeerInput, out: &mut Outbox) -> Vec<ForwardEvent> {
         let events = self.peers.handle(now, id, input, out);
         self.events_of(now, events)
@@ -155,7 +155,7 @@ impl Forwarder {
         self.peers.poll_timeout().into_iter().chain(self.held.iter().map(|held| held.deadline)).min()
     }
 
-    /// Gives up what has run out of time.
+    /// Fails the requests that have timed out.
     pub fn handle_timeout(&mut self, now: Instant, out: &mut Outbox) -> Vec<ForwardEvent> {
         let events = self.peers.handle_timeout(now, out);
         let mut events = self.events_of(now, events);
@@ -191,7 +191,7 @@ impl Forwarder {
             PeerEvent::Lost { purpose: Sent::Join, .. } => Some(ForwardEvent::Joined(None)),
             PeerEvent::Answered(Sent::Request(forwarded), answer) => self.handle_response(now, *forwarded, &answer),
             PeerEvent::Lost { purpose: Sent::Request(forwarded), .. } => Some(forwarded.failed()),
-            // Raft's own connections tell it sooner.
+            // The Raft connections detect this sooner.
             PeerEvent::Broken(_) => None,
         }
     }
@@ -201,7 +201,7 @@ impl Forwarder {
             Read::Response(response, image_offset) => {
                 Some(ForwardEvent::Responded { origin: forwarded.origin, response: *response, image_offset })
             }
-            // It was not decided, so it may be passed on again once it is known to whom.
+            // The request was not decided, so it can be forwarded again once the active controller is known.
             Read::NotActive if forwarded.deadline > now => {
                 self.active = None;
                 self.held.push_back(forwarded);
@@ -212,7 +212,7 @@ impl Forwarder {
     }
 }
 
-/// What an answer says.
+/// A decoded response.
 enum Read {
     Response(Box<ControllerResponse>, Option<Offset>),
     NotActive,
@@ -257,7 +257,7 @@ impl Forwarded {
     }
 }
 
-/// The same request without the fields that its newest version has no more.
+/// Converts the fields that the request's newest version no longer has.
 fn to_newest_version(request: AnyRequest) -> AnyRequest {
     match request {
         AnyRequest::DeleteTopics(mut request) => {
@@ -276,7 +276,7 @@ mod tests {
 
     use super::*;
 
-    /// A client of version 4 deleted a topic through a broker that was not active, and was told of no topic at all.
+    /// DeleteTopics version 4 names its topics in a field that the newest version lacks. Forwarding must not drop them.
     #[test]
     fn what_old_versions_say_in_other_fields_is_passed_on_too() {
         let request = DeleteTopicsRequest { topic_names: vec!["a".into(), "b".into()], ..Default::default() };

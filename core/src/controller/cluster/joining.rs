@@ -1,7 +1,8 @@
-//! The joining node's side of joining the metadata quorum. The leader's side is [`decide_join`](highwater_controller::membership::decide_join).
+//! The joining node's side of joining the metadata quorum. The leader's side is
+//! [`decide_join`](highwater_controller::membership::decide_join).
 //!
-//! A node that was given bootstrap addresses asks there until it is a member. A node without any learns one from the first node
-//! that connects to it.
+//! A node with bootstrap servers sends join requests to them until it is a member. A node without any learns an address
+//! from the first node that connects to it.
 
 use std::time::Duration;
 
@@ -12,35 +13,36 @@ use crate::ids::{BrokerId, RaftId};
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// How often a node asks to be let in.
+/// The interval between join requests.
 const RETRY: Duration = Duration::from_millis(500);
 
-/// How soon it asks on if the leader that it was told of does not decide: one that has just been elected syncs its first
-/// entry before that.
+/// The retry delay if the reported leader is not active yet: a new leader must first sync its first entry.
 const RETRY_SOON: Duration = Duration::from_millis(10);
 
-/// A node that wants to be a member.
+/// The state of a node that is joining the quorum.
 #[derive(Debug)]
 pub struct Joining {
     request: JoinQuorumRequest,
-    /// Who leads, as far as was told.
+    /// The leader named in the last response.
     whom: Option<Peer>,
     next_at: Instant,
     is_waiting: bool,
-    /// How long its id may be taken: by what it was itself, before it was started without its disk.
+    /// How long the node's id may be in use by its own previous incarnation, before a restart with an empty disk.
     duplicate_id_timeout: Duration,
-    /// Which controller says that it is, and since when. The next one gives everybody a fresh session.
+    /// The controller that reports the id as in use, and since when. A new controller restarts all sessions.
     taken: Option<(i32, Instant)>,
     asked_at: Instant,
 }
 
 impl Joining {
-    /// A node that asks at once. It does not give up before its id has been taken for longer than `duplicate_id_timeout`.
+    /// Starts joining immediately. The node gives up once its id has been in use for longer than
+    /// `duplicate_id_timeout`.
     pub fn new(request: JoinQuorumRequest, duplicate_id_timeout: Duration, now: Instant) -> Self {
         Self { request, whom: None, next_at: now, is_waiting: false, duplicate_id_timeout, taken: None, asked_at: now }
     }
 
-    /// Whom to ask now, and what: who leads, or else `anyone`. `founder` is that of the cluster whose log the node has.
+    /// The next request, if one is due, and its recipient: the leader, or else `anyone`. `founder` is the first node of
+    /// the cluster whose log this node has.
     pub fn next(
         &mut self,
         now: Instant,
@@ -57,26 +59,26 @@ impl Joining {
         Some((whom, JoinQuorumRequest { founder_raft_id, ..self.request.clone() }))
     }
 
-    /// When [`next`](Self::next) may have something.
+    /// When [`next`](Self::next) may return a request.
     pub fn poll_timeout(&self, anyone: Option<Peer>) -> Option<Instant> {
         (!self.is_waiting && self.whom.or(anyone).is_some()).then_some(self.next_at)
     }
 
-    /// Takes an answer, or its loss.
+    /// Handles a response, or the failure of the request.
     ///
     /// # Errors
-    /// The cluster does not want this node.
+    /// The cluster has permanently rejected this node.
     pub fn handle_response(&mut self, now: Instant, response: Option<&JoinQuorumResponse>) -> Result<Hint, String> {
         self.is_waiting = false;
         let asked_leader = self.whom.take().is_some();
         let Some(response) = response else { return Ok(Hint::None) };
-        // Others may follow what this node was before it lost its disk.
+        // Other nodes may still name this node's previous incarnation, from before it lost its disk, as the leader.
         let leader = leader_of(response).filter(|(leader, _)| leader.0 != self.request.node_id);
         let code = ErrorCode::try_from(response.error_code).unwrap_or(ErrorCode::UnknownServerError);
         let is_taken = code == ErrorCode::DuplicateBrokerRegistration;
         let by_same = self.taken.filter(|(controller, _)| *controller == response.leader_id);
         self.taken = by_same.or(Some((response.leader_id, now))).filter(|_| is_taken);
-        // An answer that was long on its way speaks of the time of its question.
+        // A delayed response describes the time at which its request was sent.
         let is_over = self.taken.is_some_and(|(_, since)| self.asked_at > since + self.duplicate_id_timeout);
         match code {
             ErrorCode::DuplicateVoter if self.request.replaced_raft_id != response.member_raft_id => {
@@ -101,14 +103,14 @@ impl Joining {
     }
 }
 
-/// What an answer to a node that wants to be a member says beyond that.
+/// What a join response reveals about the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Hint {
     /// Nothing.
     None,
-    /// Who leads.
+    /// The leader and its address.
     Leader(BrokerId, Address),
-    /// Whoever has answered knows nothing, and may never.
+    /// The responding node knows no leader, and may never learn of one.
     Elsewhere,
 }
 
@@ -132,8 +134,8 @@ mod tests {
         JoinQuorumResponse { error_code: code.code(), ..Default::default() }
     }
 
-    /// A broker lost its disk and was started again at once: what it had been still counted as running, and the new start
-    /// took that for another broker of its id.
+    /// A broker loses its disk and restarts immediately. Its previous incarnation still counts as running, and must not
+    /// be mistaken for another broker with the same id.
     #[test]
     fn an_id_that_is_taken_may_be_the_nodes_own_for_a_while() {
         let (mut joining, taken) = (joining(), answer(ErrorCode::DuplicateBrokerRegistration));
@@ -162,7 +164,7 @@ mod tests {
         assert_eq!(joining.next(now, anyone, None), None, "and not again and again");
     }
 
-    /// It asked a leader that was just elected three thousand times a second.
+    /// A newly elected leader must not be retried in a busy loop.
     #[test]
     fn a_leader_that_cannot_decide_yet_is_given_time() {
         let (mut joining, now) = (joining(), Instant::default());
@@ -186,8 +188,8 @@ mod tests {
         assert_eq!(asks(now + RETRY_SOON), leader);
     }
 
-    /// Two nodes that wanted to join asked each other without end. One that had lost its disk was told by those who followed
-    /// what it had been that it led, and asked itself.
+    /// Two joining nodes must not ask each other forever. Nor must a node that lost its disk ask itself because others
+    /// still name its previous incarnation as the leader.
     #[test]
     fn a_node_that_is_told_of_nobody_but_itself_asks_elsewhere() {
         let mut joining = joining();

@@ -1,4 +1,4 @@
-//! A broker's life as the controller sees it: it registers, sends heartbeats, and takes its leave.
+//! The broker's side of its lifecycle: registration, heartbeats and controlled shutdown.
 //!
 //! Source: KIP-631.
 
@@ -16,45 +16,45 @@ use crate::metadata::features::Knowledge;
 use crate::planted::{self, Bug};
 use crate::time::Instant;
 
-/// How long a broker waits for others to take over what it leads before it stops all the same.
+/// How long a controlled shutdown waits for leadership to move before the broker stops anyway.
 const LEAVE_MAX: Duration = Duration::from_secs(10);
 
-/// What a broker tells the active controller of itself.
+/// Produces a broker's registrations and heartbeats.
 #[derive(Debug)]
 pub struct Lifecycle {
     registration: BrokerRegistrationRequest,
-    /// Else there is nothing to say.
+    /// A controller-only node sends neither.
     is_broker: bool,
     interval: Duration,
-    /// How long a silent broker is waited for: a silent disk no longer.
+    /// The broker session timeout, which is also the time after which the disk counts as hung.
     session: Duration,
-    /// Whether the disk does not answer.
+    /// Whether the disk is hung.
     is_disk_hung: bool,
-    /// The epoch of this start, once the controller has given it one.
+    /// The broker epoch of this incarnation, once it is registered.
     epoch: Option<i64>,
-    /// The last epoch of this start that the controller has called stale.
+    /// The last epoch of this incarnation that the controller rejected as stale.
     stale_epoch: Option<i64>,
-    /// Something is under way.
+    /// Whether a request is in flight.
     is_waiting: bool,
     next_at: Instant,
     leaving: Leaving,
 }
 
-/// How far leaving has got.
+/// The progress of a controlled shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Leaving {
-    /// Nobody wants to.
+    /// No shutdown was requested.
     No,
-    /// Others take over, until then at the latest.
+    /// Leadership is moving to other brokers, until this deadline at the latest.
     Until(Instant),
-    /// Nothing keeps the broker any more.
+    /// The broker may stop.
     Gone,
-    /// The driver knows that, and stops the broker.
+    /// The driver has been notified, and stops the broker.
     Reported,
 }
 
 impl Lifecycle {
-    /// The life of a start that nobody knows of.
+    /// The lifecycle of an incarnation that is not registered yet.
     pub fn new(registration: BrokerRegistrationRequest, config: &BrokerConfig, now: Instant) -> Self {
         Self {
             registration,
@@ -70,8 +70,8 @@ impl Lifecycle {
         }
     }
 
-    /// The next thing to say, if it is time. `is_active` says whether this broker is the active controller, who need not
-    /// tell itself that it lives, but what it has heard of if another broker waits for that before it goes.
+    /// The next request, if one is due. `is_active` says whether this broker is the active controller. That one needs
+    /// no heartbeats to stay alive, but must report its metadata offset while another broker's shutdown waits for it.
     pub fn next_request(&mut self, now: Instant, image: &Image, is_active: bool) -> Option<ControllerRequest> {
         self.learn(image);
         if self.is_waiting || self.next_at > now || !self.needs_request(image, is_active) {
@@ -92,7 +92,7 @@ impl Lifecycle {
         })
     }
 
-    /// When [`next_request`](Self::next_request) may have something.
+    /// When [`next_request`](Self::next_request) may return a request.
     pub fn poll_timeout(&self, image: &Image, is_active: bool) -> Option<Instant> {
         let sends = !self.is_waiting && self.needs_request(image, is_active);
         let leaves = match self.leaving {
@@ -102,7 +102,7 @@ impl Lifecycle {
         sends.then_some(self.next_at).into_iter().chain(leaves).min()
     }
 
-    /// Takes the controller's answer; an error is a reason for which this broker cannot be part of the cluster.
+    /// Handles the controller's response. An error is the reason why this broker cannot be part of the cluster.
     pub fn handle_response(&mut self, now: Instant, response: &ControllerResponse) -> Result<(), String> {
         self.is_waiting = false;
         match response {
@@ -112,7 +112,7 @@ impl Lifecycle {
                     self.next_at = now;
                 }
                 ErrorCode::InconsistentClusterId => return Err("it belongs to another cluster".into()),
-                // The other one may be this broker's last start, which counts as alive for a while yet.
+                // A duplicate may be this broker's previous incarnation, whose session has not expired yet.
                 _ => {}
             },
             ControllerResponse::BrokerHeartbeat(response) => match code_of(response.error_code) {
@@ -127,19 +127,19 @@ impl Lifecycle {
         Ok(())
     }
 
-    /// There is no answer.
+    /// Handles the failure of a request.
     pub fn handle_lost(&mut self) {
         self.is_waiting = false;
     }
 
-    /// The process is about to stop.
+    /// Begins a controlled shutdown.
     pub fn leave(&mut self, now: Instant, image: &Image) {
         let is_alone = image.brokers().nth(1).is_none();
         self.leaving = if is_alone || !self.is_broker { Leaving::Gone } else { Leaving::Until(now + LEAVE_MAX) };
         self.next_at = now;
     }
 
-    /// Whether nothing keeps the broker any more; told once.
+    /// Whether the broker may stop. Returns true only once.
     pub fn take_gone(&mut self, now: Instant) -> bool {
         if matches!(self.leaving, Leaving::Until(at) if at <= now) {
             self.leaving = Leaving::Gone;
@@ -151,7 +151,7 @@ impl Lifecycle {
         is_gone
     }
 
-    /// The disk has kept somebody waiting for so long. Tells whether that is news: it does not answer, or does again.
+    /// Records how long a disk operation has been pending. Returns whether the disk has just hung or recovered.
     pub fn note_disk_wait(&mut self, now: Instant, wait: Duration) -> bool {
         let was_hung = std::mem::replace(&mut self.is_disk_hung, wait >= self.session);
         let has_changed = was_hung != self.is_disk_hung;
@@ -161,20 +161,20 @@ impl Lifecycle {
         has_changed
     }
 
-    /// Whether the disk does not answer.
+    /// Whether the disk is hung.
     pub fn is_disk_hung(&self) -> bool {
         self.is_disk_hung
     }
 
-    /// Whether others are to lead what this broker leads, where they can.
+    /// Whether this broker's partitions should get other leaders where possible.
     fn hands_over(&self, image: &Image) -> bool {
         (self.leaving != Leaving::No || self.is_disk_hung) && image.brokers().nth(1).is_some()
     }
 
-    /// The epoch of another process that has taken this broker's place since it registered.
+    /// The epoch of another process that has replaced this broker since it registered.
     ///
-    /// A registration alone does not show that: a start that was killed may have sent it. Such a one stays fenced, since no heartbeat
-    /// follows, and this start registers again.
+    /// A newer registration alone does not prove that, since a killed incarnation may have sent it. Such a registration
+    /// stays fenced, because no heartbeat follows, and this incarnation registers again.
     pub fn successor(&self, image: &Image) -> Option<i64> {
         let newest = image.broker(BrokerId(self.registration.broker_id))?;
         let is_newer = newest.epoch > self.epoch.or(self.stale_epoch)? && !self.is_own(image);

@@ -1,10 +1,9 @@
-//! What a node's shard 0 has to do with the other nodes: it joins the quorum, carries raft's messages, tells the active
-//! controller that its broker lives, and passes on what only the active controller can decide.
+//! Shard 0's communication with other nodes: joining the quorum, Raft messages, broker heartbeats, and forwarding to
+//! the active controller.
 //!
 //! Invariants:
-//! * Every request is answered once: decided here, by the active controller elsewhere, or refused.
-//! * What is decided here is never passed on: whoever passes something on believes that this node is active, and is told
-//!   if it is not.
+//! * Every request gets exactly one response: from this node, from a remote active controller, or an error.
+//! * A forwarded request is never forwarded again. If this node is not the active controller, the sender gets an error.
 
 mod forward;
 mod joining;
@@ -41,81 +40,81 @@ use crate::planted::{self, Bug};
 use crate::replicated::{Asker, Origin, Refusal};
 use crate::time::{Instant, Now};
 
-/// How often the leader looks whether somebody should get a vote.
+/// How often the leader checks for members to promote or demote.
 const PROMOTION_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long an answer of the active controller may take: it may have to wait for a quorum.
+/// The timeout of a request to the active controller, which may have to wait for a commit.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the answer to raft's messages may take, which are answered when they are read.
+/// The timeout of a request with Raft messages, which gets its response as soon as it is read.
 const RAFT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// For how many times as long as it is waited for a silent node does a node take it that who has its id is what it was itself.
+/// For how many times [`silence_max`] a joining node assumes that its id is held by its own previous incarnation.
 const DUPLICATE_ID_SESSIONS_MAX: u32 = 2;
 
-/// After how many times as long as it is waited for a silent node does a node without a leader ask whether it is a member.
+/// After how many times [`silence_max`] without a leader a node sends a join request, in case it was removed.
 const REJOIN_SESSIONS: u32 = 4;
 
-/// Connections for requests are named from here on, those for raft's messages below.
+/// The first connection id for forwarded requests. Raft connections have lower ids.
 const FIRST_REQUEST_CONNECTION: ConnectionId = ConnectionId(1 << 32);
 
 /// Where this node's own requests come from.
 const OWN: Origin = Origin { shard: ShardId::CONTROLLER, asker: Asker::Node };
 
-/// The part of shard 0 that the decisions are made in.
+/// The parts of shard 0 that local decisions need.
 pub struct Local<'a> {
     /// The member of the quorum.
     pub host: &'a mut QuorumHost,
     /// Its disk.
     pub disk: &'a mut DiskWithReserve,
-    /// Chance.
+    /// Randomness for ids and placement.
     pub random: &'a mut ChaCha12Rng,
-    /// Chance of which nothing is ever shown.
+    /// Randomness for keys, whose output is never revealed.
     pub secrets: &'a mut ChaCha12Rng,
 }
 
-/// This node among the others. See the module's head.
+/// This node's communication with the others. See the module documentation.
 pub struct Cluster {
     node: BrokerId,
-    /// Where others reach it, if they can.
+    /// The address of the inter-node listener, if there is one.
     address: Option<Address>,
     cluster_id: String,
     raft: RaftTransport,
     forwarder: Forwarder,
     lifecycle: Lifecycle,
     joining: Option<Joining>,
-    /// Whether the node was given addresses to ask at.
+    /// Whether bootstrap servers are configured.
     has_bootstrap: bool,
-    /// Whether somebody knows this node by another id, since it was called by its own last. If the leader does, a wish to join
-    /// that an earlier start had sent came late, and took the place of this one's.
+    /// Whether the last Raft request addressed this node by another Raft id. If the leader does that, a delayed join
+    /// request of an earlier incarnation has replaced this member.
     is_displaced: bool,
-    /// When a member has called this node last.
+    /// When the last Raft request arrived.
     contacted_at: Instant,
-    /// Since when nobody is known to lead, or to call a node that has no vote.
+    /// Since when a voter has known no leader, or a learner has received no Raft request.
     leaderless_since: Option<Instant>,
-    /// Whether that is so for so long that the others may have forgotten this node.
+    /// Whether that has lasted so long that this node may have been removed from the quorum.
     may_be_removed: bool,
-    /// After how long it is.
+    /// The time after which `may_be_removed` is set.
     rejoin_after: Duration,
-    /// How often this node has asked to join.
+    /// The number of join requests sent.
     asked: usize,
     addresses: BTreeMap<BrokerId, Address>,
-    /// Who leads, as an answer to the wish to join has told.
+    /// The leader named in a join response.
     leader_hint: Option<(BrokerId, Address)>,
-    /// Whoever was asked to let this node join knows nothing.
+    /// Whether the node that received the last join request knows no leader.
     needs_other_peer: bool,
-    /// Who has sent messages last, and where it is: a node that has only just joined, or whose log ends before its leader became
-    /// a member, knows it by nothing else.
+    /// The sender of the last Raft request. This is the only source of the leader's address for a node that has just
+    /// joined, or whose log ends before the leader became a member.
     last_sender: Option<Sender>,
     responses: Vec<ForwardedResponse>,
     promotion_at: Instant,
-    /// How many nodes are to vote.
+    /// `controller.quorum.voter.count`.
     voters_wanted: usize,
-    /// For how long this node goes on leading the quorum while its disk does not answer.
+    /// How long this node keeps leading the quorum while its disk is hung.
     disk_wait_max: Duration,
 }
 
-/// Who has sent messages.
+/// The sender of a Raft request.
 #[derive(Clone)]
 struct Sender {
     member: RaftId,
@@ -123,14 +122,14 @@ struct Sender {
     address: Option<Address>,
 }
 
-/// An answer of another broker, for a shard of this one.
+/// A remote controller's response, for a shard of this broker.
 #[derive(Debug)]
 pub struct ForwardedResponse {
-    /// Who asked.
+    /// The requester.
     pub origin: Origin,
-    /// The answer.
+    /// The response.
     pub response: ControllerResponse,
-    /// The image from which on it is true.
+    /// The offset of the first image that reflects the response, if the requester must wait for it.
     pub image_offset: Option<Offset>,
 }
 
@@ -184,7 +183,7 @@ impl Cluster {
         }
     }
 
-    /// Decides a request of a shard of this broker, or passes it on.
+    /// Decides a request from a shard of this broker, or forwards it.
     ///
     /// # Errors
     /// The log cannot be written.
@@ -203,7 +202,7 @@ impl Cluster {
         self.handle_forwarded(now, local, events)
     }
 
-    /// Takes messages of another member; the answer carries what is to be said to it at once.
+    /// Handles Raft messages from another member. The response carries the messages that are ready for that member.
     ///
     /// # Errors
     /// The log cannot be written.
@@ -235,13 +234,14 @@ impl Cluster {
         Ok(RaftMessagesResponse { messages: local.host.take_messages_for(from) })
     }
 
-    /// Whether a member of the node's cluster has called it, by whatever raft id.
+    /// Whether a member of this node's cluster has contacted it, under any Raft id.
     pub fn was_contacted(&self) -> bool {
         self.last_sender.is_some()
     }
 
-    /// Looks at who knows this node by another raft id. A node without a log joins its caller. One that has founded its cluster
-    /// has had the same raft id ever since: a caller of which it knows nothing is of the cluster that it belonged to before.
+    /// Handles a sender that knows this node by another Raft id. A node without a log joins the sender's cluster. The
+    /// first node of a cluster never changes its Raft id, so an unknown sender belongs to a cluster that it was part of
+    /// before it lost its data.
     fn handle_unknown_sender(&mut self, local: &mut Local<'_>, sender: Sender) -> Result<(), Halt> {
         let quorum = local.host.quorum();
         let is_first_node = local.host.machine().image().founder() == Some(quorum.id());
@@ -257,7 +257,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Answers a node that wants to be a member.
+    /// Handles a node's request to join the quorum.
     ///
     /// # Errors
     /// The log cannot be written.
@@ -271,11 +271,12 @@ impl Cluster {
         let mut response = JoinQuorumResponse { error_code: ErrorCode::NotController.code(), ..Default::default() };
         if local.host.is_active_controller() {
             let host = &*local.host;
-            // A fence counts before it is committed: without a quorum that can take longer than the node's patience.
+            // Uses the uncommitted image: without a quorum, committing a fence can take longer than the joining node
+            // waits.
             let (decided, changes) =
                 decide_join(host.quorum(), host.machine().image(), request, |member| host.is_reachable(member, now));
             if !changes.is_empty() {
-                // What cannot be done now is asked for again.
+                // The node retries if the change cannot be proposed now.
                 let _ = local.host.propose_members(local.disk, now, &changes)?;
             }
             let is_refused = decided.error_code != ErrorCode::NotController.code();
@@ -293,10 +294,10 @@ impl Cluster {
         Ok(response)
     }
 
-    /// Takes what happened on a connection.
+    /// Handles an input from a connection.
     ///
     /// # Errors
-    /// The log cannot be written, or the cluster does not want this node.
+    /// The log cannot be written, or the cluster has rejected this node.
     pub fn handle_peer(
         &mut self,
         now: Now,
@@ -318,7 +319,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Does what is due.
+    /// Handles expired deadlines.
     ///
     /// # Errors
     /// As [`handle_peer`](Self::handle_peer).
@@ -353,7 +354,7 @@ impl Cluster {
             .min()
     }
 
-    /// Goes on with everything that an input may have made possible. To be called after every input.
+    /// Advances all work that an input may have unblocked. Call it after every input.
     ///
     /// # Errors
     /// As [`handle_peer`](Self::handle_peer).
@@ -376,21 +377,21 @@ impl Cluster {
         self.send_raft(now, local, out)
     }
 
-    /// Takes an answer to a request of this node's own.
+    /// Handles the response to this node's registration or heartbeat.
     ///
     /// # Errors
-    /// The cluster does not want this node.
+    /// The cluster has rejected this node.
     pub fn handle_own_response(&mut self, now: Now, response: &ControllerResponse) -> Result<(), Halt> {
         self.lifecycle.handle_response(now.mono, response).map_err(Halt::Refused)
     }
 
-    /// The process is about to stop.
+    /// Begins a controlled shutdown.
     pub fn leave(&mut self, now: Now, host: &QuorumHost) {
         self.lifecycle.leave(now.mono, host.view());
     }
 
-    /// The disk has kept somebody of this process waiting for so long. Others take over what they can, in good time: the lead of the
-    /// quorum first, since a controller that does not hear the others would take them for dead.
+    /// Records how long a disk operation has been pending, and hands over leadership if the disk is hung. The quorum's
+    /// leadership moves first, because a blocked controller would consider the other brokers dead.
     ///
     /// # Errors
     /// The log cannot be written.
@@ -418,12 +419,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// Answers of other brokers, for shards of this one.
+    /// The responses of a remote controller, for shards of this broker.
     pub fn take_responses(&mut self) -> Vec<ForwardedResponse> {
         std::mem::take(&mut self.responses)
     }
 
-    /// Follows who the members are and who leads them.
+    /// Updates connections and forwarding after a change of the quorum's members or leader.
     fn follow_quorum(&mut self, now: Now, local: &mut Local<'_>, out: &mut Outbox) -> Result<(), Halt> {
         let mut addresses: BTreeMap<BrokerId, Address> = self.leader_hint.clone().into_iter().collect();
         let sender = self.last_sender.iter().filter(|sender| sender.broker != self.node);
@@ -454,20 +455,19 @@ impl Cluster {
     fn wants_to_join(&self, host: &QuorumHost) -> bool {
         let quorum = host.quorum();
         let leads = quorum.leading_term().is_some();
-        // Who is forgotten while it runs may have heard of that, and of nothing since.
+        // A node that is removed while it runs may have applied its own removal, and received nothing since.
         let is_removed = quorum.members().member(quorum.id()).is_none();
         !quorum.is_member() || (self.is_displaced || self.may_be_removed || is_removed) && !leads
     }
 
-    /// Whom to ask where nobody is known to lead: at the addresses that the node was given, or else one of those that it knows,
-    /// be it from their calls, in turn.
+    /// The recipient of a join request if no leader is known: the bootstrap servers, or else the known nodes in turn.
     fn anyone(&self) -> Option<Peer> {
         let known = self.asked.checked_rem(self.addresses.len()).and_then(|turn| self.addresses.keys().nth(turn));
         if self.has_bootstrap { Some(Peer::Anyone) } else { known.copied().map(Peer::Broker) }
     }
 
-    /// Takes note of whether somebody leads. A node that was forgotten while it was away is called by nobody. One without a vote
-    /// holds no elections: however long its leader is silent, it knows of no other.
+    /// Tracks how long this node has been without a leader. A node that was removed while it was down receives no
+    /// messages. A learner holds no elections, so it keeps its last known leader however long that one is silent.
     fn watch_leader(&mut self, now: Instant, quorum: &Quorum) {
         let is_led = quorum.standing().leader.is_some();
         self.leaderless_since = match quorum.members().is_voter(quorum.id()) {
@@ -539,7 +539,7 @@ impl Cluster {
         let wants_to_join = self.wants_to_join(host);
         let Some(joining) = &mut self.joining else { return Ok(()) };
         match joining.handle_response(now.mono, response) {
-            // A node that wants to join again later asks that leader first.
+            // A later join request goes to this leader first.
             Ok(Hint::Leader(broker, address)) => self.leader_hint = Some((broker, address)),
             Ok(Hint::Elsewhere) if wants_to_join => self.needs_other_peer = true,
             Err(refusal) if wants_to_join => return Err(Halt::Refused(refusal)),
@@ -592,7 +592,7 @@ fn handle_transport(now: Now, local: &mut Local<'_>, events: TransportEvents) ->
     Ok(())
 }
 
-/// What a node is told that has founded its cluster a second time.
+/// The error for a node that has bootstrapped its cluster a second time.
 fn second_bootstrap_message(cluster_id: &str, sender: &Sender) -> String {
     let address = sender.address.as_ref().map_or_else(|| "HOST:PORT".to_owned(), ToString::to_string);
     format!(
@@ -603,12 +603,12 @@ fn second_bootstrap_message(cluster_id: &str, sender: &Sender) -> String {
     )
 }
 
-/// After how long without word a node counts as gone, as a broker and as a member of the quorum.
+/// The time without contact after which a node counts as failed, both as a broker and as a quorum member.
 fn silence_max(config: &BrokerConfig) -> Duration {
     config.broker_session_timeout.max(config.controller_quorum_election_timeout)
 }
 
-/// What this node asks to be, if others can reach it at all.
+/// This node's join request; `None` if it has no inter-node listener.
 fn join_request(
     config: &BrokerConfig,
     cluster_id: &str,

@@ -1,6 +1,7 @@
-//! Carries raft's messages to the other members of the quorum.
+//! Sends Raft messages to the other members of the quorum.
 //!
-//! Raft sends again what is lost, so nothing is kept for somebody who cannot be reached; raft is told instead.
+//! Raft retransmits lost messages, so none are queued for an unreachable member. The failure is reported to Raft
+//! instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,27 +18,27 @@ use crate::time::Instant;
 /// The connections for raft's messages.
 pub struct RaftTransport {
     peers: Peers<Recipient>,
-    /// Brokers whose connection broke, until they answer on another one.
+    /// Brokers whose connection broke, until they respond on a new one.
     broken: BTreeSet<BrokerId>,
 }
 
-/// Whom messages are for.
+/// The recipient of a request.
 #[derive(Clone, Copy, Debug)]
 struct Recipient {
     member: RaftId,
     broker: BrokerId,
 }
 
-/// What has come of messages.
+/// The results of sending messages.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct TransportEvents {
-    /// What members have answered.
+    /// The messages in members' responses.
     pub responses: Vec<(RaftId, Bytes)>,
     /// Members that a message did not reach.
     pub unreached: Vec<RaftId>,
     /// Brokers whose connection broke.
     pub broken: Vec<BrokerId>,
-    /// Brokers whose connection broke, and to whom no other one can be made: nobody is there any more.
+    /// Brokers whose connection broke and could not be reestablished.
     pub refusing: Vec<BrokerId>,
 }
 
@@ -47,7 +48,7 @@ impl RaftTransport {
         Self { peers: Peers::new(config), broken: BTreeSet::new() }
     }
 
-    /// Takes over where the members are.
+    /// Updates the members' addresses.
     pub fn set_addresses(
         &mut self,
         now: Instant,
@@ -59,8 +60,8 @@ impl RaftTransport {
         self.events_of(events)
     }
 
-    /// Sends what raft has to say, in one request for each member. `envelope` is a request without messages; `broker_of`
-    /// tells which broker a member is.
+    /// Sends Raft messages, in one request per member. `envelope` is a request without messages, and `broker_of` maps a
+    /// member to its node id.
     pub fn send(
         &mut self,
         now: Instant,
@@ -93,7 +94,7 @@ impl RaftTransport {
         events
     }
 
-    /// Takes what happened on a connection.
+    /// Handles an input from a connection.
     pub fn handle(&mut self, now: Instant, id: ConnectionId, input: PeerInput, out: &mut Outbox) -> TransportEvents {
         let events = self.peers.handle(now, id, input, out);
         self.events_of(events)
@@ -104,7 +105,7 @@ impl RaftTransport {
         self.peers.poll_timeout()
     }
 
-    /// Gives up what has run out of time.
+    /// Fails the requests that have timed out.
     pub fn handle_timeout(&mut self, now: Instant, out: &mut Outbox) -> TransportEvents {
         let events = self.peers.handle_timeout(now, out);
         self.events_of(events)
@@ -116,11 +117,11 @@ impl RaftTransport {
             match event {
                 PeerEvent::Answered(Recipient { member, broker }, answer) => {
                     self.broken.remove(&broker);
-                    // Raft asks again where an answer cannot be read.
+                    // Raft retransmits if a response cannot be decoded.
                     let messages = answer.decode::<RaftMessagesRequest>().map(|response| response.messages);
                     all.responses.extend(messages.into_iter().flatten().map(|message| (member, message)));
                 }
-                // What was lost with the connection comes before the news that it broke.
+                // Requests that were lost with a connection are reported before the connection itself.
                 PeerEvent::Lost { purpose: Recipient { member, broker }, .. } => {
                     all.unreached.push(member);
                     all.refusing.extend(self.broken.get(&broker));

@@ -1,4 +1,4 @@
-//! Messages that no peer sends: refused with a reason, without any effect.
+//! Invalid messages are rejected with a reason, and have no effect.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -20,7 +20,7 @@ fn world() -> Net {
     net
 }
 
-/// Gives a message to a node, and returns why it was refused, if it was.
+/// Delivers a message to a node, and returns the reason if it was rejected.
 fn give(net: &mut Net, to: usize, bytes: Bytes) -> Option<MessageError> {
     let (now, from) = (net.time(), net.quorum((to + 1) % 3).id());
     let node = &mut net.nodes[to];

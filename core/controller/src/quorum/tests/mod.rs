@@ -1,5 +1,5 @@
-//! Several members over disks that lose power and a network that loses, doubles, delays and cuts: nothing that was
-//! committed is ever lost, and nobody ever sees anything else.
+//! Several members, with disks that lose power and a network that drops, duplicates, delays and partitions. No
+//! committed entry is ever lost, and no member applies any other.
 
 mod bad_input;
 mod net;
@@ -8,7 +8,7 @@ mod scenarios;
 
 use net::{Faults, Net};
 
-/// How many worlds are drawn for each size.
+/// The number of seeds for each quorum size.
 const SEEDS: u64 = 120;
 
 fn run(seed: u64, voters: usize, faults: Faults) {
@@ -34,7 +34,7 @@ mod planted_bugs {
 
     use super::*;
 
-    /// Worlds until a bug is found, or that its story finds it, and what notices.
+    /// Runs seeds and the bug's scenario until the bug is found, and returns what detected it.
     fn search(bug: Bug) -> Option<String> {
         let world = |seed: u64| failure(|| run(seed, if seed.is_multiple_of(2) { 3 } else { 5 }, Faults::all()));
         let story: fn() = match bug {

@@ -1,4 +1,4 @@
-//! The world around a few members: time, network, disks, processes, and whoever asks for members and proposals.
+//! The environment of a few members: time, network, disks, processes, and a source of proposals and membership changes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::quorum::{Member, MemberChange, Quorum, QuorumConfig, QuorumEvent, Rol
 
 const MS: u64 = 1_000_000;
 
-/// Which faults a world has.
+/// The faults of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Faults {
     pub network: bool,
@@ -42,7 +42,7 @@ pub struct Node {
     pub quorum: Option<Quorum>,
     /// The sync under way: when it ends, and what it covers.
     sync: Option<(u64, SyncPoint)>,
-    /// As the controller's shard keeps it: durable with the sync after the one that it speaks of.
+    /// As in the controller's shard, it becomes durable with the sync after the one that it describes.
     recovery_point: Offset,
     /// A process that is stopped sees nothing until then.
     paused_until: u64,
@@ -68,12 +68,12 @@ pub struct Net {
     pub faults: Faults,
     pub oracle: Oracle,
     proposals: u64,
-    /// Whether learners get a vote as soon as they are close: in some worlds the founder goes on alone.
+    /// Whether learners are promoted once they are nearly caught up. In some runs the first node stays the only voter.
     promotes: bool,
 }
 
 impl Net {
-    /// A world in which the first node founds a quorum and the others wait to be added.
+    /// A network in which the first node bootstraps a quorum, and the others wait to be added.
     pub fn new(seed: u64, voters: usize, faults: Faults) -> Self {
         let random = ChaCha8Rng::seed_from_u64(seed);
         let mut net = Self {
@@ -199,7 +199,7 @@ impl Net {
         self.after(node);
     }
 
-    /// Has a node write its state down, whether that is due or not.
+    /// Makes a node take a snapshot, whether one is due or not.
     pub fn snapshot(&mut self, node: usize) {
         let now = self.time();
         let state = self.oracle.state(node);
@@ -208,7 +208,7 @@ impl Net {
         self.after(node);
     }
 
-    /// Has a node that leads give the lead to another one.
+    /// Makes a leader transfer leadership.
     pub fn transfer(&mut self, node: usize, to: usize) {
         let (now, to) = (self.time(), self.quorum(to).id());
         let Node { disk, quorum, .. } = &mut self.nodes[node];
@@ -226,7 +226,7 @@ impl Net {
         is_asked
     }
 
-    /// Does what a controller does about members: adds who is there, promotes who is close, removes whose disk is gone.
+    /// Manages members as a controller would: adds new nodes, promotes those nearly caught up, and removes wiped ones.
     fn tend_members(&mut self) {
         let Some(leader) = self.leader() else { return };
         let quorum = self.quorum(leader);
@@ -306,7 +306,7 @@ impl Net {
         is_one && self.proposals > 0 && self.nodes.iter().all(is_near) && self.oracle.committed() + 5 > last
     }
 
-    /// One fault, if the world has any.
+    /// Injects one fault, if the run has any.
     fn disturb(&mut self) {
         let node = usize::try_from(self.draw(self.nodes.len() as u64)).unwrap();
         let other = usize::try_from(self.draw(self.nodes.len() as u64)).unwrap();
@@ -333,7 +333,7 @@ impl Net {
         }
     }
 
-    /// A quorum survives the loss of fewer than half of its voters, and of one at a time while it mends.
+    /// A quorum survives the loss of fewer than half of its voters, and of one at a time while it recovers.
     fn may_wipe(&self, node: usize) -> bool {
         let is_whole = |node: &Node| {
             node.quorum.as_ref().is_some_and(|quorum| {

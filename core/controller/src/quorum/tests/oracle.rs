@@ -1,4 +1,4 @@
-//! What must hold, whatever happens: the invariants of the Raft paper, over everything that anybody was ever shown.
+//! The safety properties of the Raft paper, checked over everything that any member has exposed.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;
@@ -15,11 +15,11 @@ type State = (u64, u64);
 
 pub struct Oracle {
     seed: u64,
-    /// What is committed at each index, by whoever said so first: its term, what it says, and the state after it.
+    /// The committed entry at each index, as first reported: its term, its payload, and the state after it.
     committed: BTreeMap<u64, (u64, Option<Bytes>, State)>,
     states: BTreeMap<usize, State>,
     leaders: BTreeMap<u64, RaftId>,
-    /// The newest term that a member has told anybody of, and whom it voted for.
+    /// The latest term that a member has sent in a message, and its vote.
     told: BTreeMap<RaftId, u64>,
     votes: BTreeMap<(RaftId, u64), RaftId>,
 }
@@ -93,7 +93,8 @@ impl Oracle {
         }
     }
 
-    /// MonotonicTerm and MonotonicVote: nobody takes back what it has told, not even by losing power.
+    /// MonotonicTerm and MonotonicVote: a member never retracts a term or vote that it has sent, even after a power
+    /// loss.
     pub fn sent(&mut self, from: RaftId, bytes: &Bytes) {
         let seed = self.seed;
         let message = wire::Message::decode(bytes.clone()).unwrap();

@@ -1,4 +1,4 @@
-//! Single situations, told step by step.
+//! Scripted scenarios.
 
 use std::time::Duration;
 
@@ -98,8 +98,8 @@ fn a_log_that_lost_what_was_committed_is_damage() {
     assert!(error.contains("it ends at index 2, but was committed up to 3"), "{error}");
 }
 
-/// A start reads the whole log of the metadata, but looked at the checksums only of what lies behind its checkpoint: a flipped bit
-/// became another decision.
+/// Startup reads the whole metadata log, and must also verify the checksums before its checkpoint. Otherwise a flipped
+/// bit would become a different decision.
 #[test]
 fn an_entry_with_a_flipped_bit_is_damage_and_no_other_decision() {
     let mut disk = MemoryDisk::new();
@@ -115,8 +115,8 @@ fn an_entry_with_a_flipped_bit_is_damage_and_no_other_decision() {
     assert!(error.starts_with("log is damaged: the batch is corrupt"), "{error}");
 }
 
-/// A learner had applied entries, and its recovery point said so; its commit index was written down later. It was killed in
-/// between, and its leader's snapshot then cut the log below the recovery point: it never started again.
+/// A learner is killed after its recovery point has advanced, but before its commit index is stored. Its leader's
+/// snapshot must not truncate the log below the recovery point, or the learner could never start again.
 #[test]
 fn what_lies_below_the_recovery_point_is_committed_whatever_the_hard_state_says() {
     let mut net = three();
@@ -154,7 +154,7 @@ pub fn a_leader_that_nobody_hears_steps_down_and_another_one_leads() {
     let mut net = three();
     let old = leader(&net);
     let others: Vec<_> = (0..3).filter(|node| *node != old).collect();
-    // A one-way partition: it hears nobody, but they hear it.
+    // A one-way partition: the leader can send, but receives nothing.
     net.cut.extend(others.iter().map(|other| (*other, old)));
     net.pass(3000 * MS);
     assert_eq!(net.quorum(old).leading_term(), None, "it cannot commit anything");
@@ -172,7 +172,7 @@ fn a_leader_to_whom_all_connections_broke_is_replaced_before_its_silence_is_noti
     let old = leader(&net);
     let id = net.quorum(old).id();
     net.stop(old, false);
-    // What it has said before is still heard.
+    // Its earlier messages still arrive.
     net.pass(100 * MS);
     (0..3).filter(|node| *node != old).for_each(|other| net.break_connection(other, id));
     net.pass(700 * MS);
@@ -181,7 +181,8 @@ fn a_leader_to_whom_all_connections_broke_is_replaced_before_its_silence_is_noti
     net.heal_and_converge();
 }
 
-/// A member was elected while its own removal was not committed yet. It committed that, led on, and panicked at its next proposal.
+/// A member is elected while its own removal is uncommitted. After committing it, the member must step down, or its
+/// next proposal would panic.
 #[test]
 fn a_leader_that_commits_its_own_removal_steps_down() {
     let mut net = three();
@@ -295,8 +296,8 @@ fn who_is_behind_the_start_of_the_log_gets_a_snapshot() {
     net.heal_and_converge();
 }
 
-/// Two snapshots of its leader in a row had replaced a learner's log. It lost power after the second one had cut what followed the first, and
-/// before its recovery point was lowered: it never started again.
+/// Two consecutive snapshots replace a learner's log. It loses power after the second one has truncated the log, but
+/// before its recovery point is lowered, and must still start.
 #[test]
 fn a_log_that_a_snapshot_has_replaced_may_end_before_the_recovery_point() {
     let (mut net, at, behind) = one_behind_a_snapshot();

@@ -1,4 +1,4 @@
-//! Where replicas are placed, and how they move.
+//! Replica placement and reassignment.
 
 use highwater_metadata::OFFSETS_TOPIC;
 
@@ -24,8 +24,8 @@ fn a_reassignment_ends_when_its_new_replicas_are_in_sync() {
     assert!(list(&mut cluster).is_empty());
 }
 
-/// The partition dropped the only copy that was left: of two replicas one needs to be in sync, and that one had lost its disk, which
-/// nobody knew yet.
+/// With two replicas only one must be in sync, and that one may have lost its disk unnoticed. A reassignment must not
+/// drop the only complete replica.
 #[test]
 fn fewer_replicas_are_no_reason_to_drop_one_that_counts() {
     let mut cluster = Cluster::new(3);
@@ -45,8 +45,8 @@ fn fewer_replicas_are_no_reason_to_drop_one_that_counts() {
     cluster.check("t", "on 3,2 isr 3,2 led by 3 in 2");
 }
 
-/// The partition was left without a leader, and its only whole copy was deleted: a reassignment had added that one, its broker was down for a
-/// moment, and another reassignment wanted it elsewhere.
+/// A reassignment has added the only complete replica, whose broker is briefly down. A second reassignment must not
+/// delete it.
 #[test]
 fn another_reassignment_does_not_drop_the_only_copy_that_is_whole() {
     let mut cluster = Cluster::new(3);

@@ -1,4 +1,4 @@
-//! Brokers of this version among older ones. Those of these stories register as the first release does.
+//! Brokers of this version among older ones, which register as the first release does.
 
 use highwater_metadata::TRANSACTIONS_TOPIC;
 use highwater_metadata::features::has_transactions;

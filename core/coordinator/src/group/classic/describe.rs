@@ -1,11 +1,11 @@
-//! A classic group as administrators see it.
+//! DescribeGroups for a classic group.
 
 use highwater_wire::describe_groups::{DescribedGroup, DescribedGroupMember};
 
 use super::{ClassicGroup, State};
 
 impl ClassicGroup {
-    /// The group and its members. What members said and got is told only of a generation that is complete.
+    /// Describes the group and its members. The protocol and the members' metadata are included only in a stable group.
     pub fn describe(&self, id: &str) -> DescribedGroup {
         let protocol = match self.state {
             State::Stable => self.protocol.as_deref(),

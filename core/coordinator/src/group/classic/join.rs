@@ -13,13 +13,13 @@ use crate::group::request::{Client, GroupResponse, join_error, sync_error};
 use crate::group::timers::GroupTimer;
 use crate::group::{MemberId, member_id, millis};
 
-/// From this version on, a member without an id gets one first and joins with it.
+/// From this version on, a new member first receives an id, and then joins with it (KIP-394).
 const MEMBER_ID_FIRST: i16 = 4;
 
-/// From this version on, a leader can be told that the assignment stays.
+/// From this version on, the response can tell the leader to skip the assignment (KIP-814).
 const SKIP_ASSIGNMENT: i16 = 9;
 
-/// A join, with what is decided by it.
+/// A JoinGroup request and its context.
 pub(in crate::group) struct Join<'a> {
     pub origin: Origin,
     pub entropy: u128,
@@ -46,7 +46,7 @@ impl Join<'_> {
         self.request.reason.as_deref().filter(|reason| !reason.is_empty()).unwrap_or("not provided")
     }
 
-    /// What the request says of the member, which waits for its answer from now on.
+    /// Updates the member from the request, and marks it as waiting for the response.
     fn fill(&self, member: &mut Member) {
         member.protocols = self.protocols();
         member.session_timeout = millis(self.request.session_timeout_ms);
@@ -77,7 +77,7 @@ impl Join<'_> {
 }
 
 impl Classic<'_, '_> {
-    /// Decides a join of a group that exists, or is made by it.
+    /// Decides a JoinGroup request for an existing or newly created group.
     pub fn join(&mut self, join: &Join<'_>) {
         if let Err(error) = self.try_join(join) {
             let member_id = match error {
@@ -106,7 +106,8 @@ impl Classic<'_, '_> {
         self.join_again(join)
     }
 
-    /// Whether there is room for the sender. One that must go is taken out, so that the rest can get on without it.
+    /// Checks the group's size limits. An existing member that no longer fits is removed, so that the rebalance can
+    /// complete.
     fn accept(&mut self, join: &Join<'_>) -> Result<(), ErrorCode> {
         let (group, id, size_max) = (&self.group, join.request.member_id.as_str(), self.draft.config().max_size);
         let member = group.member(id);
@@ -159,7 +160,7 @@ impl Classic<'_, '_> {
             initial.has_new_member = true;
         }
         self.group.put(join.new_member(MemberId::clone(&id)));
-        // Nobody hears of a client that gives up waiting for its first generation: it comes back as somebody else.
+        // A client that times out before its first generation rejoins with a new id, so this member must expire.
         self.draft.set_timer(&self.id, GroupTimer::Session(MemberId::clone(&id)), NEW_MEMBER_JOIN_TIMEOUT);
         self.rebalance(&format!("{id} joins; its reason: {}", join.reason()));
     }
@@ -169,10 +170,10 @@ impl Classic<'_, '_> {
         let is_unchanged = self.group.member(id).is_some_and(|member| member.protocols == join.protocols());
         match self.group.state {
             State::PreparingRebalance(_) => self.update_member(join, "joins again"),
-            // It may have missed the answer to its join.
+            // The member may have missed its JoinGroup response.
             State::CompletingRebalance if is_unchanged => self.respond_with_generation(join),
             State::CompletingRebalance => self.update_member(join, "joins with other metadata"),
-            // Topics may have changed, which only the leader looks after.
+            // Topics may have changed, and only the leader watches for that.
             State::Stable if self.group.is_leader(id) => self.update_member(join, "leads, and joins again"),
             State::Stable if is_unchanged => self.respond_with_generation(join),
             State::Stable => self.update_member(join, "joins with other metadata"),
@@ -193,7 +194,7 @@ impl Classic<'_, '_> {
         self.draft.reply(join.origin, GroupResponse::JoinGroup(response));
     }
 
-    /// A static member comes back without its id: it takes the place of its former self.
+    /// Replaces a static member that rejoins without its member id.
     fn replace_static_member(&mut self, join: &Join<'_>, replaced: &str, id: MemberId) {
         let leader = self.group.leader.as_deref().unwrap_or_default().to_owned();
         self.fail_superseded(replaced, ErrorCode::FencedInstanceId);
@@ -213,7 +214,7 @@ impl Classic<'_, '_> {
             State::Stable if self.group.select_protocol() == self.group.protocol && !others_wait => {
                 self.keep_assignment(join, &id, leader);
             }
-            // The leader may be assigning to the former id.
+            // The leader may be assigning partitions to the old member id.
             State::Stable | State::CompletingRebalance => {
                 self.rebalance(&format!("{id} takes over a static member; its reason: {}", join.reason()));
             }
@@ -222,7 +223,7 @@ impl Classic<'_, '_> {
         }
     }
 
-    /// Answers a static member that took over without a rebalance: its assignment is that of its former self.
+    /// Responds to a static member that replaced its predecessor without a rebalance, and inherits its assignment.
     fn keep_assignment(&mut self, join: &Join<'_>, id: &MemberId, leader: String) {
         self.group.update(id, |member| member.join = None);
         self.record();
@@ -230,14 +231,15 @@ impl Classic<'_, '_> {
         if join.version >= SKIP_ASSIGNMENT {
             response.skip_assignment = self.group.is_leader(id);
         } else {
-            // An older client that learns that it leads would assign: it is told of the leader that was.
+            // An older client would compute an assignment if it were named leader, so the response names the previous
+            // leader.
             response.leader = leader;
             response.members.clear();
         }
         self.draft.reply(join.origin, GroupResponse::JoinGroup(response));
     }
 
-    /// Answers the requests of a member that wait: something else has come in their place.
+    /// Fails a member's waiting requests, which a newer request has superseded.
     pub(super) fn fail_superseded(&mut self, id: &str, error: ErrorCode) {
         let Some(member) = self.group.member(id).cloned() else { return };
         if let Some(origin) = member.join {
@@ -251,8 +253,8 @@ impl Classic<'_, '_> {
 }
 
 impl ClassicGroup {
-    /// Whether the member has to give something up that others get once it has joined again (KIP-429). Who takes its place
-    /// owns nothing, and would not know.
+    /// Whether the member must revoke partitions that others get after it rejoins (KIP-429). Its replacement owns none,
+    /// and would not rejoin.
     fn others_wait_for(&self, member: &Member) -> bool {
         let metadata = self.protocol.as_deref().and_then(|protocol| member.protocols.metadata(protocol));
         let subscription = metadata.and_then(|metadata| ConsumerProtocolSubscription::from_bytes(metadata).ok());
@@ -267,7 +269,7 @@ impl ClassicGroup {
             && owned.any(|topic| !topic.partitions.iter().all(|index| keeps(&topic.topic, index)))
     }
 
-    /// What a member is told of the generation that it is in.
+    /// The JoinGroup response for a member of the current generation.
     pub(super) fn generation_response(&self, id: &str) -> JoinGroupResponse {
         let members = if self.is_leader(id) { self.members_for_leader() } else { Vec::new() };
         JoinGroupResponse {

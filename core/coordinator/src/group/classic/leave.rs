@@ -1,4 +1,4 @@
-//! Members that go: by themselves, or because nobody hears of them.
+//! Removing members of a classic group: LeaveGroup and session timeouts.
 
 use highwater_base::planted::{self, Bug};
 use highwater_metadata::replicated::Origin;
@@ -12,7 +12,7 @@ use crate::group::timers::GroupTimer;
 use crate::group::{GroupId, MemberId};
 
 impl Classic<'_, '_> {
-    /// Decides a leave. Every member succeeds or fails by itself.
+    /// Decides a leave. Each member succeeds or fails independently.
     pub fn leave(&mut self, origin: Origin, request: &LeaveGroupRequest) {
         let mut last = None;
         let mut leave = |identity| {
@@ -31,7 +31,7 @@ impl Classic<'_, '_> {
     fn leave_one(&mut self, identity: &MemberIdentity) -> Result<MemberId, ErrorCode> {
         let (id, instance_id) = (identity.member_id.as_str(), identity.group_instance_id.as_deref());
         let id = match instance_id {
-            // An administrator removes a static member by its name alone.
+            // An administrator removes a static member by its instance id alone.
             _ if id.is_empty() => {
                 let current = instance_id.and_then(|instance_id| self.group.static_members.get(instance_id));
                 MemberId::clone(current.ok_or(ErrorCode::UnknownMemberId)?)
@@ -49,10 +49,10 @@ impl Classic<'_, '_> {
         Ok(id)
     }
 
-    /// Nobody has heard of a member for the time of its session.
+    /// Handles the expiry of a member's session.
     pub fn session_timed_out(&mut self, id: &MemberId) {
         match self.group.member(id) {
-            // The answer to its request begins the session anew.
+            // The response to its waiting request restarts the session.
             Some(member) if member.has_waiting_request() => return,
             Some(_) if self.group.state == State::PreparingRebalance(None) && planted::is(Bug::JoinNeverCompletes) => {
                 return;
@@ -67,7 +67,7 @@ impl Classic<'_, '_> {
         self.rebalance_after_removal(&format!("{id} is gone: nothing was heard of it"));
     }
 
-    /// Takes a member out and answers what it waits for: it may come back as somebody else.
+    /// Removes a member and fails its waiting requests. It may rejoin with a new id.
     pub(super) fn remove_member(&mut self, id: &str) {
         self.draft.cancel_timer(&self.id, GroupTimer::Session(id.into()));
         let Some(member) = self.group.remove(id) else { return };
@@ -80,7 +80,7 @@ impl Classic<'_, '_> {
         }
     }
 
-    /// Lets the rest of the group get on without who was taken out.
+    /// Starts or continues a rebalance after a member was removed.
     pub(super) fn rebalance_after_removal(&mut self, reason: &str) {
         match self.group.state {
             State::Empty => {}

@@ -11,7 +11,7 @@ use highwater_wire::join_group::JoinGroupRequestProtocol;
 
 use crate::group::{MemberId, millis};
 
-/// A member, and the requests of it that wait.
+/// A member and its waiting requests.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Member {
     pub id: MemberId,
@@ -21,14 +21,14 @@ pub struct Member {
     pub rebalance_timeout: Duration,
     pub session_timeout: Duration,
     pub protocols: Protocols,
-    /// What the leader gave it.
+    /// The assignment from the leader.
     pub assignment: Bytes,
-    /// The join that waits for the next generation.
+    /// The JoinGroup request that waits for the next generation.
     pub join: Option<Origin>,
-    /// The sync that waits for the leader's.
+    /// The SyncGroup request that waits for the leader's assignment.
     pub sync: Option<Origin>,
-    /// Whether it has not been in a generation yet: then a waiting join does not keep its session alive, since a client
-    /// that gives up waiting joins as somebody else.
+    /// Whether it has not been in a generation yet. A waiting join does not keep such a member alive, since a client
+    /// that times out rejoins with a new id.
     pub is_new: bool,
 }
 
@@ -53,7 +53,7 @@ impl Member {
         }
     }
 
-    /// What the log is to say, given the group's protocol.
+    /// The member's part of the group record, for the group's protocol.
     pub fn to_value(&self, protocol: &str) -> MemberMetadata {
         MemberMetadata {
             member_id: self.id.to_string(),
@@ -67,7 +67,7 @@ impl Member {
         }
     }
 
-    /// Whether a request that waits shows that it is alive.
+    /// Whether a waiting request keeps the member's session alive.
     pub fn has_waiting_request(&self) -> bool {
         !self.is_new && (self.join.is_some() || self.sync.is_some())
     }
@@ -77,7 +77,7 @@ fn as_millis(duration: Duration) -> i32 {
     i32::try_from(duration.as_millis()).expect("it came from an i32")
 }
 
-/// The ways of assigning that a member supports, the best first, each name once.
+/// The assignment protocols that a member supports, in order of preference, without duplicates.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Protocols(Arc<[(Arc<str>, Bytes)]>);
 
@@ -100,17 +100,17 @@ impl Protocols {
         self.0.iter()
     }
 
-    /// The one that the member likes best.
+    /// The preferred protocol.
     pub fn first(&self) -> Option<(&Arc<str>, &Bytes)> {
         self.0.first().map(|(name, metadata)| (name, metadata))
     }
 
-    /// What the member says for the protocol.
+    /// The member's metadata for a protocol.
     pub fn metadata(&self, name: &str) -> Option<&Bytes> {
         self.0.iter().find(|(known, _)| **known == *name).map(|(_, metadata)| metadata)
     }
 
-    /// The room that they take.
+    /// The total size of names and metadata.
     pub fn bytes(&self) -> usize {
         self.0.iter().map(|(name, metadata)| name.len() + metadata.len()).sum()
     }

@@ -1,16 +1,16 @@
-//! A group of the classic protocol: members join, the leader assigns, everybody fetches what it got.
+//! A group of the classic protocol: members join, the leader computes the assignment, and each member fetches its part.
 //!
-//! What this broker knows of the protocol inside is little: the members vote for one of the names that they all know, and
-//! the leader's assignment is handed on as it is.
+//! The embedded protocol is mostly opaque to the broker. Members vote for one of the protocols that all of them
+//! support, and the leader's assignment is passed on unchanged.
 //!
 //! Invariants, asserted by [`ClassicGroup::check`]:
-//! * `Empty` has no members; all other states have a leader, which is a member.
-//! * Members wait for a join only while `PreparingRebalance`, for a sync only while `CompletingRebalance`.
-//! * Counts of protocols, waiting members and bytes are those of the members; static members lead to members.
-//! * `Empty` and `Stable` are what the log says: [`ClassicGroup::to_value`] is the newest record.
+//! * `Empty` has no members. In all other states the group has a leader, which is a member.
+//! * A join waits only in `PreparingRebalance`, and a sync only in `CompletingRebalance`.
+//! * The counts of protocols, waiting members and bytes match the members, and every instance id maps to a member.
+//! * In `Empty` and `Stable`, [`ClassicGroup::to_value`] equals the group's latest record.
 //!
 //! Sources: KIP-62, KIP-134 (initial delay), KIP-345 (static members), KIP-394 (member ids first), KIP-559, KIP-814.
-//! Deliberately absent: cooperative rebalancing (KIP-429), which is the clients' own affair.
+//! Deliberately absent: cooperative rebalancing (KIP-429), which clients implement.
 
 mod describe;
 mod join;
@@ -34,10 +34,10 @@ use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 use super::draft::Draft;
 use super::{GroupId, MemberId};
 
-/// The protocol type of consumers: the one whose insides are known.
+/// The protocol type of consumers, the only one whose metadata the broker parses.
 pub(super) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
-/// A classic group as it is now. Cheap to clone: a decision works on a copy.
+/// The current state of a classic group. Cheap to clone: a decision works on a copy.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClassicGroup {
     pub(super) state: State,
@@ -48,38 +48,38 @@ pub struct ClassicGroup {
     leader: Option<MemberId>,
     members: Map<MemberId, Arc<Member>>,
     static_members: Map<Arc<str>, MemberId>,
-    /// Members that were given an id and have not come back with it.
+    /// Members that received an id and have not joined with it yet.
     pending_join: Set<MemberId>,
     /// Members of the new generation that have not asked for their assignment.
     pending_sync: Set<MemberId>,
     awaiting_join: usize,
     protocol_counts: Map<Arc<str>, usize>,
     bytes: usize,
-    /// What the members of the last generation want to read; none if that is not known.
+    /// The topics that the last generation subscribes to; `None` if unknown.
     subscribed_topics: Option<Arc<BTreeSet<String>>>,
 }
 
-/// Where a group is in its cycle.
+/// The state of a classic group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
     /// It has no members.
     Empty,
-    /// It waits for all members to join; longer, if these are its first ones.
+    /// It waits for all members to join. The first rebalance waits for an initial delay.
     PreparingRebalance(Option<Initial>),
     /// It waits for the leader's assignment.
     CompletingRebalance,
-    /// Everybody has an assignment.
+    /// Every member has an assignment.
     Stable,
 }
 
 /// The first rebalance of an empty group, which waits a little for more members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Initial {
-    /// The delay that runs now.
+    /// The current delay.
     delay: Duration,
-    /// How much may be added to it.
+    /// The time by which the delay may still be extended.
     remaining: Duration,
-    /// Whether somebody has joined since the delay began.
+    /// Whether a member has joined during the current delay.
     has_new_member: bool,
 }
 
@@ -96,7 +96,7 @@ impl State {
 }
 
 impl ClassicGroup {
-    /// A group that nobody has joined.
+    /// An empty group.
     pub fn new(now: WallMs) -> Self {
         Self {
             state: State::Empty,
@@ -116,7 +116,7 @@ impl ClassicGroup {
         }
     }
 
-    /// The group that the log tells of.
+    /// Restores a group from its record.
     pub fn from_value(value: &GroupMetadataValue) -> Self {
         let mut group = Self::new(WallMs(value.current_state_timestamp));
         group.generation = value.generation;
@@ -134,7 +134,7 @@ impl ClassicGroup {
         group
     }
 
-    /// The group that a consumer group of this epoch leaves behind.
+    /// The classic group that a consumer group with this epoch is downgraded to.
     pub fn of_consumers(members: Vec<Member>, generation: i32, now: WallMs) -> Self {
         let mut group = Self { generation, protocol_type: Some(CONSUMER_PROTOCOL_TYPE.into()), ..Self::new(now) };
         group.leader = members.first().map(|member| Arc::clone(&member.id));
@@ -145,7 +145,7 @@ impl ClassicGroup {
         group
     }
 
-    /// What the log is to say.
+    /// The group's record.
     pub fn to_value(&self) -> GroupMetadataValue {
         let protocol = self.protocol.as_deref();
         GroupMetadataValue {
@@ -180,7 +180,7 @@ impl ClassicGroup {
         self.protocol_type.as_deref() == Some(CONSUMER_PROTOCOL_TYPE)
     }
 
-    /// Whether a member reads the topic, as far as that can be told.
+    /// Whether a member is, or may be, subscribed to the topic.
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         match &self.subscribed_topics {
             Some(topics) => topics.contains(topic),
@@ -188,15 +188,15 @@ impl ClassicGroup {
         }
     }
 
-    /// Whether it is known what the members read.
+    /// Whether the members' subscriptions are known.
     pub fn knows_subscriptions(&self) -> bool {
         self.subscribed_topics.is_some()
     }
 
-    /// The member that a request says it comes from.
+    /// The member that a request claims to come from.
     ///
     /// # Errors
-    /// There is no such member, or another one has taken over its static name.
+    /// The member is unknown, or another member has taken over its instance id.
     pub fn validate_member(&self, id: &str, instance_id: Option<&str>) -> Result<&Arc<Member>, ErrorCode> {
         if let Some(instance_id) = instance_id {
             let current = self.static_members.get(instance_id).ok_or(ErrorCode::UnknownMemberId)?;
@@ -207,7 +207,7 @@ impl ClassicGroup {
         self.members.get(id).ok_or(ErrorCode::UnknownMemberId)
     }
 
-    /// Puts a member in, or in the place of its former self.
+    /// Inserts or replaces a member.
     fn put(&mut self, member: Member) {
         self.take(&member.id);
         for name in member.protocols.names() {
@@ -242,7 +242,7 @@ impl ClassicGroup {
         Some(member)
     }
 
-    /// Takes a member out, or one that was about to join.
+    /// Removes a member or a pending member.
     fn remove(&mut self, id: &str) -> Option<Arc<Member>> {
         let member = self.take(id);
         if self.is_leader(id) {
@@ -270,13 +270,13 @@ impl ClassicGroup {
         if self.state == State::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
-        // A group may have lost its last member while another one is about to join: then every protocol will do.
+        // A group may lose its last member while another one is about to join. Any protocol is accepted then.
         let is_known_to_all =
             |name: &Arc<str>| self.protocol_counts.get(name).copied().unwrap_or(0) == self.members.size();
         self.protocol_type.as_deref() == Some(protocol_type) && protocols.names().any(is_known_to_all)
     }
 
-    /// The protocol that most members like best among those that all of them know.
+    /// The protocol with the most votes among those that all members support.
     fn select_protocol(&self) -> Option<Arc<str>> {
         let is_candidate = |name: &Arc<str>| self.protocol_counts.get(name) == Some(&self.members.size());
         let mut votes = BTreeMap::<&Arc<str>, usize>::new();
@@ -288,7 +288,7 @@ impl ClassicGroup {
         votes.into_iter().max_by_key(|(_, count)| *count).map(|(name, _)| Arc::clone(name))
     }
 
-    /// What the members want to read, if they are consumers that say so.
+    /// The subscribed topics, if the members are consumers whose subscriptions can be parsed.
     fn read_subscriptions(&self) -> Option<Arc<BTreeSet<String>>> {
         if !self.uses_consumer_protocol() {
             return None;
@@ -301,7 +301,7 @@ impl ClassicGroup {
         Some(Arc::new(topics))
     }
 
-    /// Whether nobody is in it or about to join.
+    /// Whether the group has neither members nor pending members.
     pub fn is_abandoned(&self) -> bool {
         self.state == State::Empty && self.pending_join.is_empty()
     }
@@ -315,7 +315,7 @@ impl ClassicGroup {
         self.members.values().map(|member| member.rebalance_timeout).max().unwrap_or_default()
     }
 
-    /// Asserts the invariants of the module's head, given what the log says.
+    /// Asserts the module's invariants, given the group's latest record.
     pub fn check(&self, recorded: &GroupMetadataValue) {
         let waits = |member: &&Arc<Member>| member.join.is_some();
         assert_eq!(self.awaiting_join, self.members.values().filter(waits).count(), "waiting members are counted");
@@ -345,7 +345,7 @@ impl ClassicGroup {
     }
 }
 
-/// A decision about one classic group: a copy of it in the making, and where the decision is gathered.
+/// A decision about one classic group: a working copy of the group, and the draft.
 pub(super) struct Classic<'d, 'c> {
     draft: &'d mut Draft<'c>,
     id: GroupId,
@@ -362,13 +362,14 @@ impl<'d, 'c> Classic<'d, 'c> {
         self.draft.set_classic(self.id, self.group);
     }
 
-    /// Puts the group as it is now into the log.
+    /// Adds a record of the group's current state.
     pub fn record(&mut self) {
         let key = GroupMetadataKey { group: self.id.to_string() };
         self.draft.record(GroupRecord::GroupMetadata(key, Some(self.group.to_value())));
     }
 
-    /// Puts the group into the log as one that nobody leads: whoever loads it before its next generation begins a rebalance.
+    /// Adds a record of the group without a leader. A coordinator that loads it before the next generation starts a
+    /// rebalance.
     pub fn record_leaderless(&mut self) {
         let key = GroupMetadataKey { group: self.id.to_string() };
         let value = GroupMetadataValue { leader: None, ..self.group.to_value() };

@@ -1,4 +1,4 @@
-//! From one generation of a classic group to the next.
+//! Rebalances of a classic group.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::group::timers::GroupTimer;
 pub(super) const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 impl Classic<'_, '_> {
-    /// Begins a rebalance, or goes on with the one that is being prepared.
+    /// Starts a rebalance, or continues the one in preparation.
     pub(super) fn rebalance(&mut self, reason: &str) {
         match self.group.state {
             State::PreparingRebalance(_) => self.maybe_complete_join(),
@@ -23,7 +23,7 @@ impl Classic<'_, '_> {
         }
     }
 
-    /// Completes the join of a group whose members are all there.
+    /// Completes the join phase if all members have joined.
     pub(super) fn maybe_complete_join(&mut self) {
         if self.group.state == State::PreparingRebalance(None) && self.group.has_all_members_joined() {
             self.complete_join();
@@ -55,7 +55,7 @@ impl Classic<'_, '_> {
         self.draft.rebalancing(&self.id, self.group.generation, reason);
     }
 
-    /// Whoever waits for an assignment must join again; what the last generation assigned no longer counts.
+    /// Fails waiting SyncGroup requests, so that their members rejoin, and clears the last generation's assignments.
     fn reject_syncs(&mut self) {
         if self.group.state != State::CompletingRebalance {
             return;
@@ -74,7 +74,7 @@ impl Classic<'_, '_> {
         }
     }
 
-    /// The time to join is over.
+    /// Handles the timeout of the join phase.
     pub fn join_timed_out(&mut self) {
         let State::PreparingRebalance(initial) = self.group.state else { return };
         match initial {
@@ -90,7 +90,7 @@ impl Classic<'_, '_> {
         }
     }
 
-    /// Goes on with who has joined. Static members that are missing stay, and are expected back.
+    /// Ends the join phase with the members that have joined. Missing static members stay in the group.
     pub(super) fn complete_join(&mut self) {
         self.draft.cancel_timer(&self.id, GroupTimer::Join);
         let is_missing =
@@ -104,7 +104,7 @@ impl Classic<'_, '_> {
         } else if self.elect_joined_leader() {
             self.begin_generation();
         } else {
-            // Only static members are left, none of which has come back: their sessions decide.
+            // Only static members remain, and none has rejoined. They are removed when their sessions expire.
             self.draft.set_timer(&self.id, GroupTimer::Join, self.group.rebalance_timeout());
         }
     }
@@ -114,7 +114,7 @@ impl Classic<'_, '_> {
         self.record();
     }
 
-    /// Makes sure that the leader is somebody who has joined, if anybody has.
+    /// Ensures that the leader has joined. Returns false if no member has.
     fn elect_joined_leader(&mut self) -> bool {
         let has_joined = |id: &MemberId| self.group.member(id).is_some_and(|member| member.join.is_some());
         if self.group.leader.as_ref().is_some_and(has_joined) {
@@ -143,7 +143,7 @@ impl Classic<'_, '_> {
     }
 
     fn next_generation(&mut self, state: State) {
-        // A client can make a generation at will, but not two thousand million of them.
+        // A client can start generations at will, but is unlikely to reach 2^31 of them.
         self.group.generation = self.group.generation.checked_add(1).unwrap_or(0);
         self.group.protocol = self.group.select_protocol();
         self.group.subscribed_topics = self.group.read_subscriptions();
@@ -151,7 +151,7 @@ impl Classic<'_, '_> {
         self.group.pending_sync = Default::default();
     }
 
-    /// Begins the time anew in which something must be heard of a member.
+    /// Restarts a member's session timeout.
     pub fn restart_session(&mut self, id: &MemberId, timeout: Duration) {
         self.draft.set_timer(&self.id, GroupTimer::Session(MemberId::clone(id)), timeout);
     }

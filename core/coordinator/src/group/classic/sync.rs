@@ -1,4 +1,4 @@
-//! Handing out a classic group's assignment, and keeping its members.
+//! SyncGroup and Heartbeat for a classic group.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::group::request::{GroupResponse, sync_error};
 use crate::group::timers::GroupTimer;
 
 impl Classic<'_, '_> {
-    /// Decides a sync.
+    /// Decides a SyncGroup request.
     pub fn sync(&mut self, origin: Origin, request: &SyncGroupRequest) {
         let id = request.member_id.as_str();
         match self.group.validate_sync(request).map(|()| self.group.state) {
@@ -48,7 +48,7 @@ impl Classic<'_, '_> {
         }
     }
 
-    /// Takes the leader's assignment over and answers everybody who waits for it.
+    /// Stores the leader's assignment, and responds to all members that wait for it.
     fn distribute_assignment(&mut self, request: &SyncGroupRequest) {
         let assignments: BTreeMap<&str, &Bytes> =
             request.assignments.iter().map(|one| (one.member_id.as_str(), &one.assignment)).collect();

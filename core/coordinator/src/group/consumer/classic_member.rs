@@ -1,7 +1,8 @@
-//! Members of a consumer group that speak the classic protocol.
+//! Members of a consumer group that use the classic protocol.
 //!
-//! Joining reports what they want and still own, the answer's generation is their epoch, syncing fetches what they own. A
-//! heartbeat sends them back to join when there is something to give up or to get.
+//! JoinGroup reports the member's subscription and owned partitions, and the generation in its response is the member
+//! epoch. SyncGroup fetches the assignment. Heartbeat tells the member to rejoin when it has partitions to revoke or to
+//! receive.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,8 +65,8 @@ impl Consumer<'_, '_> {
         self.check_topics(change.as_deref(), join.client);
         let had_consumers = before.classic.is_none() && before.instance_id.is_some();
         if had_consumers && self.can_downgrade() {
-            // It takes over what its former self owned: there is nothing to join for, unless it wants something else, or somebody
-            // was still to get partitions.
+            // The member inherits its predecessor's partitions. A rebalance is needed only if its subscription differs,
+            // or some member has not reached its target.
             let generation = self.group.epoch;
             self.downgrade(change.is_some() || !self.group.is_reconciled());
             return Ok(joined(&id, generation, protocol));
@@ -121,7 +122,7 @@ impl Consumer<'_, '_> {
         Ok(())
     }
 
-    /// Decides a leave by the classic protocol: also of members that speak the new one, since administrators use it.
+    /// Decides a LeaveGroup request. Administrators also use it to remove members of the consumer protocol.
     pub fn leave_classic(&mut self, origin: Origin, request: &LeaveGroupRequest) {
         let mut leaving = Vec::new();
         let members = request.members.iter().map(|identity| {
@@ -152,7 +153,7 @@ impl Consumer<'_, '_> {
         Ok((Arc::clone(member), classic.session_timeout))
     }
 
-    /// The member was told to join again, and has the time of a rebalance for it.
+    /// Gives a member that was told to rejoin its rebalance timeout to do so.
     fn expect_join(&mut self, member: &ConsumerMember) {
         let timer = GroupTimer::ClassicJoin(MemberId::clone(&member.id));
         let key = TimerKey::Group(Arc::clone(&self.id), timer.clone());
@@ -167,7 +168,7 @@ impl Consumer<'_, '_> {
 }
 
 impl ConsumerGroup {
-    /// Whether everybody owns what it is to own.
+    /// Whether every member owns exactly its target assignment.
     fn is_reconciled(&self) -> bool {
         self.members().all(|member| {
             let target = self.target(&member.id);
@@ -177,7 +178,7 @@ impl ConsumerGroup {
         })
     }
 
-    /// Whether the members that speak the classic protocol all know one of these.
+    /// Whether all classic members support one of these protocols.
     fn supports_classic(&self, protocols: &Protocols) -> bool {
         let is_known_to_all = |name: &Arc<str>| {
             let mut classic = self.members().filter_map(|member| member.classic.as_ref());
@@ -186,7 +187,7 @@ impl ConsumerGroup {
         protocols.names().any(is_known_to_all)
     }
 
-    /// Whether all that the member has still to get is somebody else's.
+    /// Whether another member still owns a partition of this member's target.
     fn waits_for_others(&self, member: &ConsumerMember) -> bool {
         self.target(&member.id).iter().any(|(topic, indexes)| {
             indexes.iter().any(|index| self.owners.get(&(*topic, *index)).is_some_and(|owner| *owner != member.id))
@@ -196,7 +197,7 @@ impl ConsumerGroup {
     fn find_leaving(&self, identity: &MemberIdentity) -> Result<MemberId, ErrorCode> {
         let (id, instance_id) = (identity.member_id.as_str(), identity.group_instance_id.as_deref());
         let member = match instance_id {
-            // An administrator removes a static member by its name alone.
+            // An administrator removes a static member by its instance id alone.
             Some(instance_id) if id.is_empty() => self.static_member(instance_id).ok_or(ErrorCode::UnknownMemberId)?,
             instance_id => self.validate_member(id, instance_id)?,
         };
@@ -245,7 +246,7 @@ fn to_reported(owned: &[TopicPartition], image: &Image) -> Vec<TopicPartitions> 
     owned.iter().filter_map(topic).collect()
 }
 
-/// What a member owns, in the bytes of the classic protocol and in the version that the member speaks.
+/// Encodes a member's assignment for the classic protocol, in the version that the member uses.
 pub(super) fn assignment_bytes(member: &ConsumerMember, image: &Image) -> Bytes {
     let topics = member.assigned.iter().filter_map(|(topic, indexes)| {
         let topic = image.topic_by_id(*topic)?.name.to_string();

@@ -1,4 +1,4 @@
-//! Who may commit offsets of a consumer group, and look them up.
+//! Validation of OffsetCommit and OffsetFetch for a consumer group.
 
 use highwater_base::ids::TopicId;
 use highwater_base::planted::refuses;
@@ -13,10 +13,11 @@ use super::{ConsumerGroup, ConsumerMember};
 const EPOCHS_ARE_KNOWN: i16 = 9;
 
 impl ConsumerGroup {
-    /// Checks that the sender may commit: at its epoch everything, at an older one what it has owned since then.
+    /// Checks that the sender may commit. At its current epoch it may commit any partition; at an older epoch, only
+    /// those that it has owned since then.
     ///
     /// # Errors
-    /// It may not.
+    /// The member is unknown, its epoch is stale, or the request's version is too old.
     pub fn validate_commit(&self, version: i16, request: &OffsetCommitRequest) -> Result<(), ErrorCode> {
         let epoch = request.generation_id_or_member_epoch;
         if epoch < 0 && self.member_count() == 0 {
@@ -36,10 +37,10 @@ impl ConsumerGroup {
         if !refuses("a commit at another epoch", !may_commit) { Ok(()) } else { Err(member.stale()) }
     }
 
-    /// Checks that the sender may look offsets up: a member at its epoch, or anybody who does not say that it is one.
+    /// Checks that the sender may fetch offsets: it is a member at its current epoch, or does not claim to be a member.
     ///
     /// # Errors
-    /// It is no member, or not at the epoch that it says.
+    /// The member is unknown, or its epoch is stale.
     pub fn validate_fetch(&self, request: &OffsetFetchRequestGroup) -> Result<(), ErrorCode> {
         if request.member_id.is_none() && request.member_epoch < 0 {
             return Ok(());
@@ -50,7 +51,7 @@ impl ConsumerGroup {
 }
 
 impl ConsumerMember {
-    /// The error for a request at another epoch, in the words of the protocol that the member speaks.
+    /// The error code for a stale epoch in the member's protocol.
     fn stale(&self) -> ErrorCode {
         match self.classic {
             Some(_) => ErrorCode::IllegalGeneration,

@@ -1,4 +1,4 @@
-//! A consumer group as administrators see it.
+//! ConsumerGroupDescribe.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ fn describe_one(known: &KnownGroups, id: &str) -> DescribedGroup {
     DescribedGroup { last_rebalance: group.describe_rebalance(), ..consumer.describe(id, &known.image) }
 }
 
-/// A group that is not described.
+/// The entry for a group that cannot be described.
 pub(in crate::group) fn describe_error(id: &str, error: ErrorCode) -> DescribedGroup {
     DescribedGroup {
         error_code: error.code(),
@@ -48,7 +48,7 @@ impl ConsumerGroup {
 
     fn describe_member(&self, member: &ConsumerMember, image: &Image) -> Member {
         let text = |text: &Option<std::sync::Arc<str>>| text.as_deref().map(str::to_owned);
-        // What it has still to give up it may still read.
+        // The member may still read partitions that are pending revocation.
         let mut owned = Assignment::new();
         member.owned().for_each(|(topic, index)| {
             owned.entry(topic).or_default().insert(index);
@@ -70,7 +70,7 @@ impl ConsumerGroup {
     }
 }
 
-/// Topics that are gone have no name to be told by.
+/// Deleted topics are omitted, since they have no name.
 fn describe_assignment(assignment: &Assignment, image: &Image) -> Described {
     let topic = |(topic, indexes): (&highwater_base::ids::TopicId, &BTreeSet<i32>)| {
         Some(TopicPartitions {

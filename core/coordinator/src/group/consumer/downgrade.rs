@@ -1,4 +1,4 @@
-//! A consumer group becomes a classic group when the last member that speaks the new protocol is gone.
+//! Downgrade of a consumer group to a classic group, when its last member of the consumer protocol leaves.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::group::GroupId;
 use crate::group::classic::{Classic, ClassicGroup, Member};
 
 impl Consumer<'_, '_> {
-    /// Whether only members are left that speak the classic protocol, and they may go on by themselves.
+    /// Whether only classic members remain, and the configuration allows a downgrade.
     pub(super) fn can_downgrade(&self) -> bool {
         let config = self.draft.config();
         let count = self.group.member_count();
@@ -19,7 +19,7 @@ impl Consumer<'_, '_> {
             && self.group.members().all(|member| member.classic.is_some())
     }
 
-    /// Decides that the group becomes a classic one, and whether that begins with a rebalance.
+    /// Converts the group to a classic one, with or without an immediate rebalance.
     pub(super) fn downgrade(&mut self, with_rebalance: bool) {
         let members: Vec<_> = self.group.members().cloned().collect();
         let (generation, image) = (self.group.epoch, self.draft.coordinator.image());
@@ -55,7 +55,7 @@ impl Consumer<'_, '_> {
         classic.finish();
     }
 
-    /// Removes all that the log says of the group, its offsets aside.
+    /// Writes tombstones for all records of the group except its offsets.
     fn dissolve(&mut self, members: &[Arc<ConsumerMember>]) {
         for member in members {
             self.remove(&member.id);

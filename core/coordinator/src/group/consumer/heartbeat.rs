@@ -1,4 +1,4 @@
-//! Heartbeats: joining, wanting something else, giving partitions up, staying.
+//! ConsumerGroupHeartbeat: joining, subscription changes, revocation and session renewal.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,16 +25,16 @@ use crate::group::request::{Client, GroupResponse};
 use crate::group::timers::GroupTimer;
 use crate::group::{GroupId, MemberId};
 
-/// From this version on, a member makes its own id.
+/// From this version on, a member generates its own id (KIP-1082).
 const CLIENT_GENERATED_IDS: i16 = 1;
 
-/// The epoch of who leaves for good.
+/// The epoch with which a member leaves permanently.
 const LEAVING: i32 = -1;
 
-/// How seldom topics are looked through for those that match regular expressions.
+/// The minimum interval between resolutions of a group's regular expressions.
 const RESOLVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A heartbeat, with what is decided by it.
+/// A heartbeat request and its context.
 pub(in crate::group) struct Heartbeat<'a> {
     pub origin: Origin,
     pub entropy: u128,
@@ -56,7 +56,7 @@ pub(in crate::group) fn decide_heartbeat(draft: &mut Draft<'_>, heartbeat: &Hear
     draft.reply(heartbeat.origin, GroupResponse::ConsumerGroupHeartbeat(response));
 }
 
-/// A heartbeat that is refused.
+/// The response to a rejected heartbeat.
 pub(in crate::group) fn error_response(error: ErrorCode) -> ConsumerGroupHeartbeatResponse {
     ConsumerGroupHeartbeatResponse {
         error_code: error.code(),
@@ -113,7 +113,7 @@ fn beat(draft: &mut Draft<'_>, heartbeat: &Heartbeat<'_>) -> Result<ConsumerGrou
     consumer.beat(heartbeat)
 }
 
-/// A copy of the group to decide on. Joining makes one, where there is none or a classic one that can become one.
+/// A working copy of the group. A joining member creates the group if it does not exist, or upgrades a classic one.
 fn open<'d, 'c>(draft: &'d mut Draft<'c>, id: &str, is_joining: bool) -> Result<Consumer<'d, 'c>, ErrorCode> {
     let coordinator = draft.coordinator;
     let id: GroupId = id.into();
@@ -170,14 +170,14 @@ impl Consumer<'_, '_> {
         })
     }
 
-    /// Whether there is room for the sender.
+    /// Checks the group's size limit.
     pub(super) fn check_size(&self, id: &str) -> Result<(), ErrorCode> {
         let is_full = self.group.member_count() >= self.draft.config().consumer.max_size;
         if is_full && !self.group.members.contains_key(id) { Err(ErrorCode::GroupMaxSizeReached) } else { Ok(()) }
     }
 
-    /// The member that sends, as it was before. A new static member takes the place of its former self if that has left, or
-    /// if one of the two speaks the classic protocol, which says no epoch.
+    /// The sending member, as it was before this request. A new static member replaces its predecessor if that one has
+    /// left, or if either uses the classic protocol, which carries no epoch.
     pub(super) fn find_member(
         &mut self,
         id: &str,
@@ -212,7 +212,7 @@ impl Consumer<'_, '_> {
         member
     }
 
-    /// Puts what a member says of itself into the log. Says so if it wants something else than before.
+    /// Records a member's metadata. Returns the reason for a rebalance if its subscription has changed.
     pub(super) fn update_member(
         &mut self,
         before: &ConsumerMember,
@@ -234,11 +234,11 @@ impl Consumer<'_, '_> {
         Ok(has_changed.then(|| format!("{} {what}", updated.id)))
     }
 
-    /// Begins another epoch if a member wants something else, or if there is something else to read.
+    /// Bumps the group epoch if a subscription or a subscribed topic has changed.
     pub(super) fn check_topics(&mut self, change: Option<&str>, client: &Client) {
         let reason = change.unwrap_or("topics have changed");
         let image = self.draft.coordinator.image().offset();
-        // What was seen before the group was a classic one does not count.
+        // Metadata that was checked before a downgrade does not count.
         let before = self.draft.coordinator.group(&self.id).filter(|group| group.consumer.is_some());
         let seen = before.and_then(|group| group.seen);
         if seen.is_none_or(|seen| seen.image != image) {
@@ -262,7 +262,7 @@ impl Consumer<'_, '_> {
         self.record(GroupRecord::ConsumerGroupMemberMetadata(key, Some(member.to_metadata())));
     }
 
-    /// Takes a member out. Its own record goes last: then nothing is left of it.
+    /// Removes a member. The tombstone of its metadata comes last, so that nothing of it remains.
     pub(super) fn remove(&mut self, id: &MemberId) {
         let (group_id, member_id) = (self.id.to_string(), id.to_string());
         let key = ConsumerGroupCurrentMemberAssignmentKey { group_id: group_id.clone(), member_id: member_id.clone() };
@@ -276,13 +276,13 @@ impl Consumer<'_, '_> {
     }
 }
 
-/// What a heartbeat says of where its member is.
+/// The epoch and the owned partitions that a heartbeat reports.
 pub(super) struct ReportedState<'a> {
     epoch: i32,
     owned: Option<&'a [TopicPartitions]>,
 }
 
-/// Whether the member is at the epoch that it says, or missed the answer that took it there.
+/// Checks that the reported epoch is the member's current one, or that the member missed the response that advanced it.
 fn check_epoch(member: &ConsumerMember, reported: &ReportedState<'_>) -> Result<(), ErrorCode> {
     let missed_a_response =
         || reported.epoch == member.previous_epoch && owns_no_more(reported.owned, &member.assigned);
@@ -300,7 +300,7 @@ fn owns_no_more(owned: Option<&[TopicPartitions]>, assigned: &Owned) -> bool {
     })
 }
 
-/// The member with what it says of itself. What it does not say stays as it was.
+/// The member, updated from a heartbeat. Omitted fields keep their values.
 fn update(member: &ConsumerMember, heartbeat: &Heartbeat<'_>) -> ConsumerMember {
     let request = heartbeat.request;
     let text = |new: &Option<String>, old: &Option<Arc<str>>| match new {

@@ -1,4 +1,4 @@
-//! Members that go: by themselves, for a while, or because nobody hears of them.
+//! Removing members of a consumer group: permanent and temporary leaves, and timeouts.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::group::event::GroupEvent;
 use crate::group::timers::GroupTimer;
 use crate::group::{GroupId, MemberId};
 
-/// A deadline of a member of a consumer group has passed.
+/// Handles an expired deadline of a member of a consumer group.
 pub(in crate::group) fn decide_timeout(draft: &mut Draft<'_>, id: &GroupId, timer: &GroupTimer) {
     let Some(group) = draft.coordinator.group(id).and_then(|group| group.consumer.clone()) else { return };
     let (member, reason) = match timer {
@@ -24,7 +24,7 @@ pub(in crate::group) fn decide_timeout(draft: &mut Draft<'_>, id: &GroupId, time
 }
 
 impl Consumer<'_, '_> {
-    /// A static member leaves for a while: what it owns is kept for it until its session ends.
+    /// A static member leaves temporarily. It keeps its partitions until its session expires.
     pub(super) fn leave_temporarily(&mut self, member: &Arc<ConsumerMember>) {
         let timer = GroupTimer::Revocation(MemberId::clone(&member.id));
         self.draft.cancel_timer(&self.id, timer);
@@ -36,7 +36,7 @@ impl Consumer<'_, '_> {
         });
     }
 
-    /// Takes members out. What they owned goes to others when those are reconciled.
+    /// Removes members. Other members receive their partitions during reconciliation.
     pub(super) fn fence(&mut self, members: Vec<MemberId>, reason: &str) {
         if members.is_empty() {
             return;

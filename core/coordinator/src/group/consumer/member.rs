@@ -15,13 +15,13 @@ use super::Assignment;
 use crate::group::classic::Protocols;
 use crate::group::{MemberId, millis};
 
-/// The epoch of a static member that has left for now.
+/// The epoch of a static member that has left temporarily.
 pub(super) const AWAY: i32 = -2;
 
 /// Partitions, by topic, with the member's epoch when it got each.
 pub(super) type Owned = BTreeMap<TopicId, BTreeMap<i32, i32>>;
 
-/// A member, as the log says.
+/// A member, as recorded in the log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConsumerMember {
     pub id: MemberId,
@@ -29,38 +29,38 @@ pub struct ConsumerMember {
     pub rack_id: Option<Arc<str>>,
     pub client_id: Arc<str>,
     pub client_host: Arc<str>,
-    /// The topics it names.
+    /// The topics that it subscribes to by name.
     pub topics: Arc<BTreeSet<String>>,
-    /// A regular expression that the topics match that it wants besides.
+    /// The regular expression of its subscription.
     pub regex: Option<Arc<str>>,
     pub rebalance_timeout_ms: i32,
     pub assignor: Option<Arc<str>>,
-    /// What it said if it speaks the classic protocol.
+    /// The metadata of a member that uses the classic protocol.
     pub classic: Option<Arc<ClassicMetadata>>,
     pub epoch: i32,
-    /// A member that missed an answer repeats itself with this epoch.
+    /// A member that missed a response retries with this epoch.
     pub previous_epoch: i32,
     pub state: MemberState,
     pub assigned: Arc<Owned>,
-    /// What it must give up, and may still read.
+    /// The partitions pending revocation, which it may still read.
     pub revoking: Arc<Owned>,
 }
 
-/// What a member that speaks the classic protocol said.
+/// The metadata of a member that uses the classic protocol.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClassicMetadata {
     pub session_timeout: Duration,
     pub protocols: Protocols,
 }
 
-/// How far a member is on its way to its target.
+/// A member's reconciliation state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberState {
-    /// It owns what its target says.
+    /// It owns its target assignment.
     Stable,
-    /// It must give partitions up.
+    /// It must revoke partitions.
     Unrevoked,
-    /// It waits for partitions of others.
+    /// It waits for other members to revoke partitions.
     Unreleased,
 }
 
@@ -93,7 +93,7 @@ impl ConsumerMember {
         millis(self.rebalance_timeout_ms)
     }
 
-    /// Every partition that nobody else may have.
+    /// The assigned partitions and those pending revocation.
     pub fn owned(&self) -> impl Iterator<Item = (TopicId, i32)> {
         let all = self.assigned.iter().chain(self.revoking.iter());
         all.flat_map(|(topic, partitions)| partitions.keys().map(move |index| (*topic, *index)))
@@ -104,7 +104,7 @@ impl ConsumerMember {
         (self.previous_epoch, self.epoch) = (self.epoch, epoch);
     }
 
-    /// The member with what a record says of itself.
+    /// The member, updated from its metadata record.
     pub fn with_metadata(self, value: &ConsumerGroupMemberMetadataValue) -> Self {
         let text = |text: &Option<String>| text.as_deref().filter(|text| !text.is_empty()).map(Arc::from);
         let classic = value.classic_member_metadata.as_ref().map(|classic| {
@@ -151,7 +151,7 @@ impl ConsumerMember {
         }
     }
 
-    /// The member with what a record says it owns; without one, it owns nothing.
+    /// The member, updated from its assignment record. A tombstone clears the assignment.
     pub fn with_assignment(self, value: Option<&ConsumerGroupCurrentMemberAssignmentValue>) -> Self {
         let Some(value) = value else {
             return Self {
@@ -193,7 +193,7 @@ impl ConsumerMember {
     }
 }
 
-/// A record without epochs is older than they are: the member's own epoch is the least that they can be taken for.
+/// Older records have no assignment epochs. The member's epoch is used instead.
 fn owned_from(topics: &[TopicPartitions], epoch: i32) -> Owned {
     let mut owned = Owned::new();
     for topic in topics {
@@ -213,7 +213,7 @@ fn owned_to(owned: &Owned) -> Vec<TopicPartitions> {
     owned.iter().map(topic).collect()
 }
 
-/// A target, as a record says it.
+/// Decodes a target assignment from its record.
 pub(super) fn assignment_from(topics: &[TopicPartition]) -> Assignment {
     let mut assignment = Assignment::new();
     for topic in topics {
@@ -222,7 +222,7 @@ pub(super) fn assignment_from(topics: &[TopicPartition]) -> Assignment {
     assignment
 }
 
-/// A target, as a record says it.
+/// Encodes a target assignment for its record.
 pub(super) fn assignment_to(assignment: &Assignment) -> Vec<TopicPartition> {
     let topic = |(topic, partitions): (&TopicId, &BTreeSet<i32>)| TopicPartition {
         topic_id: Uuid(topic.0),

@@ -1,17 +1,19 @@
-//! A group of the consumer protocol (KIP-848): the coordinator itself assigns, members are led to their targets one by one.
+//! A group of the consumer protocol (KIP-848): the coordinator computes the assignment, and reconciles each member
+//! separately.
 //!
-//! Every change of what members want, or of the topics, raises the group's *epoch*; then a *target assignment* is computed
-//! for that epoch; then each member is *reconciled*: it gives up what is not in its target, moves to the epoch, and gets what
-//! others have given up. All of this is in the log, so a failover loses nothing but deadlines.
+//! Every change of a subscription or of the subscribed topics bumps the group *epoch*. A *target assignment* is
+//! computed for that epoch. Each member is then *reconciled*: it revokes the partitions outside its target, advances to
+//! the epoch, and receives the partitions that others have revoked. All of this is in the log, so a failover loses only
+//! deadlines.
 //!
 //! Invariants, asserted by [`ConsumerGroup::check`]:
-//! * A partition has at most one owner, at any epochs; what a member has still to give up is its own.
+//! * A partition has at most one owner across all epochs. A partition pending revocation still belongs to its member.
 //! * `assignment_epoch <= epoch`, and no member is ahead of the target assignment.
-//! * Targets are disjoint, and those of members.
-//! * A member that must give nothing up waits for nothing but partitions of others.
+//! * Targets are disjoint, and only members have one.
+//! * A member with nothing to revoke waits only for partitions of other members.
 //!
-//! Sources: KIP-848, KIP-1082 (member ids of clients), KIP-1251 (commits at older epochs), Kafka 4.3's behaviour.
-//! Deliberately absent: rack-aware assignment, client-side assignors, resolving regular expressions off the thread.
+//! Sources: KIP-848, KIP-1082 (client-generated member ids), KIP-1251 (commits at older epochs), Kafka 4.3's behaviour.
+//! Deliberately absent: rack-aware assignment, client-side assignors, resolving regular expressions on another thread.
 
 mod assignor;
 mod classic_member;
@@ -50,25 +52,25 @@ use super::{GroupId, MemberId};
 /// Partitions, by topic.
 pub(super) type Assignment = BTreeMap<TopicId, BTreeSet<i32>>;
 
-/// A consumer group as the log says. Cheap to clone: a decision works on a copy.
+/// A consumer group, as recorded in the log. Cheap to clone: a decision works on a copy.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConsumerGroup {
-    /// How often what is wanted has changed.
+    /// The group epoch.
     pub(super) epoch: i32,
-    /// What the topics looked like then.
+    /// The hash of the subscribed topics at that epoch.
     metadata_hash: i64,
     /// The epoch that the targets are for.
     assignment_epoch: i32,
     members: Map<MemberId, Arc<ConsumerMember>>,
     targets: Map<MemberId, Arc<Assignment>>,
     static_members: Map<Arc<str>, MemberId>,
-    /// Who owns each partition, or has still to give it up.
+    /// The owner of each partition, including those pending revocation.
     owners: Map<(TopicId, i32), MemberId>,
     /// The topics that match each regular expression.
     resolved: Map<Arc<str>, Arc<BTreeSet<String>>>,
 }
 
-/// Where a group is. Kafka's names.
+/// The state of a consumer group, with Kafka's names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
     Empty,
@@ -88,7 +90,7 @@ impl State {
     }
 }
 
-/// The epoch of a group that nobody has joined. The first member that wants something brings it to 2, as in Kafka.
+/// The epoch of a new group. The first subscription bumps it to 2, as in Kafka.
 const FIRST_EPOCH: i32 = 1;
 
 impl Default for ConsumerGroup {
@@ -139,10 +141,10 @@ impl ConsumerGroup {
         self.members.get(self.static_members.get(instance_id)?)
     }
 
-    /// The member that a request says it comes from.
+    /// The member that a request claims to come from.
     ///
     /// # Errors
-    /// There is no such member, or another one has taken over its static name.
+    /// The member is unknown, or another member has taken over its instance id.
     fn validate_member(&self, id: &str, instance_id: Option<&str>) -> Result<&Arc<ConsumerMember>, ErrorCode> {
         let Some(instance_id) = instance_id else { return self.member(id) };
         let member = self.static_member(instance_id).ok_or(ErrorCode::UnknownMemberId)?;
@@ -153,23 +155,23 @@ impl ConsumerGroup {
         self.targets.get(id).cloned().unwrap_or_default()
     }
 
-    /// The topics that a member wants, by name.
+    /// The names of the topics that a member subscribes to.
     fn wanted<'a>(&'a self, member: &'a ConsumerMember) -> impl Iterator<Item = &'a String> {
         let matching = member.regex.as_ref().and_then(|regex| self.resolved.get(regex));
         member.topics.iter().chain(matching.into_iter().flat_map(|topics| topics.iter()))
     }
 
-    /// The topics that a member wants and that exist.
+    /// The ids of the existing topics that a member subscribes to.
     fn subscribed_ids(&self, member: &ConsumerMember, image: &Image) -> BTreeSet<TopicId> {
         self.wanted(member).filter_map(|name| Some(image.topic(name)?.id)).collect()
     }
 
-    /// Whether a member reads the topic.
+    /// Whether a member subscribes to the topic.
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         self.members().any(|member| self.wanted(member).any(|name| name == topic))
     }
 
-    /// What there is to read, in a number that changes when it does. Nothing is 0, as in Kafka.
+    /// A hash of the subscribed topics and their partition counts; 0 if there are none, as in Kafka.
     fn hash_topics(&self, image: &Image) -> i64 {
         let names: BTreeSet<&String> = self.members().flat_map(|member| self.wanted(member)).collect();
         let mut topics = names.into_iter().filter_map(|name| image.topic(name)).peekable();
@@ -187,7 +189,7 @@ impl ConsumerGroup {
         hash.finish()
     }
 
-    /// Takes over a record of this group.
+    /// Applies a record of this group.
     pub fn apply(&mut self, record: &GroupRecord) {
         match record {
             GroupRecord::ConsumerGroupMetadata(_, Some(value)) => {
@@ -217,7 +219,7 @@ impl ConsumerGroup {
             GroupRecord::ConsumerGroupRegularExpression(key, value) => {
                 self.apply_regex(&key.regular_expression, value.as_ref());
             }
-            // Removing a group is its owner's affair; the other kinds say nothing of consumer groups any more.
+            // The coordinator removes the group itself. The other records do not affect a consumer group.
             GroupRecord::ConsumerGroupMetadata(_, None)
             | GroupRecord::ConsumerGroupPartitionMetadata(..)
             | GroupRecord::OffsetCommit(..)
@@ -232,7 +234,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// A member as it is known, or a new one.
+    /// The member with this id, or a new one.
     fn known(&self, id: &str) -> ConsumerMember {
         self.members.get(id).map_or_else(|| ConsumerMember::new(id), |member| ConsumerMember::clone(member))
     }
@@ -263,7 +265,7 @@ impl ConsumerGroup {
         self.members.remove_mut(id);
     }
 
-    /// Asserts the invariants of the module's head.
+    /// Asserts the module's invariants.
     pub fn check(&self) {
         assert!(self.assignment_epoch <= self.epoch, "targets are for an epoch that has begun");
         let mut owned = BTreeMap::new();
@@ -292,7 +294,7 @@ impl ConsumerGroup {
     }
 }
 
-/// The FNV-1a hash of 64 bits: the same everywhere and for ever, since it is in the log.
+/// The 64-bit FNV-1a hash. It is stored in the log, so it must be stable across platforms and versions.
 struct Fnv(u64);
 
 impl Default for Fnv {
@@ -330,7 +332,7 @@ impl<'d, 'c> Consumer<'d, 'c> {
         self.draft.record(record);
     }
 
-    /// What is wanted has changed.
+    /// Bumps the group epoch.
     fn bump_epoch(&mut self, reason: &str) {
         if self.group.member_count() > 0 {
             self.draft.rebalancing(&self.id, self.group.epoch, reason);

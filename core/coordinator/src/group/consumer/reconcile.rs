@@ -1,18 +1,18 @@
-//! Leads one member towards its target.
+//! Reconciles one member with its target assignment.
 //!
-//! First it gives up, then it moves to the targets' epoch, then it gets what is free. A partition that another member owns,
-//! or has still to give up, is not free, at whatever epochs the two are.
+//! The member revokes partitions, advances to the assignment epoch, and then receives free partitions. A partition that
+//! another member owns or has yet to revoke is not free, regardless of their epochs.
 //!
 //! For example, A owns partitions 0 to 3 at epoch 5 when B joins. The group is at epoch 6 then, with the targets A: 0, 1 and B: 2, 3.
 //!
 //! | heartbeat | A | B |
 //! |---|---|---|
 //! | B's first | epoch 5: 0 1 2 3 | epoch 6, nothing: 2 and 3 are A's (`Unreleased`) |
-//! | A's next | epoch 5: 0 1, told to give up 2 3 (`Unrevoked`), and its time for that runs | |
-//! | A's next, in which it says that it owns 0 1 | epoch 6: 0 1 (`Stable`) | |
+//! | A's next | epoch 5: 0 1, told to revoke 2 3 (`Unrevoked`); its rebalance timeout starts | |
+//! | A's next, which reports that it owns 0 1 | epoch 6: 0 1 (`Stable`) | |
 //! | B's next | | epoch 6: 2 3 (`Stable`) |
 //!
-//! If A never says so, it is no member any longer when its time is over, and 2 and 3 are free as well.
+//! If A never reports that, it is removed when its rebalance timeout expires, which also frees 2 and 3.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,18 +29,18 @@ use super::{Consumer, ConsumerGroup, ConsumerMember, MemberState};
 use crate::group::MemberId;
 use crate::group::timers::GroupTimer;
 
-/// What a member says it still owns; none if it does not say.
+/// The partitions that a member reports as owned; `None` if the heartbeat omits them.
 pub(super) type Reported<'a> = Option<&'a [TopicPartitions]>;
 
 impl Consumer<'_, '_> {
-    /// Leads the member on as far as it can go.
+    /// Advances the member as far as possible towards its target.
     pub(super) fn reconcile(&mut self, id: &str, reported: Reported<'_>) {
         let member = Arc::clone(self.group.member(id).expect("only members are reconciled"));
         let next = next_step(&self.group, &member, self.draft.coordinator.image(), reported);
         if next == *member {
             return;
         }
-        // Members that speak the classic protocol are given time to join instead.
+        // Classic members get a deadline to rejoin instead.
         if next.classic.is_none() {
             match next.state {
                 MemberState::Unrevoked => {
@@ -55,7 +55,7 @@ impl Consumer<'_, '_> {
         self.record_assignment(&next);
     }
 
-    /// Puts what a member owns into the log.
+    /// Records a member's current assignment.
     pub(super) fn record_assignment(&mut self, member: &ConsumerMember) {
         let key =
             ConsumerGroupCurrentMemberAssignmentKey { group_id: self.id.to_string(), member_id: member.id.to_string() };
@@ -77,7 +77,7 @@ fn next_step(group: &ConsumerGroup, member: &ConsumerMember, image: &Image, repo
     compute_next(group, member, &wanted, reported)
 }
 
-/// A member that has not given up what it must gives up more: what it does not want any longer.
+/// Adds the partitions of unsubscribed topics to a revocation in progress.
 fn revoke_unsubscribed(member: &ConsumerMember, wanted: &BTreeSet<TopicId>) -> ConsumerMember {
     let (mut assigned, mut revoking) = (Owned::clone(&member.assigned), Owned::clone(&member.revoking));
     for (topic, partitions) in assigned.extract_if(.., |topic, _| !wanted.contains(topic)) {
@@ -129,12 +129,12 @@ fn compute_next(
     next
 }
 
-/// Whether nobody else has the partition.
+/// Whether no other member owns the partition.
 fn is_free(group: &ConsumerGroup, member: &ConsumerMember, partition: (TopicId, i32)) -> bool {
     planted::is(Bug::TwoOwners) || group.owners.get(&partition).is_none_or(|owner| *owner == member.id)
 }
 
-/// Whether the member may still read some of these partitions. One that does not say may.
+/// Whether the member may still read some of these partitions. That is assumed if it reports nothing.
 fn still_owns(reported: Reported<'_>, partitions: &Owned) -> bool {
     let Some(reported) = reported else { return !planted::is(Bug::SilenceMeansGivenUp) };
     reported.iter().any(|topic| {

@@ -1,7 +1,7 @@
-//! Topics by regular expression.
+//! Subscriptions by regular expression.
 //!
-//! An expression matches only what the member may describe whose request has it looked at, as in Kafka: the members of a group are
-//! taken to have the same rights.
+//! As in Kafka, an expression matches only the topics that the member whose request triggers the resolution may
+//! describe. All members of a group are assumed to have the same permissions.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::Consumer;
 use crate::group::Client;
 use crate::pattern::Pattern;
 
-/// The topics whose whole names match: as in Kafka, the broker's own are not left out.
+/// The topics whose whole names match. As in Kafka, internal topics are included.
 fn matching_topics(regex: &str, image: &Image, client: &Client) -> Result<BTreeSet<String>, ErrorCode> {
     let may_see = |topic: &&Topic| {
         let decide = |it: Authorizer<'_>| {
@@ -28,7 +28,7 @@ fn matching_topics(regex: &str, image: &Image, client: &Client) -> Result<BTreeS
 }
 
 impl Consumer<'_, '_> {
-    /// Looks for the topics of a regular expression, and records them if they have changed.
+    /// Resolves a regular expression, and records its topics if they have changed.
     pub(super) fn resolve(&mut self, regex: &str, client: &Client) -> Result<(), ErrorCode> {
         let image = self.draft.coordinator.image();
         let topics = matching_topics(regex, image, client)?;
@@ -44,16 +44,16 @@ impl Consumer<'_, '_> {
         Ok(())
     }
 
-    /// Looks for the topics of all regular expressions of the group.
+    /// Resolves all regular expressions of the group.
     pub(super) fn resolve_all(&mut self, client: &Client) {
         let known: Vec<Arc<str>> = self.group.resolved.keys().cloned().collect();
         for regex in known {
-            // One that another version of the broker took is kept as it was resolved there.
+            // An expression that only another broker version accepts keeps its previous topics.
             let _ = self.resolve(&regex, client);
         }
     }
 
-    /// Forgets regular expressions that nobody uses any more.
+    /// Removes the regular expressions that no member uses.
     pub(super) fn remove_unused_regexes(&mut self) {
         let used: BTreeSet<Arc<str>> = self.group.members().filter_map(|member| member.regex.clone()).collect();
         let unused: Vec<Arc<str>> =

@@ -1,4 +1,4 @@
-//! Computes what everybody is to own.
+//! Computes the target assignment.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use super::{Assignment, Consumer, ConsumerGroup};
 use crate::group::MemberId;
 
 impl Consumer<'_, '_> {
-    /// Computes targets for the group's epoch, unless they are there.
+    /// Computes the target assignment for the group epoch, unless it is up to date.
     pub(super) fn update_targets(&mut self) {
         if self.group.epoch <= self.group.assignment_epoch {
             return;

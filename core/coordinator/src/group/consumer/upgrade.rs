@@ -1,7 +1,7 @@
-//! A classic group of consumers becomes a consumer group when a member joins by the new protocol.
+//! Upgrade of a classic group of consumers to a consumer group, when a member joins with the consumer protocol.
 //!
-//! Everybody keeps what it owns and goes on by the classic protocol, as a member of the consumer group, until it joins by
-//! the new one itself.
+//! Existing members keep their partitions, and use the classic protocol within the consumer group until they rejoin
+//! with the new one.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use crate::group::draft::Draft;
 use crate::group::request::{GroupResponse, join_error, sync_error};
 use crate::group::timers::GroupTimer;
 
-/// Decides that a classic group becomes a consumer group.
+/// Converts a classic group to a consumer group.
 ///
 /// # Errors
-/// It cannot: its members are no consumers, too many, or assign in a way that only they understand.
+/// The policy forbids it, or the members are not consumers, are too many, or use a custom assignment format.
 pub(super) fn upgrade<'d, 'c>(
     draft: &'d mut Draft<'c>,
     id: GroupId,
@@ -52,7 +52,7 @@ impl Consumer<'_, '_> {
     fn adopt(&mut self, members: Vec<ConsumerMember>, epoch: i32) {
         members.iter().for_each(|member| self.record_metadata(member));
         let key = ConsumerGroupMetadataKey { group_id: self.id.to_string() };
-        // Nobody knows what there was when the classic leader assigned: what there is now is to be assigned anew.
+        // The topics that the classic leader saw are unknown, so a hash of 0 forces a new assignment.
         let value = ConsumerGroupMetadataValue { epoch, metadata_hash: 0 };
         self.record(GroupRecord::ConsumerGroupMetadata(key, Some(value)));
         self.record_target_epoch(epoch);
@@ -66,7 +66,7 @@ impl Consumer<'_, '_> {
     }
 }
 
-/// A waiting member joins again, and finds a consumer group.
+/// Fails a member's waiting requests, so that it rejoins the upgraded group.
 fn request_rejoin(draft: &mut Draft<'_>, member: &Member) {
     let error = ErrorCode::RebalanceInProgress;
     if let Some(origin) = member.join {
@@ -77,7 +77,7 @@ fn request_rejoin(draft: &mut Draft<'_>, member: &Member) {
     }
 }
 
-/// The member as one of a consumer group; none if what it said or got cannot be understood.
+/// Converts a classic member; `None` if its subscription or assignment cannot be interpreted.
 fn convert(
     member: &Member,
     group: &ClassicGroup,
@@ -117,7 +117,7 @@ fn convert(
     })
 }
 
-/// What a leader gave to two members, or made up, is nobody's.
+/// Skips partitions that do not exist, or that the leader also assigned to an earlier member.
 fn convert_assignment(
     assignment: &ConsumerProtocolAssignment,
     epoch: i32,

@@ -1,4 +1,4 @@
-//! Committing offsets, and forgetting them on request.
+//! OffsetCommit and OffsetDelete.
 
 use highwater_base::planted::refuses;
 use highwater_base::time::WallMs;
@@ -20,10 +20,11 @@ use crate::group::draft::Draft;
 use crate::group::machine::Group;
 use crate::group::timers::GroupTimer;
 
-/// From this version on, a commit to a group that does not exist says so.
+/// From this version on, a commit to a missing group fails with `GROUP_ID_NOT_FOUND`.
 const MISSING_GROUP_HAS_A_CODE: i16 = 9;
 
-/// Decides an OffsetCommit request: who may not commit commits nothing, what is too long fails by itself.
+/// Decides an OffsetCommit request. An invalid sender fails the whole request; oversized metadata fails only its
+/// partition.
 pub(in crate::group) fn decide_commit(
     draft: &mut Draft<'_>,
     kind: &CommitKind,
@@ -50,7 +51,7 @@ pub(in crate::group) fn decide_commit(
     }
 }
 
-/// Answers every partition with the same error.
+/// Rejects every partition with the same error.
 pub(in crate::group) fn commit_error(request: &OffsetCommitRequest, error: ErrorCode) -> OffsetCommitResponse {
     respond(request, |_, _| error)
 }
@@ -93,8 +94,8 @@ fn validate_commit(draft: &mut Draft<'_>, version: i16, request: &OffsetCommitRe
     Ok(())
 }
 
-/// A producer from before KIP-447 does not say for which member it commits. One that does may go on while the group waits for its
-/// assignment, since the next owner waits for the transaction.
+/// Validates a transactional commit. A producer from before KIP-447 names no member. One that does may commit while the
+/// group waits for its assignment, since the next owner waits for the transaction.
 fn validate_in_transaction(draft: &Draft<'_>, request: &OffsetCommitRequest) -> Result<(), ErrorCode> {
     let validated = match draft.coordinator.group(&request.group_id) {
         _ if request.group_id.is_empty() => Err(ErrorCode::InvalidGroupId),
@@ -143,7 +144,7 @@ fn commit_one(
     partition: &OffsetCommitRequestPartition,
 ) -> ErrorCode {
     let metadata = partition.committed_metadata.as_deref().unwrap_or_default();
-    // Kafka's limit counts as Java does.
+    // Kafka's limit counts UTF-16 code units.
     if metadata.encode_utf16().count() > draft.config().offset_metadata_max_bytes {
         return ErrorCode::OffsetMetadataTooLarge;
     }
@@ -186,7 +187,7 @@ pub(in crate::group) fn decide_delete(draft: &mut Draft<'_>, request: &OffsetDel
     }
 }
 
-/// Whether it has members of which it cannot be told what they read.
+/// Whether the group has members whose subscriptions are unknown.
 fn is_busy(group: &ClassicGroup) -> bool {
     group.state != State::Empty && !group.uses_consumer_protocol()
 }

@@ -1,4 +1,4 @@
-//! Looking offsets up.
+//! OffsetFetch.
 
 use highwater_base::planted::{self, Bug};
 use highwater_metadata::Image;
@@ -11,7 +11,7 @@ use highwater_wire::{ErrorCode, Uuid};
 use super::{Committed, Offsets};
 use crate::group::KnownGroups;
 
-/// What a group has committed. A group that does not exist has committed nothing.
+/// A group's committed offsets. A group that does not exist has none.
 pub(in crate::group) fn fetch(
     known: &KnownGroups,
     request: &OffsetFetchRequestGroup,
@@ -35,12 +35,12 @@ pub(in crate::group) fn fetch(
     OffsetFetchResponseGroup { group_id: request.group_id.clone(), topics, error_code: 0 }
 }
 
-/// Answers with nothing but an error.
+/// A response with only an error.
 pub(in crate::group) fn fetch_error(request: &OffsetFetchRequestGroup, error: ErrorCode) -> OffsetFetchResponseGroup {
     OffsetFetchResponseGroup { group_id: request.group_id.clone(), topics: Vec::new(), error_code: error.code() }
 }
 
-/// A member that began from such an offset would repeat what its predecessor is just committing.
+/// Withholds offsets with a pending transactional commit. A member that started from one would reprocess records.
 fn withhold_unstable(known: &KnownGroups, group: &str, topic: &mut OffsetFetchResponseTopics) {
     for row in &mut topic.partitions {
         if known.pending.contains(group, &topic.name, row.partition_index) && !planted::is(Bug::UnstableOffsetsTold) {

@@ -1,7 +1,7 @@
-//! Offsets that groups have committed.
+//! Committed offsets.
 //!
-//! An offset remembers the id of its topic. When that topic is deleted the offset counts no more, even before its tombstone
-//! is written, and a new topic of the same name begins without it.
+//! An offset stores its topic's id. It becomes invalid when that topic is deleted, even before its tombstone is
+//! written, so a new topic with the same name does not inherit it.
 //!
 //! Sources: KIP-211 (expiry), KIP-496 (deletion), KIP-848 (member epochs).
 
@@ -30,19 +30,19 @@ use super::{GroupEvent, GroupId};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Offsets(Map<Box<str>, Map<i32, Committed>>);
 
-/// How far a group has got in one partition.
+/// A group's committed offset in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Committed {
     /// The next offset to read.
     offset: i64,
     /// The leader epoch of the last record that was read, -1 if unknown.
     leader_epoch: i32,
-    /// The client's own note.
+    /// The client's commit metadata.
     metadata: Box<str>,
     committed_at: WallMs,
-    /// When it expires, where the client has said so.
+    /// The expiry time, if the client set a retention time.
     expires_at: Option<WallMs>,
-    /// The topic; zero where the record could not say.
+    /// The topic id; zero if the record has none.
     topic: TopicId,
 }
 
@@ -73,7 +73,7 @@ impl Offsets {
         self.0.is_empty()
     }
 
-    /// Takes over a record.
+    /// Applies a record.
     pub fn apply(&mut self, key: &OffsetCommitKey, value: Option<&OffsetCommitValue>) {
         let topic = key.topic.as_str();
         let mut partitions = self.0.get(topic).cloned().unwrap_or_else(Map::new_sync);
@@ -90,7 +90,7 @@ impl Offsets {
         }
     }
 
-    /// The next offset to read, in each partition that there still is.
+    /// The committed offset of each partition that still exists.
     pub fn positions(&self, image: &Image) -> impl Iterator<Item = (PartitionId, Offset)> {
         let current =
             self.iter().filter(|(topic, _, committed)| committed.offset >= 0 && committed.is_current(topic, image));
@@ -118,7 +118,7 @@ pub(super) fn remove_all(draft: &mut Draft<'_>, id: &GroupId, group: &Group) {
     }
 }
 
-/// How far a group has got in one partition, for metrics.
+/// The event for a committed offset.
 pub(super) fn committed(id: &str, topic: &str, partition: i32, offset: i64) -> GroupEvent {
     GroupEvent::Committed { group: id.into(), topic: topic.into(), partition, offset }
 }

@@ -1,6 +1,7 @@
-//! Offsets that were written in transactions which have not ended.
+//! Offsets committed in transactions that are still open.
 //!
-//! Of two offsets for one partition, the one that is later in the log counts, whichever is committed first: compaction keeps that one.
+//! Of two offsets for one partition, the later one in the log wins, regardless of commit order: compaction keeps that
+//! one.
 //!
 //! Sources: KIP-98, KIP-447.
 
@@ -19,7 +20,7 @@ pub(in crate::group) struct PendingOffsets {
 }
 
 impl PendingOffsets {
-    /// Takes over the record at `offset`.
+    /// Adds the transactional record at `offset`.
     pub fn insert(&mut self, offset: Offset, producer: ProducerId, key: &OffsetCommitKey, value: &OffsetCommitValue) {
         self.by_key.insert_mut((key_of(key), producer), (offset, value.clone()));
         self.by_producer.insert_mut((producer, key_of(key)));
@@ -37,7 +38,7 @@ impl PendingOffsets {
         keys.into_iter().map(take).collect()
     }
 
-    /// The record at `offset` counts, so no earlier one of its key ever will.
+    /// Drops the pending records that the effective record at `offset` supersedes.
     pub fn overtake(&mut self, offset: Offset, key: &OffsetCommitKey) {
         if self.by_key.is_empty() {
             return;

@@ -1,9 +1,9 @@
-//! Removing what counts no more: expired offsets, offsets of deleted topics, groups that nothing is left of.
+//! Removal of expired offsets, offsets of deleted topics, and empty groups.
 //!
-//! A sweep goes through all groups, a bounded piece in each decision. Offsets of deleted topics go soon after the topic;
-//! all else is looked at every `offsets.retention.check.interval.ms`, as in Kafka. An offset expires when its group has not
-//! been using it for the time of retention: since the group became empty, or, in groups that never have members and for
-//! topics that the members have given up, since it was committed.
+//! A sweep visits all groups, with bounded work per decision. Offsets of a deleted topic are removed soon after the
+//! topic. Everything else is checked every `offsets.retention.check.interval.ms`, as in Kafka. An offset expires when
+//! it has been unused for the retention time. That time counts from when the group became empty; for groups that never
+//! have members and for unsubscribed topics, it counts from the commit.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -22,13 +22,13 @@ use crate::group::machine::Group;
 use crate::group::timers::{Sweep, TimerKey};
 use crate::group::{GroupId, groups};
 
-/// How soon offsets are looked through after a change of metadata: many changes share one sweep.
+/// The delay between a metadata change and its sweep, so that many changes share one.
 const SWEEP_DELAY: Duration = Duration::from_secs(1);
 
-/// Takes over new metadata. Topics may be gone.
+/// Adopts a new metadata image, and schedules a sweep for deleted topics.
 pub(in crate::group) fn adopt(draft: &mut Draft<'_>, image: &Arc<Image>) {
     draft.soft(Soft::Image(Arc::clone(image)));
-    // What a sweep under way has passed it has held against older metadata.
+    // A sweep in progress has checked its earlier groups against older metadata, so it restarts.
     draft.soft(Soft::SweptUpTo(Sweep::Deleted, None));
     let soon = draft.now.mono + SWEEP_DELAY;
     let timer = TimerKey::Sweep(Sweep::Deleted);
@@ -37,7 +37,7 @@ pub(in crate::group) fn adopt(draft: &mut Draft<'_>, image: &Arc<Image>) {
     }
 }
 
-/// Looks through the next groups.
+/// Sweeps the next groups.
 pub(in crate::group) fn decide_sweep(draft: &mut Draft<'_>, sweep: Sweep) {
     let coordinator = draft.coordinator;
     let mut work = Work { offsets: SWEPT_OFFSETS_MAX, bytes: SWEPT_BYTES_MAX };
@@ -60,16 +60,16 @@ pub(in crate::group) fn decide_sweep(draft: &mut Draft<'_>, sweep: Sweep) {
     });
 }
 
-/// What one decision may still look at and write. A group counts as one offset more, since some have none.
+/// The remaining budget of one decision. Each group costs one extra offset, since some have none.
 struct Work {
     offsets: usize,
     bytes: usize,
 }
 
-/// Looks through one group. Says whether it is done with it, and there is work left for another.
+/// Sweeps one group. Returns whether it finished the group and has budget for another.
 fn sweep_group(draft: &mut Draft<'_>, sweep: Sweep, id: &GroupId, group: &Group, work: &mut Work) -> bool {
     let (image, now) = (draft.coordinator.image(), draft.now.wall);
-    // A tombstone would overtake what a transaction is about to commit.
+    // A tombstone would supersede a pending transactional commit.
     let pending = &draft.coordinator.known().pending;
     let expires = sweep == Sweep::Expired;
     work.offsets = work.offsets.saturating_sub(1);
@@ -111,7 +111,7 @@ fn has_expired(config: &GroupConfig, group: &Group, topic: &str, committed: &Com
     }
 }
 
-/// Since when an offset may have been unused; none if that cannot be told.
+/// Since when an offset may have been unused; `None` if unknown.
 fn unused_since(group: &Group, committed: &Committed) -> Option<WallMs> {
     if group.consumer.is_some() && !group.has_members() {
         return Some(committed.committed_at.max(group.empty_since));

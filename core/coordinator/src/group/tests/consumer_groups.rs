@@ -377,8 +377,8 @@ fn offsets_of_a_consumer_group_expire_where_nobody_reads() {
     );
 }
 
-/// A group read a topic to which nobody wrote. When its only member was away for half a minute, all that it had ever committed was
-/// gone, since the commits were older than the time of retention.
+/// A group reads an idle topic, so its commits are older than the retention time. They must survive a short absence of
+/// its only member.
 #[test]
 fn offsets_of_a_consumer_group_are_kept_from_when_its_last_member_left() {
     check_trace_with(
@@ -428,7 +428,7 @@ fn a_member_that_subscribes_to_nothing_is_in_the_group_and_survives_a_failover()
     );
 }
 
-/// The differential test found it: the classic protocol knows a group without a name, this one does not.
+/// As in Kafka, the classic protocol allows an empty group id, and the consumer protocol does not.
 #[test]
 fn a_consumer_group_has_a_name() {
     check_trace(

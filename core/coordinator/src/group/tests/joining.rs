@@ -229,7 +229,7 @@ fn a_name_of_32_kb_makes_an_id_that_fits() {
     world.wait(Duration::from_secs(1));
 }
 
-/// The group only commits, so it has no members to be unknown among: ours looked for the member first.
+/// The group only stores offsets. As in Kafka, the protocol is checked before the member id.
 #[test]
 fn a_stranger_in_a_group_without_members_is_told_first_that_its_protocol_will_not_do() {
     check_trace(

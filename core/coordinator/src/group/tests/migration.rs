@@ -51,8 +51,8 @@ fn a_classic_group_becomes_a_consumer_group_and_back() {
     );
 }
 
-/// Found by the simulator: without a failover the heartbeat of who is left sends it back to join; after one nobody did, and
-/// what the others had owned was read by nobody.
+/// Without a failover, the remaining member's heartbeat tells it to rejoin. That must also happen after one, or the
+/// other members' partitions would stay unassigned.
 #[test]
 fn a_failover_does_not_undo_the_rebalance_that_begins_when_a_group_becomes_classic() {
     check_trace(
@@ -216,7 +216,7 @@ fn a_static_member_that_goes_back_to_the_classic_protocol_takes_the_group_with_i
     );
 }
 
-/// Found by the simulator: it had not got its partitions yet, and was told that it owned nothing. Nobody read them any more.
+/// The member has not received its partitions yet. Without a rebalance they would stay unassigned.
 #[test]
 fn a_static_member_that_goes_back_before_it_has_its_partitions_begins_a_rebalance() {
     check_trace(
@@ -235,8 +235,8 @@ fn a_static_member_that_goes_back_before_it_has_its_partitions_begins_a_rebalanc
     );
 }
 
-/// Found by the simulator: the topic had come after the classic leader had assigned, and whoever took the place of the only
-/// member got nothing for ever.
+/// The topic is created after the classic leader's assignment. The member that replaces the only one must still get its
+/// partitions.
 #[test]
 fn what_a_classic_leader_left_out_is_assigned_when_its_group_changes() {
     check_trace(

@@ -1,7 +1,8 @@
-//! Golden traces: a script of steps, and what each of them brings about.
+//! Golden traces: a script of steps, each with its expected output.
 //!
-//! A line that starts with `>` is a step, the lines below it are the answers that leave in it, whoever they are for. After
-//! every step the coordinator is checked, and a new one that applies the same log must come to the same durable state.
+//! A line that starts with `>` is a step. The lines below it are the responses that the step releases, to any client.
+//! After every step the coordinator's invariants are checked, and a new coordinator that replays the log must reach the
+//! same durable state.
 
 mod consumer_groups;
 mod failover;

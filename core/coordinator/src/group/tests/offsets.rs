@@ -1,4 +1,4 @@
-//! Offsets: committed, looked up, forgotten.
+//! Committing, fetching, deleting and expiring offsets.
 
 use highwater_metadata::config::GroupConfig;
 
@@ -288,8 +288,7 @@ fn a_sweep_looks_through_many_groups_in_pieces() {
     assert_eq!(world.coordinator.groups().size(), 0, "nothing else was known of them");
 }
 
-/// Kafka keeps such a group until its own sweep; ours was gone at once, and a client that had just deleted an offset was
-/// told that its group did not exist.
+/// Kafka keeps such a group until its next sweep. A client that has just deleted an offset must still find its group.
 #[test]
 fn a_group_that_has_lost_its_last_offset_stays_until_the_next_sweep() {
     check_trace(

@@ -113,7 +113,7 @@ fn consumer_step() -> impl Strategy<Value = String> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
-    /// Checks after every step are the world's.
+    /// The harness checks the invariants after every step.
     #[test]
     fn a_random_script_leaves_nobody_waiting(steps in prop::collection::vec(step(), 1..60)) {
         let mut runner = runner();
@@ -142,7 +142,7 @@ proptest! {
             }
             runner.run(step);
         }
-        // Whoever spoke the classic protocol is not heard of again.
+        // The classic members send no further requests.
         runner.run("wait 400");
         let mut told = Vec::new();
         for _ in 0..12 {

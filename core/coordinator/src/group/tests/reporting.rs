@@ -1,4 +1,4 @@
-//! What groups tell of themselves: events, and why they have rebalanced.
+//! Group events, and the reasons for rebalances.
 
 use super::*;
 

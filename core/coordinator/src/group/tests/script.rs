@@ -33,7 +33,7 @@ pub(super) struct Runner {
     pub names: BTreeMap<String, String>,
 }
 
-/// What a client remembers of the answers that it got.
+/// What a client remembers from its responses.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Known {
     pub member_id: String,

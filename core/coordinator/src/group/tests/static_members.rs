@@ -39,7 +39,7 @@ fn a_static_member_that_restarts_keeps_its_assignment() {
     );
 }
 
-/// Found by the simulator, and so in Kafka: what the member had to give up would have belonged to nobody.
+/// Without a rebalance, the partitions that the member had to revoke would stay unassigned, as happens in Kafka.
 #[test]
 fn a_static_member_that_restarts_while_others_wait_for_its_partitions_begins_a_rebalance() {
     check_trace(

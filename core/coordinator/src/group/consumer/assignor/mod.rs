@@ -1,4 +1,4 @@
-//! Who is to own what: the assignors that the broker offers.
+//! The server-side assignors.
 
 mod range;
 mod uniform;
@@ -11,14 +11,14 @@ use highwater_base::ids::TopicId;
 use super::Assignment;
 use crate::group::MemberId;
 
-/// The assignor of groups whose members ask for none.
+/// The assignor of groups whose members request none.
 pub(super) const DEFAULT: &str = "uniform";
 
-/// What an assignor goes by.
+/// The input of an assignor.
 pub(super) struct Input {
-    /// Who wants what, in the order of their ids.
+    /// The members and their subscriptions, ordered by id.
     pub subscribers: Vec<Subscriber>,
-    /// How many partitions each topic has; every wanted topic is here.
+    /// The partition count of every subscribed topic.
     pub partition_counts: BTreeMap<TopicId, i32>,
 }
 
@@ -26,9 +26,9 @@ pub(super) struct Input {
 pub(super) struct Subscriber {
     pub id: MemberId,
     pub instance_id: Option<Arc<str>>,
-    /// The topics that it wants and that exist.
+    /// The subscribed topics that exist.
     pub topics: BTreeSet<TopicId>,
-    /// What it was to own so far.
+    /// Its previous target assignment.
     pub target: Arc<Assignment>,
 }
 
@@ -37,7 +37,7 @@ pub(super) fn is_supported(name: &str) -> bool {
     matches!(name, "uniform" | "range")
 }
 
-/// What each member is to own.
+/// Computes each member's target assignment.
 pub(super) fn assign(assignor: &str, input: &Input) -> BTreeMap<MemberId, Assignment> {
     let targets = match assignor {
         "range" => range::assign(input),

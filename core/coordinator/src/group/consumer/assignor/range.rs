@@ -1,15 +1,15 @@
-//! Runs of neighbouring partitions, topic by topic: the same positions of all topics go to the same member.
+//! The range assignor: each member gets a contiguous range of each topic, at the same position in all topics.
 
 use super::Input;
 use crate::group::consumer::Assignment;
 
-/// What each member is to own, in the order of the members.
+/// Computes the target assignments, in the order of the members.
 pub(super) fn assign(input: &Input) -> Vec<Assignment> {
     let mut targets = vec![Assignment::new(); input.subscribers.len()];
     let mut order: Vec<usize> = (0..targets.len()).collect();
     order.sort_by_key(|index| {
         let subscriber = &input.subscribers[*index];
-        // Static members first: their places must not move when others come and go.
+        // Static members come first, so that their ranges do not shift when other members join or leave.
         (subscriber.instance_id.is_none(), subscriber.instance_id.as_ref(), &subscriber.id)
     });
     for (topic, count) in &input.partition_counts {

@@ -1,7 +1,7 @@
-//! As many partitions for everyone as can be, and as few moves as that takes.
+//! The uniform assignor: balances partition counts while moving as few partitions as possible.
 //!
-//! Members that want the same topics form a class. In a class the one with the least is at hand, so a partition finds its
-//! place in the time of a look-up for each class that wants its topic: mostly there is one.
+//! Members with the same subscription form a class, ordered by load. Placing a partition takes one lookup for each
+//! class that subscribes to its topic, and usually there is only one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +10,10 @@ use highwater_base::ids::TopicId;
 use super::Input;
 use crate::group::consumer::Assignment;
 
-/// How often partitions are looked through for ones that are better off elsewhere. Once is enough for a single class.
+/// The maximum number of balancing passes. One is enough for a single class.
 const PASSES_MAX: usize = 16;
 
-/// What each member is to own, in the order of the members.
+/// Computes the target assignments, in the order of the members.
 pub(super) fn assign(input: &Input) -> Vec<Assignment> {
     let mut balance = Balance::new(input);
     let (kept, free) = keep_targets(input);
@@ -35,7 +35,7 @@ pub(super) fn assign(input: &Input) -> Vec<Assignment> {
 
 type Partition = (TopicId, i32);
 
-/// Partitions that stay with their members, and those that have none.
+/// The partitions that stay with their members, and the unassigned ones.
 fn keep_targets(input: &Input) -> (BTreeMap<Partition, usize>, Vec<Partition>) {
     let mut kept = BTreeMap::new();
     for (member, subscriber) in input.subscribers.iter().enumerate() {
@@ -57,7 +57,7 @@ struct Balance {
     class_of: Vec<usize>,
     /// The members of each class, the least loaded first.
     classes: Vec<BTreeSet<(usize, usize)>>,
-    /// The classes that want each topic.
+    /// The classes that subscribe to each topic.
     subscribed_classes: BTreeMap<TopicId, Vec<usize>>,
 }
 
@@ -80,7 +80,7 @@ impl Balance {
         Self { owners: BTreeMap::new(), loads: vec![0; class_of.len()], class_of, classes, subscribed_classes }
     }
 
-    /// Who has the least of those that want the topic.
+    /// The least loaded member that subscribes to the topic.
     fn least_loaded(&self, topic: TopicId) -> Option<usize> {
         let classes = self.subscribed_classes.get(&topic)?;
         classes.iter().filter_map(|class| self.classes[*class].first()).min().map(|(_, member)| *member)
@@ -100,7 +100,7 @@ impl Balance {
         self.loads[member] = load;
     }
 
-    /// Moves partitions to who has at least two less than their owners. Says whether any was moved.
+    /// Moves partitions to members that have at least two fewer than their owners. Returns whether any moved.
     fn level(&mut self) -> bool {
         let owned: Vec<_> = self.owners.iter().map(|(partition, owner)| (*partition, *owner)).collect();
         let mut has_moved = false;
