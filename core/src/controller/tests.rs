@@ -363,7 +363,7 @@ fn call() -> Input {
 }
 
 #[test]
-fn a_founder_without_its_disk_joins_who_calls_it() {
+fn a_first_node_without_its_disk_joins_the_member_that_contacts_it() {
     for was_contacted in [true, false] {
         let mut driver = Driver::try_open(&MemoryDisk::new(), 1, &NAMED).unwrap();
         driver.begin();
@@ -385,7 +385,7 @@ fn a_founder_without_its_disk_joins_who_calls_it() {
 /// The first node loses its disk and bootstraps its cluster a second time. It must stop, or it would acknowledge
 /// records that the others never see.
 #[test]
-fn who_has_founded_its_cluster_twice_stops_for_good() {
+fn a_node_that_bootstrapped_its_cluster_twice_stops_permanently() {
     let at_once = [&NAMED[..], &[("controller.quorum.founding.delay.ms", "0")]].concat();
     let mut driver = Driver::try_open(&MemoryDisk::new(), 1, &at_once).unwrap();
     driver.settle();
@@ -513,7 +513,7 @@ fn remove_metadata(disk: &mut MemoryDisk) {
 
 /// An operator removes a corrupt metadata log, as the error message advises. The node must then start and rejoin.
 #[test]
-fn a_node_that_has_lost_its_metadata_log_joins_as_another_member_and_founds_nothing() {
+fn a_node_that_has_lost_its_metadata_log_rejoins_and_does_not_bootstrap() {
     let mut driver = Driver::open(&MemoryDisk::new(), 1);
     driver.settle();
     driver.create(1, "t");

@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forgotten_node_gets_back_neither_its_key_nor_its_id_even_if_the_clock_goes_back() {
+    fn an_unregistered_node_gets_back_neither_its_key_nor_its_id_even_if_the_clock_goes_back() {
         let mut draft = bootstrapped();
         invite_with(&mut draft, 100, 7);
         admit(&mut draft, 100, (2, 2, Some(7))).unwrap();

@@ -352,7 +352,7 @@ fn a_broken_connection_shortens_the_wait_and_a_heartbeat_ends_it() {
 }
 
 #[test]
-fn whoever_refuses_connections_is_not_waited_for() {
+fn a_broker_that_refuses_connections_is_fenced_at_once() {
     let mut cluster = Cluster::new(2);
     cluster.create("t", &[1, 2]);
     cluster.decide(&Request::ConnectionLost { broker: BrokerId(1), is_refused: true });
@@ -709,7 +709,7 @@ fn a_controlled_shutdown_leaves_no_partition_without_a_leader() {
 }
 
 #[test]
-fn a_new_replica_that_leads_at_the_end_of_a_move_is_not_reported_as_unclean() {
+fn a_new_replica_that_leads_after_a_reassignment_is_not_reported_as_unclean() {
     let mut cluster = Cluster::new(2);
     cluster.create("t", &[1]);
     assert_eq!(cluster.reassign("t", Some(&[2])), ErrorCode::None);
@@ -728,7 +728,7 @@ fn a_controller_that_has_slept_gives_no_id_away_before_it_has_fenced_its_broker(
 }
 
 #[test]
-fn an_unclean_election_is_told_of() {
+fn an_unclean_election_is_reported() {
     let mut cluster = Cluster::with(2, &[("unclean.leader.election.enable", "true")]);
     cluster.create("t", &[1, 2]);
     cluster.kill(&[2]);
@@ -744,7 +744,7 @@ fn an_unclean_election_is_told_of() {
 }
 
 #[test]
-fn who_is_refused_is_told_of() {
+fn rejected_brokers_are_reported() {
     let mut cluster = Cluster::new(2);
     let old = cluster.running[&1];
     cluster.start(1, Start::Unclean);

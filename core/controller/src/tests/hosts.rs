@@ -339,7 +339,7 @@ fn a_controller_that_stood_still_listens_before_it_fences() {
 
 /// A controller with a full disk cannot fence a broker, and must not retry in a busy loop.
 #[test]
-fn a_refused_time_out_is_due_again_a_little_later() {
+fn a_rejected_timeout_is_retried_after_a_delay() {
     let mut hosts = Hosts::new();
     let epoch = hosts.register_another();
     hosts.beat(epoch);

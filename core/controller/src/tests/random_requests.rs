@@ -135,7 +135,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn the_log_alone_gives_the_image_and_a_cut_log_an_earlier_one(
+    fn the_log_alone_gives_the_image_and_a_truncated_log_an_earlier_one(
         steps in prop::collection::vec(step(), 1..40),
         cut in 0..4000u64,
     ) {

@@ -137,7 +137,7 @@ fn a_vote_goes_on_from_who_is_gone_to_who_follows() {
 }
 
 #[test]
-fn a_broker_that_is_forgotten_is_no_member_any_more() {
+fn an_unregistered_broker_leaves_the_quorum() {
     let mut hosts = Hosts::new();
     let mut broker = Registration::new(&BrokerConfig::default(), Incarnation(2), 2);
     broker.broker = BrokerId(2);

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_failure_after_the_connection_broke_is_a_refusal() {
+    fn only_a_failure_after_the_connection_broke_counts_as_connection_refused() {
         let mut lane = RaftTransport::new(config());
         let events = lane.events_of(vec![lost()]);
         assert_eq!((events.unreached, events.refusing), (vec![RaftId(7)], vec![]), "it may not have started yet");

@@ -14,7 +14,7 @@ const SNAPSHOT: i32 = 7;
 const HEARTBEAT: i32 = 8;
 
 /// Three voters; the message goes from the first other one to the node that leads, or to one that follows.
-fn world() -> Net {
+fn three_voters() -> Net {
     let mut net = Net::new(11, 3, Faults::none());
     net.heal_and_converge();
     net
@@ -40,7 +40,7 @@ fn message(net: &Net, to: usize, kind: i32) -> Message {
 }
 
 fn refused(to_leader: bool, change: impl Fn(&mut Message, u64)) -> String {
-    let mut net = world();
+    let mut net = three_voters();
     let leader = net.leader().unwrap();
     let to = if to_leader { leader } else { (leader + 1) % 3 };
     let mut message = message(&net, to, HEARTBEAT);
@@ -128,7 +128,7 @@ proptest! {
         flags in any::<[bool; 3]>(),
         cut in 0..200usize,
     ) {
-        let mut net = world();
+        let mut net = three_voters();
         let leader = net.leader().unwrap();
         let to = if to_leader { leader } else { (leader + 1) % 3 };
         let mut message = message(&net, to, kind);

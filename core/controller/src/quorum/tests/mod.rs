@@ -18,12 +18,12 @@ fn run(seed: u64, voters: usize, faults: Faults) {
 }
 
 #[test]
-fn three_members_agree_whatever_the_world_does() {
+fn three_members_agree_under_any_faults() {
     (0..SEEDS).for_each(|seed| run(seed, 3, Faults::all()));
 }
 
 #[test]
-fn five_members_agree_whatever_the_world_does() {
+fn five_members_agree_under_any_faults() {
     (0..SEEDS / 2).for_each(|seed| run(1000 + seed, 5, Faults::all()));
 }
 

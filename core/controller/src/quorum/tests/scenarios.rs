@@ -52,7 +52,7 @@ fn bootstrap(disk: &mut MemoryDisk) -> Quorum {
 }
 
 #[test]
-fn a_lone_founder_leads_at_once_and_commits_with_one_sync() {
+fn a_sole_first_node_leads_at_once_and_commits_with_one_sync() {
     let mut disk = MemoryDisk::new();
     let mut quorum = bootstrap(&mut disk);
     assert_eq!(quorum.role(), Role::Leader);
@@ -135,7 +135,7 @@ fn what_lies_below_the_recovery_point_is_committed_whatever_the_hard_state_says(
 }
 
 #[test]
-fn an_interrupted_founding_is_begun_again_whatever_survived_of_it() {
+fn an_interrupted_bootstrap_restarts_whatever_survived_of_it() {
     let mut disk = MemoryDisk::new();
     let mut quorum = bootstrap(&mut disk);
     quorum.propose(&mut disk, Now::default(), b"first".as_slice().into()).unwrap();

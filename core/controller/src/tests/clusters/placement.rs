@@ -140,7 +140,7 @@ fn a_drained_broker_gets_rid_of_its_leaders_then_of_its_replicas() {
 }
 
 #[test]
-fn a_stopped_broker_can_be_forgotten() {
+fn a_stopped_broker_can_be_unregistered() {
     let mut cluster = Cluster::new(2);
     cluster.create("t", &[1, 2]);
     let unregister = |cluster: &mut Cluster, broker_id| match cluster

@@ -36,7 +36,7 @@ fn an_older_broker_may_come_back_until_transactions_are_used() {
 }
 
 #[test]
-fn no_rule_is_written_while_a_broker_would_stop_at_it_and_then_none_such_comes_back() {
+fn acls_wait_for_the_last_upgrade_and_then_lock_out_older_brokers() {
     let create = |cluster: &mut Cluster| {
         let (resource_name, principal, host) = ("t".into(), "User:a".into(), "*".into());
         let rule = AclCreation {

@@ -54,7 +54,7 @@ fn joins_in_progress_are_lost_and_begin_anew() {
 }
 
 #[test]
-fn a_group_that_has_become_too_large_rebalances_and_whoever_comes_first_stays() {
+fn an_oversized_group_rebalances_and_keeps_the_first_members_to_rejoin() {
     check_trace(
         "
         > join a v=3

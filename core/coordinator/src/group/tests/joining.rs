@@ -198,7 +198,7 @@ fn a_request_that_waits_is_answered_when_its_retry_comes() {
 }
 
 #[test]
-fn whoever_waits_is_answered_when_it_is_removed() {
+fn a_waiting_member_gets_a_response_when_it_is_removed() {
     check_trace(
         "
         > join a v=3

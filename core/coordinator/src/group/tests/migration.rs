@@ -77,7 +77,7 @@ fn a_failover_does_not_undo_the_rebalance_that_begins_when_a_group_becomes_class
 }
 
 #[test]
-fn whoever_waits_in_a_classic_group_is_sent_back_when_it_changes() {
+fn waiting_members_rejoin_when_a_classic_group_is_upgraded() {
     check_trace(
         "
         > join a v=3 topics=orders

@@ -78,7 +78,7 @@ fn a_replacement_that_would_choose_another_protocol_begins_a_rebalance() {
 }
 
 #[test]
-fn a_replacement_fences_whoever_waits_under_the_old_id() {
+fn a_replacement_fences_requests_that_wait_under_the_old_id() {
     check_trace(
         "
         > join a instance=i1
