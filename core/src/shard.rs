@@ -3,6 +3,7 @@
 //! The gateway and the partitions talk by the same messages whether they are in one shard or in two; what a shard says
 //! to itself never leaves it.
 
+#[path = "shard/txn_rpc_sender.rs"]
 mod couriers;
 
 use std::collections::BTreeMap;

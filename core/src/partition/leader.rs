@@ -13,6 +13,7 @@
 
 mod isr;
 mod progress;
+#[path = "leader/leadership_check.rs"]
 mod roll_call;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -7,31 +7,49 @@
 //! * A partition is led, or followed, or its place is being cleared, or it is known to have failed to open for want of space.
 //! * A log that was appended to waits for a round or a sync until that is durable.
 
+#[path = "dispatch/metadata.rs"]
 mod adopt;
+#[path = "durability/wal.rs"]
 mod ahead;
+#[path = "replication/isr_changes.rs"]
 mod alterations;
 mod assignment;
+#[path = "cleaning/cleaner.rs"]
 mod cleaner;
+#[path = "cleaning/clocks.rs"]
 mod clocks;
 mod coordinators;
+#[path = "durability/truncations.rs"]
 mod cuts;
+#[path = "requests/deletions.rs"]
 mod deletions;
+#[path = "txn_rpc.rs"]
 mod errands;
+#[path = "requests/fetch.rs"]
 mod fetch;
+#[path = "replication/follow.rs"]
 mod follow;
 mod follower;
 mod leader;
+#[path = "inspect.rs"]
 mod look;
+#[path = "requests/offsets.rs"]
 mod offsets;
 #[cfg(planted)]
 mod planted;
+#[path = "requests/produce.rs"]
 mod produce;
 mod replica;
+#[path = "replication/fetchers/mod.rs"]
 mod replica_fetcher;
 mod replicas;
+#[path = "leader/last_error.rs"]
 mod setback;
+#[path = "durability/fsync.rs"]
 mod sync;
+#[path = "replication/throttle.rs"]
 mod throttle;
+#[path = "requests/verification.rs"]
 mod verification;
 
 use std::collections::BTreeMap;
