@@ -1,10 +1,9 @@
 //! A shard: some partitions, some connections, one thread. Composition and dispatch only.
 //!
-//! The gateway and the partitions talk by the same messages whether they are in one shard or in two; what a shard says
-//! to itself never leaves it.
+//! The gateway and the partitions exchange the same messages whether they are in one shard or in two. A shard delivers
+//! its messages to itself without the driver.
 
-#[path = "shard/txn_rpc_sender.rs"]
-mod couriers;
+mod txn_rpc_sender;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +11,7 @@ use std::time::Duration;
 
 use highwater_wire::FetchRequest;
 
-use self::couriers::Couriers;
+use self::txn_rpc_sender::TxnRpcSender;
 use crate::client::Address;
 use crate::config::BrokerConfig;
 use crate::disk::Disk;
@@ -36,18 +35,18 @@ pub struct Shard {
     partitions: Partitions,
     /// The connections to the leaders of what this shard follows.
     leaders: Peers<(BrokerId, FetchNumber)>,
-    couriers: Couriers,
-    /// Where all those connections go.
+    txn_rpc_sender: TxnRpcSender,
+    /// The addresses of the other brokers.
     addresses: BTreeMap<BrokerId, Address>,
 }
 
 impl Shard {
-    /// The data shard `id` of `shards`. It recovers its partitions when the first image arrives, and then reports
-    /// [`Event::Ready`](crate::event::Event::Ready). What it draws is a function of `seed`, which must be another one at
+    /// Opens the data shard `id` of `shards`. It recovers its partitions when the first image arrives, and then reports
+    /// [`Event::Ready`](crate::event::Event::Ready). All its random values derive from `seed`, which must differ at
     /// every start.
     ///
     /// # Errors
-    /// The disk fails, or the recovery points are damaged.
+    /// The disk fails, or the recovery points are corrupt.
     pub fn open(
         id: ShardId,
         shards: u16,
@@ -82,7 +81,7 @@ impl Shard {
             id,
             shards,
             partitions: Partitions::open(partitions, disk, seed, now)?,
-            couriers: Couriers::new(config.node_id, &peers),
+            txn_rpc_sender: TxnRpcSender::new(config.node_id, &peers),
             leaders: Peers::new(peers),
             addresses: BTreeMap::new(),
             gateway: Gateway::new(id, shards, Arc::clone(&config), &seed),
@@ -96,7 +95,7 @@ impl Shard {
         self.partitions.check();
     }
 
-    /// The partitions, for a driver that wants to look.
+    /// The partitions, for inspection by a driver.
     pub fn partitions(&self) -> &Partitions {
         &self.partitions
     }
@@ -136,15 +135,15 @@ impl Shard {
             | ShardMessage::QuorumRequest { .. }
             | ShardMessage::Stopped
             | ShardMessage::ImageAdopted { .. } => {
-                unreachable!("only the controller is told that")
+                unreachable!("only the controller receives this message")
             }
         }
     }
 
     fn adopt(&mut self, now: Now, image: Arc<Image>, out: &mut Outbox) {
-        self.follow_addresses(now, &image, out);
+        self.update_addresses(now, &image, out);
         if let Some(before) = self.partitions.adopted() {
-            self.couriers.abandon_fenced(now.mono, before, &image, out);
+            self.txn_rpc_sender.abandon_fenced(now.mono, before, &image, out);
         }
         self.partitions.adopt(now, &image, out);
         let offset = image.offset();
@@ -152,15 +151,15 @@ impl Shard {
         out.shards.push((ShardId::CONTROLLER, ShardMessage::ImageAdopted { offset }));
     }
 
-    /// Follows where the other brokers are.
-    fn follow_addresses(&mut self, now: Now, image: &Image, out: &mut Outbox) {
+    /// Updates the other brokers' addresses.
+    fn update_addresses(&mut self, now: Now, image: &Image, out: &mut Outbox) {
         let name = &self.config.inter_broker_listener_name;
         let others = image.brokers().filter(|broker| broker.id != self.config.node_id);
         let addresses: BTreeMap<BrokerId, Address> =
             others.filter_map(|broker| Some((broker.id, broker.endpoint(name)?.address()?))).collect();
         if addresses != self.addresses {
             let events = self.leaders.set_brokers(now.mono, &addresses, out);
-            self.couriers.each(|lane| lane.set_brokers(now.mono, &addresses, out));
+            self.txn_rpc_sender.each(|lane| lane.set_brokers(now.mono, &addresses, out));
             self.addresses = addresses;
             self.handle_leaders(now, events, out);
         }
@@ -193,21 +192,21 @@ impl Shard {
         }
     }
 
-    /// Sends the errands that are due, and brings back those that have ended.
-    fn run_errands(&mut self, now: Now, out: &mut Outbox) {
+    /// Sends the transactions' inter-broker requests that are due, and returns the completed ones to the partitions.
+    fn run_txn_rpcs(&mut self, now: Now, out: &mut Outbox) {
         loop {
-            for errand in self.partitions.poll_errands(now, out) {
-                self.couriers.send(now, errand, &mut self.gateway, out);
+            for rpc in self.partitions.poll_txn_rpcs(now, out) {
+                self.txn_rpc_sender.send(now, rpc, &mut self.gateway, out);
             }
-            let Some((purpose, response)) = self.couriers.take_ended(&mut self.gateway) else { return };
-            self.partitions.handle_errand(now, purpose, response, out);
+            let Some((purpose, response)) = self.txn_rpc_sender.take_completed(&mut self.gateway) else { return };
+            self.partitions.handle_txn_rpc_response(now, purpose, response, out);
         }
     }
 
-    /// Carries what the shard says to itself, until nothing is left.
+    /// Delivers the shard's messages to itself, until none is left.
     fn deliver_local(&mut self, now: Now, out: &mut Outbox) {
         loop {
-            self.run_errands(now, out);
+            self.run_txn_rpcs(now, out);
             let own = self.id;
             let local: Vec<ShardMessage> =
                 out.shards.extract_if(.., |(to, _)| *to == own).map(|(_, message)| message).collect();
@@ -225,8 +224,8 @@ impl Machine for Shard {
     fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
         match input {
             Input::Connection(id, input) => self.gateway.handle_connection(now, id, input, out),
-            Input::Leave | Input::DiskWait(_) => unreachable!("only the controller's shard is told so"),
-            Input::Peer(id, input) if Couriers::has(id) => self.couriers.handle(now.mono, id, input, out),
+            Input::Leave | Input::DiskWait(_) => unreachable!("only the controller's shard receives this input"),
+            Input::Peer(id, input) if TxnRpcSender::owns(id) => self.txn_rpc_sender.handle(now.mono, id, input, out),
             Input::Peer(id, input) => {
                 let events = self.leaders.handle(now.mono, id, input, out);
                 self.handle_leaders(now, events, out);
@@ -243,7 +242,7 @@ impl Machine for Shard {
                 self.gateway.handle_timeout(now, out);
                 let events = self.leaders.handle_timeout(now.mono, out);
                 self.handle_leaders(now, events, out);
-                self.couriers.each(|lane| lane.handle_timeout(now.mono, out));
+                self.txn_rpc_sender.each(|lane| lane.handle_timeout(now.mono, out));
                 self.partitions.handle_timeout(now, out);
             }
             Input::Measure => {
@@ -266,12 +265,12 @@ impl Machine for Shard {
 
     fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         let leaders = self.leaders.poll_timeout().map(|at| (at, "connection to a leader"));
-        let errands = self.couriers.poll_timeout().map(|at| (at, "connection for transactions"));
-        [self.gateway.poll_timeout(), self.partitions.poll_timeout(), leaders, errands].into_iter().flatten().min()
+        let rpcs = self.txn_rpc_sender.poll_timeout().map(|at| (at, "connection for transactions"));
+        [self.gateway.poll_timeout(), self.partitions.poll_timeout(), leaders, rpcs].into_iter().flatten().min()
     }
 }
 
-/// How long a leader may take to answer a follower's fetch.
+/// The timeout of a follower's fetch request.
 fn fetch_timeout(config: &BrokerConfig) -> Duration {
     const BESIDE_WAIT: Duration = Duration::from_secs(10);
     config.replica_fetch_wait_max + BESIDE_WAIT

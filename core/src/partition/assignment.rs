@@ -1,32 +1,33 @@
-//! Which partitions a shard has copies of, as the metadata says.
+//! The partitions of which the metadata assigns a replica to this shard.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::PartitionsConfig;
 use super::replica::{Counting, PartitionState};
-use super::throttle::ThrottledSides;
+use super::replication::ThrottledSides;
 use crate::config::Flush;
 use crate::encryption::PartitionKeys;
 use crate::ids::{BrokerId, PartitionId, PartitionIndex, ShardId};
 use crate::log::LogConfig;
 use crate::metadata::{Image, Partition, Topic};
 
-/// A partition that the metadata gives to this shard, led or followed.
+/// A partition that is assigned to this shard, as leader or follower.
 #[derive(Clone, Debug)]
 pub struct Assignment {
-    /// Who has copies, and who leads.
+    /// Its replicas and its leader.
     pub state: PartitionState,
-    /// How its log is kept.
+    /// The configuration of its log.
     pub log: LogConfig,
-    /// What its log is encrypted with, if it is.
+    /// The encryption keys of its log, if it is encrypted.
     pub keys: Option<PartitionKeys>,
 }
 
 impl Assignment {
-    /// Those of `partitions` that this shard has a copy of.
+    /// Those of `partitions` that have a replica on this shard.
     ///
-    /// It is asked only for what `Image::partitions_changed_since` names, so that must notice a change of anything that is read here.
+    /// This is called only for the partitions that `Image::partitions_changed_since` returns, so that method must
+    /// detect a change of anything that is read here.
     pub fn of(
         image: &Image,
         partitions: &BTreeSet<PartitionId>,

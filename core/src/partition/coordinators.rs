@@ -1,14 +1,15 @@
 //! The coordinators of this shard: one for each partition of an internal topic that it leads.
 //!
-//! A coordinator is a [machine](Coordinator) over its partition's log. It begins with the partition's leadership: what the
-//! log says is read in jobs, a slice at a time, and until that is done every request is told to come back. A new epoch,
-//! or the end of the leadership, ends the coordinator and refuses all that waits in it.
+//! A coordinator is a [state machine](Coordinator) over its partition's log. It starts with the partition's leadership:
+//! jobs load the log a slice at a time, and until they finish every request gets COORDINATOR_LOAD_IN_PROGRESS. A new
+//! epoch, or the end of the leadership, ends the coordinator and fails all its pending requests.
 //!
-//! A read is answered at once from what is committed, unless it must be [`confirmed`]. A change waits for the replicas, but not for ever.
+//! A read is served at once from the committed state, unless it must be [`confirmed`]. A write waits for replication,
+//! up to a timeout.
 //!
-//! Invariants, asserted by [`Partitions::check`]:
-//! * Only partitions that are led have a coordinator.
-//! * A request is answered once: until then its coordinator keeps it.
+//! Invariants, asserted by [`HostedCoordinators::check`]:
+//! * Only partitions that are led here have a coordinator.
+//! * A request gets exactly one response, and its coordinator keeps it until then.
 //!
 //! Source: Kafka's coordinator runtime, KIP-848.
 
@@ -16,8 +17,9 @@ mod confirmed;
 #[cfg(planted)]
 mod deposed;
 mod groups;
+mod loading;
 mod machine;
-pub(super) mod markers;
+mod markers;
 mod transactions;
 
 use std::collections::btree_map::Entry;
@@ -29,31 +31,36 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_wire::ErrorCode;
 use machine::Coordinator;
+pub(super) use markers::DeliveryId;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
+pub(super) use transactions::EarlyCall;
 
-use super::Partitions;
-use super::leader::{AppendRefusal, Leader};
+use super::JobIds;
+use super::cleaning::Clocks;
+use super::commit::CommitPath;
+use super::leader::{AppendRejection, Leader};
+use super::replicas::Replicas;
 use crate::config::{GroupConfig, TransactionConfig};
 use crate::disk::reserve::DiskWithReserve;
 use crate::event::Event;
 use crate::group::GroupCoordinator;
 use crate::ids::{JobId, Offset, PartitionId};
-use crate::limits::{COORDINATOR_REQUESTS_MAX, COORDINATOR_RETRY, LOAD_BYTES};
-use crate::log::ReadError;
+use crate::limits::{COORDINATOR_REQUESTS_MAX, COORDINATOR_RETRY};
 use crate::metadata::Image;
-use crate::outbox::{Halt, Outbox};
+use crate::outbox::Outbox;
 use crate::planted::{self, Bug, refuses};
-use crate::replicated::{Asker, Hosted, MachineLog, Origin, Refusal, Replay, ReplayError, Unwritten};
+use crate::replicated::{Asker, Hosted, MachineLog, Origin, Refusal, Unwritten};
 use crate::time::{Instant, Now, Reason, Wakefulness};
 use crate::txn::TxnCoordinator;
 
-/// How long a coordinator that was asleep listens to its clients before it finds any of them silent: what they have said is there.
-const LISTENS_FOR: Duration = Duration::from_millis(100);
+/// How long a coordinator delays its timeouts after a pause of the process, so that queued heartbeats arrive first.
+const PAUSE_GRACE: Duration = Duration::from_millis(100);
 
 /// The coordinators of one shard, of every kind.
-pub(super) struct AllCoordinators {
+pub(super) struct HostedCoordinators {
     random: ChaCha12Rng,
+    is_stopping: bool,
     image: Option<Arc<Image>>,
     groups: Coordinators<GroupCoordinator>,
     transactions: Coordinators<TxnCoordinator>,
@@ -61,7 +68,15 @@ pub(super) struct AllCoordinators {
     early: transactions::EarlyCalls,
 }
 
-/// Those of one kind.
+/// What coordinators borrow from the rest of the shard to read and write their logs.
+pub(super) struct Host<'a> {
+    pub(super) replicas: &'a mut Replicas,
+    pub(super) commit: CommitPath<'a>,
+    pub(super) clocks: &'a mut Clocks,
+    pub(super) jobs: &'a mut JobIds,
+}
+
+/// The coordinators of one kind.
 pub(super) struct Coordinators<M: Coordinator> {
     config: Arc<M::Config>,
     by_partition: BTreeMap<PartitionId, Hosting<M>>,
@@ -70,30 +85,30 @@ pub(super) struct Coordinators<M: Coordinator> {
     deposed: BTreeMap<PartitionId, deposed::Deposed<M>>,
 }
 
-/// One coordinator, and what it has not answered.
+/// One coordinator and its pending requests.
 struct Hosting<M: Coordinator> {
     hosted: Hosted<M>,
     phase: Phase,
-    /// Requests without an answer so far.
-    unanswered: BTreeMap<Origin, M::Request>,
+    /// Requests that have no response yet.
+    pending: BTreeMap<Origin, M::Request>,
     unconfirmed: VecDeque<confirmed::Unconfirmed<M>>,
-    /// Whether the machine has to be told of the newest image.
+    /// Whether the state machine has yet to receive the newest image.
     image_is_new: bool,
-    /// When it is told again, if it had no time for that.
+    /// When to retry that, after a failed append.
     image_retry_at: Instant,
-    /// Its time has not come before: what could not be written is tried again then, or it has to listen first.
+    /// Timeouts are delayed until then: after a failed append, or after a pause of the process.
     retry_at: Instant,
     wakefulness: Wakefulness,
 }
 
-/// Why a coordinator decides.
+/// What makes a coordinator decide.
 #[derive(Clone, Copy)]
-enum Occasion {
-    /// A client asks.
+enum Trigger {
+    /// A client's request.
     Client(Origin),
-    /// The metadata have changed.
+    /// A new metadata image.
     Image,
-    /// Its log has been read, or its time has come.
+    /// An internal event, such as the end of loading or a timeout.
     Own,
 }
 
@@ -109,10 +124,11 @@ enum Phase {
     Live,
 }
 
-impl AllCoordinators {
+impl HostedCoordinators {
     pub(super) fn new(groups: Arc<GroupConfig>, transactions: TransactionConfig, seed: [u8; 32]) -> Self {
         Self {
             random: ChaCha12Rng::from_seed(seed),
+            is_stopping: false,
             image: None,
             groups: Coordinators::new(groups),
             transactions: Coordinators::new(Arc::new(transactions)),
@@ -121,7 +137,7 @@ impl AllCoordinators {
         }
     }
 
-    /// Takes over the metadata that coordinators which begin now will know.
+    /// Stores a new image, and schedules its delivery to the group coordinators.
     pub(super) fn adopt(&mut self, image: &Arc<Image>) {
         self.image = Some(Arc::clone(image));
         self.groups.note_image();
@@ -144,7 +160,7 @@ impl AllCoordinators {
         self.transactions.check(is_led);
     }
 
-    /// Random bits for what a decision must draw.
+    /// Random bits for a decision.
     fn entropy(&mut self) -> u128 {
         u128::from(self.random.next_u64()) << 64 | u128::from(self.random.next_u64())
     }
@@ -166,8 +182,8 @@ impl<M: Coordinator> Coordinators<M> {
     }
 
     fn poll_timeout(&self) -> Option<(Instant, Reason)> {
-        let patience = M::patience(&self.config);
-        self.by_partition.values().filter_map(|hosting| hosting.poll_timeout(patience)).min()
+        let timeout = M::timeout(&self.config);
+        self.by_partition.values().filter_map(|hosting| hosting.poll_timeout(timeout)).min()
     }
 
     fn check(&self, is_led: impl Fn(PartitionId) -> bool) {
@@ -179,8 +195,8 @@ impl<M: Coordinator> Coordinators<M> {
                     machine.check();
                 }
             });
-            let is_kept = |origin| hosting.unanswered.contains_key(&origin);
-            assert!(hosting.hosted.parked_origins().all(is_kept), "an answer that is parked has not been given");
+            let is_kept = |origin| hosting.pending.contains_key(&origin);
+            assert!(hosting.hosted.parked_origins().all(is_kept), "a parked response belongs to a pending request");
         }
     }
 }
@@ -190,77 +206,77 @@ impl<M: Coordinator> Hosting<M> {
         matches!(self.phase, Phase::Live)
     }
 
-    fn poll_timeout(&self, patience: Duration) -> Option<(Instant, Reason)> {
-        let late = self.hosted.waiting_since().map(|since| (since + patience, "an answer that is not replicated"));
+    fn poll_timeout(&self, timeout: Duration) -> Option<(Instant, Reason)> {
+        let late = self.hosted.waiting_since().map(|since| (since + timeout, "an answer that is not replicated"));
         let unconfirmed = self.unconfirmed.front().map(|read| (read.deadline, "a roll call of followers"));
         late.into_iter().chain(self.next_decision()).chain(unconfirmed).min()
     }
 
-    /// When the machine has to decide something by itself.
+    /// When the state machine must next decide without a request.
     fn next_decision(&self) -> Option<(Instant, Reason)> {
         if !self.is_live() {
             return None;
         }
         if self.image_is_new {
-            // Nothing is swept by metadata that is older than what commits go by.
+            // The image comes first, so that no cleanup uses older metadata than offset commits do.
             return Some((self.image_retry_at, "metadata for a coordinator"));
         }
         self.hosted.machine().poll_timeout().map(|(at, reason)| (at.max(self.retry_at), reason))
     }
 
-    /// Whether its time has come so late that it must hear first what its clients have said.
+    /// Whether a timeout fires so late that the clients' queued requests must be handled first.
     fn must_listen(&mut self, now: Instant) -> bool {
         let due = self.next_decision().map_or(now, |(due, _)| due);
         let must_listen = self.wakefulness.must_listen(due, now);
         if must_listen {
-            self.retry_at = now + LISTENS_FOR;
+            self.retry_at = now + PAUSE_GRACE;
         }
         must_listen
     }
 
-    /// Answers what only looks, from what is committed; none if the request wants something else, or nothing is known to be
-    /// committed yet.
+    /// Serves a read-only request from the committed state. `None` for other requests, and while nothing is known to be
+    /// committed.
     fn read(&self, request: &M::Request) -> Option<M::Response> {
         M::read(self.hosted.view()?, request)
     }
 
-    /// Refuses what has waited for its replicas for too long: without them nobody would ever hear an answer. Who only looks is
-    /// told what is committed.
-    fn refuse_late(&mut self, now: Instant, patience: Duration, out: &mut Outbox) {
-        while self.hosted.waiting_since().is_some_and(|since| since + patience <= now) {
+    /// Fails the requests whose records were not committed in time. Read-only requests get the committed state instead.
+    fn expire_uncommitted(&mut self, now: Instant, timeout: Duration, out: &mut Outbox) {
+        while self.hosted.waiting_since().is_some_and(|since| since + timeout <= now) {
             let origin = self.hosted.give_up().expect("one waits");
-            let request = self.unanswered.remove(&origin).expect("an answer that is parked has not been given");
-            let refusal = || M::error_response(&request, ErrorCode::CoordinatorNotAvailable);
-            answer::<M>(origin, self.read(&request).unwrap_or_else(refusal), out);
+            let request = self.pending.remove(&origin).expect("a parked response belongs to a pending request");
+            let rejection = || M::error_response(&request, ErrorCode::CoordinatorNotAvailable);
+            respond::<M>(origin, self.read(&request).unwrap_or_else(rejection), out);
         }
     }
 }
 
-impl Partitions {
-    /// Takes a client's request to the coordinator in one partition. What only looks is answered from what is committed, unless the
-    /// client `must_wait` for something that it has asked before.
-    fn ask_coordinator<M: Coordinator>(
+impl HostedCoordinators {
+    /// Handles a client's request. A read-only request is served from the committed state, unless it `must_wait` for an
+    /// earlier request of the same client.
+    fn handle_call<M: Coordinator>(
         &mut self,
         now: Now,
         id: PartitionId,
         (origin, request): (Origin, M::Request),
         must_wait: bool,
+        host: &mut Host<'_>,
         out: &mut Outbox,
     ) {
         #[cfg(planted)]
-        if let Some(deposed) = M::hosted_mut(&mut self.coordinators).deposed.get_mut(&id) {
-            return deposed.answer(now, &request, out);
+        if let Some(deposed) = M::hosted_mut(self).deposed.get_mut(&id) {
+            return deposed.respond(now, &request, out);
         }
-        // After a failed write the log's tail is unknown: nothing may follow it.
-        let is_ending = self.is_stopping() || out.halt.is_some();
-        let known = M::hosted(&self.coordinators).by_partition.get(&id);
+        // After a failed write the log's tail is unknown, so nothing may be appended to it.
+        let is_ending = self.is_stopping || out.halt.is_some();
+        let known = M::hosted(self).by_partition.get(&id);
         let error = match known {
             None => Some(ErrorCode::NotCoordinator),
             Some(_) if is_ending => Some(ErrorCode::NotCoordinator),
             Some(hosting) if refuses("a group that is being loaded", !hosting.is_live()) => {
                 Some(ErrorCode::CoordinatorLoadInProgress)
             }
-            Some(hosting) if hosting.unanswered.len() >= COORDINATOR_REQUESTS_MAX => {
+            Some(hosting) if hosting.pending.len() >= COORDINATOR_REQUESTS_MAX => {
                 Some(ErrorCode::CoordinatorNotAvailable)
             }
             Some(_) => None,
@@ -270,223 +286,121 @@ impl Partitions {
             None => known.filter(|_| !must_wait).and_then(|hosting| hosting.read(&request)),
         };
         match response {
-            Some(response) => answer::<M>(origin, response, out),
-            None => self.decide::<M>(now, id, Occasion::Client(origin), request, out),
+            Some(response) => respond::<M>(origin, response, out),
+            None => self.decide::<M>(now, id, Trigger::Client(origin), request, host, out),
         }
     }
 
-    /// Does what is due in coordinators, one thing in each.
-    pub(super) fn run_coordinators(&mut self, now: Now, out: &mut Outbox) {
-        if !self.is_stopping() && out.halt.is_none() {
-            self.run_those::<GroupCoordinator>(now, out);
-            self.run_those::<TxnCoordinator>(now, out);
-            self.give_up_early_calls(now, out);
-        }
+    /// Handles at most one due timeout or image in each coordinator.
+    pub(super) fn handle_timeout(&mut self, now: Now, host: &mut Host<'_>, out: &mut Outbox) {
+        self.handle_timeout_of::<GroupCoordinator>(now, host, out);
+        self.handle_timeout_of::<TxnCoordinator>(now, host, out);
     }
 
-    fn run_those<M: Coordinator>(&mut self, now: Now, out: &mut Outbox) {
-        let hosted = M::hosted_mut(&mut self.coordinators);
-        let patience = M::patience(&hosted.config);
+    fn handle_timeout_of<M: Coordinator>(&mut self, now: Now, host: &mut Host<'_>, out: &mut Outbox) {
+        let hosted = M::hosted_mut(self);
+        let timeout = M::timeout(&hosted.config);
         for hosting in hosted.by_partition.values_mut() {
-            hosting.refuse_late(now.mono, patience, out);
-            hosting.refuse_unconfirmed(|deadline| deadline <= now.mono, out);
+            hosting.expire_uncommitted(now.mono, timeout, out);
+            hosting.reject_unconfirmed(|deadline| deadline <= now.mono, out);
         }
         let is_due = |hosting: &Hosting<M>| hosting.next_decision().is_some_and(|(at, _)| at <= now.mono);
         let all = hosted.by_partition.iter();
         let due: Vec<PartitionId> = all.filter(|(_, hosting)| is_due(hosting)).map(|(&id, _)| id).collect();
         for id in due {
-            let image = self.coordinators.image.clone();
-            let hosting = M::hosted_mut(&mut self.coordinators).by_partition.get_mut(&id).expect("it was found due");
-            let news = image.filter(|_| std::mem::take(&mut hosting.image_is_new)).and_then(M::image);
-            let (occasion, request) = match news {
-                Some(request) => (Occasion::Image, request),
+            let image = self.image.clone();
+            let hosting = M::hosted_mut(self).by_partition.get_mut(&id).expect("it was found due");
+            let update = image.filter(|_| std::mem::take(&mut hosting.image_is_new)).and_then(M::image);
+            let (trigger, request) = match update {
+                Some(request) => (Trigger::Image, request),
                 None if hosting.must_listen(now.mono) => continue,
-                None => (Occasion::Own, M::TIMEOUT),
+                None => (Trigger::Own, M::TIMEOUT),
             };
-            self.decide::<M>(now, id, occasion, request, out);
+            self.decide::<M>(now, id, trigger, request, host, out);
         }
     }
 
-    /// Begins to coordinate from a partition that is led from now on, or in a new epoch, if it is a coordinator's log.
-    pub(super) fn begin_coordinator(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
-        self.end_coordinator(id, out);
-        let leader = self.replicas.leaders.get(&id).expect("coordinators begin with their leader");
-        match &*leader.state().topic {
-            GroupCoordinator::TOPIC => self.begin_this::<GroupCoordinator>(now, id, out),
-            TxnCoordinator::TOPIC => self.begin_this::<TxnCoordinator>(now, id, out),
-            _ => {}
-        }
+    /// Ends a partition's coordinator. Its pending requests fail, because their outcome is unknown.
+    pub(super) fn end(&mut self, id: PartitionId, out: &mut Outbox) {
+        self.end_one::<GroupCoordinator>(id, out);
+        self.end_one::<TxnCoordinator>(id, out);
+        self.deliveries.cancel(id);
+        self.early.reject(|partition| partition == id, out);
     }
 
-    fn begin_this<M: Coordinator>(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
-        let leader = self.replicas.leaders.get(&id).expect("the caller looked");
-        let (next, end) = (leader.replica.log.start_offset(), leader.replica.log.end_offset());
-        let image = self.coordinators.image.clone().expect("partitions are led by what an image says");
-        let hosted = M::hosted_mut(&mut self.coordinators);
-        let hosting = Hosting {
-            hosted: Hosted::new(M::begin(&hosted.config, image), leader.high_watermark()),
-            phase: Phase::Loading { next, end, job: None, skipped: 0 },
-            unanswered: BTreeMap::new(),
-            unconfirmed: VecDeque::new(),
-            image_is_new: false,
-            image_retry_at: Instant(0),
-            retry_at: Instant(0),
-            wakefulness: Wakefulness::default(),
-        };
-        hosted.by_partition.insert(id, hosting);
-        self.go_on_loading::<M>(now, id, out);
-    }
-
-    /// Stops coordinating: nobody knows what becomes of requests that are not answered.
-    pub(super) fn end_coordinator(&mut self, id: PartitionId, out: &mut Outbox) {
-        self.end_this::<GroupCoordinator>(id, out);
-        self.end_this::<TxnCoordinator>(id, out);
-        self.coordinators.deliveries.call_off(id);
-        self.coordinators.early.refuse(|partition| partition == id, out);
-    }
-
-    fn end_this<M: Coordinator>(&mut self, id: PartitionId, out: &mut Outbox) {
-        #[cfg(planted)]
-        self.maybe_coordinate_on::<M>(id);
-        let Some(mut hosting) = M::hosted_mut(&mut self.coordinators).by_partition.remove(&id) else { return };
-        hosting.refuse_unconfirmed(|_| true, out);
-        for request in hosting.unanswered.values() {
+    fn end_one<M: Coordinator>(&mut self, id: PartitionId, out: &mut Outbox) {
+        let Some(mut hosting) = M::hosted_mut(self).by_partition.remove(&id) else { return };
+        hosting.reject_unconfirmed(|_| true, out);
+        for request in hosting.pending.values() {
             hosting.hosted.refuse(request, Refusal::Deposed);
         }
-        hosting.hosted.take_released().into_iter().for_each(|(origin, response)| answer::<M>(origin, response, out));
+        hosting.hosted.take_released().into_iter().for_each(|(origin, response)| respond::<M>(origin, response, out));
     }
 
-    /// Refuses what waits for other members: they will not come. What is decided is still answered.
-    pub(super) fn stop_coordinators(&mut self, out: &mut Outbox) {
-        self.stop_those::<GroupCoordinator>(out);
-        self.stop_those::<TxnCoordinator>(out);
-        self.coordinators.early.refuse(|_| true, out);
+    /// Begins shutdown. Requests that wait for other group members fail; those that are decided still get their
+    /// responses.
+    pub(super) fn stop(&mut self, out: &mut Outbox) {
+        self.is_stopping = true;
+        self.stop_all::<GroupCoordinator>(out);
+        self.stop_all::<TxnCoordinator>(out);
+        self.early.reject(|_| true, out);
     }
 
-    fn stop_those<M: Coordinator>(&mut self, out: &mut Outbox) {
-        for hosting in M::hosted_mut(&mut self.coordinators).by_partition.values_mut() {
-            hosting.refuse_unconfirmed(|_| true, out);
-            let Hosting { hosted, unanswered, .. } = hosting;
+    fn stop_all<M: Coordinator>(&mut self, out: &mut Outbox) {
+        for hosting in M::hosted_mut(self).by_partition.values_mut() {
+            hosting.reject_unconfirmed(|_| true, out);
+            let Hosting { hosted, pending, .. } = hosting;
             let parked: BTreeSet<Origin> = hosted.parked_origins().collect();
-            for (_, request) in unanswered.extract_if(.., |origin, _| !parked.contains(origin)) {
+            for (_, request) in pending.extract_if(.., |origin, _| !parked.contains(origin)) {
                 hosted.refuse(&request, Refusal::Stopping);
             }
-            hosted.take_released().into_iter().for_each(|(origin, response)| answer::<M>(origin, response, out));
+            hosted.take_released().into_iter().for_each(|(origin, response)| respond::<M>(origin, response, out));
         }
     }
 
-    /// Takes a part of the log that a job has read.
-    pub(super) fn handle_loaded<M: Coordinator>(
-        &mut self,
-        now: Now,
-        job: JobId,
-        loaded: Result<Replay<M::Record>, ReplayError>,
-        out: &mut Outbox,
-    ) {
-        let hosted = M::hosted_mut(&mut self.coordinators);
-        let id = hosted.loads.remove(&job).expect("a job ends once");
-        let Some(hosting) = hosted.by_partition.get_mut(&id) else { return };
-        let Phase::Loading { next, job: expected, skipped, .. } = &mut hosting.phase else { return };
-        if *expected != Some(job) {
-            return;
-        }
-        let replay = match loaded {
-            Ok(replay) => replay,
-            Err(ReplayError::Io(error)) => return out.halt(self.replicas.halt_of_log("cannot read", id, error)),
-            Err(ReplayError::Batch(error)) => {
-                let damage = io::Error::new(io::ErrorKind::InvalidData, error);
-                return out.halt(self.replicas.halt_of_log("cannot read", id, damage));
-            }
-            Err(unusable @ ReplayError::Record { .. }) => {
-                return out.halt(Halt::Damaged(format!("cannot use partition {id} of {}: {unusable}", M::TOPIC)));
-            }
-        };
-        assert!(replay.end > *next, "a read below the end finds a batch");
-        (*next, *expected) = (replay.end, None);
-        *skipped += replay.skipped;
-        hosting.hosted.replay(&replay.records);
-        self.go_on_loading::<M>(now, id, out);
+    /// Releases the requests that waited for a partition's high watermark or for a leadership check.
+    pub(super) fn handle_commit(&mut self, now: Now, id: PartitionId, host: &mut Host<'_>, out: &mut Outbox) {
+        self.release_committed::<GroupCoordinator>(id, host.replicas, out);
+        self.release_confirmed::<GroupCoordinator>(now, id, host, out);
+        self.release_committed::<TxnCoordinator>(id, host.replicas, out);
+        self.release_confirmed::<TxnCoordinator>(now, id, host, out);
     }
 
-    /// Takes note of how far a partition is committed now.
-    pub(super) fn release_coordinated(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
-        self.release_this::<GroupCoordinator>(id, out);
-        self.release_confirmed::<GroupCoordinator>(now, id, out);
-        self.release_this::<TxnCoordinator>(id, out);
-        self.release_confirmed::<TxnCoordinator>(now, id, out);
-    }
-
-    fn release_this<M: Coordinator>(&mut self, id: PartitionId, out: &mut Outbox) {
-        let Some(hosting) = M::hosted_mut(&mut self.coordinators).by_partition.get_mut(&id) else { return };
-        let leader = self.replicas.leaders.get(&id).expect("only partitions that are led have a coordinator");
+    fn release_committed<M: Coordinator>(&mut self, id: PartitionId, replicas: &Replicas, out: &mut Outbox) {
+        let Some(hosting) = M::hosted_mut(self).by_partition.get_mut(&id) else { return };
+        let leader = replicas.leaders.get(&id).expect("only partitions that are led have a coordinator");
         let is_early = planted::is(Bug::CommitAnsweredBeforeDurable);
         hosting.hosted.commit(if is_early { leader.replica.log.end_offset() } else { leader.high_watermark() });
         for (origin, response) in hosting.hosted.take_released() {
-            let request = hosting.unanswered.remove(&origin);
-            assert!(request.is_some(), "a request is answered once");
-            answer::<M>(origin, response, out);
+            let request = hosting.pending.remove(&origin);
+            assert!(request.is_some(), "a request gets one response");
+            respond::<M>(origin, response, out);
         }
-        M::note_commit(&mut self.coordinators, id);
+        M::note_commit(self, id);
     }
 
-    fn go_on_loading<M: Coordinator>(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
-        let hosted = M::hosted_mut(&mut self.coordinators);
-        let hosting = hosted.by_partition.get_mut(&id).expect("the caller has it");
-        let Phase::Loading { next, end, job, skipped } = &mut hosting.phase else {
-            unreachable!("only who loads goes on")
-        };
-        let skipped = *skipped;
-        if *next >= *end || planted::is(Bug::ServeBeforeLoaded) {
-            return self.go_live::<M>(now, id, skipped, out);
-        }
-        let leader = self.replicas.leaders.get(&id).expect("only partitions that are led have a coordinator");
-        // The log may have lost its beginning to compaction or a deletion of records meanwhile.
-        let from = (*next).max(leader.replica.log.start_offset());
-        let read = match leader.replica.log.read(&self.replicas.disk, from, *end, LOAD_BYTES, true) {
-            Ok(read) => read,
-            Err(ReadError::OutOfRange { .. }) => unreachable!("a leader's log does not shrink"),
-            Err(ReadError::Io(error)) => return out.halt(self.replicas.halt_of_log("cannot read", id, error)),
-        };
-        if read.slices.is_empty() {
-            return self.go_live::<M>(now, id, skipped, out);
-        }
-        let load = self.jobs.issue();
-        *job = Some(load);
-        hosted.loads.insert(load, id);
-        out.jobs.push((load, M::load(read.slices)));
-    }
-
-    fn go_live<M: Coordinator>(&mut self, now: Now, id: PartitionId, skipped: u64, out: &mut Outbox) {
-        let hosting = M::hosted_mut(&mut self.coordinators).by_partition.get_mut(&id).expect("the caller has it");
-        let leader = self.replicas.leaders.get(&id).expect("only partitions that are led have a coordinator");
-        hosting.phase = Phase::Live;
-        hosting.hosted.reach(leader.replica.log.end_offset());
-        let log_end_offset = leader.replica.log.end_offset();
-        out.events.push(Event::CoordinatorLoaded { partition: id, log_end_offset, skipped });
-        self.decide::<M>(now, id, Occasion::Own, M::LOADED, out);
-    }
-
-    /// Lets a coordinator decide, and does what follows from its decision.
+    /// Runs one decision of a coordinator, and starts to commit its records.
     fn decide<M: Coordinator>(
         &mut self,
         now: Now,
         id: PartitionId,
-        occasion: Occasion,
+        trigger: Trigger,
         request: M::Request,
+        host: &mut Host<'_>,
         out: &mut Outbox,
     ) {
-        // Offsets are forgotten by it, and some other coordinator may do that.
-        let now = self.clocks.agreed(now);
-        let hosting = M::hosted_mut(&mut self.coordinators).by_partition.get_mut(&id).expect("the caller looked");
-        let Hosting { hosted, unanswered, .. } = hosting;
-        let leader = self.replicas.leaders.get_mut(&id).expect("only partitions that are led have a coordinator");
-        let mut log = LeaderLog { leader, disk: &mut self.replicas.disk, appended: 0, rolled: None };
-        let decided = match occasion {
-            Occasion::Client(origin) => {
-                let Entry::Vacant(place) = unanswered.entry(origin) else { panic!("a ticket is used once") };
+        // Offsets expire by this time, so one wrong clock must not determine it.
+        let now = host.clocks.agreed(now);
+        let hosting = M::hosted_mut(self).by_partition.get_mut(&id).expect("checked by the caller");
+        let Hosting { hosted, pending, .. } = hosting;
+        let leader = host.replicas.leaders.get_mut(&id).expect("only partitions that are led have a coordinator");
+        let mut log = LeaderLog { leader, disk: &mut host.replicas.disk, appended: 0, rolled: None };
+        let decided = match trigger {
+            Trigger::Client(origin) => {
+                let Entry::Vacant(place) = pending.entry(origin) else { panic!("a ticket is used once") };
                 hosted.handle(&mut log, now, place.insert(request))
             }
-            Occasion::Image | Occasion::Own => hosted.handle(&mut log, now, &request),
+            Trigger::Image | Trigger::Own => hosted.handle(&mut log, now, &request),
         };
         let LeaderLog { appended, rolled, .. } = log;
         if let Some(base_offset) = rolled {
@@ -495,25 +409,25 @@ impl Partitions {
         out.events.append(&mut hosted.machine_mut().take_events());
         if let Err(unwritten) = decided {
             let retry_at = now.mono + COORDINATOR_RETRY;
-            match occasion {
-                Occasion::Image => (hosting.image_is_new, hosting.image_retry_at) = (true, retry_at),
-                Occasion::Client(_) | Occasion::Own => hosting.retry_at = retry_at,
+            match trigger {
+                Trigger::Image => (hosting.image_is_new, hosting.image_retry_at) = (true, retry_at),
+                Trigger::Client(_) | Trigger::Own => hosting.retry_at = retry_at,
             }
-            self.note_unwritten(id, unwritten, out);
-        } else if appended > 0 {
-            self.note_append(now, id, appended, out);
+            handle_append_failure(id, unwritten, host.replicas, out);
+        } else if appended > 0 && host.commit.after_append(now, id, appended, host.replicas, out) {
+            self.handle_commit(now, id, host, out);
         }
-        self.release_this::<M>(id, out);
+        self.release_committed::<M>(id, host.replicas, out);
     }
+}
 
-    fn note_unwritten(&mut self, id: PartitionId, unwritten: Unwritten, out: &mut Outbox) {
-        match unwritten {
-            Unwritten::Refused(Refusal::DiskFull) => {
-                self.replicas.note_disk_full(id, &io::ErrorKind::StorageFull.into(), out);
-            }
-            Unwritten::Refused(_) => {}
-            Unwritten::Io(error) => out.halt(self.replicas.halt_of_log("cannot append to", id, error)),
+fn handle_append_failure(id: PartitionId, unwritten: Unwritten, replicas: &mut Replicas, out: &mut Outbox) {
+    match unwritten {
+        Unwritten::Refused(Refusal::DiskFull) => {
+            replicas.report_disk_full(id, &io::ErrorKind::StorageFull.into(), out);
         }
+        Unwritten::Refused(_) => {}
+        Unwritten::Io(error) => out.halt(replicas.halt_of_log("cannot append to", id, error)),
     }
 }
 
@@ -538,13 +452,13 @@ impl MachineLog for LeaderLog<'_> {
                 (self.appended, self.rolled) = (batch.len() as u64, appended.rolled);
                 Ok(appended.base_offset)
             }
-            Err(AppendRefusal::NotEnoughReplicas) => Err(Unwritten::Refused(Refusal::TooFewReplicas)),
-            Err(AppendRefusal::Log(error)) => Err(error.into()),
+            Err(AppendRejection::NotEnoughReplicas) => Err(Unwritten::Refused(Refusal::TooFewReplicas)),
+            Err(AppendRejection::Log(error)) => Err(error.into()),
         }
     }
 }
 
-fn answer<M: Coordinator>(Origin { shard, asker }: Origin, response: M::Response, out: &mut Outbox) {
+fn respond<M: Coordinator>(Origin { shard, asker }: Origin, response: M::Response, out: &mut Outbox) {
     let Asker::Gateway(ticket) = asker else { unreachable!("only clients ask coordinators") };
     out.shards.push((shard, M::message(ticket, response)));
 }

@@ -1,9 +1,9 @@
-//! The follower's side of one partition: a log that becomes, byte for byte, what the leader has.
+//! The follower's side of one partition: a log that becomes a byte-for-byte replica of the leader's.
 //!
-//! A follower cuts its log only where its leader shows that the two diverge: never to its own high watermark, which may
-//! lag behind what is committed, and never for an answer of another leader epoch.
+//! A follower truncates only where the leader shows that the two logs diverge. It never truncates to its own high
+//! watermark, which may lag behind the committed offset, and never on a response from another leader epoch.
 //!
-//! Sources: KIP-101, KIP-279 and KIP-595 (divergence), KIP-392 (consumers may read here).
+//! Sources: KIP-101, KIP-279 and KIP-595 (divergence), KIP-392 (fetch from follower).
 
 use std::io;
 
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use highwater_wire::ErrorCode;
 
 use super::replica::{Counting, PartitionState, Replica};
-use super::replica_fetcher::Position;
+use super::replication::Position;
 use crate::disk::Disk;
 use crate::ids::{LeaderEpoch, Offset};
 use crate::log::{AppendError, Appended, DeleteRecordsError, History};
@@ -21,15 +21,15 @@ use crate::planted::{self, Bug, refuses};
 /// A partition that another broker leads.
 pub(super) struct Follower {
     pub(super) replica: Replica,
-    /// The leader has dropped tombstones below, as far as it has told.
+    /// The offset below which the leader has dropped tombstones, as last reported.
     leaders_tombstones_from: Offset,
-    /// Whether the leader is the one of the epoch before, which is no reason to trust it more.
+    /// Whether the leader also led the previous epoch. Only a planted bug trusts it more for that.
     #[cfg(planted)]
     has_same_leader: bool,
 }
 
 impl Follower {
-    /// Follows whoever the state says.
+    /// Follows the leader named in the replica's state.
     pub(super) fn new(replica: Replica) -> Self {
         Self {
             replica,
@@ -43,7 +43,7 @@ impl Follower {
         self.replica
     }
 
-    /// Adopts what the controller says now.
+    /// Applies a new partition state.
     pub(super) fn adopt(&mut self, state: PartitionState) {
         assert!(state.leader_epoch >= self.replica.state.leader_epoch, "the controller never lowers a leader epoch");
         #[cfg(planted)]
@@ -53,8 +53,9 @@ impl Follower {
         self.replica.state = state;
     }
 
-    /// Where to fetch; none before all that is here counts, since a leader takes what lies before the fetch offset for
-    /// safe, and what lies before the log's start for gone; nor before what was cut off is gone for good.
+    /// The position to fetch from. `None` until the log's end, its start and any truncation are durable enough to
+    /// count: the leader treats everything below the fetch offset as safe, and everything below the log start as
+    /// deleted.
     pub(super) fn position(&self) -> Option<Position> {
         let log = &self.replica.log;
         let end = log.end_offset();
@@ -77,7 +78,7 @@ impl Follower {
         })
     }
 
-    /// Appends what the leader has sent.
+    /// Appends fetched records.
     pub(super) fn append(
         &mut self,
         disk: &mut dyn Disk,
@@ -92,16 +93,16 @@ impl Follower {
         appended
     }
 
-    /// Up to where tombstones may go: as far as the leader, who knows what other replicas have, has dropped some.
+    /// The offset up to which compaction may drop tombstones. It follows the leader, which tracks the other replicas.
     pub(super) fn tombstones_until(&self) -> Offset {
         self.leaders_tombstones_from.max(self.replica.log.tombstones_from())
     }
 
-    /// Takes note that the leader lacks tombstones below `offset`. True if what it has sent, from `sent` on, lacks some that this
-    /// log is not known to lack: that must be durable first.
+    /// Records that the leader has dropped tombstones below `offset`. Returns true if the records from `sent` on lack
+    /// tombstones that this log is not yet known to lack. That fact must be durable before the append.
     ///
     /// # Errors
-    /// What the disk fails with.
+    /// An I/O error.
     pub(super) fn follow_tombstones(&mut self, disk: &mut dyn Disk, sent: Offset, offset: Offset) -> io::Result<bool> {
         self.leaders_tombstones_from = offset;
         let log = &mut self.replica.log;
@@ -112,20 +113,20 @@ impl Follower {
         Ok(true)
     }
 
-    /// Follows the leader's high watermark as far as this log goes. True if that moved it.
+    /// Adopts the leader's high watermark, up to the log end offset. Returns whether it advanced.
     pub(super) fn follow_high_watermark(&mut self, leader: Offset) -> bool {
         let offset = leader.min(self.replica.log.end_offset());
-        let moves = offset > self.replica.high_watermark;
-        if moves {
+        let advances = offset > self.replica.high_watermark;
+        if advances {
             self.replica.high_watermark = offset;
         }
-        moves
+        advances
     }
 
-    /// Follows the leader's log start as far as records may be seen. True if that deleted any.
+    /// Adopts the leader's log start offset, up to the high watermark. Returns whether it advanced.
     ///
     /// # Errors
-    /// What the disk fails with.
+    /// An I/O error.
     pub(super) fn follow_log_start(&mut self, disk: &mut dyn Disk, leader: Offset) -> io::Result<bool> {
         let offset = leader.min(self.replica.high_watermark);
         if offset <= self.replica.log.start_offset() {
@@ -140,15 +141,16 @@ impl Follower {
         }
     }
 
-    /// Where this log must be cut, given the newest epoch, of those up to our last one, that the leader has records of,
-    /// and where they end.
+    /// The offset to truncate to. `epoch` is the leader's newest epoch with records that is not above our last one, and
+    /// `end` is its end offset on the leader.
     ///
-    /// Both logs agree up to the end of the newest epoch that both have, or rather up to where the shorter one of the two
-    /// has its end: an older common epoch is found by asking again from there.
+    /// The logs agree up to the lower of the two end offsets of their newest common epoch. If the common epoch is an
+    /// older one, the next fetch finds it.
     ///
-    /// For example, this log has epoch 1 up to offset 12 and then epoch 2; the leader has epoch 1 up to 10 and then epoch 3. The fetch
-    /// names epoch 2, which the leader does not have: it answers epoch 1 and its end, 10. What lies from 10 on was never committed, and
-    /// goes. Had the leader epoch 1 up to 15, the log would be cut to 12, and go on with the leader's records.
+    /// For example, this log has epoch 1 up to offset 12 and then epoch 2; the leader has epoch 1 up to 10 and then
+    /// epoch 3. The fetch names epoch 2, which the leader lacks, so it responds with epoch 1 and end offset 10. The
+    /// records from 10 on were never committed, and are truncated. If the leader had epoch 1 up to 15, this log would
+    /// be truncated to 12 and continue with the leader's records.
     pub(super) fn divergence(&self, epoch: LeaderEpoch, end: Offset) -> Offset {
         if planted::is(Bug::TruncateToHighWatermark) {
             return self.replica.high_watermark;
@@ -163,7 +165,7 @@ impl Follower {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let (high_watermark, end) = (self.replica.high_watermark, self.replica.log.end_offset());
-        // The leader may have shown it already, so it may well exist.
+        // The leader may already have exposed this offset, so it is not out of range.
         if refuses("a follower asked ahead of it", target.offset > high_watermark && target.offset <= end) {
             return Err(ErrorCode::OffsetNotAvailable);
         }

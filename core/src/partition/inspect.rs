@@ -1,4 +1,4 @@
-//! What a driver may look at: metrics, and the copies of a partition, which simulators compare across brokers.
+//! Read-only views for drivers: metrics, and the replicas that the simulator compares across brokers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,31 +11,31 @@ use crate::log::Log;
 use crate::measure::{Gauge, LogMeasures, Measures};
 use crate::metadata::Image;
 
-/// One copy of a partition.
+/// One replica of a partition.
 pub struct ReplicaView<'a> {
-    /// Of which partition.
+    /// The partition.
     pub partition: PartitionId,
-    /// Whether this broker leads it, as far as it knows.
+    /// Whether this broker considers itself the leader.
     pub leads: bool,
-    /// What the controller has said of it.
+    /// The partition's state in the metadata.
     pub state: &'a PartitionState,
     /// Its records.
     pub log: &'a Log,
     /// The end of what consumers may see.
     pub high_watermark: Offset,
-    /// Whether its log is to be cut when a sync has ended.
+    /// Whether a truncation of its log is pending.
     pub awaits_cut: bool,
-    /// The ISR that its leader has proposed, with the members' broker epochs, while nobody knows what came of it.
+    /// The ISR that its leader has proposed, with the members' broker epochs, while the outcome is unknown.
     pub proposed: Option<&'a BTreeMap<BrokerId, i64>>,
 }
 
 impl Partitions {
-    /// The image that the shard works by.
+    /// The shard's current metadata image.
     pub fn adopted(&self) -> Option<&Arc<Image>> {
         self.image.as_ref()
     }
 
-    /// Their part of what a shard tells of itself.
+    /// The partitions' share of the shard's metrics.
     pub fn measures(&self) -> Measures {
         let log = |(partition, replica): (PartitionId, &Replica)| LogMeasures {
             partition,
@@ -51,8 +51,8 @@ impl Partitions {
         };
         Measures {
             gauges: self.gauges().into(),
-            syncs: self.replicas.lane.times.clone(),
-            rounds: self.ahead.times.clone(),
+            syncs: self.replicas.lane.latencies().clone(),
+            rounds: self.durability.wal().latencies().clone(),
             traffic: self.traffic.clone(),
             logs: self.replicas.iter().map(log).collect(),
             groups: self.coordinators.known_groups(),
@@ -70,7 +70,7 @@ impl Partitions {
         ]
     }
 
-    /// The copies of partitions that are open, for a driver that wants to look.
+    /// The open replicas, for inspection by a driver.
     pub fn copies(&self) -> impl Iterator<Item = ReplicaView<'_>> {
         self.replicas.iter().map(|(id, replica)| {
             let leader = self.replicas.leaders.get(&id);
@@ -80,7 +80,7 @@ impl Partitions {
                 state: &replica.state,
                 log: &replica.log,
                 high_watermark: replica.high_watermark,
-                awaits_cut: self.cuts.is_truncating(id),
+                awaits_cut: self.durability.truncations().is_truncating(id),
                 proposed: leader.and_then(Leader::proposal).map(|proposal| &proposal.isr),
             }
         })

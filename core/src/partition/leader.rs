@@ -1,20 +1,20 @@
 //! The leader's side of one partition.
 //!
-//! Accepts batches, tracks how far each replica has got, decides when records may be seen, and remembers who waits for
-//! that.
+//! Appends batches, tracks each replica's progress, advances the high watermark, and parks the responses that wait for
+//! it.
 //!
 //! Invariants, asserted by [`Leader::check`]:
 //! * The high watermark never decreases within a leader epoch.
-//! * Every parked batch waits for an offset above the one it waits on has reached.
-//! * At most one change of the ISR is in flight.
+//! * Every parked batch waits for an offset that has not been reached.
+//! * At most one ISR change is in flight.
 //!
 //! Sources: KIP-497 (maximal ISR), KIP-101 (leader epochs), KIP-966 (no progress below `min.insync.replicas`).
 //! Deliberately absent: truncation (a leader never truncates, see `follower`).
 
 mod isr;
+mod last_error;
+mod leadership_check;
 mod progress;
-#[path = "leader/leadership_check.rs"]
-mod roll_call;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,14 +23,14 @@ use bytes::Bytes;
 use highwater_wire::ErrorCode;
 use highwater_wire::records::Codecs;
 use isr::Pending;
-pub(super) use isr::{Proposal, Verdict};
+pub(super) use isr::{Proposal, ProposalStatus};
+use last_error::LastRetriableError;
+pub(super) use leadership_check::LeadershipCheck;
+use leadership_check::LeadershipChecks;
 use progress::Followers;
-pub(super) use roll_call::RollCall;
-use roll_call::RollCalls;
 
-use super::produce::ProduceId;
 use super::replica::{Counting, PartitionState, Replica};
-use super::setback::Setback;
+use super::requests::ProduceId;
 use crate::disk::Disk;
 use crate::ids::{BrokerId, Offset, PartitionEpoch};
 use crate::limits::TOMBSTONE_PATIENCE;
@@ -43,42 +43,42 @@ use crate::time::{Instant, Now, WallMs};
 /// A partition that this broker leads.
 pub(super) struct Leader {
     pub(super) replica: Replica,
-    pub(super) roll_calls: RollCalls,
-    pub(super) setback: Setback,
+    pub(super) leadership_checks: LeadershipChecks,
+    pub(super) last_retriable_error: LastRetriableError,
     me: BrokerId,
-    /// How long a member of the ISR may go without having caught up (`replica.lag.time.max.ms`).
+    /// How long an ISR member may lag (`replica.lag.time.max.ms`).
     lag_max: Duration,
-    /// Where the log ended when this epoch began.
+    /// The log end offset at the start of this leader epoch.
     epoch_start: Offset,
-    /// How far the own copy counted when progress was last noted.
+    /// The offset up to which the local log counted at the last progress update.
     counted_before: Offset,
     followers: Followers,
     pending: Pending,
     waiting_for_watermark: BTreeMap<Offset, Vec<Parked>>,
-    waiting_for_own_copy: BTreeMap<Offset, Vec<Parked>>,
+    waiting_for_local_log: BTreeMap<Offset, Vec<Parked>>,
 }
 
-/// An accepted batch whose answer must wait.
+/// An appended batch whose response must wait.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Parked {
     /// The request it belongs to.
     pub(super) produce: ProduceId,
     /// Which of the request's batches it is.
     pub(super) index: usize,
-    /// What to answer.
+    /// The result to respond with.
     pub(super) produced: Produced,
 }
 
-/// A batch that was taken.
+/// A batch that was accepted.
 pub(super) struct Acceptance {
-    /// What to answer at once; `None` if the answer is parked in the leader.
-    pub(super) answer: Option<Produced>,
+    /// The result to respond with at once. `None` if it is parked in the leader.
+    pub(super) response: Option<Produced>,
     /// The first offset of the segment that was opened for the batch.
     pub(super) rolled: Option<Offset>,
 }
 
 impl Leader {
-    /// Takes the lead of a partition.
+    /// Becomes the leader of a partition.
     pub(super) fn new(replica: Replica, me: BrokerId, lag_max: Duration, now: Instant) -> Self {
         let mut leader = Self {
             epoch_start: replica.log.end_offset(),
@@ -86,23 +86,23 @@ impl Leader {
             replica,
             me,
             lag_max,
-            roll_calls: RollCalls::default(),
-            setback: Setback::default(),
+            leadership_checks: LeadershipChecks::default(),
+            last_retriable_error: LastRetriableError::default(),
             followers: Followers::default(),
             pending: Pending::default(),
             waiting_for_watermark: BTreeMap::new(),
-            waiting_for_own_copy: BTreeMap::new(),
+            waiting_for_local_log: BTreeMap::new(),
         };
         leader.followers.reset(now, others(&leader.replica.state, me));
         leader.advance_high_watermark(now);
         leader
     }
 
-    /// The copy, for another role.
+    /// Gives up the replica, for a change of role.
     pub(super) fn into_replica(self) -> Replica {
         assert!(
-            self.waiting_for_watermark.is_empty() && self.waiting_for_own_copy.is_empty(),
-            "nobody is left waiting"
+            self.waiting_for_watermark.is_empty() && self.waiting_for_local_log.is_empty(),
+            "no batch is left parked"
         );
         self.replica
     }
@@ -112,18 +112,18 @@ impl Leader {
         self.replica.high_watermark
     }
 
-    /// Whether the high watermark covers all that earlier leaders may have shown (KIP-207).
+    /// Whether the high watermark covers everything that earlier leaders may have exposed (KIP-207).
     pub(super) fn is_caught_up(&self) -> bool {
         self.high_watermark() >= self.epoch_start || planted::is(Bug::EndToldTooEarly)
     }
 
-    /// What the controller said last.
+    /// The partition's latest state in the metadata.
     pub(super) fn state(&self) -> &PartitionState {
         &self.replica.state
     }
 
-    /// Adopts what the controller says now. Batches parked in an older epoch are returned: they must be refused, since
-    /// nobody knows what became of them.
+    /// Applies a new partition state. Returns the batches that were parked in an older epoch: their fate is unknown, so
+    /// they must get an error.
     pub(super) fn adopt(&mut self, state: PartitionState, now: Instant) -> Vec<Parked> {
         assert!(state.leader_epoch >= self.state().leader_epoch, "the controller never lowers a leader epoch");
         let new_epoch = state.leader_epoch > self.state().leader_epoch;
@@ -140,14 +140,14 @@ impl Leader {
         if new_epoch { self.take_parked() } else { Vec::new() }
     }
 
-    /// Gives up every parked batch.
+    /// Takes every parked batch.
     pub(super) fn take_parked(&mut self) -> Vec<Parked> {
         let on_watermark = std::mem::take(&mut self.waiting_for_watermark);
-        let on_own_copy = std::mem::take(&mut self.waiting_for_own_copy);
-        on_watermark.into_values().chain(on_own_copy.into_values()).flatten().collect()
+        let on_local_log = std::mem::take(&mut self.waiting_for_local_log);
+        on_watermark.into_values().chain(on_local_log.into_values()).flatten().collect()
     }
 
-    /// Appends a batch and parks its answer until it may be given.
+    /// Appends a batch, and parks its response until `acks` is satisfied.
     pub(super) fn append(
         &mut self,
         disk: &mut dyn Disk,
@@ -156,9 +156,9 @@ impl Leader {
         acks: Acks,
         caller: (ProduceId, usize),
         now: Now,
-    ) -> Result<Acceptance, AppendRefusal> {
+    ) -> Result<Acceptance, AppendRejection> {
         if refuses("too few replicas in sync", acks == Acks::All && self.is_under_minimum()) {
-            return Err(AppendRefusal::NotEnoughReplicas);
+            return Err(AppendRejection::NotEnoughReplicas);
         }
         let epoch = self.state().leader_epoch;
         let appended = self.replica.log.append_as_leader(disk, codecs, epoch, batch, now)?;
@@ -166,16 +166,16 @@ impl Leader {
         Ok(self.accept(now.mono, appended, acks, caller))
     }
 
-    /// Appends the end of a transaction, and parks its answer until it is replicated.
+    /// Appends a transaction marker, and parks its response until it is committed.
     pub(super) fn append_marker(
         &mut self,
         disk: &mut dyn Disk,
         end: &TransactionEnd,
         caller: (ProduceId, usize),
         now: Now,
-    ) -> Result<Acceptance, AppendRefusal> {
+    ) -> Result<Acceptance, AppendRejection> {
         if self.is_under_minimum() {
-            return Err(AppendRefusal::NotEnoughReplicas);
+            return Err(AppendRejection::NotEnoughReplicas);
         }
         let appended = self.replica.log.append_marker(disk, self.state().leader_epoch, end, now)?;
         Ok(self.accept(now.mono, appended, Acks::All, caller))
@@ -191,18 +191,18 @@ impl Leader {
         let parked = Parked { produce, index, produced: produced(now, &appended) };
         let is_parked = !(appended.duplicate && planted::is(Bug::DuplicateAnsweredAtOnce))
             && self.maybe_park(acks, appended.last_offset.advanced(1), parked);
-        Acceptance { answer: (!is_parked).then_some(parked.produced), rolled: appended.rolled }
+        Acceptance { response: (!is_parked).then_some(parked.produced), rolled: appended.rolled }
     }
 
-    /// Appends a batch of this broker's own, which is committed once the high watermark has passed it.
+    /// Appends a coordinator's batch. It is committed once the high watermark has passed it.
     pub(super) fn append_internal(
         &mut self,
         disk: &mut dyn Disk,
         batch: &Bytes,
         now: Now,
-    ) -> Result<Appended, AppendRefusal> {
+    ) -> Result<Appended, AppendRejection> {
         if self.is_under_minimum() {
-            return Err(AppendRefusal::NotEnoughReplicas);
+            return Err(AppendRejection::NotEnoughReplicas);
         }
         let epoch = self.state().leader_epoch;
         let appended = self.replica.log.append_internal(disk, epoch, batch, now)?;
@@ -214,11 +214,11 @@ impl Leader {
         self.state().isr.len() < self.state().isr_min
     }
 
-    /// Parks an answer that must wait until `end` is reached.
+    /// Parks a response if it must wait until `end` is reached.
     fn maybe_park(&mut self, acks: Acks, end: Offset, parked: Parked) -> bool {
         let (reached, queue) = match acks {
             Acks::None => return false,
-            Acks::Leader => (self.replica.counted(), &mut self.waiting_for_own_copy),
+            Acks::Leader => (self.replica.counted(), &mut self.waiting_for_local_log),
             Acks::All if planted::is(Bug::AckOnLocalAppend) => (end, &mut self.waiting_for_watermark),
             Acks::All => (self.replica.high_watermark, &mut self.waiting_for_watermark),
         };
@@ -228,32 +228,32 @@ impl Leader {
         end > reached
     }
 
-    /// Takes note of how far replicas have come now; returns the batches that may be answered.
+    /// Advances the high watermark. Returns the batches that can now be acknowledged.
     pub(super) fn handle_progress(&mut self, now: Instant) -> Vec<Parked> {
         self.advance_high_watermark(now);
         let counted = self.replica.counted();
         self.note_counted(now, counted);
-        let mut released = release(&mut self.waiting_for_own_copy, counted);
+        let mut released = release(&mut self.waiting_for_local_log, counted);
         released.append(&mut release(&mut self.waiting_for_watermark, self.replica.high_watermark));
         released
     }
 
-    /// Tells the batches that wait when the own copy of them has come to count.
+    /// Records in the parked batches the time at which they began to count in the local log.
     fn note_counted(&mut self, now: Instant, counted: Offset) {
         let before = std::mem::replace(&mut self.counted_before, counted);
         if before >= counted {
             return;
         }
-        for queue in [&mut self.waiting_for_own_copy, &mut self.waiting_for_watermark] {
+        for queue in [&mut self.waiting_for_local_log, &mut self.waiting_for_watermark] {
             let newly = queue.range_mut(before.advanced(1)..=counted).flat_map(|(_, parked)| parked);
             newly.for_each(|parked| parked.produced.counted_at = now);
         }
     }
 
-    /// Moves the high watermark to the lowest position that every replica which counts has reached.
+    /// Advances the high watermark to the lowest position of the replicas that count.
     ///
-    /// With fewer members than `min.insync.replicas` it stays: what is shown must survive the loss of all but one of as
-    /// many.
+    /// It does not advance while the ISR is smaller than `min.insync.replicas`: visible records must survive the loss
+    /// of all but one of that many replicas.
     fn advance_high_watermark(&mut self, now: Instant) {
         if self.is_under_minimum() && !planted::is(Bug::HighWatermarkBelowMinimum) {
             return;
@@ -263,19 +263,19 @@ impl Leader {
         self.replica.high_watermark = offset;
     }
 
-    /// The lowest position of the replicas that count; none if one of them has not been heard of in this epoch.
+    /// The lowest position of the replicas that count. `None` if one of them has not fetched in this epoch.
     fn reached(&self, now: Instant) -> Option<Offset> {
         let mut lowest = self.replica.counted();
         for &replica in self.state().replicas.iter().filter(|&&replica| self.counts(replica, now)) {
-            // What a follower has that its leader's disk has not must wait for the leader, too.
+            // The local log limits the result too: a follower may have records that the leader has not fsynced.
             lowest = lowest.min(self.followers.end_of(replica)?);
         }
         Some(lowest)
     }
 
-    /// Whether the high watermark waits for a follower: for the members of the *maximal* ISR, since the controller may
-    /// have committed their addition already and could elect one that lacks a record we have shown to a consumer; and for
-    /// those about to join, which under load would never be level with the high watermark otherwise.
+    /// Whether the high watermark waits for a follower. It waits for the *maximal* ISR, because the controller may
+    /// already have committed an addition and could elect a member that lacks a record that consumers have seen. It
+    /// also waits for followers that are about to join, which under load would otherwise never reach it.
     fn counts(&self, replica: BrokerId, now: Instant) -> bool {
         replica != self.me
             && (self.state().isr.contains(&replica)
@@ -292,7 +292,7 @@ impl Leader {
         self.followers.is_caught_up(replica, now, self.lag_max, self.replica.log.end_offset())
     }
 
-    /// Takes note of a follower's fetch, from which it is known what the follower has. True if it counts.
+    /// Records a follower's position from its fetch. Returns whether the fetch counts.
     pub(super) fn handle_follower_fetch(&mut self, now: Instant, image: &Image, target: &FetchTarget) -> bool {
         let Some(replica) = &target.replica else { return false };
         let is_current = target.current_leader_epoch == Some(self.state().leader_epoch);
@@ -303,53 +303,54 @@ impl Leader {
         let leader_end = self.replica.log.end_offset();
         let is_noted = self.followers.note_fetch(now, image, replica, target.offset, leader_end);
         if is_noted {
-            self.roll_calls.note_fetch(replica.broker);
+            self.leadership_checks.note_fetch(replica.broker);
         }
         is_noted
     }
 
-    /// Whether every replica that could have been elected has answered a roll call. Below the minimum, some of them are out of sync.
-    pub(super) fn is_confirmed(&self, call: RollCall) -> bool {
+    /// Whether every electable replica has confirmed a leadership check. Below `min.insync.replicas`, some electable
+    /// replicas are outside the ISR, so the check cannot complete.
+    pub(super) fn is_confirmed(&self, check: LeadershipCheck) -> bool {
         let mut members = self.state().isr.iter().chain(self.proposed());
         !self.is_under_minimum()
-            && members.all(|&member| member == self.me || self.roll_calls.has_answered(member, call))
+            && members.all(|&member| member == self.me || self.leadership_checks.has_confirmed(member, check))
     }
 
-    /// Up to where tombstones may go: every replica has them, or was not heard of for too long.
+    /// The offset up to which compaction may drop tombstones: every replica has them, or has been silent for too long.
     pub(super) fn tombstones_until(&mut self, now: Instant) -> Offset {
         let retention_ms = u64::try_from(self.replica.log.config().delete_retention_ms).unwrap_or(0);
-        let patience = Duration::from_millis(retention_ms).saturating_mul(TOMBSTONE_PATIENCE);
-        self.followers.lowest_end(now, patience.max(self.lag_max))
+        let timeout = Duration::from_millis(retention_ms).saturating_mul(TOMBSTONE_PATIENCE);
+        self.followers.lowest_end(now, timeout.max(self.lag_max))
     }
 
-    /// Whether a follower comes back from before tombstones that are gone here, with records that they may have deleted. Whoever
-    /// may be elected (`elr`, and the ISR) has seen all that were committed.
+    /// Whether a follower returns from before tombstones that have been dropped here, so that it may hold records which
+    /// they deleted. Electable replicas (`elr` and the ISR) have seen all committed tombstones.
     pub(super) fn must_start_over(&self, target: &FetchTarget, elr: &[BrokerId]) -> bool {
         let Some(reader) = &target.replica else { return false };
         let is_behind = target.offset < self.replica.log.tombstones_from()
             && self.replica.check_epoch(target.current_leader_epoch).is_ok()
-            && !self.followers.is_copying(reader, target.offset);
+            && !self.followers.is_bootstrapping(reader, target.offset);
         let mut candidates = self.state().isr.iter().chain(elr);
         let counts = candidates.any(|&candidate| candidate == reader.broker) || self.pending.contains(reader.broker);
         is_behind && !counts && !planted::is(Bug::TombstonesWaitForNobody)
     }
 
-    /// Takes over from the metadata which incarnations of the followers count.
+    /// Updates from the metadata which incarnations of the followers count.
     pub(super) fn refresh_followers(&mut self, image: &Image) {
         self.followers.refresh(image);
         self.pending.drop_outdated(|replica| image.broker(replica).map(|broker| broker.epoch));
     }
 
-    /// Proposes another ISR, if a follower has caught up and may join. True if there is something to tell the controller.
+    /// Proposes a larger ISR if a follower has caught up and may join. Returns whether there is a proposal to send.
     pub(super) fn maybe_expand_isr(&mut self, now: Instant, image: &Image) -> bool {
         if !self.pending.is_free(now) {
             return false;
         }
-        // A member must have all that was shown, and all that leaders before may have shown.
+        // A member must have every record that this leader or an earlier one may have exposed.
         let has_enough = |end: Offset| {
             end >= self.replica.high_watermark && (end >= self.epoch_start || planted::is(Bug::JoinsBeforeEpochStart))
         };
-        // Nobody waited for it when records were deleted while it was away: elected, it would show them again.
+        // Deletions did not wait for a replica that was offline. If elected, it would expose the deleted records again.
         let start = Some(self.replica.log.start_offset());
         let has_deleted =
             |replica| self.followers.log_start_of(replica) >= start || planted::is(Bug::JoinsWithDeletedRecords);
@@ -377,7 +378,7 @@ impl Leader {
         self.propose_only(staying, now, image)
     }
 
-    /// Proposes the ISR as it is, which tells that this broker serves: it was elected although it may lack something.
+    /// Proposes the unchanged ISR, to report that this broker has recovered from an unclean election.
     pub(super) fn maybe_end_recovery(&mut self, now: Instant, image: &Image) -> bool {
         let is_due = self.state().is_recovering && self.pending.is_free(now);
         if is_due {
@@ -386,9 +387,9 @@ impl Leader {
         is_due
     }
 
-    /// Proposes the ISR as it is, which tells that its members have synced what counted when it was only written: followers tell
-    /// in this epoch, which began with the change, what they have synced.
-    pub(super) fn maybe_tell_synced(&mut self, now: Instant, image: &Image) -> bool {
+    /// Proposes the unchanged ISR, to report that its members have fsynced what was committed from the page cache. The
+    /// switch to fsync began this epoch, so the followers' fetch offsets in it are fsynced offsets.
+    pub(super) fn maybe_report_synced(&mut self, now: Instant, image: &Image) -> bool {
         let is_awaited = self.state().is_cached && self.state().counting == Counting::Synced;
         if !is_awaited || self.is_under_minimum() || !self.pending.is_free(now) {
             return false;
@@ -420,7 +421,7 @@ impl Leader {
     }
 
     fn proposal_of(&self, isr: BTreeSet<BrokerId>, image: &Image) -> Proposal {
-        // Members of whom nothing was heard yet stay as whom the controller has in the ISR.
+        // A member that has not fetched yet keeps the broker epoch that the controller has registered.
         let registered = |replica| image.broker(replica).map_or(-1, |broker| broker.epoch);
         let epoch_of = |replica| self.followers.broker_epoch_of(replica).unwrap_or_else(|| registered(replica));
         let isr = isr.into_iter().map(|replica| (replica, epoch_of(replica))).collect();
@@ -432,7 +433,7 @@ impl Leader {
         self.pending.proposal()
     }
 
-    /// The same, if it is to be sent now.
+    /// The proposal, if it is due to be sent.
     pub(super) fn take_attempt(&mut self) -> Option<Proposal> {
         self.pending.take_attempt().cloned()
     }
@@ -441,14 +442,14 @@ impl Leader {
         self.proposal().into_iter().flat_map(|proposal| proposal.isr.keys())
     }
 
-    /// Takes the controller's answer to a proposal that was based on `partition_epoch`.
-    pub(super) fn handle_isr_answer(
+    /// Handles the controller's response to a proposal that was based on `partition_epoch`.
+    pub(super) fn handle_isr_response(
         &mut self,
         now: Instant,
         partition_epoch: PartitionEpoch,
-        answer: ErrorCode,
-    ) -> Verdict {
-        self.pending.handle_answer(now, partition_epoch, answer)
+        response: ErrorCode,
+    ) -> ProposalStatus {
+        self.pending.handle_response(now, partition_epoch, response)
     }
 
     /// Deletes the records below `offset`, or all that readers can see.
@@ -474,8 +475,8 @@ impl Leader {
         has_it && self.state().isr.contains(&follower) && self.replica.position(target).is_ok()
     }
 
-    /// The first offset that any replica still has which runs (KIP-107), or may be elected when it does; none before all have
-    /// told. `elr` are the partition's eligible leader replicas.
+    /// The lowest log start offset of the replicas that are online (KIP-107) or electable. `None` until all have
+    /// reported theirs. `elr` are the partition's eligible leader replicas.
     pub(super) fn low_watermark(&self, image: &Image, elr: &[BrokerId]) -> Option<Offset> {
         let own = self.replica.log.start_offset();
 
@@ -487,16 +488,16 @@ impl Leader {
     /// Asserts the invariants in the module's head.
     pub(super) fn check(&self) {
         self.replica.check();
-        assert_eq!(self.state().leader, Some(self.me), "who leads was made leader");
+        assert_eq!(self.state().leader, Some(self.me), "the metadata names this broker as the leader");
         self.pending.check(&self.state().replicas);
         let lowest = |queue: &BTreeMap<Offset, Vec<Parked>>| queue.keys().next().copied();
         let (high_watermark, counted) = (self.high_watermark(), self.replica.counted());
         assert!(lowest(&self.waiting_for_watermark).is_none_or(|end| end > high_watermark), "released on progress");
-        assert!(lowest(&self.waiting_for_own_copy).is_none_or(|end| end > counted), "released on progress");
+        assert!(lowest(&self.waiting_for_local_log).is_none_or(|end| end > counted), "released on progress");
     }
 }
 
-/// The replicas but this broker's, and whether each is in the ISR.
+/// The other replicas, and whether each is in the ISR.
 fn others(state: &PartitionState, me: BrokerId) -> impl Iterator<Item = (BrokerId, bool)> + use<> {
     let in_sync = |replica: &BrokerId| (*replica, state.isr.contains(replica));
     let others: Vec<_> = state.replicas.iter().filter(|replica| **replica != me).map(in_sync).collect();
@@ -514,21 +515,21 @@ fn produced(now: Instant, appended: &Appended) -> Produced {
     }
 }
 
-/// Takes out all that waits for an end at or below `reached`.
+/// Takes the batches that wait for an offset at or below `reached`.
 fn release(queue: &mut BTreeMap<Offset, Vec<Parked>>, reached: Offset) -> Vec<Parked> {
     let still_parked = queue.split_off(&reached.advanced(1));
     std::mem::replace(queue, still_parked).into_values().flatten().collect()
 }
 
 /// Why a batch is not appended.
-pub(super) enum AppendRefusal {
+pub(super) enum AppendRejection {
     /// The ISR is smaller than `min.insync.replicas`.
     NotEnoughReplicas,
-    /// The log refuses it.
+    /// The log rejects the batch.
     Log(AppendError),
 }
 
-impl From<AppendError> for AppendRefusal {
+impl From<AppendError> for AppendRejection {
     fn from(error: AppendError) -> Self {
         Self::Log(error)
     }

@@ -1,106 +1,75 @@
-//! The partitions that one shard has copies of, led or followed.
+//! The partition replicas of one shard, leaders and followers.
 //!
-//! [`Partitions`] takes requests of gateways, the ends of syncs and jobs, and what leaders elsewhere send; it answers
-//! through the outbox. Everything that must be durable before it is answered waits here.
+//! [`Partitions`] takes requests from gateways, completions from the disk and responses from other brokers, and
+//! responds through the outbox. It owns the following parts, and `dispatch` passes each input to those it concerns:
+//!
+//! | part | responsibility |
+//! |---|---|
+//! | `replicas` | the open logs, each with its `leader` or `follower` state, and the disk |
+//! | `durability` | fsyncs, the WAL, recovery points, checkpoints, truncation |
+//! | `replication` | fetching from leaders, ISR changes, throttles |
+//! | `cleaning` | retention, compaction, and the clock that both use |
+//! | `coordinators` | the group and transaction coordinators of the internal topics' partitions led here |
+//! | `requests` | produce, fetch, offset lookups, record deletion, transaction verification |
+//!
+//! No part has access to [`Partitions`]. Each borrows what it needs as arguments, and returns any work that is left for
+//! another part.
 //!
 //! Invariants, asserted by [`Partitions::check`]:
-//! * A partition is led, or followed, or its place is being cleared, or it is known to have failed to open for want of space.
-//! * A log that was appended to waits for a round or a sync until that is durable.
+//! * A partition is led, or followed, or its log is being removed, or its log could not be opened for lack of space.
+//! * Appended data waits for a WAL write or an fsync until it is durable.
 
-#[path = "dispatch/metadata.rs"]
-mod adopt;
-#[path = "durability/wal.rs"]
-mod ahead;
-#[path = "replication/isr_changes.rs"]
-mod alterations;
 mod assignment;
-#[path = "cleaning/cleaner.rs"]
-mod cleaner;
-#[path = "cleaning/clocks.rs"]
-mod clocks;
+mod cleaning;
+mod commit;
 mod coordinators;
-#[path = "durability/truncations.rs"]
-mod cuts;
-#[path = "requests/deletions.rs"]
-mod deletions;
-#[path = "txn_rpc.rs"]
-mod errands;
-#[path = "requests/fetch.rs"]
-mod fetch;
-#[path = "replication/follow.rs"]
-mod follow;
+mod dispatch;
+mod durability;
 mod follower;
+mod inspect;
 mod leader;
-#[path = "inspect.rs"]
-mod look;
-#[path = "requests/offsets.rs"]
-mod offsets;
 #[cfg(planted)]
 mod planted;
-#[path = "requests/produce.rs"]
-mod produce;
 mod replica;
-#[path = "replication/fetchers/mod.rs"]
-mod replica_fetcher;
 mod replicas;
-#[path = "leader/last_error.rs"]
-mod setback;
-#[path = "durability/fsync.rs"]
-mod sync;
-#[path = "replication/throttle.rs"]
-mod throttle;
-#[path = "requests/verification.rs"]
-mod verification;
+mod replication;
+mod requests;
+mod txn_rpc;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ahead::Ahead;
-use alterations::Alterations;
 pub use assignment::Assignment;
-use cleaner::{Bench, Cleaner};
-use clocks::Clocks;
-use coordinators::AllCoordinators;
-use cuts::Cuts;
-use deletions::Deletions;
-pub use errands::{Errand, Purpose};
-use fetch::{Watch, Watches};
+use cleaning::Cleaning;
+use coordinators::HostedCoordinators;
+use durability::Durability;
 pub use highwater_storage::directory;
-use highwater_wire::ErrorCode;
-use highwater_wire::records::Codecs;
+pub use inspect::ReplicaView;
 use leader::Leader;
-pub use look::ReplicaView;
-use offsets::Searches;
-use produce::Produces;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 pub use replica::{Counting, PartitionState};
-use replica_fetcher::ReplicaFetchers;
-pub use replica_fetcher::{FetchNumber, ReplicaFetch};
 use replicas::Replicas;
-pub use throttle::ThrottledSides;
-use throttle::Throttles;
+use replication::Replication;
+pub use replication::{FetchNumber, ReplicaFetch, ThrottledSides};
+use requests::Requests;
+pub use txn_rpc::{TxnRpc, TxnRpcPurpose};
 
 use crate::config::{CleanerConfig, FetcherConfig, GroupConfig, TransactionConfig};
-use crate::controller::page_cache;
 use crate::disk::reserve::DiskWithReserve;
-use crate::disk::{Disk, LogPath, is_refusal};
+use crate::disk::{Disk, LogPath};
 use crate::event::Event;
-use crate::group::GroupCoordinator;
-use crate::ids::{BrokerId, JobId, Offset, PartitionId, ShardId, SyncToken, Ticket, TopicId};
+use crate::ids::{BrokerId, JobId, PartitionId, ShardId, TopicId};
 use crate::limits;
-use crate::log::{RecoveryPoints, RemovedSegment, TimestampAndOffset};
 use crate::measure::Traffic;
-use crate::message::{ListOffsetsTarget, PartitionRequest, PartitionResponse, ShardMessage};
+use crate::message::ShardMessage;
 use crate::metadata::Image;
-use crate::outbox::{Halt, JobOutput, Outbox};
+use crate::outbox::{Halt, Outbox};
 use crate::time::{Instant, Now, Reason};
-use crate::txn::TxnCoordinator;
-use crate::wal::Unfilled;
 
-/// How a shard begins.
+/// The configuration of a shard's partitions.
 #[derive(Clone, Debug)]
 pub struct PartitionsConfig {
     /// The shard.
@@ -111,58 +80,39 @@ pub struct PartitionsConfig {
     pub broker: BrokerId,
     /// Whether it registers as a broker, so that no image is older than its start.
     pub is_broker: bool,
-    /// How often old segments are looked for (`log.retention.check.interval.ms`).
+    /// The interval between retention checks (`log.retention.check.interval.ms`).
     pub retention_check_interval: Duration,
-    /// What group coordinators go by.
+    /// The configuration of group coordinators.
     pub groups: Arc<GroupConfig>,
-    /// What transactions go by.
+    /// The configuration of transaction coordinators.
     pub transactions: TransactionConfig,
-    /// How logs are compacted, until the metadata say otherwise.
+    /// The compaction settings, until the metadata overrides them.
     pub cleaner: CleanerConfig,
     /// How followers fetch.
     pub fetcher: FetcherConfig,
-    /// How long a member of an ISR may go without having caught up (`replica.lag.time.max.ms`).
+    /// How long an ISR member may lag (`replica.lag.time.max.ms`).
     pub replica_lag_max: Duration,
-    /// How large the shard's ring is; 0 if nothing is written ahead (`log.write.ahead.bytes`).
+    /// The size of the shard's WAL; 0 turns it off (`log.write.ahead.bytes`).
     pub write_ahead_bytes: u64,
 }
 
-/// All partitions that a shard has copies of, on its disk.
+/// All partition replicas of a shard, and its disk.
 pub struct Partitions {
     config: PartitionsConfig,
-    replicas: Replicas,
-    codecs: Codecs,
-    /// What they follow.
+    /// The latest metadata image.
     image: Option<Arc<Image>>,
-    ahead: Ahead,
-    cuts: Cuts,
-    unopened: BTreeMap<PartitionId, Assignment>,
-    fetchers: ReplicaFetchers,
-    alterations: Alterations,
-    recovery_points: RecoveryPoints,
-    produces: Produces,
-    verifications: verification::Verifications,
-    watches: Watches,
-    searches: Searches,
-    deletions: Deletions,
-    coordinators: AllCoordinators,
-    /// Where sealers of encrypted logs begin to count.
-    serials: ChaCha12Rng,
-    jobs: JobIds,
-    cleaner: Cleaner,
-    clocks: Clocks,
-    throttles: Throttles,
-    traffic: BTreeMap<TopicId, Traffic>,
     readiness: Readiness,
-    retention_due: Instant,
-    checkpoint_due: Instant,
-    /// Which of the [`CHECKPOINT_TURNS`](limits::CHECKPOINT_TURNS) is next.
-    checkpoint_turn: usize,
-    /// When to look for members of ISRs that lag, where there are any but this broker.
-    isr_check_due: Option<Instant>,
+    replicas: Replicas,
+    durability: Durability,
+    replication: Replication,
+    cleaning: Cleaning,
+    coordinators: HostedCoordinators,
+    requests: Requests,
+    jobs: JobIds,
+    traffic: BTreeMap<TopicId, Traffic>,
 }
 
-/// Names for the jobs of a shard.
+/// Issues the ids of a shard's background jobs.
 #[derive(Debug, Default)]
 struct JobIds(JobId);
 
@@ -174,7 +124,7 @@ impl JobIds {
     }
 }
 
-/// What a shard draws that no client may guess, each from a stream of its own.
+/// Random values that clients must not be able to guess. Each has its own stream.
 #[derive(Clone, Copy)]
 enum Secret {
     Serials = 1,
@@ -189,16 +139,16 @@ impl Secret {
     }
 }
 
-/// How far the shard is with starting or stopping.
+/// The shard's progress in starting or stopping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Readiness {
     /// No metadata yet.
     Waiting,
-    /// Recovered, but what was recovered is not durable yet.
+    /// The logs are recovered, but not fsynced yet.
     Recovered,
     Ready,
-    /// Stopping; so many passes over all logs are still needed: one for the data, one for how far that reached. The logs up to
-    /// `passed` have had the one that is under way.
+    /// Shutdown makes two passes over all logs: one for the data, and one for the recovery points. The current pass has
+    /// covered the logs up to `passed`.
     Stopping {
         passes_left: u8,
         passed: Option<PartitionId>,
@@ -207,7 +157,8 @@ enum Readiness {
 }
 
 impl Partitions {
-    /// A shard's partitions, none of which is open before [`adopt`](Self::adopt). What they draw is a function of `seed`.
+    /// Creates a shard's partitions. No log is opened before [`adopt`](Self::adopt). All random values derive from
+    /// `seed`.
     ///
     /// # Errors
     /// The recovery points cannot be read.
@@ -215,315 +166,115 @@ impl Partitions {
         let mut disk = DiskWithReserve::open(disk, config.shard).map_err(cannot_reserve)?;
         disk.create_dir(&LogPath::root().join(directory::PARTITIONS))
             .map_err(|error| halt_of("cannot create", directory::PARTITIONS, error))?;
-        let recovery_points =
-            RecoveryPoints::open(&mut disk, config.shard).map_err(|error| Halt::Damaged(error.to_string()))?;
-        let salt = Secret::Salt.stream(seed).next_u64();
-        let ring = (config.write_ahead_bytes > 0).then(|| Unfilled::new(config.shard, salt, config.write_ahead_bytes));
-        let mut replicas = Replicas::new(disk);
+        let durability = Durability::open(&config, &mut disk, Secret::Salt.stream(seed).next_u64(), now.mono)?;
+        let mut replicas = Replicas::new(disk, Secret::Serials.stream(seed));
         replicas.lane.mark_directory(LogPath::root());
         Ok(Self {
-            replicas,
             image: None,
-            ahead: Ahead::new(ring),
-            cuts: Cuts::default(),
-            unopened: BTreeMap::new(),
-            fetchers: ReplicaFetchers::new(config.fetcher),
-            alterations: Alterations::default(),
-            recovery_points,
-            produces: Produces::default(),
-            verifications: verification::Verifications::default(),
-            watches: Watches::default(),
-            searches: Searches::default(),
-            deletions: Deletions::default(),
-            coordinators: AllCoordinators::new(Arc::clone(&config.groups), config.transactions, seed),
-            serials: Secret::Serials.stream(seed),
-            jobs: JobIds::default(),
-            throttles: Throttles::default(),
-            traffic: BTreeMap::new(),
-            codecs: Codecs::default(),
-            cleaner: Cleaner::new(config.cleaner, now.mono),
-            clocks: Clocks::new(now.mono),
             readiness: Readiness::Waiting,
-            retention_due: now.mono + config.retention_check_interval,
-            checkpoint_due: now.mono + limits::CHECKPOINT_INTERVAL / limits::CHECKPOINT_TURNS,
-            checkpoint_turn: 0,
-            isr_check_due: None,
+            replicas,
+            durability,
+            replication: Replication::new(&config),
+            cleaning: Cleaning::new(&config, now.mono),
+            coordinators: HostedCoordinators::new(Arc::clone(&config.groups), config.transactions, seed),
+            requests: Requests::default(),
+            jobs: JobIds::default(),
+            traffic: BTreeMap::new(),
             config,
         })
     }
 
-    /// Takes a request of the gateway on `from`.
-    pub fn handle_request(
-        &mut self,
-        now: Now,
-        from: ShardId,
-        ticket: Ticket,
-        request: PartitionRequest,
-        out: &mut Outbox,
-    ) {
-        let caller = (from, ticket);
-        match request {
-            PartitionRequest::Produce { acks, deadline, batches, transaction } => {
-                self.handle_produce(now, caller, (acks, deadline), batches, transaction.as_ref(), out);
-            }
-            PartitionRequest::WriteMarkers(markers) => self.handle_markers(now, caller, &markers, out),
-            PartitionRequest::DescribeProducers(ids) => {
-                let describe = |id| {
-                    self.replicas
-                        .get_mut(id)
-                        .map(|replica| replica.log.describe_producers())
-                        .ok_or_else(|| self.absent(id))
-                };
-                answer(caller, PartitionResponse::Producers(ids.into_iter().map(describe).collect()), out);
-            }
-            PartitionRequest::Probe { targets, watch, budget } => {
-                self.handle_probe(now, caller, Watch { targets, budget }, watch, out);
-            }
-            PartitionRequest::Unwatch => self.unwatch(caller),
-            PartitionRequest::Read { targets } => self.handle_read(now, caller, &targets, out),
-            PartitionRequest::ListOffsets { targets } => self.handle_list_offsets(caller, &targets, out),
-            PartitionRequest::EpochEnds { targets } => {
-                let ends = targets.iter().map(|target| self.epoch_end(target)).collect();
-                answer(caller, PartitionResponse::EpochEnds(ends), out);
-            }
-            PartitionRequest::DeleteRecords { deadline, targets } => {
-                self.handle_delete_records(now, caller, deadline, &targets, out);
-            }
-            PartitionRequest::DescribeLogDirs => {
-                let sizes = self.replicas.iter().map(|(id, replica)| (id, replica.log.size_bytes())).collect();
-                answer(caller, PartitionResponse::LogDirs { sizes, space: self.replicas.disk.space().ok() }, out);
-            }
-        }
-        self.answer_changed_watches(now, out);
-    }
-
-    /// Takes the end of a sync.
-    pub fn handle_synced(&mut self, now: Now, token: SyncToken, result: io::Result<()>, out: &mut Outbox) {
-        if let Err(error) = result {
-            return self.halt_unsure("cannot sync", "the data directory", error, out);
-        }
-        let done = self.replicas.lane.complete(now.mono, token);
-        for (id, offset) in done.reached {
-            let Some(replica) = self.replicas.get_mut(id) else { continue };
-            let before = replica.log.settled_offset();
-            replica.log.mark_synced(offset);
-            if before == Offset(0) && offset > before && !self.cuts.contains(id) {
-                // From now on it must be known that there is something to lose.
-                self.replicas.lane.mark_dirty(id);
-            }
-            if self.replicas.leaders.contains_key(&id) {
-                self.note_progress(now, id, out);
-            }
-        }
-        self.advance_ring(token, out);
-        self.cut_after_sync(now, out);
-        done.told.into_iter().for_each(|caller| self.deletions.mark_synced(caller));
-        self.answer_deletions(now, out);
-        let is_ready = self.readiness == Readiness::Ready;
-        let (cleaner, mut bench) = self.cleaning();
-        cleaner.handle_synced(now, is_ready, &mut bench, out);
-        self.maybe_become_ready(out);
-        self.maybe_finish_stop(now, out);
-        self.answer_changed_watches(now, out);
-    }
-
-    /// The medium has failed, and nobody knows what is left of the page cache.
-    fn halt_unsure(&mut self, action: &'static str, path: &str, error: io::Error, out: &mut Outbox) {
-        page_cache::distrust(&mut self.replicas.disk);
-        out.halt(halt_of(action, path, error));
-    }
-
-    /// Takes what a job has found.
-    pub fn handle_job(&mut self, now: Now, job: JobId, output: JobOutput, out: &mut Outbox) {
-        match output {
-            JobOutput::FoundTimestamp(found) => self.handle_found(job, found, out),
-            JobOutput::Compacted(done) => {
-                let (cleaner, mut bench) = self.cleaning();
-                cleaner.handle_step(now, job, done, &mut bench, out);
-            }
-            JobOutput::TransactionsLoaded(loaded) => self.handle_loaded::<TxnCoordinator>(now, job, loaded, out),
-            JobOutput::GroupsLoaded(loaded) => self.handle_loaded::<GroupCoordinator>(now, job, loaded, out),
-            JobOutput::LoginChecked(_) => unreachable!("the gateway has asked for that"),
-        }
-    }
-
-    fn handle_found(&mut self, job: JobId, found: io::Result<Option<TimestampAndOffset>>, out: &mut Outbox) {
-        let ListOffsetsTarget { partition: id, isolation, .. } = self.searches.target(job);
-        let found = match found {
-            Ok(found) => found,
-            Err(error) => {
-                return out.halt(self.replicas.halt_of_log("cannot read", id, error));
-            }
-        };
-        let leader = self.replicas.leaders.get(&id);
-        let listed = leader.map_or(Err(ErrorCode::NotLeaderOrFollower), |leader| leader.visible(found, isolation));
-        self.searches.complete(job, listed, out);
-    }
-
-    /// When [`handle_timeout`](Self::handle_timeout) is due next. A shard with unsynced bytes is due at once,
-    /// or soon where more is on its way.
+    /// When [`handle_timeout`](Self::handle_timeout) is due next. With unsynced data that is at once, or shortly if
+    /// more data is expected.
     pub fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         if self.readiness == Readiness::Stopped {
             return None;
         }
-        let sync = self.replicas.lane.due().map(|due| (due, "sync"));
-        let produce = self.produces.poll_timeout().map(|due| (due, "produce deadline"));
-        let retention = Some((self.retention_due, "retention check"));
-        let checkpoint = Some((self.checkpoint_due, "checkpoint"));
-        let groups = self.coordinators.poll_timeout().filter(|_| !self.is_stopping());
-        let cleaner = self.cleaner.poll_timeout().filter(|_| self.readiness == Readiness::Ready);
-        let fetch = self.fetchers.poll_timeout().filter(|_| self.readiness == Readiness::Ready);
-        let isr_check = self.isr_check_due.map(|due| (due, "ISR check"));
-        let alteration = self.alterations.poll_timeout();
-        let deletion = self.deletions.poll_timeout();
-        let throttle = self.throttles.poll_timeout().map(|due| (due, "replication throttle"));
-        [
-            self.ahead.poll_timeout(),
-            self.cuts.poll_timeout(),
-            throttle,
-            deletion,
-            sync,
-            produce,
-            groups,
-            retention,
-            checkpoint,
-            cleaner,
-            fetch,
-            isr_check,
-            alteration,
-        ]
-        .iter()
-        .flatten()
-        .min()
-        .copied()
+        let is_ready = self.readiness == Readiness::Ready;
+        earliest(&[
+            self.durability.poll_timeout(&self.replicas.lane),
+            self.replication.poll_timeout(is_ready),
+            self.cleaning.poll_timeout(is_ready),
+            self.coordinators.poll_timeout().filter(|_| !self.is_stopping()),
+            self.requests.poll_timeout(),
+        ])
     }
 
-    /// Does what is due.
+    /// Runs everything that is due.
     pub fn handle_timeout(&mut self, now: Now, out: &mut Outbox) {
-        self.produces.handle_timeout(now.mono, out);
-        if now.mono >= self.retention_due {
-            self.retention_due = now.mono + self.config.retention_check_interval;
-            self.replicas.ids().into_iter().for_each(|id| self.apply_retention(now, id, out));
+        self.requests.produces.handle_timeout(now.mono, out);
+        if self.cleaning.maybe_check_retention(now, self.image.as_deref(), &mut self.replicas, out) {
             self.report_hanging(out);
         }
-        if now.mono >= self.checkpoint_due {
-            self.checkpoint_due = now.mono + limits::CHECKPOINT_INTERVAL / limits::CHECKPOINT_TURNS;
+        if self.durability.take_checkpoint_due(now.mono) {
             self.retry_unopened(now, out);
-            self.checkpoint_some(now, out);
+            self.durability.checkpoint_next(now, &mut self.replicas, out);
             if let Err(error) = self.replicas.disk.refill() {
                 out.halt(cannot_reserve(error));
             }
         }
-        if self.isr_check_due.is_some_and(|due| now.mono >= due) {
-            self.check_isrs(now);
-        }
-        self.open_throttles(now);
-        self.submit_alterations(now, out);
-        self.answer_deletions(now, out);
+        let image = self.image.as_deref();
+        self.replication.handle_timeout(now.mono, image, &mut self.replicas, &mut self.requests.watches, out);
+        self.respond_to_deletions(now, out);
         self.run_coordinators(now, out);
         if self.readiness == Readiness::Ready {
-            let (cleaner, mut bench) = self.cleaning();
-            cleaner.clean(now, &mut bench, out);
+            self.compaction().handle_timeout(now, out);
         }
-        self.cuts.take_overdue(now.mono).into_iter().for_each(|id| self.replicas.lane.mark_awaited(id));
-        if let Some(reserve) = self.replicas.disk.take_dirty() {
-            self.replicas.lane.mark_directory(reserve);
-        }
-        self.maybe_submit_round(now.mono, out);
-        if self.replicas.lane.due().is_some_and(|due| due <= now.mono) {
-            self.submit_sync(now, out);
-        }
-        self.answer_changed_watches(now, out);
+        self.durability.submit_due(now.mono, &mut self.replicas, out);
+        self.respond_to_changed_watches(now, out);
     }
 
-    /// Makes everything durable, including where recovery may begin, then halts with [`Halt::Stopped`].
+    /// Fsyncs all logs and their recovery points, then halts with [`Halt::Stopped`].
     pub fn handle_stop(&mut self, now: Now, out: &mut Outbox) {
-        self.cleaner.stop(&mut self.replicas, out);
+        self.cleaning.stop_compaction(&mut self.replicas, out);
         self.readiness = Readiness::Stopping { passes_left: 2, passed: None };
-        self.refuse_unverified(now, out);
-        self.stop_coordinators(out);
+        self.durability.wal_mut().set_enabled(false);
+        self.reject_unverified(now, out);
+        self.coordinators.stop(out);
         self.maybe_finish_stop(now, out);
     }
 
-    /// Asserts the invariants of everything in here.
+    /// Asserts the invariants of all parts.
     pub fn check(&self) {
-        self.produces.check();
-        self.ahead.check();
+        self.requests.produces.check();
+        self.durability.wal().check(self.readiness == Readiness::Ready);
         self.coordinators.check(|id| self.replicas.leaders.contains_key(&id));
-        self.fetchers.check();
+        self.replication.check();
         self.replicas.leaders.values().for_each(Leader::check);
         for (id, follower) in &self.replicas.followers {
             assert!(!self.replicas.leaders.contains_key(id), "a partition is led or followed");
             follower.check();
         }
-        for id in self.cuts.clearings() {
+        for id in self.durability.truncations().removals() {
             let is_open = self.replicas.leaders.contains_key(&id) || self.replicas.followers.contains_key(&id);
-            assert!(!is_open, "no log is open where a place is being cleared");
+            assert!(!is_open, "a log that is being removed is not open");
         }
     }
 
-    /// The disk, for a driver that wants to look.
+    /// The disk, for inspection by a driver.
     pub fn disk(&self) -> &dyn Disk {
         self.replicas.disk.inner()
     }
 
-    /// What is known of how far a log was synced.
+    /// The recovery point of a log.
     #[cfg(test)]
-    pub(crate) fn recovery_point(&self, id: PartitionId) -> Option<Offset> {
-        self.recovery_points.get(id)
+    pub(crate) fn recovery_point(&self, id: PartitionId) -> Option<crate::ids::Offset> {
+        self.durability.recovery_point(id)
     }
 
-    /// The disk, for a test that wants to change what it can do.
+    /// The disk, for a test that injects faults.
     #[cfg(test)]
     pub(crate) fn disk_mut(&mut self) -> &mut crate::disk::memory::MemoryDisk {
         self.replicas.disk.downcast_mut().expect("tests use a disk in memory")
     }
 
-    /// The disk, for a test that looks at it or starts another broker on a clone.
+    /// The disk, for a test that inspects it or starts another broker on a clone.
     #[cfg(test)]
     pub(crate) fn memory_disk(&self) -> &crate::disk::memory::MemoryDisk {
         (self.disk() as &dyn std::any::Any).downcast_ref().expect("tests use a disk in memory")
     }
 
-    /// The cleaner, and what it works with.
-    fn cleaning(&mut self) -> (&mut Cleaner, Bench<'_>) {
-        let Self { cleaner, replicas, cuts, clocks, jobs, .. } = self;
-        (cleaner, Bench { replicas, cuts, clocks, jobs })
-    }
-
-    fn note_progress(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
-        let leader = self.replicas.leaders.get_mut(&id).expect("progress is noted on partitions that are led");
-        let before = leader.high_watermark();
-        let released = leader.handle_progress(now.mono);
-        if leader.high_watermark() != before {
-            self.watches.mark_changed(&leader.replica.watchers);
-        }
-        self.produces.release(released, out);
-        self.release_coordinated(now, id, out);
-    }
-
-    /// Removes segments. What is too old or too much, only the leader decides; followers hear of it by where its log starts.
-    fn apply_retention(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
-        let now = self.clocks.agreed(now);
-        let is_alone = self.image.as_ref().is_none_or(|image| image.brokers().nth(1).is_none());
-        let is_time_known = is_alone || self.clocks.are_compared(now.mono);
-        let decides = self.replicas.leaders.contains_key(&id) && is_time_known;
-        let (replica, disk) = self.replicas.on_disk(id).expect("only open logs are tidied");
-        if is_time_known {
-            replica.log.note_time(now);
-        }
-        let removed = if decides { replica.apply_retention(disk, now) } else { replica.remove_deleted(disk) };
-        if replica.log.awaits_settling() {
-            self.replicas.lane.mark_dirty(id);
-        }
-        match removed {
-            Ok(removed) if removed.is_empty() => {}
-            Ok(removed) => self.note_removed(id, removed, out),
-            Err(error) => self.replicas.note_failure(id, "cannot remove old segments of", error, out),
-        }
-    }
-
-    /// Reports the transactions that a coordinator would have aborted by now, if any knew them.
+    /// Reports hanging transactions: those open for so long that a coordinator would have aborted them.
     fn report_hanging(&self, out: &mut Outbox) {
         for (&partition, leader) in &self.replicas.leaders {
             if let Some((producer, first_offset)) =
@@ -539,82 +290,21 @@ impl Partitions {
         }
     }
 
-    fn note_removed(&mut self, id: PartitionId, removed: Vec<RemovedSegment>, out: &mut Outbox) {
-        self.replicas.lane.mark_dirty(id);
-        for RemovedSegment { base_offset, bytes } in removed {
-            out.events.push(Event::SegmentDeleted { partition: id, base_offset, bytes });
-        }
-    }
-
-    /// Checkpoints the logs whose turn it is.
-    fn checkpoint_some(&mut self, now: Now, out: &mut Outbox) {
-        let (logs, turns) = (self.replicas.ids(), limits::CHECKPOINT_TURNS as usize);
-        let from = |turn| logs.len() * turn / turns;
-        let concerned = from(self.checkpoint_turn)..from(self.checkpoint_turn + 1);
-        self.checkpoint_turn = (self.checkpoint_turn + 1) % turns;
-        logs[concerned].iter().for_each(|id| self.replicas.checkpoint(now, *id, out));
-    }
-
-    /// All partitions that have a log here, or may have one again.
-    fn hosted(&self) -> Vec<PartitionId> {
-        self.replicas.iter().map(|(id, _)| id).chain(self.cuts.clearings()).collect()
-    }
-
-    fn submit_sync(&mut self, now: Now, out: &mut Outbox) {
-        let mut files = Vec::new();
-        let mut directories = Vec::new();
-        let mut reached = Vec::new();
-        let mut points = Vec::new();
-        let Self { replicas, cuts, .. } = self;
-        for id in replicas.lane.take_dirty() {
-            let Some((replica, disk)) = replicas.on_disk(id) else { continue };
-            if !cuts.contains(id) {
-                points.push((id, replica.log.settled_offset()));
-            }
-            let Some(mut dirty) = replica.log.dirty(disk) else { continue };
-            files.append(&mut dirty.files);
-            directories.append(&mut dirty.directories);
-            reached.push((id, dirty.upto));
-        }
-        // A log that is about to be cut claims less than it has.
-        for (id, claim) in cuts.claims() {
-            let settled = replicas.get_mut(id).map_or(claim, |replica| replica.log.settled_offset());
-            points.push((id, claim.min(settled)));
-        }
-        match self.record_points(&points, out) {
-            true => self.cuts.mark_submitted(),
-            false if out.halt.is_some() => return,
-            false => self.cuts.put_off(now.mono),
-        }
-        self.recovery_points.add_dirty(&self.replicas.disk, &mut files, &mut directories);
-        let mut sync = self.replicas.lane.submit(now.mono, files, directories, reached);
-        self.maybe_fill_ring(&mut sync, out);
-        out.syncs.push(sync);
-    }
-
-    /// False if the points stay where they were, as on a full disk: recovery trusts a little less, and nothing is lost.
-    fn record_points(&mut self, points: &[(PartitionId, Offset)], out: &mut Outbox) -> bool {
-        let Err(error) = self.recovery_points.record(&mut self.replicas.disk, points) else { return true };
-        if !is_refusal(&error) {
-            out.halt(halt_of("cannot write", "the recovery points", error));
-        }
-        false
-    }
-
     fn maybe_become_ready(&mut self, out: &mut Outbox) {
         if self.readiness == Readiness::Recovered && self.replicas.lane.is_idle() {
             self.readiness = Readiness::Ready;
+            self.durability.wal_mut().set_enabled(true);
             out.events.push(Event::Ready);
         }
     }
 
     fn maybe_finish_stop(&mut self, now: Now, out: &mut Outbox) {
         let Readiness::Stopping { passes_left, passed } = self.readiness else { return };
-        if !self.replicas.lane.is_idle() || !self.ahead.is_idle() {
+        if !self.replicas.lane.is_idle() || !self.durability.wal().is_idle() {
             return;
         }
         if passes_left == 0 {
-            self.remove_ring(out);
+            self.durability.wal_mut().remove(&mut self.replicas.disk, out);
             self.readiness = Readiness::Stopped;
             out.shards.push((ShardId::CONTROLLER, ShardMessage::Stopped));
             return out.halt(Halt::Stopped);
@@ -635,16 +325,11 @@ impl Partitions {
     fn is_stopping(&self) -> bool {
         matches!(self.readiness, Readiness::Stopping { .. } | Readiness::Stopped)
     }
-
-    /// Why a partition is not led here, and not followed either.
-    fn absent(&self, id: PartitionId) -> ErrorCode {
-        if self.unopened.contains_key(&id) { ErrorCode::KafkaStorageError } else { ErrorCode::NotLeaderOrFollower }
-    }
 }
 
-fn answer(caller: (ShardId, Ticket), response: PartitionResponse, out: &mut Outbox) {
-    let (shard, ticket) = caller;
-    out.shards.push((shard, ShardMessage::PartitionResponse { ticket, response }));
+#[inline]
+fn earliest(timeouts: &[Option<(Instant, Reason)>]) -> Option<(Instant, Reason)> {
+    timeouts.iter().flatten().min().copied()
 }
 
 fn cannot_reserve(error: io::Error) -> Halt {

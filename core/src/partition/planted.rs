@@ -1,4 +1,4 @@
-//! The [planted bugs](crate::planted) of partitions that take more than leaving a guard out.
+//! The [planted bugs](crate::planted) of partitions that need more code than a skipped guard.
 
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "two of the bugs are just that")]
 
@@ -11,7 +11,7 @@ use highwater_wire::fetch::FetchResponse;
 use highwater_wire::records::{BatchHeader, Batches};
 
 use super::{Assignment, Partitions, directory};
-use crate::disk::LogPath;
+use crate::disk::{Disk, LogPath};
 use crate::ids::{BrokerId, PartitionId, PartitionIndex, TopicId};
 use crate::log::History;
 use crate::outbox::Outbox;
@@ -19,7 +19,7 @@ use crate::planted::{self, Bug};
 use crate::time::{Now, WallMs};
 
 impl Partitions {
-    /// Appends the records of a broker that leads their partition no more.
+    /// Appends records that came from a former leader.
     pub(super) fn maybe_apply_late(&mut self, now: Now, sender: BrokerId, response: &FetchResponse, out: &mut Outbox) {
         for topic in &response.responses {
             for data in &topic.partitions {
@@ -30,7 +30,7 @@ impl Partitions {
                     && leader.is_some_and(|leader| leader != sender)
                     && planted::is(Bug::LateFetchApplied)
                 {
-                    self.append_fetched(now, id, records, &History::default(), out);
+                    self.fetch_applier().append_fetched(now, id, records, &History::default(), out);
                 }
             }
         }
@@ -41,27 +41,28 @@ impl Partitions {
         let is_deleted = self.image.as_ref().is_some_and(|image| image.partition(id).is_none());
         let keeps = is_deleted && planted::is(Bug::NamesakeTakesLog);
         if keeps {
-            self.cleaner.stop_with(id, &mut self.replicas, out);
-            self.clear(id, None, Vec::new());
+            self.cleaning.stop_compaction_of(id, &mut self.replicas, out);
+            self.durability.truncations_mut().begin_removal(id, None, Vec::new(), &mut self.replicas.lane);
         }
         keeps
     }
+}
 
-    /// Takes over a directory that differs from `path` in the topic's id alone.
-    pub(super) fn maybe_inherit(&mut self, path: &LogPath) {
-        // Listing is a call to the disk, which changes a world. Whether the bug matters was asked when a topic was deleted.
-        if !planted::is_chosen(Bug::NamesakeTakesLog) {
-            return;
-        }
-        let readable = |name: &str| name.rsplit_once('.').map(|(readable, _)| readable.to_owned());
-        let root = LogPath::root().join(directory::PARTITIONS);
-        let mut entries = self.replicas.disk.list(&root).unwrap_or_default();
-        entries.retain(|entry| readable(&entry.name) == readable(path.name()));
-        if let [namesake] = &entries[..]
-            && namesake.name != path.name()
-        {
-            _ = self.replicas.disk.rename(&root.join(&namesake.name), path);
-        }
+/// Takes over a directory that differs from `path` in the topic's id alone.
+pub(super) fn maybe_inherit(path: &LogPath, disk: &mut dyn Disk) {
+    // Listing is a disk call, which changes the simulation run. The bug was already counted as reached when the topic
+    // was deleted.
+    if !planted::is_chosen(Bug::NamesakeTakesLog) {
+        return;
+    }
+    let readable = |name: &str| name.rsplit_once('.').map(|(readable, _)| readable.to_owned());
+    let root = LogPath::root().join(directory::PARTITIONS);
+    let mut entries = disk.list(&root).unwrap_or_default();
+    entries.retain(|entry| readable(&entry.name) == readable(path.name()));
+    if let [namesake] = &entries[..]
+        && namesake.name != path.name()
+    {
+        _ = disk.rename(&root.join(&namesake.name), path);
     }
 }
 

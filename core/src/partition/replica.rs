@@ -1,4 +1,4 @@
-//! This broker's copy of one partition, led or followed: its log, and how much of it counts and may be seen.
+//! This broker's replica of one partition, leader or follower: its log, and how much of it is durable and visible.
 //!
 //! Invariants, asserted by [`Replica::check`]:
 //! * `log_start <= high_watermark <= log_end`.
@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use highwater_wire::{ErrorCode, Isolation};
 
-use super::fetch::WatchId;
-use super::throttle::ThrottledSides;
+use super::replication::ThrottledSides;
+use super::requests::WatchId;
 use crate::disk::Disk;
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 use crate::log::{Log, RemovedSegment};
@@ -20,46 +20,46 @@ use crate::time::Now;
 /// When a replica's bytes count towards the high watermark.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Counting {
-    /// When they are synced: `acks=all` survives losing power everywhere at once.
+    /// When they are fsynced or in the WAL: `acks=all` survives a power loss on all brokers at once.
     #[default]
     Synced,
-    /// When they are written, as in Kafka: losing power may lose them.
+    /// When they are in the page cache, as in Kafka: a power loss may lose them.
     Written,
 }
 
-/// What the controller says of a partition that this broker has a copy of.
+/// The metadata of a partition that has a replica on this broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionState {
     /// The topic's name.
     pub topic: Arc<str>,
-    /// Who leads, if anybody does.
+    /// The leader, if there is one.
     pub leader: Option<BrokerId>,
-    /// The leader's term.
+    /// The leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The version of all this.
+    /// The version of this state.
     pub partition_epoch: PartitionEpoch,
-    /// Who holds a copy.
+    /// The brokers that have a replica.
     pub replicas: BTreeSet<BrokerId>,
     /// The in-sync replica set.
     pub isr: BTreeSet<BrokerId>,
     /// How many members the ISR must have for `acks=all` (`min.insync.replicas`).
     pub isr_min: usize,
-    /// Whether the leader may lack what was acknowledged, and has not said that it serves.
+    /// Whether the leader was elected uncleanly and has not yet reported that it has recovered.
     pub is_recovering: bool,
-    /// Whether replicas may have only written what counts, although bytes count when they are synced by now.
+    /// Whether committed data may still be only in page caches, from before the topic switched to fsync.
     pub is_cached: bool,
-    /// When bytes count.
+    /// When bytes count towards the high watermark.
     pub counting: Counting,
-    /// Whether replicas that are not in sync get, or take, no more than so many bytes a second.
+    /// The sides on which replication to out-of-sync replicas is throttled.
     pub throttled: ThrottledSides,
 }
 
-/// Fetches that want to hear when there is more to read.
+/// The fetches that wait for more data in a partition.
 #[derive(Debug, Default)]
 pub(super) struct Watchers {
-    /// Those that read below the high watermark.
+    /// Consumers, which read below the high watermark.
     pub(super) consumers: BTreeSet<WatchId>,
-    /// Those that read to the log's end.
+    /// Followers, which read up to the log end offset.
     pub(super) replicas: BTreeSet<WatchId>,
 }
 
@@ -70,19 +70,19 @@ impl Watchers {
     }
 }
 
-/// A copy of a partition.
+/// A replica of a partition.
 pub(super) struct Replica {
     pub(super) log: Log,
     pub(super) state: PartitionState,
     pub(super) watchers: Watchers,
     /// The end of what consumers may see.
     pub(super) high_watermark: Offset,
-    /// Bytes appended since recovery was last given a later place to begin.
+    /// Bytes appended since the last checkpoint.
     pub(super) bytes_since_checkpoint: u64,
 }
 
 impl Replica {
-    /// A copy whose log has just been opened: what may be seen of it is known only from its start.
+    /// A replica whose log has just been opened. Its high watermark begins at the log start offset.
     pub(super) fn new(log: Log, state: PartitionState) -> Self {
         let high_watermark = log.start_offset();
         Self { log, state, watchers: Watchers::default(), high_watermark, bytes_since_checkpoint: 0 }
@@ -96,12 +96,12 @@ impl Replica {
         }
     }
 
-    /// The end of what is committed, and belongs to no transaction that is open.
+    /// The last stable offset: the end of the committed records that precede every open transaction.
     pub(super) fn last_stable_offset(&self) -> Offset {
         self.log.last_stable_offset(self.high_watermark)
     }
 
-    /// The end of what this copy counts for.
+    /// The offset up to which this replica counts towards the high watermark.
     pub(super) fn counted(&self) -> Offset {
         match self.state.counting {
             Counting::Synced if planted::is(Bug::AckBeforeSync) => self.log.end_offset(),
@@ -110,7 +110,7 @@ impl Replica {
         }
     }
 
-    /// Compares the leader epoch that a reader believes in with ours (KIP-320).
+    /// Compares a reader's leader epoch with this replica's (KIP-320).
     pub(super) fn check_epoch(&self, believed: Option<LeaderEpoch>) -> Result<(), ErrorCode> {
         match believed {
             Some(epoch) if epoch != self.state.leader_epoch && planted::is(Bug::FetchWithoutFencing) => Ok(()),
@@ -120,33 +120,33 @@ impl Replica {
         }
     }
 
-    /// Saves what recovery would otherwise have to read again.
+    /// Writes a checkpoint, so that recovery has less to read.
     ///
     /// # Errors
-    /// What the disk fails with.
+    /// An I/O error.
     pub(super) fn checkpoint(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
         self.bytes_since_checkpoint = 0;
         self.log.forget_transactions(self.high_watermark);
         self.log.checkpoint(disk, now)
     }
 
-    /// Lets go of segments that are too old, too many or deleted.
+    /// Deletes the segments beyond the retention limits or below the log start offset.
     ///
     /// # Errors
-    /// What the disk fails with.
+    /// An I/O error.
     pub(super) fn apply_retention(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<Vec<RemovedSegment>> {
         self.log.apply_retention(disk, now, self.high_watermark)
     }
 
-    /// Lets go of segments whose records were deleted.
+    /// Deletes the segments below the log start offset.
     ///
     /// # Errors
-    /// What the disk fails with.
+    /// An I/O error.
     pub(super) fn remove_deleted(&mut self, disk: &mut dyn Disk) -> io::Result<Vec<RemovedSegment>> {
         self.log.remove_deleted(disk, self.high_watermark)
     }
 
-    /// Takes note that the log was cut: what is gone cannot be seen.
+    /// Clamps the high watermark to the log after a truncation.
     pub(super) fn lower_high_watermark(&mut self) {
         let (start, end) = (self.log.start_offset(), self.log.end_offset());
         self.high_watermark = self.high_watermark.clamp(start, end);

@@ -1,21 +1,26 @@
-//! The copies of partitions that a shard has open, led or followed, on its disk, and what of them is not durable yet.
+//! The open replicas of a shard, their disk, and the record of which of them need an fsync.
 //!
-//! Whatever works on logs borrows this store: it finds a copy together with the disk that the copy lies on, and says what a
-//! failure of that disk means.
+//! Every part that works on logs borrows this store. It looks up a replica together with the disk, and decides whether
+//! a disk error is temporary or halts the broker.
 
 use std::collections::BTreeMap;
 use std::io;
 
+use highwater_wire::ErrorCode;
+use rand_chacha::ChaCha12Rng;
+use rand_chacha::rand_core::Rng as _;
+
+use super::durability::SyncLane;
 use super::follower::Follower;
-use super::halt_of;
 use super::leader::Leader;
-use super::replica::Replica;
-use super::sync::SyncLane;
+use super::replica::{PartitionState, Replica};
+use super::{Assignment, halt_of};
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::{Disk, LogPath, is_refusal};
+use crate::encryption::{PartitionKeys, Sealer};
 use crate::event::Event;
 use crate::ids::PartitionId;
-use crate::log;
+use crate::log::{self, Log, LogConfig};
 use crate::outbox::{Halt, Outbox};
 use crate::time::Now;
 
@@ -24,35 +29,39 @@ pub(super) struct Replicas {
     pub(super) disk: DiskWithReserve,
     pub(super) leaders: BTreeMap<PartitionId, Leader>,
     pub(super) followers: BTreeMap<PartitionId, Follower>,
+    /// Partitions whose logs could not be opened for lack of disk space or file descriptors.
+    pub(super) unopened: BTreeMap<PartitionId, Assignment>,
     pub(super) lane: SyncLane,
-    /// Whether the disk had no room when something was last to be written.
+    /// The source of the first serial number for each encrypted log.
+    serials: ChaCha12Rng,
+    /// Whether the last write failed for lack of space.
     disk_is_full: bool,
 }
 
 impl Replicas {
-    /// None is open yet.
-    pub(super) fn new(disk: DiskWithReserve) -> Self {
+    /// Creates a store with no open replica.
+    pub(super) fn new(disk: DiskWithReserve, serials: ChaCha12Rng) -> Self {
         let (leaders, followers, lane) = (BTreeMap::new(), BTreeMap::new(), SyncLane::default());
-        Self { disk, leaders, followers, lane, disk_is_full: false }
+        Self { disk, leaders, followers, unopened: BTreeMap::new(), lane, serials, disk_is_full: false }
     }
 
-    /// All of them.
+    /// All replicas, the leaders first.
     pub(super) fn iter(&self) -> impl Iterator<Item = (PartitionId, &Replica)> {
         let led = self.leaders.iter().map(|(&id, leader)| (id, &leader.replica));
         led.chain(self.followers.iter().map(|(&id, follower)| (id, &follower.replica)))
     }
 
-    /// The partitions that have one.
+    /// The partitions that have an open replica.
     pub(super) fn ids(&self) -> Vec<PartitionId> {
         self.iter().map(|(id, _)| id).collect()
     }
 
-    /// A partition's copy, whoever leads it.
+    /// A partition's replica, leader or follower.
     pub(super) fn get_mut(&mut self, id: PartitionId) -> Option<&mut Replica> {
         self.on_disk(id).map(|(replica, _)| replica)
     }
 
-    /// A partition's copy, and the disk that it lies on.
+    /// A partition's replica, together with the disk.
     pub(super) fn on_disk(&mut self, id: PartitionId) -> Option<(&mut Replica, &mut DiskWithReserve)> {
         let replica = match self.leaders.get_mut(&id) {
             Some(leader) => &mut leader.replica,
@@ -61,40 +70,90 @@ impl Replicas {
         Some((replica, &mut self.disk))
     }
 
-    /// Saves what recovery would otherwise have to read again of a log that is open. The next sync covers the log even where that is
-    /// refused: a stop relies on it, and removes the ring.
+    /// The leader of a partition.
+    ///
+    /// # Errors
+    /// The partition is not led here.
+    pub(super) fn leader(&self, id: PartitionId) -> Result<&Leader, ErrorCode> {
+        self.leaders.get(&id).ok_or_else(|| self.absent(id))
+    }
+
+    /// The error for a request that needs a leader or replica which is not here.
+    pub(super) fn absent(&self, id: PartitionId) -> ErrorCode {
+        if self.unopened.contains_key(&id) { ErrorCode::KafkaStorageError } else { ErrorCode::NotLeaderOrFollower }
+    }
+
+    /// The state of an open replica.
+    pub(super) fn state_of(&self, id: PartitionId) -> &PartitionState {
+        let led = self.leaders.get(&id).map(Leader::state);
+        led.unwrap_or_else(|| &self.followers[&id].replica.state)
+    }
+
+    /// The partitions led here whose ISR may change: those that have other replicas, or are recovering.
+    pub(super) fn replicated(&self) -> Vec<PartitionId> {
+        let may_change = |leader: &Leader| leader.state().replicas.len() > 1 || leader.state().is_recovering;
+        let replicated = self.leaders.iter().filter(|(_, leader)| may_change(leader));
+        replicated.map(|(&id, _)| id).collect()
+    }
+
+    /// Applies a topic's configuration and encryption keys to an open log.
+    pub(super) fn reconfigure(&mut self, id: PartitionId, config: LogConfig, keys: Option<PartitionKeys>) {
+        let replica = match self.leaders.get_mut(&id) {
+            Some(leader) => &mut leader.replica,
+            None => &mut self.followers.get_mut(&id).expect("checked by the caller").replica,
+        };
+        set_keys(&mut replica.log, keys, &mut self.serials);
+        if *replica.log.config() != config {
+            replica.log.set_config(config);
+            self.lane.mark_dirty(id);
+        }
+    }
+
+    /// Makes a newly opened log encrypt with its topic's keys, if the topic has any.
+    pub(super) fn set_keys(&mut self, log: &mut Log, keys: Option<PartitionKeys>) {
+        set_keys(log, keys, &mut self.serials);
+    }
+
+    /// Checkpoints an open log. The next fsync covers the log even if the checkpoint fails: shutdown relies on that
+    /// when it deletes the WAL.
     pub(super) fn checkpoint(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
         self.lane.mark_dirty(id);
         let (replica, disk) = self.on_disk(id).expect("only open logs are checkpointed");
         if let Err(error) = replica.checkpoint(disk, now) {
-            self.note_failure(id, "cannot write the checkpoint of", error, out);
+            self.handle_io_error(id, "cannot write the checkpoint of", error, out);
         }
     }
 
-    /// A full disk is waited out; anything else the disk fails with stops the broker.
-    pub(super) fn note_failure(&mut self, id: PartitionId, action: &'static str, error: io::Error, out: &mut Outbox) {
+    /// Reports a full disk, which is temporary. Any other disk error halts the broker.
+    pub(super) fn handle_io_error(
+        &mut self,
+        id: PartitionId,
+        action: &'static str,
+        error: io::Error,
+        out: &mut Outbox,
+    ) {
         if is_refusal(&error) {
-            self.note_disk_full(id, &error, out);
+            self.report_disk_full(id, &error, out);
         } else {
             out.halt(self.halt_of_log(action, id, error));
         }
     }
 
-    /// There was no room for something of a partition's.
-    pub(super) fn note_disk_full(&mut self, partition: PartitionId, error: &io::Error, out: &mut Outbox) {
+    /// Reports that the disk is full, unless that is already known.
+    pub(super) fn report_disk_full(&mut self, partition: PartitionId, error: &io::Error, out: &mut Outbox) {
         if !std::mem::replace(&mut self.disk_is_full, true) {
             out.events.push(Event::DiskFull { partition, reason: error.to_string() });
         }
     }
 
-    /// Something found room.
-    pub(super) fn note_room(&mut self, out: &mut Outbox) {
+    /// Reports that the disk has space again, after a successful write.
+    pub(super) fn clear_disk_full(&mut self, out: &mut Outbox) {
         if std::mem::take(&mut self.disk_is_full) {
             out.events.push(Event::DiskHasRoom);
         }
     }
 
-    /// Why the broker stops that cannot use a partition's log. Others may have what is damaged here, and lead instead.
+    /// The halt for an error in a partition's log. Another replica may have the corrupt data intact, and lead instead.
     pub(super) fn halt_of_log(&mut self, action: &'static str, id: PartitionId, error: io::Error) -> Halt {
         let Some(dir) = self.get_mut(id).map(|replica| replica.log.dir().clone()) else {
             return halt_of(action, &format!("partition {id}"), error);
@@ -107,10 +166,10 @@ impl Replicas {
         }
     }
 
-    /// Whether a directory is there.
+    /// Whether a directory exists.
     ///
     /// # Errors
-    /// What the disk fails with.
+    /// An I/O error.
     pub(super) fn exists(&self, path: &LogPath) -> io::Result<bool> {
         match self.disk.list(path) {
             Ok(_) => Ok(true),
@@ -119,14 +178,20 @@ impl Replicas {
         }
     }
 
-    /// Removes a directory and what is in it.
+    /// Deletes a directory and its files.
     ///
     /// # Errors
-    /// What the disk fails with.
+    /// An I/O error.
     pub(super) fn remove_directory(&mut self, path: &LogPath) -> io::Result<()> {
         for entry in self.disk.list(path)? {
             self.disk.remove(&path.join(&entry.name))?;
         }
         self.disk.remove(path)
+    }
+}
+
+fn set_keys(log: &mut Log, keys: Option<PartitionKeys>, serials: &mut ChaCha12Rng) {
+    if let Some(keys) = keys.filter(|keys| log.keys() != Some(keys)) {
+        log.seal_with(Sealer::new(keys, u128::from(serials.next_u64()) << 64 | u128::from(serials.next_u64())));
     }
 }

@@ -1,57 +1,28 @@
-//! What partitions ask of brokers for transactions, this broker among them. The shard carries the requests and brings the answers.
+//! The inter-broker requests that transactions need. The shard sends them, possibly to this broker itself, and returns
+//! the responses.
 
-use highwater_wire::{AnyRequest, AnyResponse};
+use highwater_wire::AnyRequest;
 
-use super::Partitions;
-use super::coordinators::markers::DeliveryId;
-use super::verification::Asked;
+use super::coordinators::DeliveryId;
+use super::requests::Verification;
 use crate::ids::BrokerId;
-use crate::outbox::Outbox;
-use crate::time::Now;
 
-/// A request for a broker.
+/// An inter-broker request on behalf of a transaction.
 #[derive(Debug)]
-pub struct Errand {
-    /// The broker.
+pub struct TxnRpc {
+    /// The destination.
     pub to: BrokerId,
-    /// What it is asked.
+    /// The request.
     pub request: AnyRequest,
-    /// Comes back with the answer.
-    pub purpose: Purpose,
+    /// Returned together with the response.
+    pub purpose: TxnRpcPurpose,
 }
 
-/// What an errand is for.
+/// The purpose of a [`TxnRpc`].
 #[derive(Debug)]
-pub enum Purpose {
-    /// A leader asks a coordinator whether writes belong to a transaction.
-    Verification(Asked),
-    /// A coordinator has a leader write markers.
+pub enum TxnRpcPurpose {
+    /// A leader verifies with the coordinator that writes belong to a transaction.
+    Verification(Verification),
+    /// A coordinator sends transaction markers to a leader.
     Markers(DeliveryId),
-}
-
-impl Partitions {
-    /// The errands that are due. Each must come back through [`Self::handle_errand`].
-    pub fn poll_errands(&mut self, now: Now, out: &mut Outbox) -> Vec<Errand> {
-        let mut errands = Vec::new();
-        if !self.is_stopping() {
-            self.deliver_markers(now, &mut errands, out);
-            self.ask_for_verifications(now, &mut errands, out);
-        }
-        self.answer_changed_watches(now, out);
-        errands
-    }
-
-    /// Takes the answer to an errand, or its loss.
-    pub fn handle_errand(&mut self, now: Now, purpose: Purpose, response: Option<AnyResponse>, out: &mut Outbox) {
-        match (purpose, response) {
-            (Purpose::Verification(asked), Some(AnyResponse::AddPartitionsToTxn(response))) => {
-                self.handle_verified(now, &asked, Some(&response), out)
-            }
-            (Purpose::Verification(asked), _) => self.handle_verified(now, &asked, None, out),
-            (Purpose::Markers(id), Some(AnyResponse::WriteTxnMarkers(response))) => {
-                self.handle_delivered(now, id, Some(response))
-            }
-            (Purpose::Markers(id), _) => self.handle_delivered(now, id, None),
-        }
-    }
 }

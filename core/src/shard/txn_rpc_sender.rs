@@ -1,4 +1,5 @@
-//! Carries the [errands](Errand) of a shard's partitions: to other brokers over connections, to this one through the shard's gateway.
+//! Sends the [`TxnRpc`]s of a shard's partitions: to other brokers over connections, and to this broker through the
+//! shard's gateway.
 
 use std::collections::BTreeMap;
 
@@ -9,28 +10,29 @@ use crate::ids::{BrokerId, ConnectionId, Ticket};
 use crate::limits::TRANSACTION_WRITE_WAIT_MAX;
 use crate::metadata::Image;
 use crate::outbox::{Outbox, PeerInput};
-use crate::partition::{Errand, Purpose};
+use crate::partition::{TxnRpc, TxnRpcPurpose};
 use crate::peer::{Peer, PeerEvent, Peers, PeersConfig};
 use crate::time::{Instant, Now};
 
-/// Each kind of a shard's connections has so many names; those to leaders have the first.
-const NAMES: u64 = 1 << 32;
+/// The number of connection ids for each kind of a shard's connections. Those to leaders have the first range.
+const CONNECTION_IDS: u64 = 1 << 32;
 
 /// See the [module](self).
-pub(super) struct Couriers {
+pub(super) struct TxnRpcSender {
     own: BrokerId,
-    /// For verifications and for markers. A verification may wait for markers, so these must not queue behind it.
-    lanes: [Peers<Purpose>; 2],
-    at_gateway: BTreeMap<Ticket, Purpose>,
+    /// One for verifications and one for markers. A verification may wait for markers, so they must not queue behind
+    /// it.
+    lanes: [Peers<TxnRpcPurpose>; 2],
+    at_gateway: BTreeMap<Ticket, TxnRpcPurpose>,
     next_ticket: Ticket,
-    events: Vec<PeerEvent<Purpose>>,
+    events: Vec<PeerEvent<TxnRpcPurpose>>,
 }
 
-impl Couriers {
+impl TxnRpcSender {
     pub(super) fn new(own: BrokerId, config: &PeersConfig) -> Self {
         let lane = |number| {
             Peers::new(PeersConfig {
-                first_connection: ConnectionId(number * NAMES),
+                first_connection: ConnectionId(number * CONNECTION_IDS),
                 request_timeout: TRANSACTION_WRITE_WAIT_MAX * 2,
                 ..config.clone()
             })
@@ -41,7 +43,7 @@ impl Couriers {
     pub(super) fn send(
         &mut self,
         now: Now,
-        Errand { to, request, purpose }: Errand,
+        TxnRpc { to, request, purpose }: TxnRpc,
         gateway: &mut Gateway,
         out: &mut Outbox,
     ) {
@@ -50,26 +52,27 @@ impl Couriers {
             self.at_gateway.insert(self.next_ticket, purpose);
             return gateway.handle_own(now, self.next_ticket, request, out);
         }
-        let lane = usize::from(matches!(purpose, Purpose::Markers(_)));
+        let lane = usize::from(matches!(purpose, TxnRpcPurpose::Markers(_)));
         self.events.extend(self.lanes[lane].send(now.mono, Peer::Broker(to), request, purpose, out));
     }
 
-    /// Whether a connection is one of these.
-    pub(super) fn has(id: ConnectionId) -> bool {
-        id.0 >= NAMES
+    /// Whether a connection belongs to this sender.
+    pub(super) fn owns(id: ConnectionId) -> bool {
+        id.0 >= CONNECTION_IDS
     }
 
-    /// Takes what happened on such a connection.
+    /// Handles an input of such a connection.
     pub(super) fn handle(&mut self, now: Instant, id: ConnectionId, input: PeerInput, out: &mut Outbox) {
-        self.events.extend(self.lanes[usize::from(id.0 >= 2 * NAMES)].handle(now, id, input, out));
+        self.events.extend(self.lanes[usize::from(id.0 >= 2 * CONNECTION_IDS)].handle(now, id, input, out));
     }
 
-    /// Has all lanes take a step.
-    pub(super) fn each(&mut self, step: impl FnMut(&mut Peers<Purpose>) -> Vec<PeerEvent<Purpose>>) {
+    /// Applies `step` to both lanes.
+    pub(super) fn each(&mut self, step: impl FnMut(&mut Peers<TxnRpcPurpose>) -> Vec<PeerEvent<TxnRpcPurpose>>) {
         self.events.extend(self.lanes.iter_mut().flat_map(step));
     }
 
-    /// Gives up on the brokers that were fenced between two images: others lead now, and no time-out has to pass before they are asked.
+    /// Fails the requests to brokers that were fenced between two images, so that their successors are tried without
+    /// waiting for a timeout.
     pub(super) fn abandon_fenced(&mut self, now: Instant, before: &Image, after: &Image, out: &mut Outbox) {
         for broker in after.brokers().filter(|broker| broker.is_fenced && before.is_unfenced(broker.id)) {
             self.each(|lane| lane.abandon(now, broker.id, out));
@@ -80,17 +83,17 @@ impl Couriers {
         self.lanes.iter().filter_map(Peers::poll_timeout).min()
     }
 
-    /// An errand that has ended, with its answer unless that is lost.
-    pub(super) fn take_ended(&mut self, gateway: &mut Gateway) -> Option<(Purpose, Option<AnyResponse>)> {
+    /// Takes a completed request, with its response unless it has failed.
+    pub(super) fn take_completed(&mut self, gateway: &mut Gateway) -> Option<(TxnRpcPurpose, Option<AnyResponse>)> {
         if let Some((ticket, response)) = gateway.take_own_answer() {
-            return Some((self.at_gateway.remove(&ticket).expect("a request is answered once"), Some(response)));
+            return Some((self.at_gateway.remove(&ticket).expect("a request gets one response"), Some(response)));
         }
         std::iter::from_fn(|| self.events.pop()).find_map(|event| match event {
-            PeerEvent::Answered(purpose @ Purpose::Verification(_), answer) => {
-                Some((purpose, answer.decode::<AddPartitionsToTxnRequest>().ok().map(Into::into)))
+            PeerEvent::Answered(purpose @ TxnRpcPurpose::Verification(_), response) => {
+                Some((purpose, response.decode::<AddPartitionsToTxnRequest>().ok().map(Into::into)))
             }
-            PeerEvent::Answered(purpose @ Purpose::Markers(_), answer) => {
-                Some((purpose, answer.decode::<WriteTxnMarkersRequest>().ok().map(Into::into)))
+            PeerEvent::Answered(purpose @ TxnRpcPurpose::Markers(_), response) => {
+                Some((purpose, response.decode::<WriteTxnMarkersRequest>().ok().map(Into::into)))
             }
             PeerEvent::Lost { purpose, .. } => Some((purpose, None)),
             PeerEvent::Broken(_) => None,

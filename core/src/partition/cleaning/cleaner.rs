@@ -1,57 +1,58 @@
-//! Compaction of this shard's logs: one at a time, the one with most to gain first.
+//! Compaction of a shard's logs: one at a time, overdue logs first, then by dirty ratio.
 //!
-//! A compaction is a chain of jobs and syncs with pauses in between, so that it takes no more than its share of the disk.
-//! Whatever changes the log meanwhile ends it; it begins again later.
+//! A compaction is a chain of jobs and fsyncs, with pauses that limit its disk bandwidth. A conflicting change to the
+//! log abandons it, and it starts again later.
 //!
 //! Invariants:
-//! * At most one job of a compaction is under way, also of one that was given up.
+//! * At most one compaction job is in flight, including jobs of abandoned compactions.
 //!
 //! Source: Kafka's log cleaner, whose configuration keys these are.
-//! Deliberately absent: several compactions at once; each shard has one of its own.
+//! Deliberately absent: concurrent compactions within a shard.
 
 use std::time::Duration;
 
-use super::JobIds;
 use super::clocks::Clocks;
-use super::cuts::Cuts;
-use super::replicas::Replicas;
 use crate::config::CleanerConfig;
 use crate::event::Event;
 use crate::ids::{JobId, Offset, PartitionId};
 use crate::log::{Cleanable, Compacted, CompactionLimits, CompactionProgress, CompactionStep, CompactionStepDone};
 use crate::outbox::{Job, Outbox};
+use crate::partition::JobIds;
+use crate::partition::durability::Truncations;
+use crate::partition::replicas::Replicas;
 use crate::time::{Instant, Now, Reason};
 
-/// What of a shard is being compacted.
+/// A shard's log cleaner.
 pub(super) struct Cleaner {
     config: CleanerConfig,
     running: Option<(PartitionId, Stage)>,
-    /// When to look for something to compact.
+    /// When to check for a log to compact.
     due: Instant,
-    /// Whether a log waits for the sync of a checkpoint, and may be worth compacting then.
+    /// Whether a log waits for the fsync of a checkpoint, after which it may be worth compacting.
     awaits_sync: bool,
-    /// How often to look again after a sync, before it is due.
-    early_looks: u8,
+    /// How many extra checks after an fsync remain before `due`.
+    early_checks: u8,
 }
 
-/// Syncs that a checkpoint may take: for what it names, for itself, and for the files that must go before.
-const EARLY_LOOKS_MAX: u8 = 3;
+/// The fsyncs that a checkpoint may need: for the data that it covers, for itself, and for files that must be deleted
+/// first.
+const EARLY_CHECKS_MAX: u8 = 3;
 
 enum Stage {
-    /// A job is under way.
+    /// A job is in flight.
     Job(JobId),
-    /// This step may be begun then.
+    /// The step may start at that time.
     Pause(Instant, CompactionStep),
-    /// What was written is being synced.
+    /// The output is being fsynced.
     Sync,
 }
 
 impl Cleaner {
     pub(super) fn new(config: CleanerConfig, now: Instant) -> Self {
-        Self { config, running: None, due: now + config.backoff, awaits_sync: false, early_looks: 0 }
+        Self { config, running: None, due: now + config.backoff, awaits_sync: false, early_checks: 0 }
     }
 
-    /// Goes by other limits, from the next look, compaction or pause on.
+    /// Applies a new configuration from the next check, compaction or pause on.
     pub(super) fn adopt(&mut self, config: CleanerConfig, now: Instant) {
         if config != self.config {
             self.due = self.due.min(now + config.backoff);
@@ -59,11 +60,11 @@ impl Cleaner {
         }
     }
 
-    /// Whether to look again now that a sync has ended.
-    fn take_early_look(&mut self) -> bool {
-        let looks = self.running.is_none() && self.early_looks > 0 && std::mem::take(&mut self.awaits_sync);
-        self.early_looks -= u8::from(looks);
-        looks
+    /// Whether to check again, now that an fsync has completed.
+    fn take_early_check(&mut self) -> bool {
+        let is_due = self.running.is_none() && self.early_checks > 0 && std::mem::take(&mut self.awaits_sync);
+        self.early_checks -= u8::from(is_due);
+        is_due
     }
 
     /// When [`Self::clean`] is due.
@@ -76,37 +77,37 @@ impl Cleaner {
     }
 }
 
-/// What a cleaner works with.
-pub(super) struct Bench<'a> {
+/// What the cleaner borrows from the rest of the shard.
+pub(super) struct Resources<'a> {
     pub(super) replicas: &'a mut Replicas,
-    /// The logs that are about to be cut, and so not to be compacted.
-    pub(super) cuts: &'a Cuts,
+    /// Logs with a pending truncation are not compacted.
+    pub(super) truncations: &'a Truncations,
     pub(super) clocks: &'a mut Clocks,
     pub(super) jobs: &'a mut JobIds,
 }
 
 impl Cleaner {
-    /// Begins to compact the log with most to gain, or goes on after a pause.
-    pub(super) fn clean(&mut self, now: Now, bench: &mut Bench<'_>, out: &mut Outbox) {
+    /// Starts to compact the best candidate, or resumes after a pause.
+    pub(super) fn clean(&mut self, now: Now, resources: &mut Resources<'_>, out: &mut Outbox) {
         if self.poll_timeout().is_none_or(|(due, _)| now.mono < due) {
             return;
         }
         match self.running.take() {
             None => {
                 self.due = now.mono + self.config.backoff;
-                self.early_looks = EARLY_LOOKS_MAX;
-                self.begin(now, bench, out);
+                self.early_checks = EARLY_CHECKS_MAX;
+                self.begin(now, resources, out);
             }
-            Some((id, Stage::Pause(_, step))) => self.submit_step(id, step, bench, out),
+            Some((id, Stage::Pause(_, step))) => self.submit_step(id, step, resources, out),
             Some((_, Stage::Job(_) | Stage::Sync)) => unreachable!("neither is due at a time"),
         }
     }
 
-    fn begin(&mut self, now: Now, bench: &mut Bench<'_>, out: &mut Outbox) {
-        let now = bench.clocks.agreed(now);
+    fn begin(&mut self, now: Now, resources: &mut Resources<'_>, out: &mut Outbox) {
+        let now = resources.clocks.agreed(now);
         let mut best: Option<(PartitionId, Cleanable)> = None;
-        for id in bench.replicas.ids() {
-            let Some(found) = self.cleanable(now, id, bench, out) else { continue };
+        for id in resources.replicas.ids() {
+            let Some(found) = self.cleanable(now, id, resources, out) else { continue };
             let gain = |cleanable: &Cleanable| (cleanable.is_overdue, cleanable.dirty_ratio());
             if best.as_ref().is_none_or(|(_, best)| gain(best) < gain(&found)) {
                 best = Some((id, found));
@@ -118,21 +119,27 @@ impl Cleaner {
             map_bytes_max: dedupe_buffer_bytes,
             step_bytes: io_buffer_bytes,
             seed: id.topic.0,
-            tombstones_until: tombstones_until(now, id, bench.replicas),
+            tombstones_until: tombstones_until(now, id, resources.replicas),
         };
-        let (replica, disk) = bench.replicas.on_disk(id).expect("it was looked at");
+        let (replica, disk) = resources.replicas.on_disk(id).expect("checked by the caller");
         match replica.log.begin_compaction(disk, &cleanable, limits, now) {
-            Ok(()) => self.go_on(now, id, None, bench, out),
-            Err(error) => bench.replicas.note_failure(id, "cannot compact", error, out),
+            Ok(()) => self.advance(now, id, None, resources, out),
+            Err(error) => resources.replicas.handle_io_error(id, "cannot compact", error, out),
         }
     }
 
-    /// What of a log is worth compacting, after what makes it so.
-    fn cleanable(&mut self, now: Now, id: PartitionId, bench: &mut Bench<'_>, out: &mut Outbox) -> Option<Cleanable> {
-        if bench.cuts.contains(id) {
+    /// The part of a log that is worth compacting, after rolling and checkpointing the log as needed.
+    fn cleanable(
+        &mut self,
+        now: Now,
+        id: PartitionId,
+        resources: &mut Resources<'_>,
+        out: &mut Outbox,
+    ) -> Option<Cleanable> {
+        if resources.truncations.contains(id) {
             return None;
         }
-        let replicas = &mut *bench.replicas;
+        let replicas = &mut *resources.replicas;
         let (replica, disk) = replicas.on_disk(id)?;
         match replica.log.roll_for_compaction(disk, now) {
             Ok(None) => {}
@@ -141,7 +148,7 @@ impl Cleaner {
                 replicas.lane.mark_dirty(id);
             }
             Err(error) => {
-                replicas.note_failure(id, "cannot close a segment of", error, out);
+                replicas.handle_io_error(id, "cannot close a segment of", error, out);
                 return None;
             }
         }
@@ -155,93 +162,93 @@ impl Cleaner {
         (found.is_overdue || found.dirty_ratio() >= ratio_min).then_some(found)
     }
 
-    fn submit_step(&mut self, id: PartitionId, step: CompactionStep, bench: &mut Bench<'_>, out: &mut Outbox) {
-        let job = bench.jobs.issue();
+    fn submit_step(&mut self, id: PartitionId, step: CompactionStep, resources: &mut Resources<'_>, out: &mut Outbox) {
+        let job = resources.jobs.issue();
         self.running = Some((id, Stage::Job(job)));
         out.jobs.push((job, Job::Compact(step)));
     }
 
-    /// Takes the end of a step.
+    /// Handles the result of a step.
     pub(super) fn handle_step(
         &mut self,
         now: Now,
         job: JobId,
         done: CompactionStepDone,
-        bench: &mut Bench<'_>,
+        resources: &mut Resources<'_>,
         out: &mut Outbox,
     ) {
         match self.running {
-            Some((id, Stage::Job(running))) if running == job => self.go_on(now, id, Some(done), bench, out),
+            Some((id, Stage::Job(running))) if running == job => self.advance(now, id, Some(done), resources, out),
             _ => {}
         }
     }
 
-    /// A sync has ended.
-    pub(super) fn handle_synced(&mut self, now: Now, may_begin: bool, bench: &mut Bench<'_>, out: &mut Outbox) {
+    /// Handles a completed fsync.
+    pub(super) fn handle_synced(&mut self, now: Now, may_begin: bool, resources: &mut Resources<'_>, out: &mut Outbox) {
         if let Some((id, Stage::Sync)) = self.running {
-            self.go_on(now, id, None, bench, out);
-        } else if may_begin && self.take_early_look() {
-            self.begin(now, bench, out);
+            self.advance(now, id, None, resources, out);
+        } else if may_begin && self.take_early_check() {
+            self.begin(now, resources, out);
         }
     }
 
-    fn go_on(
+    fn advance(
         &mut self,
         now: Now,
         id: PartitionId,
         done: Option<CompactionStepDone>,
-        bench: &mut Bench<'_>,
+        resources: &mut Resources<'_>,
         out: &mut Outbox,
     ) {
         self.running = None;
-        if bench.replicas.get_mut(id).is_none() {
+        if resources.replicas.get_mut(id).is_none() {
             return;
         }
-        bench.replicas.lane.mark_dirty(id);
-        let (replica, disk) = bench.replicas.on_disk(id).expect("it was looked at");
+        resources.replicas.lane.mark_dirty(id);
+        let (replica, disk) = resources.replicas.on_disk(id).expect("checked by the caller");
         let resume = now.mono + done.as_ref().map_or(Duration::ZERO, |done| self.config.pause(done.bytes()));
         match replica.log.continue_compaction(disk, done) {
             Ok(CompactionProgress::Step(step)) if resume > now.mono => {
                 self.running = Some((id, Stage::Pause(resume, step)));
             }
-            Ok(CompactionProgress::Step(step)) => self.submit_step(id, step, bench, out),
+            Ok(CompactionProgress::Step(step)) => self.submit_step(id, step, resources, out),
             Ok(CompactionProgress::Sync) => self.running = Some((id, Stage::Sync)),
-            Ok(CompactionProgress::Done(compacted)) => self.finish(now, id, compacted, bench.replicas, out),
+            Ok(CompactionProgress::Done(compacted)) => self.finish(now, id, compacted, resources.replicas, out),
             Ok(CompactionProgress::Abandoned) => {}
             Ok(CompactionProgress::Damaged(reason)) => {
                 let topic = replica.state.topic.to_string();
                 out.events.push(Event::CompactionFailed { partition: id, topic, reason });
             }
-            Err(error) => bench.replicas.note_failure(id, "cannot compact", error, out),
+            Err(error) => resources.replicas.handle_io_error(id, "cannot compact", error, out),
         }
     }
 
     fn finish(&mut self, now: Now, id: PartitionId, compacted: Compacted, replicas: &mut Replicas, out: &mut Outbox) {
         let topic = replicas.get_mut(id).map(|replica| replica.state.topic.to_string()).unwrap_or_default();
         out.events.push(Event::LogCompacted { partition: id, topic, compacted });
-        // Now rather than with the next one in a minute: until then the old files take their room too.
+        // The old segments occupy disk space until the next checkpoint, so it is written at once.
         replicas.checkpoint(now, id, out);
         self.due = now.mono;
     }
 
-    /// Gives up what is being compacted.
+    /// Abandons the running compaction.
     pub(super) fn stop(&mut self, replicas: &mut Replicas, out: &mut Outbox) {
         let Some((id, _)) = self.running.take() else { return };
         let Some((replica, disk)) = replicas.on_disk(id) else { return };
         if let Err(error) = replica.log.abandon_compaction(disk) {
-            replicas.note_failure(id, "cannot stop compacting", error, out);
+            replicas.handle_io_error(id, "cannot stop compacting", error, out);
         }
     }
 
-    /// Gives up compacting this log, if it is the one.
-    pub(super) fn stop_with(&mut self, id: PartitionId, replicas: &mut Replicas, out: &mut Outbox) {
+    /// Abandons the running compaction if it is of this log.
+    pub(super) fn stop_if_compacting(&mut self, id: PartitionId, replicas: &mut Replicas, out: &mut Outbox) {
         if self.running.as_ref().is_some_and(|(running, _)| *running == id) {
             self.stop(replicas, out);
         }
     }
 }
 
-/// Up to where compaction may drop tombstones.
+/// The offset up to which compaction may drop tombstones.
 fn tombstones_until(now: Now, id: PartitionId, replicas: &mut Replicas) -> Offset {
     match replicas.leaders.get_mut(&id) {
         Some(leader) => leader.tombstones_until(now.mono),

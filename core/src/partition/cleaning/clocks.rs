@@ -1,12 +1,12 @@
-//! What time it is, for whatever deletes by age.
+//! The wall clock time for everything that deletes by age.
 //!
-//! A wall clock that is set far ahead would make every record too old at once. So what is deleted by its leader's decision goes by
-//! the middle one of several clocks: this broker's, and those of the brokers that follow partitions of this shard, who tell with
-//! each fetch what their clocks show. Of two clocks it is the one that is behind. This broker's own clock may go ahead of the
-//! time that has really passed only when it has stayed there for long. After a start it may be wrong from the beginning, so nothing
-//! is too old before another broker has told the time, or an hour is over.
+//! A wall clock that jumps far ahead would expire every record at once. So a leader deletes by the median of several
+//! clocks: its own, and those of the brokers that follow partitions of this shard, which report their time in each
+//! fetch. Of two clocks, the earlier one counts. A forward jump of the broker's own clock is ignored until it has
+//! persisted for a long time. The clock may also be wrong from the start, so nothing expires until another broker has
+//! reported its time or an hour has passed.
 //!
-//! Deliberately absent: a remedy for a broker without others whose clock is wrong when it starts.
+//! Deliberately absent: protection for a single broker whose clock is wrong at startup.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,51 +16,51 @@ use crate::limits::{CLOCK_STEP_MAX, CLOCK_STEP_PATIENCE, CLOCK_TRUSTED_FOR};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now, WallMs};
 
-/// The clocks that a shard has heard of.
+/// The wall clocks known to a shard.
 #[derive(Debug)]
-pub(super) struct Clocks {
-    /// When this broker began to listen.
+pub(in crate::partition) struct Clocks {
+    /// When this shard started.
     began: Instant,
-    /// What others have told, and when they did by this broker's monotonic clock.
-    told: BTreeMap<BrokerId, Now>,
-    /// This broker's own when it was believed last.
+    /// The time that each broker reported last, with the local monotonic time of the report.
+    reported: BTreeMap<BrokerId, Now>,
+    /// The last trusted reading of this broker's clock.
     own: Option<Now>,
-    /// Since when that is ahead of itself.
+    /// Since when this broker's clock has been ahead of what that reading implies.
     ahead_since: Option<Instant>,
 }
 
 impl Clocks {
-    /// Nobody has told anything yet.
+    /// Starts without any reports.
     pub(super) fn new(now: Instant) -> Self {
-        Self { began: now, told: BTreeMap::new(), own: None, ahead_since: None }
+        Self { began: now, reported: BTreeMap::new(), own: None, ahead_since: None }
     }
 
-    /// Whether this broker's clock need not be taken on trust any more, where there are others that can tell the time.
+    /// Whether another broker has reported its time, or the wait for that is over.
     pub(super) fn are_compared(&self, now: Instant) -> bool {
         let is_over = now.since(self.began) >= CLOCK_TRUSTED_FOR;
-        !self.told.is_empty() || is_over || planted::is(Bug::RetentionByOneClock)
+        !self.reported.is_empty() || is_over || planted::is(Bug::RetentionByOneClock)
     }
 
-    /// A broker says what its clock shows.
-    pub(super) fn note(&mut self, now: Instant, broker: BrokerId, wall: WallMs) {
-        self.told.insert(broker, Now { mono: now, wall });
+    /// Records a broker's wall clock time.
+    pub(in crate::partition) fn record(&mut self, now: Instant, broker: BrokerId, wall: WallMs) {
+        self.reported.insert(broker, Now { mono: now, wall });
     }
 
     /// The time by which records may be deleted.
-    pub(super) fn agreed(&mut self, now: Now) -> Now {
+    pub(in crate::partition) fn agreed(&mut self, now: Now) -> Now {
         if planted::is(Bug::RetentionByOneClock) {
             return now;
         }
-        self.told.retain(|_, told| now.mono.since(told.mono) <= CLOCK_TRUSTED_FOR);
-        let others = self.told.values().map(|told| wall_at(*told, now.mono));
+        self.reported.retain(|_, reported| now.mono.since(reported.mono) <= CLOCK_TRUSTED_FOR);
+        let others = self.reported.values().map(|reported| wall_at(*reported, now.mono));
         let mut clocks: Vec<WallMs> = others.collect();
-        clocks.push(self.believe_own(now));
+        clocks.push(self.trusted_own(now));
         clocks.sort_unstable();
         Now { wall: clocks[(clocks.len() - 1) / 2], ..now }
     }
 
-    /// This broker's clock, or what it would show had it not been set ahead lately.
-    fn believe_own(&mut self, now: Now) -> WallMs {
+    /// This broker's wall clock time, without a recent forward jump.
+    fn trusted_own(&mut self, now: Now) -> WallMs {
         let expected = self.own.map_or(now.wall, |own| wall_at(own, now.mono));
         if now.wall.0.saturating_sub(expected.0) > millis(CLOCK_STEP_MAX) {
             let since = *self.ahead_since.get_or_insert(now.mono);
@@ -89,16 +89,16 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
     const YEAR_MS: i64 = 365 * 24 * 3600 * 1000;
 
-    /// So much time after the beginning, on a machine whose clock is so far off.
+    /// The time after `passed`, on a machine whose clock is off by `off_ms`.
     fn at(passed: Duration, off_ms: i64) -> Now {
         Now { mono: Instant::default() + passed, wall: WallMs(YEAR_MS + millis(passed) + off_ms) }
     }
 
-    /// How far off the time is that brokers with clocks like these agree on; the first one asks.
+    /// The error of the agreed time, given the error of each broker's clock. The first is the local one.
     fn agreed(off_ms: &[i64]) -> i64 {
         let mut clocks = Clocks::new(Instant::default());
         for (id, off_ms) in off_ms.iter().enumerate().skip(1) {
-            clocks.note(at(HOUR / 2, 0).mono, BrokerId(id as i32), at(HOUR / 2, *off_ms).wall);
+            clocks.record(at(HOUR / 2, 0).mono, BrokerId(id as i32), at(HOUR / 2, *off_ms).wall);
         }
         clocks.agreed(at(HOUR, off_ms[0])).wall.0 - at(HOUR, 0).wall.0
     }
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_alone_waits_before_it_believes_a_step_ahead() {
+    fn a_single_broker_ignores_a_forward_clock_jump_at_first() {
         let mut clocks = Clocks::new(Instant::default());
         assert_eq!(clocks.agreed(at(HOUR, 0)), at(HOUR, 0));
         for hours in [2, 3, 25] {
@@ -134,10 +134,10 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_not_heard_of_for_long_says_nothing() {
+    fn an_old_clock_report_is_ignored() {
         let mut clocks = Clocks::new(Instant::default());
         assert!(!clocks.are_compared(Instant::default()));
-        clocks.note(Instant::default(), BrokerId(2), at(Duration::ZERO, -YEAR_MS).wall);
+        clocks.record(Instant::default(), BrokerId(2), at(Duration::ZERO, -YEAR_MS).wall);
         assert!(clocks.are_compared(Instant::default()));
         let later = CLOCK_TRUSTED_FOR + Duration::from_secs(1);
         assert_eq!(clocks.agreed(at(later, 0)), at(later, 0));

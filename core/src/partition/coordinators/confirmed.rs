@@ -1,67 +1,78 @@
-//! Reads that must not come from a coordinator that has a successor. They wait for a roll call of its partition's followers.
+//! Reads that a deposed coordinator must not serve. They wait for a leadership check with the partition's followers.
 
 use highwater_wire::ErrorCode;
 
-use super::{Coordinator, Hosting, Partitions, answer};
+use super::{Coordinator, Host, HostedCoordinators, Hosting, respond};
 use crate::ids::PartitionId;
 use crate::limits::COORDINATOR_REQUESTS_MAX;
 use crate::outbox::Outbox;
-use crate::partition::leader::RollCall;
+use crate::partition::leader::LeadershipCheck;
 use crate::replicated::Origin;
 use crate::time::{Instant, Now};
 
-/// A read that waits.
+/// A read that waits for a leadership check.
 pub(super) struct Unconfirmed<M: Coordinator> {
-    call: RollCall,
+    check: LeadershipCheck,
     pub(super) deadline: Instant,
-    asked: (Origin, M::Request),
+    incoming: (Origin, M::Request),
     must_wait: bool,
 }
 
-impl Partitions {
-    /// As [`Self::ask_coordinator`], once it is known that no other broker coordinates.
-    pub(super) fn ask_confirmed<M: Coordinator>(
+impl HostedCoordinators {
+    /// Like [`Self::handle_call`], but only after a check that no other broker coordinates. Returns whether it started
+    /// a check: the caller must then respond to the followers' woken fetches.
+    #[must_use]
+    pub(super) fn handle_confirmed_call<M: Coordinator>(
         &mut self,
         now: Now,
         id: PartitionId,
-        asked: (Origin, M::Request),
+        incoming: (Origin, M::Request),
         must_wait: bool,
+        host: &mut Host<'_>,
         out: &mut Outbox,
-    ) {
-        let is_stopping = self.is_stopping();
-        let all = M::hosted_mut(&mut self.coordinators);
+    ) -> bool {
+        let is_stopping = self.is_stopping;
+        let all = M::hosted_mut(self);
         let Some(hosting) = all.by_partition.get_mut(&id).filter(|hosting| hosting.is_live() && !is_stopping) else {
-            return self.ask_coordinator::<M>(now, id, asked, must_wait, out);
+            self.handle_call::<M>(now, id, incoming, must_wait, host, out);
+            return false;
         };
         if hosting.unconfirmed.len() >= COORDINATOR_REQUESTS_MAX {
-            return answer::<M>(asked.0, M::error_response(&asked.1, ErrorCode::CoordinatorNotAvailable), out);
+            respond::<M>(incoming.0, M::error_response(&incoming.1, ErrorCode::CoordinatorNotAvailable), out);
+            return false;
         }
-        let leader = self.replicas.leaders.get_mut(&id).expect("only partitions that are led have a coordinator");
-        let (call, deadline) = (leader.roll_calls.begin(), now.mono + M::patience(&all.config));
-        hosting.unconfirmed.push_back(Unconfirmed { call, deadline, asked, must_wait });
-        self.watches.mark_appended(&leader.replica.watchers);
-        self.release_confirmed::<M>(now, id, out);
-        self.answer_changed_watches(now, out);
+        let leader = host.replicas.leaders.get_mut(&id).expect("only partitions that are led have a coordinator");
+        let (check, deadline) = (leader.leadership_checks.begin(), now.mono + M::timeout(&all.config));
+        hosting.unconfirmed.push_back(Unconfirmed { check, deadline, incoming, must_wait });
+        host.commit.wake_followers(leader);
+        self.release_confirmed::<M>(now, id, host, out);
+        true
     }
 
-    /// Passes on the reads whose roll call is complete.
-    pub(super) fn release_confirmed<M: Coordinator>(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
-        while let Some(hosting) = M::hosted_mut(&mut self.coordinators).by_partition.get_mut(&id)
+    /// Serves the reads whose leadership check is complete.
+    pub(super) fn release_confirmed<M: Coordinator>(
+        &mut self,
+        now: Now,
+        id: PartitionId,
+        host: &mut Host<'_>,
+        out: &mut Outbox,
+    ) {
+        while let Some(hosting) = M::hosted_mut(self).by_partition.get_mut(&id)
             && let Some(read) =
-                hosting.unconfirmed.pop_front_if(|read| self.replicas.leaders[&id].is_confirmed(read.call))
+                hosting.unconfirmed.pop_front_if(|read| host.replicas.leaders[&id].is_confirmed(read.check))
         {
-            self.ask_coordinator::<M>(now, id, read.asked, read.must_wait, out);
+            self.handle_call::<M>(now, id, read.incoming, read.must_wait, host, out);
         }
     }
 }
 
 impl<M: Coordinator> Hosting<M> {
-    /// Has the clients of the reads whose time is over look for the coordinator again.
-    pub(super) fn refuse_unconfirmed(&mut self, is_over: impl Fn(Instant) -> bool, out: &mut Outbox) {
-        while let Some(Unconfirmed { asked: (origin, request), .. }) =
+    /// Fails the reads that have timed out with NOT_COORDINATOR, so that their clients look up the coordinator again.
+    pub(super) fn reject_unconfirmed(&mut self, is_over: impl Fn(Instant) -> bool, out: &mut Outbox) {
+        while let Some(Unconfirmed { incoming: (origin, request), .. }) =
             self.unconfirmed.pop_front_if(|read| is_over(read.deadline))
         {
-            answer::<M>(origin, M::error_response(&request, ErrorCode::NotCoordinator), out);
+            respond::<M>(origin, M::error_response(&request, ErrorCode::NotCoordinator), out);
         }
     }
 }

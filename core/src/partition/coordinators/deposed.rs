@@ -1,14 +1,17 @@
-//! A [planted bug](crate::planted): a coordinator that goes on when another broker leads its partition.
+//! A [planted bug](crate::planted): a coordinator that keeps serving after another broker has become the leader.
 
 use bytes::Bytes;
 use highwater_wire::records::Batches;
 
-use super::{Coordinator, Hosting, Partitions, answer};
-use crate::ids::{Offset, PartitionId};
+use super::{Coordinator, HostedCoordinators, Hosting, respond};
+use crate::group::GroupCoordinator;
+use crate::ids::{BrokerId, Offset, PartitionId};
 use crate::outbox::Outbox;
+use crate::partition::replicas::Replicas;
 use crate::planted::{self, Bug};
 use crate::replicated::{Hosted, MachineLog, Unwritten};
 use crate::time::Now;
+use crate::txn::TxnCoordinator;
 
 /// See the [module](self).
 pub(super) struct Deposed<M: Coordinator> {
@@ -20,23 +23,28 @@ pub(super) struct Deposed<M: Coordinator> {
 struct Nowhere(Offset);
 
 impl<M: Coordinator> Deposed<M> {
-    pub(super) fn answer(&mut self, now: Now, request: &M::Request, out: &mut Outbox) {
+    pub(super) fn respond(&mut self, now: Now, request: &M::Request, out: &mut Outbox) {
         _ = self.hosted.handle(&mut self.log, now, request);
         self.hosted.commit(self.log.0);
-        self.hosted.take_released().into_iter().for_each(|(origin, response)| answer::<M>(origin, response, out));
+        self.hosted.take_released().into_iter().for_each(|(origin, response)| respond::<M>(origin, response, out));
     }
 }
 
-impl Partitions {
+impl HostedCoordinators {
     /// Keeps a coordinator that should end, until the next one begins here.
-    pub(super) fn maybe_coordinate_on<M: Coordinator>(&mut self, id: PartitionId) {
+    pub(in crate::partition) fn maybe_keep_deposed(&mut self, id: PartitionId, broker: BrokerId, replicas: &Replicas) {
+        self.maybe_keep::<GroupCoordinator>(id, broker, replicas);
+        self.maybe_keep::<TxnCoordinator>(id, broker, replicas);
+    }
+
+    fn maybe_keep<M: Coordinator>(&mut self, id: PartitionId, broker: BrokerId, replicas: &Replicas) {
         let leader = self.image.as_ref().and_then(|image| image.partition(id)?.leader);
-        let all = M::hosted_mut(&mut self.coordinators);
+        let all = M::hosted_mut(self);
         all.deposed.remove(&id);
-        let is_deposed = leader != Some(self.config.broker) && all.by_partition.get(&id).is_some_and(Hosting::is_live);
+        let is_deposed = leader != Some(broker) && all.by_partition.get(&id).is_some_and(Hosting::is_live);
         if is_deposed && planted::is(Bug::DeposedCoordinatorAnswers) {
             let hosted = all.by_partition.remove(&id).expect("it was found live").hosted;
-            let log = Nowhere(self.replicas.leaders[&id].replica.log.end_offset());
+            let log = Nowhere(replicas.leaders[&id].replica.log.end_offset());
             all.deposed.insert(id, Deposed { hosted, log });
         }
     }

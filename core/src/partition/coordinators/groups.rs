@@ -6,7 +6,7 @@ use std::time::Duration;
 use highwater_wire::ErrorCode;
 
 use super::machine::Coordinator;
-use super::{AllCoordinators, Coordinators, Hosting, answer};
+use super::{Coordinators, Host, HostedCoordinators, Hosting, respond};
 use crate::config::GroupConfig;
 use crate::disk::FileSlice;
 use crate::event::Event;
@@ -16,60 +16,70 @@ use crate::log::TransactionEnd;
 use crate::message::ShardMessage;
 use crate::metadata::{Image, OFFSETS_TOPIC};
 use crate::outbox::{Job, Outbox};
-use crate::partition::Partitions;
-use crate::partition::verification::Write;
 use crate::planted::{self, Bug};
 use crate::replicated::{Entry, Origin};
 use crate::time::Now;
 
-impl Partitions {
-    /// Takes a client's request to the coordinator in one partition.
-    pub fn handle_group_request(&mut self, now: Now, origin: Origin, id: PartitionId, ask: GroupAsk, out: &mut Outbox) {
-        let GroupAsk { client, is_behind, call } = ask;
-        let requires_stable = matches!(*call, GroupCall::OffsetFetch { requires_stable: true, .. });
-        let request = GroupRequest::Call { origin, entropy: self.coordinators.entropy(), client, call };
-        if let Some((producer, transaction)) = request.transaction() {
-            let transaction = transaction.clone();
-            return self.write_in_transaction(now, (id, producer), transaction, Write::Offsets(origin, request), out);
-        }
-        match requires_stable && !planted::is(Bug::ReadWithoutRollCall) {
-            true => self.ask_confirmed::<GroupCoordinator>(now, id, (origin, request), is_behind, out),
-            false => self.ask_coordinator::<GroupCoordinator>(now, id, (origin, request), is_behind, out),
-        }
+impl HostedCoordinators {
+    /// Turns a client's call into a request for a group coordinator, with the random bits that the decision may need.
+    pub(in crate::partition) fn group_request(
+        &mut self,
+        origin: Origin,
+        GroupAsk { client, call, .. }: GroupAsk,
+    ) -> GroupRequest {
+        GroupRequest::Call { origin, entropy: self.entropy(), client, call }
     }
 
-    /// Commits offsets in a transaction, or refuses them, once it is known whether the transaction has this partition.
+    /// Handles a request that is not part of a transaction. Returns whether it started a leadership check.
+    #[must_use]
+    pub(in crate::partition) fn handle_group_request(
+        &mut self,
+        now: Now,
+        id: PartitionId,
+        incoming: (Origin, GroupRequest),
+        must_wait: bool,
+        host: &mut Host<'_>,
+        out: &mut Outbox,
+    ) -> bool {
+        let requires_stable = matches!(call_of(&incoming.1), GroupCall::OffsetFetch { requires_stable: true, .. });
+        if requires_stable && !planted::is(Bug::ReadWithoutRollCall) {
+            return self.handle_confirmed_call::<GroupCoordinator>(now, id, incoming, must_wait, host, out);
+        }
+        self.handle_call::<GroupCoordinator>(now, id, incoming, must_wait, host, out);
+        false
+    }
+
+    /// Commits or rejects transactional offsets, according to the verdict of their verification.
     pub(in crate::partition) fn commit_verified(
         &mut self,
         now: Now,
         id: PartitionId,
-        asked: (Origin, GroupRequest),
+        incoming: (Origin, GroupRequest),
         verdict: Result<(), ErrorCode>,
+        host: &mut Host<'_>,
         out: &mut Outbox,
     ) {
         let error = match verdict {
-            Ok(()) => return self.ask_coordinator::<GroupCoordinator>(now, id, asked, false, out),
+            Ok(()) => return self.handle_call::<GroupCoordinator>(now, id, incoming, false, host, out),
             Err(ErrorCode::NotLeaderOrFollower | ErrorCode::KafkaStorageError) => ErrorCode::NotCoordinator,
             Err(ErrorCode::NotEnoughReplicas) => ErrorCode::CoordinatorNotAvailable,
             Err(error) => error,
         };
-        answer::<GroupCoordinator>(asked.0, call_of(&asked.1).error_response(error), out);
+        respond::<GroupCoordinator>(incoming.0, call_of(&incoming.1).error_response(error), out);
     }
-}
 
-impl AllCoordinators {
-    /// The groups of every coordinator that has read its log.
+    /// The groups of every coordinator that has loaded its log.
     pub(in crate::partition) fn known_groups(&self) -> Vec<KnownGroups> {
         let live = self.groups.by_partition.values().filter(|hosting| hosting.is_live());
         live.filter_map(|hosting| hosting.hosted.view().cloned()).collect()
     }
 
-    /// Whether a marker in this partition would pass its coordinator by.
+    /// Whether the partition's group coordinator is still loading, and would miss a marker that is appended now.
     pub(in crate::partition) fn is_loading_groups(&self, id: PartitionId) -> bool {
         self.groups.by_partition.get(&id).is_some_and(|hosting| !hosting.is_live())
     }
 
-    /// A marker was appended at `offset`: the partition's groups take it over, if it has any.
+    /// Applies the marker at `offset` to the partition's group coordinator, if it has one.
     pub(in crate::partition) fn note_marker(
         &mut self,
         id: PartitionId,
@@ -95,11 +105,11 @@ impl Coordinator for GroupCoordinator {
         Some(GroupRequest::Image(image))
     }
 
-    fn hosted(all: &AllCoordinators) -> &Coordinators<Self> {
+    fn hosted(all: &HostedCoordinators) -> &Coordinators<Self> {
         &all.groups
     }
 
-    fn hosted_mut(all: &mut AllCoordinators) -> &mut Coordinators<Self> {
+    fn hosted_mut(all: &mut HostedCoordinators) -> &mut Coordinators<Self> {
         &mut all.groups
     }
 
@@ -107,7 +117,7 @@ impl Coordinator for GroupCoordinator {
         Self::new(Arc::clone(config), image)
     }
 
-    fn patience(config: &GroupConfig) -> Duration {
+    fn timeout(config: &GroupConfig) -> Duration {
         config.offsets_commit_timeout
     }
 
@@ -137,6 +147,6 @@ impl Coordinator for GroupCoordinator {
 }
 
 fn call_of(request: &GroupRequest) -> &GroupCall {
-    let GroupRequest::Call { call, .. } = request else { unreachable!("only clients wait for answers") };
+    let GroupRequest::Call { call, .. } = request else { unreachable!("only clients wait for responses") };
     call
 }

@@ -1,11 +1,12 @@
-//! What makes a machine a coordinator. Another kind of them is a machine, this for it, and its place in [`AllCoordinators`].
+//! The interface of a hosted coordinator. A new kind needs a state machine, this trait, and a field in
+//! [`HostedCoordinators`].
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_wire::ErrorCode;
 
-use super::{AllCoordinators, Coordinators};
+use super::{Coordinators, HostedCoordinators};
 use crate::disk::FileSlice;
 use crate::event::Event;
 use crate::ids::{PartitionId, Ticket};
@@ -14,51 +15,51 @@ use crate::metadata::Image;
 use crate::outbox::Job;
 use crate::replicated::StateMachine;
 
-/// A machine that coordinates something from one partition of an internal topic.
+/// A state machine that coordinates from one partition of an internal topic.
 pub(in crate::partition) trait Coordinator: StateMachine + Sized {
-    /// What it goes by.
+    /// Its configuration.
     type Config;
 
     /// The topic whose partitions are its logs.
     const TOPIC: &'static str;
 
-    /// The time of [`poll_timeout`](StateMachine::poll_timeout) has come.
+    /// The request for the timeout from [`poll_timeout`](StateMachine::poll_timeout).
     const TIMEOUT: Self::Request;
 
-    /// The whole log has been applied.
+    /// The request that follows the replay of the whole log.
     const LOADED: Self::Request;
 
-    /// The cluster's metadata has changed; none if the machine does not go by them.
+    /// The request for a new metadata image. `None` if this kind does not use metadata.
     fn image(image: Arc<Image>) -> Option<Self::Request>;
 
-    /// Its log in this partition may be committed further than before.
-    fn note_commit(_: &mut AllCoordinators, _: PartitionId) {}
+    /// Called when the partition's committed offset may have advanced.
+    fn note_commit(_: &mut HostedCoordinators, _: PartitionId) {}
 
-    /// Where a shard keeps those of this kind.
-    fn hosted(all: &AllCoordinators) -> &Coordinators<Self>;
+    /// The shard's coordinators of this kind.
+    fn hosted(all: &HostedCoordinators) -> &Coordinators<Self>;
 
-    /// The same, to change them.
-    fn hosted_mut(all: &mut AllCoordinators) -> &mut Coordinators<Self>;
+    /// The same, mutably.
+    fn hosted_mut(all: &mut HostedCoordinators) -> &mut Coordinators<Self>;
 
-    /// One that knows nothing yet. It is ready once its log and then [`LOADED`](Self::LOADED) have been handled.
+    /// Creates an empty coordinator. It is ready once it has handled its log and then [`LOADED`](Self::LOADED).
     fn begin(config: &Arc<Self::Config>, image: Arc<Image>) -> Self;
 
-    /// How long an answer waits for its commit.
-    fn patience(config: &Self::Config) -> Duration;
+    /// How long a response may wait for its commit.
+    fn timeout(config: &Self::Config) -> Duration;
 
-    /// What has happened since this was last asked. A decision that is not committed may be among it.
+    /// The events since the last call. They may include decisions that are not committed.
     fn take_events(&mut self) -> Vec<Event>;
 
-    /// Answers a request that only looks, from what is committed; none if it wants something else.
+    /// Serves a read-only request from the committed state. `None` for other requests.
     fn read(view: &Self::View, request: &Self::Request) -> Option<Self::Response>;
 
-    /// The answer to a client that says nothing but `error`.
+    /// A response that carries only `error`.
     fn error_response(request: &Self::Request, error: ErrorCode) -> Self::Response;
 
-    /// The answer on its way to the shard that has asked.
+    /// The message that carries a response to the requesting shard.
     fn message(ticket: Ticket, response: Self::Response) -> ShardMessage;
 
-    /// Reads a part of its log.
+    /// The job that reads a part of its log.
     fn load(slices: Vec<FileSlice>) -> Job;
 
     /// Asserts its invariants.

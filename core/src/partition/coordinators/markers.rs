@@ -1,39 +1,40 @@
-//! Brings the markers of decided transactions to their partitions, whichever broker leads those by then.
+//! Delivers the markers of decided transactions to the current leaders of their partitions.
 //!
-//! A delivery goes in rounds: one request to each leader of a partition that still lacks the marker. When none is left, the
-//! coordinator hears of it. A delivery ends with its coordinator; the next one finds the decision in the log and begins again.
+//! Each attempt sends one request to every leader of a partition that still lacks the marker. When none is left, the
+//! coordinator completes the transaction. A delivery ends with its coordinator; the next coordinator finds the decision
+//! in the log and starts again.
 //!
 //! Invariants:
-//! * No marker leaves before its decision is committed.
-//! * A delivery is due at some time, or has requests on their way.
+//! * No marker is sent before its decision is committed.
+//! * A delivery is scheduled, or has requests in flight.
 
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use highwater_wire::records::ControlType;
 use highwater_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
 use highwater_wire::{ErrorCode, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
-use super::{AllCoordinators, Occasion};
+use super::{EarlyCall, Host, HostedCoordinators, Trigger};
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId};
 use crate::limits::COORDINATOR_RETRY;
 use crate::metadata::Image;
 use crate::metadata::features::TRANSACTIONS_BUMP_EPOCHS;
 use crate::outbox::Outbox;
-use crate::partition::Partitions;
-use crate::partition::errands::{Errand, Purpose};
+use crate::partition::replicas::Replicas;
+use crate::partition::{TxnRpc, TxnRpcPurpose};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now, Reason};
 use crate::txn::{PartitionNames, TxnCoordinator, TxnRequest};
 
-/// The pause after a first round that has failed; it doubles up to [`COORDINATOR_RETRY`].
+/// The backoff after the first failed attempt. It doubles up to [`COORDINATOR_RETRY`].
 const BACKOFF: Duration = Duration::from_millis(10);
 
 /// A coordinator's partition, and the offset of a decision in it.
 type Key = (PartitionId, Offset);
 
-/// Names a delivery across the coordinators that a partition has had.
+/// Identifies a delivery across the successive coordinators of a partition.
 #[derive(Clone, Copy, Debug)]
 pub struct DeliveryId(Key, LeaderEpoch);
 
@@ -45,14 +46,14 @@ pub(super) struct Deliveries {
 }
 
 struct Delivery {
-    lacking: PartitionNames,
-    /// Requests of this round without an answer.
-    unanswered: usize,
+    remaining: PartitionNames,
+    /// The requests of this attempt that are in flight.
+    pending: usize,
     backoff: Duration,
 }
 
-impl AllCoordinators {
-    /// Begins to deliver what a coordinator has decided, as far as that is committed.
+impl HostedCoordinators {
+    /// Starts the deliveries for a coordinator's committed decisions.
     pub(super) fn begin_deliveries(&mut self, id: PartitionId) {
         let Some(hosting) = self.transactions.by_partition.get(&id).filter(|hosting| hosting.is_live()) else { return };
         let (machine, committed) = (hosting.hosted.machine(), hosting.hosted.committed());
@@ -61,63 +62,73 @@ impl AllCoordinators {
         {
             if let Entry::Vacant(place) = self.deliveries.all.entry((id, decision)) {
                 let (state, _) = machine.decided_at(decision).expect("it was listed");
-                place.insert(Delivery { lacking: state.partitions.clone(), unanswered: 0, backoff: BACKOFF });
+                place.insert(Delivery { remaining: state.partitions.clone(), pending: 0, backoff: BACKOFF });
                 self.deliveries.due.insert((Instant(0), (id, decision)));
             }
         }
     }
-}
 
-impl Partitions {
-    /// Begins the rounds that are due, and completes the transactions that need none.
-    pub(in crate::partition) fn deliver_markers(&mut self, now: Now, errands: &mut Vec<Errand>, out: &mut Outbox) {
-        while out.halt.is_none()
-            && let Some(key) = self.coordinators.deliveries.take_due(now.mono)
-        {
-            let id = DeliveryId(key, self.replicas.leaders[&key.0].state().leader_epoch);
-            let marker = self.marker_of(id);
-            let image = self.image.as_ref().expect("partitions are led by what an image says");
-            let delivery = self.coordinators.deliveries.all.get_mut(&key).expect("it was due");
-            // A topic that was deleted needs no marker.
-            delivery.lacking = delivery.lacking.iter().filter(|name| image.partition_named(*name).is_some()).collect();
-            for (to, topics) in by_leader(image, &delivery.lacking) {
-                let request = WriteTxnMarkersRequest { markers: vec![WritableTxnMarker { topics, ..marker.clone() }] };
-                errands.push(Errand { to, request: request.into(), purpose: Purpose::Markers(id) });
-                delivery.unanswered += 1;
-            }
-            if delivery.is_done() {
-                self.complete(now, key, out);
-            } else if delivery.unanswered == 0 {
-                self.coordinators.deliveries.put_off(now.mono, key);
-            }
-        }
+    /// Takes the next delivery that is due, for [`Self::deliver`].
+    pub(in crate::partition) fn take_due_delivery(&mut self, now: Instant) -> Option<Key> {
+        self.deliveries.take_due(now)
     }
 
-    /// Takes a leader's answer, or its loss.
+    /// Sends the markers that a delivery still lacks. If there are none, completes its transaction, and returns the
+    /// calls that waited for that.
+    pub(in crate::partition) fn deliver(
+        &mut self,
+        now: Now,
+        key: Key,
+        rpcs: &mut Vec<TxnRpc>,
+        host: &mut Host<'_>,
+        out: &mut Outbox,
+    ) -> VecDeque<EarlyCall> {
+        let id = DeliveryId(key, host.replicas.leaders[&key.0].state().leader_epoch);
+        let marker = self.marker_of(id);
+        let image = self.image.as_ref().expect("leadership comes from an image");
+        let delivery = self.deliveries.all.get_mut(&key).expect("it was due");
+        // A topic that was deleted needs no marker.
+        delivery.remaining = delivery.remaining.iter().filter(|name| image.partition_named(*name).is_some()).collect();
+        for (to, topics) in by_leader(image, &delivery.remaining) {
+            let request = WriteTxnMarkersRequest { markers: vec![WritableTxnMarker { topics, ..marker.clone() }] };
+            rpcs.push(TxnRpc { to, request: request.into(), purpose: TxnRpcPurpose::Markers(id) });
+            delivery.pending += 1;
+        }
+        if delivery.is_done() {
+            return self.complete(now, key, host, out);
+        }
+        if delivery.pending == 0 {
+            self.deliveries.postpone(now.mono, key);
+        }
+        VecDeque::new()
+    }
+
+    /// Handles a leader's response. `None` if the request has failed.
     pub(in crate::partition) fn handle_delivered(
         &mut self,
         now: Now,
         DeliveryId(key, epoch): DeliveryId,
         response: Option<WriteTxnMarkersResponse>,
+        replicas: &Replicas,
     ) {
-        let is_current = self.replicas.leaders.get(&key.0).is_some_and(|leader| leader.state().leader_epoch == epoch);
-        let deliveries = &mut self.coordinators.deliveries;
+        let is_current = replicas.leaders.get(&key.0).is_some_and(|leader| leader.state().leader_epoch == epoch);
+        let deliveries = &mut self.deliveries;
         let Some(delivery) = deliveries.all.get_mut(&key).filter(|_| is_current) else { return };
-        let settled = response.as_ref().map(settled).unwrap_or_default();
-        delivery.lacking = delivery.lacking.iter().filter(|name| !settled.contains(*name)).collect();
-        delivery.unanswered -= 1;
-        if delivery.unanswered > 0 {
+        let completed = response.as_ref().map(completed).unwrap_or_default();
+        delivery.remaining = delivery.remaining.iter().filter(|name| !completed.contains(*name)).collect();
+        delivery.pending -= 1;
+        if delivery.pending > 0 {
             return;
         }
         if !delivery.is_done() && !planted::is(Bug::MarkersNotRetried) {
-            return deliveries.put_off(now.mono, key);
+            return deliveries.postpone(now.mono, key);
         }
-        delivery.lacking = PartitionNames::default();
+        delivery.remaining = PartitionNames::default();
         deliveries.due.insert((now.mono, key));
     }
 
     fn marker_of(&self, DeliveryId((partition, decision), epoch): DeliveryId) -> WritableTxnMarker {
-        let decided = self.coordinators.live_txn(partition).and_then(|machine| machine.decided_at(decision));
+        let decided = self.live_txn(partition).and_then(|machine| machine.decided_at(decision));
         let (state, control) = decided.expect("a delivery ends with its transaction or its coordinator");
         WritableTxnMarker {
             producer_id: state.producer.id.0,
@@ -130,15 +141,21 @@ impl Partitions {
         }
     }
 
-    fn complete(&mut self, now: Now, key @ (partition, decision): Key, out: &mut Outbox) {
-        self.decide::<TxnCoordinator>(now, partition, Occasion::Own, TxnRequest::MarkersWritten(decision), out);
-        let is_unwritten =
-            self.coordinators.live_txn(partition).is_some_and(|machine| machine.decided_at(decision).is_some());
+    fn complete(
+        &mut self,
+        now: Now,
+        key @ (partition, decision): Key,
+        host: &mut Host<'_>,
+        out: &mut Outbox,
+    ) -> VecDeque<EarlyCall> {
+        self.decide::<TxnCoordinator>(now, partition, Trigger::Own, TxnRequest::MarkersWritten(decision), host, out);
+        let is_unwritten = self.live_txn(partition).is_some_and(|machine| machine.decided_at(decision).is_some());
         if is_unwritten {
-            return self.coordinators.deliveries.put_off(now.mono, key);
+            self.deliveries.postpone(now.mono, key);
+            return VecDeque::new();
         }
-        self.coordinators.deliveries.all.remove(&key);
-        self.release_early_calls(now, partition, decision, out);
+        self.deliveries.all.remove(&key);
+        self.take_early_calls(partition, decision)
     }
 }
 
@@ -147,8 +164,8 @@ impl Deliveries {
         self.due.first().map(|(at, _)| (*at, "markers"))
     }
 
-    /// The coordinator in a partition has ended.
-    pub(super) fn call_off(&mut self, id: PartitionId) {
+    /// Cancels the deliveries of a coordinator that has ended.
+    pub(super) fn cancel(&mut self, id: PartitionId) {
         self.all.retain(|key, _| key.0 != id);
         self.due.retain(|(_, key)| key.0 != id);
     }
@@ -158,7 +175,7 @@ impl Deliveries {
         self.due.pop_first().map(|(_, key)| key)
     }
 
-    fn put_off(&mut self, now: Instant, key: Key) {
+    fn postpone(&mut self, now: Instant, key: Key) {
         let delivery = self.all.get_mut(&key).expect("the caller has it");
         self.due.insert((now + delivery.backoff, key));
         delivery.backoff = (delivery.backoff * 2).min(COORDINATOR_RETRY);
@@ -167,11 +184,11 @@ impl Deliveries {
 
 impl Delivery {
     fn is_done(&self) -> bool {
-        self.lacking.iter().next().is_none()
+        self.remaining.iter().next().is_none()
     }
 }
 
-/// What to ask of each broker. Partitions without a leader wait for another round.
+/// The partitions to request from each broker. Partitions without a leader wait for the next attempt.
 fn by_leader(image: &Image, partitions: &PartitionNames) -> BTreeMap<BrokerId, Vec<WritableTxnMarkerTopic>> {
     let mut leaders = BTreeMap::<_, Vec<WritableTxnMarkerTopic>>::new();
     for (name, index) in partitions.iter() {
@@ -191,8 +208,8 @@ fn by_leader(image: &Image, partitions: &PartitionNames) -> BTreeMap<BrokerId, V
     leaders
 }
 
-/// The partitions that have taken the marker, or in which the producer is past it.
-fn settled(response: &WriteTxnMarkersResponse) -> PartitionNames {
+/// The partitions that have written the marker, or in which the producer already has a newer epoch.
+fn completed(response: &WriteTxnMarkersResponse) -> PartitionNames {
     let codes = [ErrorCode::None, ErrorCode::InvalidProducerEpoch].map(ErrorCode::code);
     let topics = response.markers.iter().flat_map(|marker| &marker.topics);
     topics

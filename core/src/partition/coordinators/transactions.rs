@@ -1,10 +1,11 @@
-//! Coordinators of transactions, hosted by the leaders of `__transaction_state`.
+//! Transaction coordinators, hosted by the leaders of `__transaction_state`.
 //!
-//! A call takes one of three ways:
-//! * If its producer's last transaction waits for markers, so does the call. Kafka would have the producer come back after a pause.
-//! * If it changes something, the commit of its record shows that no other broker coordinates.
-//! * If it changes nothing, a roll call must show that. Otherwise a deposed coordinator could take the EndTxn of a transaction that it
-//!   has never heard of for a repetition of the last one that it knows, and confirm it.
+//! A call takes one of three paths:
+//! * If its producer's previous transaction waits for markers, the call waits too. Kafka makes the producer retry
+//!   instead.
+//! * If it changes state, the commit of its record proves that no other broker coordinates.
+//! * If it changes nothing, a leadership check must prove that. Otherwise a deposed coordinator could mistake the
+//!   EndTxn of a transaction that it does not know for a retry of the last one that it knows, and acknowledge it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use std::time::Duration;
 
 use highwater_wire::ErrorCode;
 
-use super::{AllCoordinators, Coordinator, Coordinators, answer};
+use super::{Coordinator, Coordinators, Host, HostedCoordinators, respond};
 use crate::config::TransactionConfig;
 use crate::disk::FileSlice;
 use crate::event::Event;
@@ -21,7 +22,6 @@ use crate::limits::{TRANSACTION_END_WAIT_MAX, TRANSACTION_WRITE_WAIT_MAX, UNCOMM
 use crate::message::ShardMessage;
 use crate::metadata::{Image, TRANSACTIONS_TOPIC};
 use crate::outbox::{Job, Outbox};
-use crate::partition::Partitions;
 use crate::replicated::{Origin, StateMachine};
 use crate::time::{Instant, Now, Reason};
 use crate::txn::{KnownTransactions, TransactionalId, TxnAnswer, TxnCall, TxnCoordinator, TxnRequest, TxnResponse};
@@ -30,75 +30,95 @@ use crate::txn::{KnownTransactions, TransactionalId, TxnAnswer, TxnCall, TxnCoor
 #[derive(Default)]
 pub(super) struct EarlyCalls(VecDeque<EarlyCall>);
 
-struct EarlyCall {
+/// A call that arrived before the markers of its producer's previous transaction were written.
+pub(in crate::partition) struct EarlyCall {
     partition: PartitionId,
     decision: Offset,
     deadline: Instant,
-    asked: (Origin, TxnRequest),
+    incoming: (Origin, TxnRequest),
 }
 
-impl Partitions {
-    /// Takes a request to the coordinator of transactions in one partition.
-    pub fn handle_txn_request(
+impl HostedCoordinators {
+    /// Handles a request to the transaction coordinator of a partition. Returns whether it started a leadership check.
+    #[must_use]
+    pub(in crate::partition) fn handle_txn_request(
         &mut self,
         now: Now,
         origin: Origin,
         partition: PartitionId,
         (id, call): (TransactionalId, TxnCall),
+        host: &mut Host<'_>,
         out: &mut Outbox,
-    ) {
+    ) -> bool {
         if self.lacks_partition_of(&call) {
-            return answer::<TxnCoordinator>(origin, Err(ErrorCode::CoordinatorLoadInProgress), out);
+            respond::<TxnCoordinator>(origin, Err(ErrorCode::CoordinatorLoadInProgress), out);
+            return false;
         }
-        let decision = self.coordinators.live_txn(partition).and_then(|machine| machine.decision_of(&id));
-        let may_wait = self.coordinators.early.0.len() < UNCOMMITTED_DECISIONS_MAX && !self.is_stopping();
-        let only_looks = matches!(call, TxnCall::Look);
-        let asked = (origin, TxnRequest::Call(origin, id, call));
+        let decision = self.live_txn(partition).and_then(|machine| machine.decision_of(&id));
+        let may_wait = self.early.0.len() < UNCOMMITTED_DECISIONS_MAX && !self.is_stopping;
+        let is_read_only = matches!(call, TxnCall::Look);
+        let incoming = (origin, TxnRequest::Call(origin, id, call));
         match decision {
-            _ if only_looks => self.ask_coordinator::<TxnCoordinator>(now, partition, asked, false, out),
-            Some(decision) if may_wait => self.coordinators.early.0.push_back(EarlyCall {
+            _ if is_read_only => self.handle_call::<TxnCoordinator>(now, partition, incoming, false, host, out),
+            Some(decision) if may_wait => self.early.0.push_back(EarlyCall {
                 partition,
                 decision,
                 deadline: now.mono + TRANSACTION_END_WAIT_MAX,
-                asked,
+                incoming,
             }),
-            Some(_) | None => self.ask_txn(now, partition, asked, out),
+            Some(_) | None => return self.handle_txn_call(now, partition, incoming, host, out),
         }
+        false
     }
 
-    /// Passes on the calls that have waited for the markers of a decision.
-    pub(super) fn release_early_calls(&mut self, now: Now, partition: PartitionId, decision: Offset, out: &mut Outbox) {
-        for call in self.coordinators.early.take(|call| (call.partition, call.decision) == (partition, decision)) {
-            self.ask_txn(now, partition, call.asked, out);
-        }
+    /// Takes the calls that waited for the markers of a decision.
+    pub(super) fn take_early_calls(&mut self, partition: PartitionId, decision: Offset) -> VecDeque<EarlyCall> {
+        self.early.take(|call| (call.partition, call.decision) == (partition, decision))
     }
 
-    /// Passes on those that have waited for too long.
-    pub(super) fn give_up_early_calls(&mut self, now: Now, out: &mut Outbox) {
-        while let Some(call) = self.coordinators.early.0.pop_front_if(|call| call.deadline <= now.mono) {
-            self.ask_txn(now, call.partition, call.asked, out);
-        }
+    /// Takes the oldest call if its wait for markers has timed out.
+    pub(in crate::partition) fn take_overdue_call(&mut self, now: Instant) -> Option<EarlyCall> {
+        self.early.0.pop_front_if(|call| call.deadline <= now)
     }
 
-    fn ask_txn(&mut self, now: Now, id: PartitionId, asked: (Origin, TxnRequest), out: &mut Outbox) {
-        let decision = self.coordinators.live_txn(id).map(|machine| machine.decide(self.clocks.agreed(now), &asked.1));
-        match decision.is_some_and(|decision| decision.records.is_empty()) {
-            true => self.ask_confirmed::<TxnCoordinator>(now, id, asked, false, out),
-            false => self.ask_coordinator::<TxnCoordinator>(now, id, asked, false, out),
-        }
+    /// Handles a call that no longer waits for markers. Returns whether it started a leadership check.
+    #[must_use]
+    pub(in crate::partition) fn resume_call(
+        &mut self,
+        now: Now,
+        call: EarlyCall,
+        host: &mut Host<'_>,
+        out: &mut Outbox,
+    ) -> bool {
+        self.handle_txn_call(now, call.partition, call.incoming, host, out)
     }
 
-    /// Whether a leader asks for a partition that this shard has not heard of yet. It would count as deleted, and get no marker.
+    fn handle_txn_call(
+        &mut self,
+        now: Now,
+        id: PartitionId,
+        incoming: (Origin, TxnRequest),
+        host: &mut Host<'_>,
+        out: &mut Outbox,
+    ) -> bool {
+        let decision = self.live_txn(id).map(|machine| machine.decide(host.clocks.agreed(now), &incoming.1));
+        if decision.is_some_and(|decision| decision.records.is_empty()) {
+            return self.handle_confirmed_call::<TxnCoordinator>(now, id, incoming, false, host, out);
+        }
+        self.handle_call::<TxnCoordinator>(now, id, incoming, false, host, out);
+        false
+    }
+
+    /// Whether a call names a partition that is not in this shard's image yet. It would count as deleted, and get no
+    /// marker.
     fn lacks_partition_of(&self, call: &TxnCall) -> bool {
         let (TxnCall::Verify { partitions, .. } | TxnCall::Add { partitions, bumps_epoch: true, .. }) = call else {
             return false;
         };
         self.image.as_ref().is_none_or(|image| partitions.iter().any(|name| image.partition_named(name).is_none()))
     }
-}
 
-impl AllCoordinators {
-    /// The coordinator of transactions in a partition, if it has read its log.
+    /// The transaction coordinator of a partition, if it has loaded its log.
     pub(super) fn live_txn(&self, id: PartitionId) -> Option<&TxnCoordinator> {
         self.transactions
             .by_partition
@@ -113,15 +133,15 @@ impl EarlyCalls {
         self.0.front().map(|call| (call.deadline, "a call that waits for markers"))
     }
 
-    /// Has the clients of coordinators that end look for the next.
-    pub(super) fn refuse(&mut self, ends: impl Fn(PartitionId) -> bool, out: &mut Outbox) {
+    /// Fails the calls of coordinators that end with NOT_COORDINATOR.
+    pub(super) fn reject(&mut self, ends: impl Fn(PartitionId) -> bool, out: &mut Outbox) {
         for call in self.take(|call| ends(call.partition)) {
-            answer::<TxnCoordinator>(call.asked.0, Err(ErrorCode::NotCoordinator), out);
+            respond::<TxnCoordinator>(call.incoming.0, Err(ErrorCode::NotCoordinator), out);
         }
     }
 
-    fn take(&mut self, is_meant: impl Fn(&EarlyCall) -> bool) -> VecDeque<EarlyCall> {
-        let (taken, left) = self.0.drain(..).partition(is_meant);
+    fn take(&mut self, matches: impl Fn(&EarlyCall) -> bool) -> VecDeque<EarlyCall> {
+        let (taken, left) = self.0.drain(..).partition(matches);
         self.0 = left;
         taken
     }
@@ -138,15 +158,15 @@ impl Coordinator for TxnCoordinator {
         None
     }
 
-    fn note_commit(all: &mut AllCoordinators, id: PartitionId) {
+    fn note_commit(all: &mut HostedCoordinators, id: PartitionId) {
         all.begin_deliveries(id);
     }
 
-    fn hosted(all: &AllCoordinators) -> &Coordinators<Self> {
+    fn hosted(all: &HostedCoordinators) -> &Coordinators<Self> {
         &all.transactions
     }
 
-    fn hosted_mut(all: &mut AllCoordinators) -> &mut Coordinators<Self> {
+    fn hosted_mut(all: &mut HostedCoordinators) -> &mut Coordinators<Self> {
         &mut all.transactions
     }
 
@@ -154,7 +174,7 @@ impl Coordinator for TxnCoordinator {
         Self::new(**config)
     }
 
-    fn patience(_: &TransactionConfig) -> Duration {
+    fn timeout(_: &TransactionConfig) -> Duration {
         TRANSACTION_WRITE_WAIT_MAX
     }
 

@@ -1,113 +1,120 @@
-//! Group commit: one sync covers every batch that the shard accepted since the previous one, and does not write `ahead`.
+//! Group commit: one fsync covers every batch that the shard has accepted since the previous one and that bypasses the
+//! WAL.
 //!
-//! There is at most one sync in flight; whatever is accepted meanwhile shares the next. Each sync also writes down how
-//! far the previous one reached (the recovery point), so that damage below that mark is never taken for a torn tail.
+//! At most one fsync is in flight, and everything accepted meanwhile shares the next. Each fsync also records how far
+//! the previous one reached (the recovery point), so that corruption below that offset is never mistaken for a torn
+//! tail.
 //!
-//! A sync costs the same CPU time for a kilobyte as for a hundred, so bulk traffic gathers for a while before the next
-//! one: where much was accepted while a sync ran, more is on its way. Whoever sends little or waits for each answer never
-//! meets that rule, since nothing much has come by the time the sync ends. Shards meet on a grid of time, since a request
-//! waits for the last of them.
+//! An fsync costs the same CPU time for one kilobyte as for a hundred, so bulk traffic lingers before the next one: if
+//! much was accepted while an fsync ran, more is likely to come. A producer that sends little, or waits for each
+//! response, never triggers this. The shards align their fsyncs on a time grid, because a request waits for the slowest
+//! of them.
 //!
 //! Invariants:
-//! * Syncs end in the order in which they were asked for.
-//! * A partition's synced offset moves only when a sync that was asked for later than its bytes were written has ended.
+//! * Fsyncs complete in the order in which they were submitted.
+//! * A partition's synced offset advances only on completion of an fsync that was submitted after the bytes were
+//!   written.
 
 use std::collections::BTreeSet;
 
-use super::fetch::WatchId;
 use crate::disk::LogPath;
 use crate::disk::Pin;
 use crate::ids::{Offset, PartitionId, SyncToken};
 use crate::limits::{SYNC_BULK_BYTES, SYNC_GATHERED_BYTES_MAX, SYNC_INTERVAL_UNDER_BULK};
 use crate::measure::Histogram;
 use crate::outbox::SyncRequest;
+use crate::partition::requests::Caller;
 use crate::time::Instant;
 
-/// What of a shard is not durable yet, and what is on its way.
+/// What a shard's next fsync must cover, and the fsync in flight.
 #[derive(Default)]
-pub(super) struct SyncLane {
+pub(in crate::partition) struct SyncLane {
     dirty: BTreeSet<PartitionId>,
     directories: BTreeSet<LogPath>,
-    told: Vec<WatchId>,
+    waiters: Vec<Caller>,
     in_flight: Option<InFlight>,
     next_token: SyncToken,
-    /// Bytes accepted since the last sync was asked for.
+    /// Bytes accepted since the last fsync was submitted.
     bytes: u64,
-    /// When that was.
-    asked_at: Instant,
-    /// Whether much was accepted while it ran.
+    /// When the last fsync was submitted.
+    submitted_at: Instant,
+    /// Whether much was accepted while the last fsync ran.
     is_bulk: bool,
-    /// Whether something waits for the next sync that bytes to come would not wait with: a follower fetches no more
-    /// before its last bytes are durable.
+    /// Whether the next fsync must not linger. A follower, for example, fetches nothing more until its data is durable.
     is_awaited: bool,
-    /// How long syncs have taken.
-    pub(super) times: Histogram,
+    /// The durations of fsyncs.
+    latencies: Histogram,
 }
 
-/// A sync that was asked for.
-pub(super) struct InFlight {
+/// An fsync that was submitted.
+pub(in crate::partition) struct InFlight {
     token: SyncToken,
     /// How far it reaches in each partition.
-    pub(super) reached: Vec<(PartitionId, Offset)>,
-    /// Who is to be told of its end.
-    pub(super) told: Vec<WatchId>,
+    pub(in crate::partition) reached: Vec<(PartitionId, Offset)>,
+    /// The requests that wait for its completion.
+    pub(in crate::partition) waiters: Vec<Caller>,
 }
 
 impl SyncLane {
-    /// Takes note that a partition has something to sync.
-    pub(super) fn mark_dirty(&mut self, partition: PartitionId) {
+    /// The durations of fsyncs.
+    pub(in crate::partition) fn latencies(&self) -> &Histogram {
+        &self.latencies
+    }
+
+    /// Adds a partition to the next fsync.
+    pub(in crate::partition) fn mark_dirty(&mut self, partition: PartitionId) {
         self.dirty.insert(partition);
     }
 
-    /// Takes note that a partition has accepted so many bytes.
-    pub(super) fn mark_appended(&mut self, partition: PartitionId, bytes: u64) {
+    /// Adds a partition that has appended `bytes` to the next fsync.
+    pub(in crate::partition) fn mark_appended(&mut self, partition: PartitionId, bytes: u64) {
         self.mark_dirty(partition);
         self.bytes += bytes;
     }
 
-    /// Takes note that a partition has something to sync, and does nothing before it is.
-    pub(super) fn mark_awaited(&mut self, partition: PartitionId) {
+    /// Adds a partition to the next fsync, and keeps that from lingering.
+    pub(in crate::partition) fn mark_awaited(&mut self, partition: PartitionId) {
         self.mark_dirty(partition);
         self.is_awaited = true;
     }
 
-    /// Sees to it that there is another sync, at once. Returns its token.
+    /// Requests another fsync without lingering. Returns its token.
     pub(super) fn await_next(&mut self) -> SyncToken {
         self.is_awaited = true;
         self.next_token
     }
 
-    /// Takes note that a directory's entries have changed.
-    pub(super) fn mark_directory(&mut self, directory: LogPath) {
+    /// Adds a directory whose entries have changed to the next fsync.
+    pub(in crate::partition) fn mark_directory(&mut self, directory: LogPath) {
         self.directories.insert(directory);
     }
 
-    /// Tells this caller's request once everything done so far is durable.
-    pub(super) fn tell_after_sync(&mut self, caller: WatchId) {
-        self.told.push(caller);
+    /// Makes the caller's request wait until everything written so far is durable.
+    pub(in crate::partition) fn notify_after_sync(&mut self, caller: Caller) {
+        self.waiters.push(caller);
     }
 
-    /// From when on a sync should be asked for, if one should.
+    /// When the next fsync is due, if one is needed.
     pub(super) fn due(&self) -> Option<Instant> {
         if self.in_flight.is_some() || self.is_clean() {
             return None;
         }
         let gathers = self.is_bulk && self.bytes < SYNC_GATHERED_BYTES_MAX;
-        let only_bytes_wait = self.directories.is_empty() && self.told.is_empty() && !self.is_awaited;
+        let only_bytes_wait = self.directories.is_empty() && self.waiters.is_empty() && !self.is_awaited;
         Some(if gathers && only_bytes_wait {
-            self.asked_at.next_multiple_of(SYNC_INTERVAL_UNDER_BULK)
+            self.submitted_at.next_multiple_of(SYNC_INTERVAL_UNDER_BULK)
         } else {
             Instant(0)
         })
     }
 
-    /// Whether nothing waits for a sync, in flight or not.
-    pub(super) fn is_idle(&self) -> bool {
+    /// Whether no fsync is needed or in flight.
+    pub(in crate::partition) fn is_idle(&self) -> bool {
         self.in_flight.is_none() && self.is_clean()
     }
 
     fn is_clean(&self) -> bool {
-        self.dirty.is_empty() && self.directories.is_empty() && self.told.is_empty() && !self.is_awaited
+        self.dirty.is_empty() && self.directories.is_empty() && self.waiters.is_empty() && !self.is_awaited
     }
 
     /// The partitions that the next sync must cover.
@@ -115,7 +122,7 @@ impl SyncLane {
         std::mem::take(&mut self.dirty)
     }
 
-    /// Asks for a sync of `files`, and of all directories that were marked.
+    /// Submits an fsync of `files`, `directories` and all marked directories.
     pub(super) fn submit(
         &mut self,
         now: Instant,
@@ -125,18 +132,18 @@ impl SyncLane {
     ) -> SyncRequest {
         assert!(self.in_flight.is_none(), "one sync at a time");
         self.directories.extend(directories);
-        (self.bytes, self.asked_at, self.is_awaited) = (0, now, false);
+        (self.bytes, self.submitted_at, self.is_awaited) = (0, now, false);
         let token = self.next_token;
         self.next_token = SyncToken(token.0 + 1);
-        self.in_flight = Some(InFlight { token, reached, told: std::mem::take(&mut self.told) });
+        self.in_flight = Some(InFlight { token, reached, waiters: std::mem::take(&mut self.waiters) });
         SyncRequest { token, files, directories: std::mem::take(&mut self.directories).into_iter().collect() }
     }
 
-    /// Takes the sync that has ended.
-    pub(super) fn complete(&mut self, now: Instant, token: SyncToken) -> InFlight {
+    /// Completes the fsync in flight.
+    pub(in crate::partition) fn complete(&mut self, now: Instant, token: SyncToken) -> InFlight {
         let in_flight = self.in_flight.take().expect("a sync ends after it was asked for");
         assert_eq!(in_flight.token, token, "syncs end in order");
-        self.times.note(now - self.asked_at);
+        self.latencies.note(now - self.submitted_at);
         self.is_bulk = self.bytes >= SYNC_BULK_BYTES;
         in_flight
     }
@@ -151,17 +158,17 @@ mod tests {
     const PARTITION: PartitionId = PartitionId { topic: TopicId(1), index: PartitionIndex(0) };
     const SYNC_ENDS: u64 = 1_000_000;
 
-    /// A lane whose first sync, asked for at `asked_at`, has ended; `bytes` were accepted while it ran.
-    fn lane(asked_at: Instant, bytes: u64) -> SyncLane {
+    /// A lane whose first fsync, submitted at `submitted_at`, has completed; `bytes` were accepted while it ran.
+    fn lane(submitted_at: Instant, bytes: u64) -> SyncLane {
         let mut lane = SyncLane::default();
         lane.mark_appended(PARTITION, 1);
         assert_eq!(lane.due(), Some(Instant(0)), "the first bytes after a pause wait for nothing");
-        submit(&mut lane, asked_at);
+        submit(&mut lane, submitted_at);
         if bytes > 0 {
             lane.mark_appended(PARTITION, bytes);
         }
         assert_eq!(lane.due(), None, "one sync at a time");
-        lane.complete(asked_at, SyncToken(0));
+        lane.complete(submitted_at, SyncToken(0));
         lane
     }
 
@@ -173,11 +180,11 @@ mod tests {
     #[test]
     fn bulk_gathers_until_the_interval_is_over() {
         let interval = u64::try_from(SYNC_INTERVAL_UNDER_BULK.as_nanos()).unwrap();
-        let asked_at = Instant(7 * interval + 5);
-        assert_eq!(lane(asked_at, SYNC_BULK_BYTES).due(), Some(Instant(8 * interval)));
-        assert_eq!(lane(asked_at, SYNC_BULK_BYTES - 1).due(), Some(Instant(0)), "little waits for nothing");
-        assert_eq!(lane(asked_at, 0).due(), None);
-        assert_eq!(lane(asked_at, SYNC_GATHERED_BYTES_MAX).due(), Some(Instant(0)), "enough was gathered");
+        let submitted_at = Instant(7 * interval + 5);
+        assert_eq!(lane(submitted_at, SYNC_BULK_BYTES).due(), Some(Instant(8 * interval)));
+        assert_eq!(lane(submitted_at, SYNC_BULK_BYTES - 1).due(), Some(Instant(0)), "little waits for nothing");
+        assert_eq!(lane(submitted_at, 0).due(), None);
+        assert_eq!(lane(submitted_at, SYNC_GATHERED_BYTES_MAX).due(), Some(Instant(0)), "enough was gathered");
     }
 
     #[test]
@@ -190,12 +197,12 @@ mod tests {
     }
 
     #[test]
-    fn a_new_name_or_an_answer_that_waits_ends_the_gathering() {
+    fn a_new_name_or_a_response_that_waits_ends_the_gathering() {
         let mut named = lane(Instant(0), SYNC_BULK_BYTES);
         named.mark_directory(LogPath::root());
         assert_eq!(named.due(), Some(Instant(0)));
-        let mut answered = lane(Instant(0), SYNC_BULK_BYTES);
-        answered.tell_after_sync((ShardId(1), Ticket(1)));
-        assert_eq!(answered.due(), Some(Instant(0)));
+        let mut awaited = lane(Instant(0), SYNC_BULK_BYTES);
+        awaited.notify_after_sync((ShardId(1), Ticket(1)));
+        assert_eq!(awaited.due(), Some(Instant(0)));
     }
 }

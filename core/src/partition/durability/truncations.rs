@@ -1,63 +1,67 @@
-//! Followers' logs that are about to be cut, and places that are being cleared of their logs.
+//! Crash-safe truncation of followers' logs, and removal of whole logs.
 //!
-//! Both take two steps with a sync in between, since power loss may keep one change and lose another: first it is made
-//! durable that less is claimed, then the bytes go. A new leader epoch calls off a cut that has not been made: the leader
-//! that asked for it leads no more.
+//! Power loss may keep one change and lose another, so both take two steps with an fsync in between: first a lower
+//! recovery point is made durable, then the data is deleted. A new leader epoch cancels a pending truncation, because
+//! the leader that required it has been replaced.
 //!
-//! A place is cleared when its partition leaves this broker, when a follower has nothing that its leader's log goes on from,
-//! and when a log is missing that was there. Whatever of these it is, and whether the partition leaves or comes back
-//! meanwhile, no log begins there before it is durable that the recovery points claim nothing of it: they would speak for
-//! another log.
+//! A log is removed when its partition leaves this broker, when a follower's log has nothing from which the leader's
+//! continues, and when a log that once existed is missing. Even if the partition leaves or returns meanwhile, no new
+//! log is created for it until its recovery point is durably zero. The old one would describe a different log.
 //!
 //! Invariants:
-//! * Nothing is fetched for a partition whose log waits for its cut.
-//! * A log is cut only after a sync that was asked for when its cut was prepared, and a follower's grows only after another one.
-//! * A log that was written ahead waits for one round more, which releases it (`ahead`).
-//! * A directory that was put aside is whole until a sync has covered its new name and what is claimed of it.
+//! * A partition with a pending truncation is not fetched.
+//! * A log is truncated only after an fsync that was requested after the truncation was prepared. A follower appends
+//!   to it only after another fsync.
+//! * A log with data in the WAL also waits for the WAL write that releases it (see `wal`).
+//! * A directory that was renamed for deletion stays intact until its new name and its recovery point are fsynced.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::time::Duration;
 
-use super::replica::Replica;
-use super::{Assignment, Partitions, directory, halt_of};
-use crate::disk::Disk;
-use crate::disk::LogPath;
+use super::SyncLane;
+use crate::disk::{Disk, LogPath};
 use crate::event::Event;
 use crate::ids::{Offset, PartitionId};
-use crate::log::Log;
 use crate::outbox::Outbox;
+use crate::partition::replicas::Replicas;
+use crate::partition::{Assignment, directory, halt_of};
 use crate::planted::{self, Bug};
-use crate::time::{Instant, Now, Reason};
+use crate::time::{Instant, Reason};
 
-/// How soon a cut is tried again that a full disk has kept from being prepared.
+/// The delay before retrying a preparation that failed on a full disk.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What is to become of a log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Cut {
-    /// It ends here, or before it where a batch contains the offset.
-    To(Offset),
-    /// It goes, and begins again here.
-    StartOver(Offset),
-}
-
-/// The logs of a shard that wait.
+/// The pending truncations and removals of a shard.
 #[derive(Default)]
-pub(super) struct Cuts {
+pub(in crate::partition) struct Truncations {
     truncations: BTreeMap<PartitionId, Truncation>,
-    clearings: BTreeMap<PartitionId, Clearing>,
-    /// When to ask for the next sync, if nobody else does: the disk had no room for what the last one should have covered.
+    removals: BTreeMap<PartitionId, Removal>,
+    /// When to request another fsync, because the disk was too full to write the recovery points for the last one.
     retry_at: Option<Instant>,
 }
 
-struct Truncation {
+/// A pending truncation.
+pub(in crate::partition) struct Truncation {
     offset: Offset,
-    /// Where the log will end.
+    /// The log end offset afterwards. It is below `offset` if that lies inside a batch.
     end: Offset,
     preparation: Preparation,
 }
 
-/// How far the sync is that makes it durable that less is claimed.
+/// A pending removal. The partition has no open log until it is finished.
+#[derive(Default)]
+pub(in crate::partition) struct Removal {
+    /// The latest assignment, for the log that is created afterwards. `None` if the partition has left this broker.
+    assignment: Option<Assignment>,
+    /// The start offset of that log, if the leader has reported one.
+    start: Option<Offset>,
+    /// Directories that were renamed and remain to be deleted.
+    directories: Vec<LogPath>,
+    preparation: Preparation,
+}
+
+/// The state of the fsync that makes the lowered recovery point durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Preparation {
     #[default]
@@ -66,219 +70,191 @@ enum Preparation {
     Synced,
 }
 
-/// A place where no log is, or may be, until a sync has ended.
-#[derive(Default)]
-struct Clearing {
-    /// What the metadata say by now of the partition whose log begins there then; none if it has left.
-    assignment: Option<Assignment>,
-    /// Where that log starts, if its leader has told.
-    at: Option<Offset>,
-    /// What was put aside, and is still to be removed.
-    remains: Vec<LogPath>,
-    preparation: Preparation,
+/// Truncations and removals that can be carried out now.
+pub(in crate::partition) struct Prepared {
+    pub(in crate::partition) truncations: Vec<(PartitionId, Truncation)>,
+    pub(in crate::partition) removals: Vec<(PartitionId, Removal)>,
 }
 
-impl Cuts {
-    /// Whether a log is about to be cut, or gone.
-    pub(super) fn contains(&self, id: PartitionId) -> bool {
-        self.is_truncating(id) || self.is_clearing(id)
+impl Truncations {
+    /// Whether a log is being truncated or removed.
+    pub(in crate::partition) fn contains(&self, id: PartitionId) -> bool {
+        self.is_truncating(id) || self.is_removing(id)
     }
 
-    /// Whether a log is about to be cut.
-    pub(super) fn is_truncating(&self, id: PartitionId) -> bool {
+    pub(in crate::partition) fn is_truncating(&self, id: PartitionId) -> bool {
         self.truncations.contains_key(&id)
     }
 
-    /// Whether a partition's place is being cleared.
-    pub(super) fn is_clearing(&self, id: PartitionId) -> bool {
-        self.clearings.contains_key(&id)
+    pub(in crate::partition) fn is_removing(&self, id: PartitionId) -> bool {
+        self.removals.contains_key(&id)
     }
 
-    /// Takes note of what the metadata say of a partition whose place is being cleared; none if it has left.
-    pub(super) fn reassign(&mut self, id: PartitionId, assignment: Option<Assignment>) {
-        let clearing = self.clearings.get_mut(&id).expect("the caller looked");
-        clearing.at = clearing.at.filter(|_| assignment.is_some());
-        if assignment.is_none() && planted::is(Bug::AsideDirectoryForgotten) {
-            clearing.remains.clear();
-        }
-        clearing.assignment = assignment;
+    /// The partitions whose logs are being removed.
+    pub(in crate::partition) fn removals(&self) -> impl Iterator<Item = PartitionId> {
+        self.removals.keys().copied()
     }
 
-    /// The partitions whose places are being cleared.
-    pub(super) fn clearings(&self) -> impl Iterator<Item = PartitionId> {
-        self.clearings.keys().copied()
+    /// Prepares to truncate a follower's log to `offset`.
+    ///
+    /// # Errors
+    /// An I/O error. Nothing is pending then.
+    pub(in crate::partition) fn begin_truncation(
+        &mut self,
+        id: PartitionId,
+        offset: Offset,
+        replicas: &mut Replicas,
+    ) -> io::Result<()> {
+        let follower = replicas.followers.get_mut(&id).expect("only followers truncate");
+        let end = follower.replica.log.prepare_truncation(&mut replicas.disk, offset)?;
+        self.truncations.insert(id, Truncation { offset, end, preparation: Preparation::Written });
+        replicas.lane.mark_awaited(id);
+        Ok(())
     }
 
-    /// Forgets that a partition's place is being cleared.
-    pub(super) fn forget_clearing(&mut self, id: PartitionId) {
-        self.clearings.remove(&id);
-    }
-
-    /// Calls off a truncation.
-    pub(super) fn call_off(&mut self, id: PartitionId) {
+    /// Cancels a pending truncation.
+    pub(in crate::partition) fn cancel(&mut self, id: PartitionId) {
         if self.is_truncating(id) && !planted::is(Bug::TruncationAfterUnfollow) {
             self.truncations.remove(&id);
         }
     }
 
-    /// Up to where the logs that wait may be claimed to be durable, at most.
-    pub(super) fn claims(&self) -> impl Iterator<Item = (PartitionId, Offset)> {
-        let cut = self.truncations.iter().map(|(&id, truncation)| (id, truncation.end));
-        cut.chain(self.clearings.keys().map(|&id| (id, Offset(0))))
+    /// Renames a closed log's directory so that it is no longer found, and begins its removal.
+    pub(in crate::partition) fn retire_directory(
+        &mut self,
+        id: PartitionId,
+        path: &LogPath,
+        replicas: &mut Replicas,
+        out: &mut Outbox,
+    ) {
+        let is_taken =
+            |name: &LogPath| replicas.exists(name).unwrap_or(false) && !planted::is(Bug::AsideDirectoryForgotten);
+        let renamed =
+            directory::deleted(path).find(|name| !is_taken(name)).expect("there are more names than directories");
+        if let Err(error) = replicas.disk.rename(path, &renamed) {
+            out.halt(halt_of("cannot remove", path.as_str(), error));
+        }
+        replicas.lane.mark_directory(LogPath::root().join(directory::PARTITIONS));
+        self.begin_removal(id, None, vec![renamed], &mut replicas.lane);
     }
 
-    /// There was no room to write the claims down: another sync must do that.
-    pub(super) fn put_off(&mut self, now: Instant) {
-        let any = !self.truncations.is_empty() || !self.clearings.is_empty();
+    /// Begins the removal of a log that is missing, or whose `directories` have been renamed.
+    pub(in crate::partition) fn begin_removal(
+        &mut self,
+        id: PartitionId,
+        assignment: Option<Assignment>,
+        directories: Vec<LogPath>,
+        lane: &mut SyncLane,
+    ) {
+        self.truncations.remove(&id);
+        self.removals.insert(id, Removal { assignment, directories, ..Removal::default() });
+        lane.mark_awaited(id);
+    }
+
+    /// Requests an empty log that starts at `start`, once the pending removal is finished.
+    pub(in crate::partition) fn restart_after_removal(
+        &mut self,
+        id: PartitionId,
+        assignment: Assignment,
+        start: Offset,
+    ) {
+        let removal = self.removals.get_mut(&id).expect("the caller began the removal");
+        (removal.assignment, removal.start) = (Some(assignment), Some(start));
+    }
+
+    /// Updates the assignment of a partition whose log is being removed. `None` if it has left this broker.
+    pub(in crate::partition) fn reassign(&mut self, id: PartitionId, assignment: Option<Assignment>) {
+        let removal = self.removals.get_mut(&id).expect("checked by the caller");
+        removal.start = removal.start.filter(|_| assignment.is_some());
+        if assignment.is_none() && planted::is(Bug::AsideDirectoryForgotten) {
+            removal.directories.clear();
+        }
+        removal.assignment = assignment;
+    }
+
+    pub(super) fn forget_removal(&mut self, id: PartitionId) {
+        self.removals.remove(&id);
+    }
+
+    /// The highest recovery point allowed for each affected log.
+    pub(super) fn recovery_point_limits(&self) -> impl Iterator<Item = (PartitionId, Offset)> {
+        let truncated = self.truncations.iter().map(|(&id, truncation)| (id, truncation.end));
+        truncated.chain(self.removals.keys().map(|&id| (id, Offset(0))))
+    }
+
+    /// Schedules another fsync, because the disk was too full to write the recovery points.
+    pub(super) fn postpone(&mut self, now: Instant) {
+        let any = !self.truncations.is_empty() || !self.removals.is_empty();
         self.retry_at = any.then(|| now + RETRY_INTERVAL);
     }
 
-    /// When [`Self::take_overdue`] has something.
+    /// When [`Self::take_overdue`] returns something.
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         self.retry_at.map(|at| (at, "cut on a full disk"))
     }
 
-    /// The logs that have waited long enough for another sync.
+    /// The logs for which the postponed fsync is due.
     pub(super) fn take_overdue(&mut self, now: Instant) -> Vec<PartitionId> {
         match self.retry_at.take_if(|at| *at <= now) {
-            Some(_) => self.truncations.keys().chain(self.clearings.keys()).copied().collect(),
+            Some(_) => self.truncations.keys().chain(self.removals.keys()).copied().collect(),
             None => Vec::new(),
         }
     }
 
-    /// A sync is asked for that makes these claims durable.
+    /// Records that an fsync which covers the lowered recovery points is submitted.
     pub(super) fn mark_submitted(&mut self) {
         self.advance(Preparation::Written, Preparation::Submitted);
     }
 
-    /// Returns the logs that were at `from`.
+    /// Records that this fsync has completed. Returns the affected logs.
+    pub(super) fn mark_synced(&mut self) -> Vec<PartitionId> {
+        self.advance(Preparation::Submitted, Preparation::Synced)
+    }
+
     fn advance(&mut self, from: Preparation, to: Preparation) -> Vec<PartitionId> {
-        let cut = self.truncations.iter_mut().map(|(id, truncation)| (*id, &mut truncation.preparation));
-        let cleared = self.clearings.iter_mut().map(|(id, clearing)| (*id, &mut clearing.preparation));
+        let truncated = self.truncations.iter_mut().map(|(id, truncation)| (*id, &mut truncation.preparation));
+        let removed = self.removals.iter_mut().map(|(id, removal)| (*id, &mut removal.preparation));
         let mut advanced = Vec::new();
-        for (id, preparation) in cut.chain(cleared).filter(|(_, preparation)| **preparation == from) {
+        for (id, preparation) in truncated.chain(removed).filter(|(_, preparation)| **preparation == from) {
             *preparation = to;
             advanced.push(id);
         }
         advanced
     }
+
+    pub(super) fn take_prepared(&mut self, awaits_wal: impl Fn(PartitionId) -> bool) -> Prepared {
+        let is_prepared = |id: &PartitionId, preparation| preparation == Preparation::Synced && !awaits_wal(*id);
+        Prepared {
+            truncations: self.truncations.extract_if(.., |id, it| is_prepared(id, it.preparation)).collect(),
+            removals: self.removals.extract_if(.., |id, it| is_prepared(id, it.preparation)).collect(),
+        }
+    }
 }
 
-impl Partitions {
-    /// Prepares what a follower's log needs, and fetches nothing for it until that is done.
-    pub(super) fn begin_cut(&mut self, now: Now, id: PartitionId, cut: Cut, out: &mut Outbox) {
-        self.fetchers.pause(id);
-        match cut {
-            Cut::To(offset) => self.prepare_truncation(now, id, offset, out),
-            Cut::StartOver(at) => self.prepare_fresh_start(id, at, out),
-        }
-    }
-
-    fn prepare_truncation(&mut self, now: Now, id: PartitionId, offset: Offset, out: &mut Outbox) {
-        let follower = self.replicas.followers.get_mut(&id).expect("only followers are cut");
-        match follower.replica.log.prepare_truncation(&mut self.replicas.disk, offset) {
-            Ok(end) => {
-                self.cuts.truncations.insert(id, Truncation { offset, end, preparation: Preparation::Written });
-                self.replicas.lane.mark_awaited(id);
-            }
-            Err(error) => {
-                self.fetchers.back_off(now.mono, id);
-                self.replicas.note_failure(id, "cannot prepare to cut", error, out);
-            }
-        }
-    }
-
-    fn prepare_fresh_start(&mut self, id: PartitionId, at: Offset, out: &mut Outbox) {
-        let follower = self.replicas.followers.remove(&id).expect("only followers start over");
-        self.watches.mark_changed(&follower.replica.watchers);
-        let Replica { log, state, .. } = follower.into_replica();
-        let assignment = Assignment { log: log.config().clone(), keys: log.keys().cloned(), state };
-        self.put_aside(id, log, out);
-        let clearing = self.cuts.clearings.get_mut(&id).expect("it was put aside");
-        (clearing.assignment, clearing.at) = (Some(assignment), Some(at));
-    }
-
-    /// Closes a log and clears its place.
-    pub(super) fn put_aside(&mut self, id: PartitionId, log: Log, out: &mut Outbox) {
-        self.cleaner.stop_with(id, &mut self.replicas, out);
-        let path = log.dir().clone();
-        log.close(&mut self.replicas.disk);
-        self.put_directory_aside(id, &path, out);
-    }
-
-    /// Gives a directory a name of its own, so that it is gone for whoever looks for it, and clears its place.
-    pub(super) fn put_directory_aside(&mut self, id: PartitionId, path: &LogPath, out: &mut Outbox) {
-        let is_taken =
-            |name: &LogPath| self.replicas.exists(name).unwrap_or(false) && !planted::is(Bug::AsideDirectoryForgotten);
-        let aside =
-            directory::deleted(path).find(|name| !is_taken(name)).expect("there are more names than directories");
-        if let Err(error) = self.replicas.disk.rename(path, &aside) {
-            out.halt(halt_of("cannot remove", path.as_str(), error));
-        }
-        self.replicas.lane.mark_directory(LogPath::root().join(directory::PARTITIONS));
-        self.clear(id, None, vec![aside]);
-    }
-
-    /// Clears a partition's place: of a log that was put aside, or that is missing.
-    pub(super) fn clear(&mut self, id: PartitionId, assignment: Option<Assignment>, remains: Vec<LogPath>) {
-        self.cuts.truncations.remove(&id);
-        self.cuts.clearings.insert(id, Clearing { assignment, remains, ..Clearing::default() });
-        self.replicas.lane.mark_awaited(id);
-    }
-
-    /// Does what a sync that has ended was waited for.
-    pub(super) fn cut_after_sync(&mut self, now: Now, out: &mut Outbox) {
-        for id in self.cuts.advance(Preparation::Submitted, Preparation::Synced) {
-            if self.ahead.holds(id) && !planted::is(Bug::CutWhileHeld) {
-                self.ahead.release(id);
-            }
-        }
-        self.make_cuts(now, out);
-    }
-
-    /// Makes the cuts, and clears the places, that wait for nothing more.
-    pub(super) fn make_cuts(&mut self, now: Now, out: &mut Outbox) {
-        let is_free =
-            |id: &PartitionId, preparation| preparation == Preparation::Synced && !self.ahead.awaits_release(*id);
-        let truncations: Vec<_> =
-            self.cuts.truncations.extract_if(.., |id, cut| is_free(id, cut.preparation)).collect();
-        let clearings: Vec<_> = self.cuts.clearings.extract_if(.., |id, cut| is_free(id, cut.preparation)).collect();
-        for (id, truncation) in truncations {
-            self.truncate(id, truncation.offset, out);
-        }
-        for (id, clearing) in clearings {
-            self.finish_clearing(now, id, clearing, out);
-        }
-    }
-
-    fn truncate(&mut self, id: PartitionId, offset: Offset, out: &mut Outbox) {
-        let Some((replica, disk)) = self.replicas.on_disk(id) else { return };
+impl Truncation {
+    /// Truncates the log. Returns false if it is no longer open, or if the broker halts.
+    pub(in crate::partition) fn apply(self, id: PartitionId, replicas: &mut Replicas, out: &mut Outbox) -> bool {
+        let Some((replica, disk)) = replicas.on_disk(id) else { return false };
         let from = replica.log.end_offset();
-        if let Err(error) = replica.log.truncate_to(disk, offset) {
-            return out.halt(self.replicas.halt_of_log("cannot cut", id, error));
+        if let Err(error) = replica.log.truncate_to(disk, self.offset) {
+            out.halt(replicas.halt_of_log("cannot cut", id, error));
+            return false;
         }
         replica.lower_high_watermark();
         let (to, topic) = (replica.log.end_offset(), replica.state.topic.to_string());
         out.events.push(Event::ReplicaTruncated { partition: id, topic, from, to });
-        self.replicas.lane.mark_awaited(id);
-        self.wake_watchers(id);
-        self.fetchers.resume(id);
+        replicas.lane.mark_awaited(id);
+        true
+    }
+}
+
+impl Removal {
+    pub(super) fn directories(&self) -> &[LogPath] {
+        &self.directories
     }
 
-    fn finish_clearing(&mut self, now: Now, id: PartitionId, clearing: Clearing, out: &mut Outbox) {
-        for directory in clearing.remains {
-            if let Err(error) = self.replicas.remove_directory(&directory) {
-                return out.halt(halt_of("cannot remove", directory.as_str(), error));
-            }
-        }
-        if !planted::is(Bug::RecoveryPointKept) {
-            self.recovery_points.forget(id);
-        }
-        let Some(assignment) = clearing.assignment else { return };
-        let topic = assignment.state.topic.to_string();
-        self.open_partition_at(now, id, assignment, clearing.at.unwrap_or_default(), out);
-        if let Some(at) = clearing.at {
-            out.events.push(Event::ReplicaStartedOver { partition: id, topic, at });
-        }
+    /// The assignment of the log that replaces the removed one, and its start offset if the leader has reported one.
+    pub(in crate::partition) fn into_replacement(self) -> Option<(Assignment, Option<Offset>)> {
+        Some((self.assignment?, self.start))
     }
 }

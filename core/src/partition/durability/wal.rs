@@ -1,212 +1,241 @@
-//! Which appends a shard writes ahead ([`crate::wal`]), and how its ring gets free again.
+//! Which appends go through the shard's write-ahead log ([`crate::wal`]), and how WAL space is reclaimed.
 //!
-//! Rounds and syncs are under way independently of each other, so an acknowledgement waits for no checkpoint, and for no other log's
-//! new segment. An append that cannot be written ahead is synced in its own file (`sync`): a large one, the first in a segment, one
-//! that finds the ring full.
+//! WAL writes and fsyncs run independently, so an acknowledgement never waits for a checkpoint or for another log's new
+//! segment. An append that cannot use the WAL is fsynced in its segment (see `fsync`): a large append, the first append
+//! to a segment, or one that finds the WAL full.
 //!
-//! When half of the ring is needed, the shard *settles* the logs that it holds:
-//! 1. Syncs cover their files.
-//! 2. The next one covers their recovery points, so that damage in what has left the ring is not taken for a torn tail.
-//! 3. The next round says that those before step 1 are not needed.
+//! When the WAL is half full, the shard flushes the logs that have data in it:
+//! 1. Their segments are fsynced.
+//! 2. The next fsync covers their recovery points, so that corruption of data that has left the WAL is not mistaken for
+//!    a torn tail.
+//! 3. The next WAL write records that the writes before step 1 are obsolete.
 //!
-//! A round ends only when the medium has written all that it was given before, so segments reach it in small portions: each sync of
-//! step 1 covers a few logs, and a log that has gathered much is synced without waiting for the others.
+//! A WAL write completes only after the device has written everything submitted before it, so segments are flushed in
+//! small portions: each fsync of step 1 covers a few logs, and a log with much data in the WAL is fsynced on its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use super::{Partitions, Readiness, halt_of};
-use crate::disk::Disk;
-use crate::disk::is_refusal;
+use super::SyncLane;
+use crate::disk::reserve::DiskWithReserve;
+use crate::disk::{Disk, is_refusal};
 use crate::event::Event;
 use crate::ids::{PartitionId, SyncToken};
 use crate::limits::{SETTLED_FILE_BYTES, SETTLED_LOG_BYTES, SETTLED_PORTION_BYTES, WRITE_AHEAD_TAIL_BYTES_MAX};
+use crate::log::Tail;
 use crate::measure::Histogram;
 use crate::outbox::{Outbox, SyncRequest};
+use crate::partition::halt_of;
+use crate::partition::replicas::Replicas;
 use crate::planted::{self, Bug};
-use crate::time::{Instant, Now, Reason};
+use crate::time::{Instant, Reason};
 use crate::wal::{DIRECTORY, Place, Ring, Unfilled};
 
-/// A shard's ring, and what waits for it.
+/// A shard's WAL, and the appends that wait for it.
 #[derive(Default)]
-pub(super) struct Ahead {
-    /// There until the ring is, unless nothing is to be written ahead.
+pub(in crate::partition) struct Wal {
+    /// Whether appends may use the WAL: from the end of recovery until shutdown begins.
+    is_enabled: bool,
+    /// The file while it is being preallocated. `None` afterwards, and if the WAL is configured off.
     unfilled: Option<Unfilled>,
-    /// Whether the ring would have spared the next sync something.
-    is_missed: bool,
-    ring: Option<Ring>,
-    /// The logs that wait for the next round.
+    /// Whether an append since the last fsync would have used the WAL, had the file been ready.
+    is_wanted: bool,
+    file: Option<Ring>,
+    /// The logs that wait for the next WAL write.
     appended: BTreeSet<PartitionId>,
-    /// How many bytes each log has written ahead since it was last given to a sync for that.
-    gathered: BTreeMap<PartitionId, u64>,
-    settling: Option<Settling>,
-    /// When the last round was asked for.
-    asked_at: Instant,
-    /// How long rounds have taken.
-    pub(super) times: Histogram,
+    /// Bytes that each log has put in the WAL since it was last scheduled for a flush.
+    unflushed_bytes: BTreeMap<PartitionId, u64>,
+    flushing: Option<FlushStep>,
+    /// When the last WAL write was submitted.
+    submitted_at: Instant,
+    latencies: Histogram,
 }
 
-struct Settling {
-    /// What lies before becomes free.
+/// The remaining work of a flush.
+pub(super) struct Flush {
+    /// The WAL space before this position is freed at the end.
     place: Place,
-    /// The logs that no sync was asked for yet.
+    /// The logs for which no fsync has been requested yet.
     unsynced: Vec<PartitionId>,
-    /// Those that the awaited sync covers; none if it is only for the last recovery points.
+}
+
+/// A flush that waits for an fsync.
+struct FlushStep {
+    rest: Flush,
+    /// The logs that the fsync covers. Empty if it only covers the last recovery points.
     synced: Vec<PartitionId>,
     awaited: SyncToken,
 }
 
-impl Ahead {
+impl Wal {
     pub(super) fn new(unfilled: Option<Unfilled>) -> Self {
         Self { unfilled, ..Self::default() }
     }
 
-    /// Whether a log may only grow.
+    /// Allows or forbids new appends to use the WAL.
+    pub(in crate::partition) fn set_enabled(&mut self, is_enabled: bool) {
+        self.is_enabled = is_enabled;
+    }
+
+    /// The durations of WAL writes.
+    pub(in crate::partition) fn latencies(&self) -> &Histogram {
+        &self.latencies
+    }
+
+    /// Whether a log has data in the WAL. Such a log must not be truncated.
     pub(super) fn holds(&self, id: PartitionId) -> bool {
-        self.ring.as_ref().is_some_and(|ring| ring.holds(id))
+        self.file.as_ref().is_some_and(|file| file.holds(id))
     }
 
-    /// Has the next round release a log whose files are synced, or that is gone for good.
+    /// Makes the next WAL write release a log that is fully fsynced or removed.
     pub(super) fn release(&mut self, id: PartitionId) {
-        self.ring.iter_mut().for_each(|ring| ring.release(id));
+        self.file.iter_mut().for_each(|file| file.release(id));
     }
 
-    /// Whether a log is to be released, and that is not durable yet.
+    /// Whether the release of a log is requested, but not durable yet.
     pub(super) fn awaits_release(&self, id: PartitionId) -> bool {
-        self.ring.as_ref().is_some_and(|ring| ring.is_releasing(id))
+        self.file.as_ref().is_some_and(|file| file.is_releasing(id))
     }
 
-    /// A round is due at once, if one is: it shares its write with whatever has come while the last one ran.
+    /// A WAL write is never delayed: it groups the appends that arrived while the previous one ran.
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
-        let is_due = |ring: &Ring| !ring.is_writing() && (!self.appended.is_empty() || ring.has_news());
-        self.ring.as_ref().is_some_and(is_due).then_some((Instant(0), "round"))
+        let is_due = |file: &Ring| !file.is_writing() && (!self.appended.is_empty() || file.has_news());
+        self.file.as_ref().is_some_and(is_due).then_some((Instant(0), "round"))
     }
 
-    /// Whether no round is due or under way.
-    pub(super) fn is_idle(&self) -> bool {
-        self.poll_timeout().is_none() && !self.ring.as_ref().is_some_and(Ring::is_writing)
+    /// Whether no WAL write is due or in flight.
+    pub(in crate::partition) fn is_idle(&self) -> bool {
+        self.poll_timeout().is_none() && !self.file.as_ref().is_some_and(Ring::is_writing)
     }
 
-    pub(super) fn check(&self) {
-        self.ring.iter().for_each(Ring::check);
-    }
-}
-
-impl Partitions {
-    /// Takes the end of a round.
-    pub fn handle_overwritten(&mut self, now: Now, result: io::Result<()>, out: &mut Outbox) {
-        if let Err(error) = result {
-            return self.halt_unsure("cannot write to", DIRECTORY, error, out);
-        }
-        self.ahead.times.note(now.mono - self.ahead.asked_at);
-        let ring = self.ahead.ring.as_mut().expect("a round ends in its ring");
-        for (id, tail) in ring.end_round() {
-            let Some(replica) = self.replicas.get_mut(id) else { continue };
-            replica.log.mark_written_ahead(&tail);
-            let gathered = self.ahead.gathered.entry(id).or_default();
-            *gathered += u64::from(tail.len);
-            if *gathered >= SETTLED_LOG_BYTES {
-                self.ahead.gathered.remove(&id);
-                self.replicas.lane.mark_dirty(id);
-            }
-            if self.replicas.leaders.contains_key(&id) {
-                self.note_progress(now, id, out);
-            }
-        }
-        self.make_cuts(now, out);
-        self.answer_deletions(now, out);
-        self.maybe_finish_stop(now, out);
-        self.answer_changed_watches(now, out);
+    pub(in crate::partition) fn check(&self, is_ready: bool) {
+        assert_eq!(self.is_enabled, is_ready, "the WAL takes appends exactly while the shard is ready");
+        self.file.iter().for_each(Ring::check);
     }
 
-    /// Has the next round make durable what a log has appended. False if a sync must do that.
-    pub(super) fn maybe_write_ahead(&mut self, id: PartitionId) -> bool {
-        let len = self.replicas.get_mut(id).and_then(|replica| replica.log.tail_len());
-        if self.readiness != Readiness::Ready || len.is_none_or(|len| len > WRITE_AHEAD_TAIL_BYTES_MAX) {
+    /// Adds a log's new data to the next WAL write. Returns false if an fsync must make it durable instead.
+    pub(in crate::partition) fn maybe_append(&mut self, id: PartitionId, replicas: &mut Replicas) -> bool {
+        let len = replicas.get_mut(id).and_then(|replica| replica.log.tail_len());
+        if !self.is_enabled || len.is_none_or(|len| len > WRITE_AHEAD_TAIL_BYTES_MAX) {
             return false;
         }
-        self.ahead.is_missed = self.ahead.ring.is_none();
-        if !self.ahead.is_missed {
-            self.ahead.appended.insert(id);
+        self.is_wanted = self.file.is_none();
+        if !self.is_wanted {
+            self.appended.insert(id);
         }
-        !self.ahead.is_missed
+        !self.is_wanted
     }
 
-    /// Asks for a round, if one is due, and leaves to the next sync what does not fit.
-    pub(super) fn maybe_submit_round(&mut self, now: Instant, out: &mut Outbox) {
-        let is_due = self.ahead.poll_timeout().is_some() && out.halt.is_none();
-        let Some(ring) = self.ahead.ring.as_mut().filter(|_| is_due) else { return };
-        self.ahead.asked_at = now;
+    /// Handles a disk error of an append. A segment stays open until it is fsynced, so a flush frees file descriptors
+    /// when the process has run out of them.
+    pub(in crate::partition) fn handle_failed_append(
+        &mut self,
+        id: PartitionId,
+        error: io::Error,
+        replicas: &mut Replicas,
+        out: &mut Outbox,
+    ) {
+        if error.kind() == io::ErrorKind::QuotaExceeded {
+            self.maybe_begin_flush(&mut replicas.lane);
+        }
+        replicas.handle_io_error(id, "cannot append to", error, out);
+    }
+
+    /// Submits a WAL write if one is due. Appends that do not fit are left to the next fsync.
+    pub(super) fn maybe_submit_write(&mut self, now: Instant, replicas: &mut Replicas, out: &mut Outbox) {
+        let is_due = self.poll_timeout().is_some() && out.halt.is_none();
+        let Some(file) = self.file.as_mut().filter(|_| is_due) else { return };
+        self.submitted_at = now;
         let mut tails = Vec::new();
-        for id in std::mem::take(&mut self.ahead.appended) {
-            match self.replicas.get_mut(id).and_then(|replica| replica.log.tail()) {
+        for id in std::mem::take(&mut self.appended) {
+            match replicas.get_mut(id).and_then(|replica| replica.log.tail()) {
                 Some(tail) => tails.extend((tail.len > 0).then_some((id, tail))),
-                None => self.replicas.lane.mark_awaited(id),
+                None => replicas.lane.mark_awaited(id),
             }
         }
-        match ring.begin_round(&self.replicas.disk, &mut tails) {
-            Ok(round) => out.overwrites.extend(round),
+        match file.begin_round(&replicas.disk, &mut tails) {
+            Ok(write) => out.overwrites.extend(write),
             Err(error) if is_refusal(&error) => {}
             Err(error) => return out.halt(halt_of("cannot read what is to go to", DIRECTORY, error)),
         }
-        tails.into_iter().for_each(|(id, _)| self.replicas.lane.mark_awaited(id));
-        if ring.is_filling_up() {
-            self.maybe_settle();
+        tails.into_iter().for_each(|(id, _)| replicas.lane.mark_awaited(id));
+        if file.is_filling_up() {
+            self.maybe_begin_flush(&mut replicas.lane);
         }
     }
 
-    /// Begins to settle the logs that are held, unless that is under way.
-    pub(super) fn maybe_settle(&mut self) {
-        let Some(ring) = self.ahead.ring.as_ref().filter(|_| self.ahead.settling.is_none()) else { return };
-        let unsynced = ring.held().filter(|_| !planted::is(Bug::RingFreedBeforeSync)).collect();
-        self.ahead.gathered.retain(|id, _| ring.holds(*id));
-        self.settle_portion(ring.head(), unsynced);
+    /// Completes the WAL write in flight. Each returned tail must be passed to [`Self::mark_written`].
+    pub(in crate::partition) fn complete_write(&mut self, now: Instant) -> Vec<(PartitionId, Tail)> {
+        self.latencies.note(now - self.submitted_at);
+        self.file.as_mut().expect("a WAL write needs a WAL file").end_round()
     }
 
-    /// Has the next sync cover some more of the logs that are being settled, and the recovery points of those before.
-    fn settle_portion(&mut self, place: Place, mut unsynced: Vec<PartitionId>) {
+    /// Records that a log's tail is durable in the WAL.
+    pub(in crate::partition) fn mark_written(&mut self, id: PartitionId, tail: &Tail, replicas: &mut Replicas) {
+        let Some(replica) = replicas.get_mut(id) else { return };
+        replica.log.mark_written_ahead(tail);
+        let unflushed = self.unflushed_bytes.entry(id).or_default();
+        *unflushed += u64::from(tail.len);
+        if *unflushed >= SETTLED_LOG_BYTES {
+            self.unflushed_bytes.remove(&id);
+            replicas.lane.mark_dirty(id);
+        }
+    }
+
+    /// Starts to flush the logs that have data in the WAL, unless a flush is running.
+    fn maybe_begin_flush(&mut self, lane: &mut SyncLane) {
+        let Some(file) = self.file.as_ref().filter(|_| self.flushing.is_none()) else { return };
+        let unsynced = file.held().filter(|_| !planted::is(Bug::RingFreedBeforeSync)).collect();
+        self.unflushed_bytes.retain(|id, _| file.holds(*id));
+        self.continue_flush(Flush { place: file.head(), unsynced }, lane);
+    }
+
+    /// Makes the next fsync cover another portion of the logs, and the recovery points of the previous portion.
+    pub(super) fn continue_flush(&mut self, mut rest: Flush, lane: &mut SyncLane) {
         let (mut synced, mut bytes) = (Vec::new(), 0);
-        while let Some(id) = unsynced.pop_if(|_| bytes < SETTLED_PORTION_BYTES) {
-            bytes += SETTLED_FILE_BYTES + self.ahead.gathered.remove(&id).unwrap_or(0);
-            self.replicas.lane.mark_dirty(id);
+        while let Some(id) = rest.unsynced.pop_if(|_| bytes < SETTLED_PORTION_BYTES) {
+            bytes += SETTLED_FILE_BYTES + self.unflushed_bytes.remove(&id).unwrap_or(0);
+            lane.mark_dirty(id);
             synced.push(id);
         }
-        self.ahead.settling = Some(Settling { place, unsynced, synced, awaited: self.replicas.lane.await_next() });
+        self.flushing = Some(FlushStep { rest, synced, awaited: lane.await_next() });
     }
 
-    /// Has a sync cover another piece of the ring's file, if the ring was missed.
-    pub(super) fn maybe_fill_ring(&mut self, sync: &mut SyncRequest, out: &mut Outbox) {
-        let is_missed = std::mem::take(&mut self.ahead.is_missed);
-        let Some(unfilled) = self.ahead.unfilled.as_mut().filter(|_| is_missed) else { return };
-        match self.replicas.disk.growing(|disk| unfilled.fill(disk, sync)) {
+    /// Preallocates another piece of the WAL file as part of `sync`, if an append wanted the WAL.
+    pub(super) fn maybe_preallocate(&mut self, sync: &mut SyncRequest, disk: &mut DiskWithReserve, out: &mut Outbox) {
+        let is_wanted = std::mem::take(&mut self.is_wanted);
+        let Some(unfilled) = self.unfilled.as_mut().filter(|_| is_wanted) else { return };
+        match disk.growing(|disk| unfilled.fill(disk, sync)) {
             Err(error) if !is_refusal(&error) => out.halt(halt_of("cannot write to", DIRECTORY, error)),
             Ok(()) | Err(_) => {}
         }
     }
 
-    /// Takes the steps that have waited for this sync.
-    pub(super) fn advance_ring(&mut self, token: SyncToken, out: &mut Outbox) {
-        if let Some(filled) = self.ahead.unfilled.take_if(|unfilled| unfilled.is_whole()) {
-            self.ahead.ring = Some(filled.into_ring(&mut self.replicas.disk));
+    /// Handles a completed fsync. If it flushed a portion of the logs, returns them and the rest of the flush: the
+    /// caller records their recovery points, and then calls [`Self::continue_flush`].
+    pub(super) fn handle_synced(
+        &mut self,
+        token: SyncToken,
+        disk: &mut DiskWithReserve,
+        out: &mut Outbox,
+    ) -> Option<(Vec<PartitionId>, Flush)> {
+        if let Some(filled) = self.unfilled.take_if(|unfilled| unfilled.is_whole()) {
+            self.file = Some(filled.into_ring(disk));
             out.events.push(Event::WritesAhead);
         }
-        let Some(settling) = self.ahead.settling.take_if(|settling| settling.awaited == token) else { return };
-        let Settling { place, unsynced, mut synced, .. } = settling;
+        let FlushStep { rest, synced, .. } = self.flushing.take_if(|step| step.awaited == token)?;
         if synced.is_empty() {
-            return self.ahead.ring.iter_mut().for_each(|ring| ring.free_before(place));
+            self.file.iter_mut().for_each(|file| file.free_before(rest.place));
+            return None;
         }
-        synced.retain(|id| !self.cuts.contains(*id));
-        let point = |id| Some((id, self.replicas.get_mut(id)?.log.settled_offset()));
-        let points: Vec<_> = synced.into_iter().filter_map(point).collect();
-        self.record_points(&points, out);
-        self.settle_portion(place, unsynced);
+        Some((synced, rest))
     }
 
-    /// Removes the ring's file, once the logs' own files hold everything.
-    pub(super) fn remove_ring(&mut self, out: &mut Outbox) {
-        let Ahead { unfilled, ring, .. } = std::mem::take(&mut self.ahead);
-        let path = ring.as_ref().map(Ring::path).or_else(|| unfilled.as_ref()?.path());
-        if let Some(Err(error)) = path.map(|path| self.replicas.disk.remove(path)) {
+    /// Deletes the WAL file. All its data must be fsynced in the segments.
+    pub(in crate::partition) fn remove(&mut self, disk: &mut DiskWithReserve, out: &mut Outbox) {
+        let Self { unfilled, file, .. } = std::mem::take(self);
+        let path = file.as_ref().map(Ring::path).or_else(|| unfilled.as_ref()?.path());
+        if let Some(Err(error)) = path.map(|path| disk.remove(path)) {
             out.halt(halt_of("cannot remove from", DIRECTORY, error));
         }
     }

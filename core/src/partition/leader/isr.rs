@@ -1,9 +1,9 @@
-//! The changes of the ISR that one leader asks the controller for.
+//! The ISR change that one leader has proposed to the controller.
 //!
-//! One proposal at a time. From the moment it is made until the metadata shows what became of it, the ISR may be the old
-//! one or the new one, and the leader goes by both: the *maximal* ISR decides what readers may see.
+//! There is one proposal at a time. Until the metadata shows its outcome, the ISR may be the old one or the new one,
+//! and the leader honours both: the *maximal* ISR limits the high watermark.
 //!
-//! One attempt at a time, too: a refusal ends a proposal only if no other attempt of it can still be accepted.
+//! There is also one attempt at a time: a rejection ends a proposal only if no other attempt can still be accepted.
 //!
 //! Source: KIP-497.
 
@@ -22,29 +22,29 @@ pub(in super::super) struct Proposal {
     pub(in super::super) isr: BTreeMap<BrokerId, i64>,
     /// The version that it is based on.
     pub(in super::super) partition_epoch: PartitionEpoch,
-    /// Whether they have synced all that counted when it was only written.
+    /// Whether the members have fsynced everything that was committed from the page cache.
     pub(in super::super) is_synced: bool,
 }
 
-/// What of a partition's ISR is not decided.
+/// A partition's unresolved ISR proposal.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
     proposal: Option<Proposal>,
-    /// Whether it waits for an attempt: its first, or one after an answer that says nothing.
+    /// Whether an attempt is due: the first, or a retry after an inconclusive response.
     is_due: bool,
-    /// Whether an attempt to propose it may still reach the controller, whatever a later one is answered with; or whether an
-    /// answer may still come that is about an earlier proposal.
-    is_loose: bool,
-    /// Nothing new is proposed before: the controller has just refused something.
-    quiet_until: Instant,
+    /// Whether a rejection is inconclusive: an earlier attempt may still reach the controller, or the response may
+    /// belong to an earlier proposal.
+    is_ambiguous: bool,
+    /// Nothing is proposed before this time, after a rejection.
+    backoff_until: Instant,
 }
 
-/// What a leader does about an answer of the controller.
+/// The state of a proposal after the controller's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in super::super) enum Verdict {
-    /// Wait: the metadata will tell.
-    Settled,
-    /// Ask again: nobody knows what became of it.
+pub(in super::super) enum ProposalStatus {
+    /// No retry is needed. The metadata will show the outcome.
+    Resolved,
+    /// The outcome is unknown, so the proposal must be sent again.
     Unknown,
 }
 
@@ -60,7 +60,7 @@ impl Pending {
 
     /// Whether something can be proposed now.
     pub(super) fn is_free(&self, now: Instant) -> bool {
-        self.proposal.is_none() && now >= self.quiet_until
+        self.proposal.is_none() && now >= self.backoff_until
     }
 
     pub(super) fn propose(&mut self, proposal: Proposal) {
@@ -73,19 +73,18 @@ impl Pending {
         self.proposal.as_ref().filter(|_| std::mem::take(&mut self.is_due))
     }
 
-    /// The metadata says in which epochs brokers run now. A proposal with a member that has started again since will never
-    /// be accepted, whenever an attempt reaches the controller.
+    /// Drops a proposal with a member that has restarted since. The controller would reject every attempt of it.
     pub(super) fn drop_outdated(&mut self, epoch_of: impl Fn(BrokerId) -> Option<i64>) {
         let has_restarted = |(member, epoch): (&BrokerId, &i64)| epoch_of(*member).is_some_and(|now| now > *epoch);
         if self.proposal.take_if(|proposal| proposal.isr.iter().any(has_restarted)).is_some() {
-            self.is_loose = true;
+            self.is_ambiguous = true;
         }
     }
 
-    /// The metadata has come to this version.
+    /// Drops the proposal once the metadata has a newer partition epoch.
     pub(super) fn settle(&mut self, partition_epoch: PartitionEpoch) {
         if self.proposal.take_if(|proposal| partition_epoch > proposal.partition_epoch).is_some() {
-            self.is_loose = false;
+            self.is_ambiguous = false;
         }
     }
 
@@ -94,35 +93,35 @@ impl Pending {
         *self = Self::default();
     }
 
-    /// Takes the controller's answer to the proposal based on `partition_epoch`.
-    pub(super) fn handle_answer(
+    /// Handles the controller's response to the proposal that was based on `partition_epoch`.
+    pub(super) fn handle_response(
         &mut self,
         now: Instant,
         partition_epoch: PartitionEpoch,
-        answer: ErrorCode,
-    ) -> Verdict {
+        response: ErrorCode,
+    ) -> ProposalStatus {
         let is_current = |proposal: &Proposal| proposal.partition_epoch == partition_epoch;
         if !self.proposal.as_ref().is_some_and(is_current) {
-            return Verdict::Settled;
+            return ProposalStatus::Resolved;
         }
-        match answer {
+        match response {
             // Newer metadata is on its way: with this change, or with another that came before it.
             ErrorCode::None
             | ErrorCode::InvalidUpdateVersion
             | ErrorCode::FencedLeaderEpoch
             | ErrorCode::NewLeaderElected
             | ErrorCode::UnknownTopicId
-            | ErrorCode::UnknownTopicOrPartition => Verdict::Settled,
+            | ErrorCode::UnknownTopicOrPartition => ProposalStatus::Resolved,
             ErrorCode::IneligibleReplica | ErrorCode::OperationNotAttempted | ErrorCode::InvalidRequest
-                if !self.is_loose =>
+                if !self.is_ambiguous =>
             {
                 self.proposal = None;
-                self.quiet_until = now + ALTER_PARTITION_RETRY;
-                Verdict::Settled
+                self.backoff_until = now + ALTER_PARTITION_RETRY;
+                ProposalStatus::Resolved
             }
             _ => {
-                (self.is_loose, self.is_due) = (true, true);
-                Verdict::Unknown
+                (self.is_ambiguous, self.is_due) = (true, true);
+                ProposalStatus::Unknown
             }
         }
     }
@@ -147,21 +146,21 @@ mod tests {
         }
     }
 
-    /// A follower had caught up, and its leader's proposal was lost on its way. The follower started again before the next
-    /// attempt, which was refused for that. It was made again without end, and the follower never came back into the ISR.
+    /// Regression: a proposal was lost, and the follower restarted before the retry, which was therefore rejected. The
+    /// leader retried forever, and the follower never rejoined the ISR.
     #[test]
     fn a_proposal_with_a_member_that_has_started_again_is_dropped() {
         let (mut pending, now) = (Pending::default(), Instant::default());
         pending.propose(proposal(7));
-        assert_eq!(pending.handle_answer(now, BASE, ErrorCode::RequestTimedOut), Verdict::Unknown);
-        assert_eq!(pending.handle_answer(now, BASE, ErrorCode::IneligibleReplica), Verdict::Unknown);
+        assert_eq!(pending.handle_response(now, BASE, ErrorCode::RequestTimedOut), ProposalStatus::Unknown);
+        assert_eq!(pending.handle_response(now, BASE, ErrorCode::IneligibleReplica), ProposalStatus::Unknown);
         pending.drop_outdated(|broker| Some(if broker == BrokerId(2) { 7 } else { 5 }));
         assert!(!pending.is_free(now), "it may still be accepted");
         pending.drop_outdated(|broker| Some(if broker == BrokerId(2) { 9 } else { 5 }));
         assert!(pending.is_free(now));
         pending.propose(proposal(9));
-        let late = pending.handle_answer(now, BASE, ErrorCode::IneligibleReplica);
-        assert_eq!(late, Verdict::Unknown, "it may be the answer to the other proposal");
+        let late = pending.handle_response(now, BASE, ErrorCode::IneligibleReplica);
+        assert_eq!(late, ProposalStatus::Unknown, "it may be the answer to the other proposal");
         assert!(pending.contains(BrokerId(2)));
     }
 }

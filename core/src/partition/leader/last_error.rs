@@ -1,9 +1,9 @@
-//! What a batch is told that comes behind one that the partition could not take just then.
+//! The error for a batch that follows one which failed with a retriable error.
 //!
-//! A producer has batches 7 and 8 on their way. The disk is full, so 7 is refused, and 8 has a gap before it. To
-//! OUT_OF_ORDER_SEQUENCE_NUMBER librdkafka answers with a new epoch, for all its partitions, in which it sends again whatever has no answer
-//! yet: that is then stored twice. So for a while a gap gets the same refusal as its likely cause, and the producer only tries again.
-//! A gap that has another cause is told a little later.
+//! A producer has batches 7 and 8 in flight. The disk is full, so 7 is rejected, and 8 has a sequence gap. On
+//! OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka bumps its epoch for all partitions and resends every unacknowledged batch,
+//! which creates duplicates. So for a while a gap gets the same error as its likely cause, and the producer just
+//! retries. A gap with another cause is reported slightly later.
 
 use highwater_wire::ErrorCode;
 
@@ -11,19 +11,19 @@ use crate::limits::SETBACK_MEMORY;
 use crate::message::ProduceRefusal;
 use crate::time::Instant;
 
-/// A leader's last refusal of a batch for no fault of the batch, and until when it explains gaps.
+/// A leader's last retriable append error, and until when sequence gaps are attributed to it.
 #[derive(Debug, Default)]
-pub(super) struct Setback(Option<(ErrorCode, Instant)>);
+pub(in crate::partition) struct LastRetriableError(Option<(ErrorCode, Instant)>);
 
-impl Setback {
-    /// Takes note of a refusal, or puts another in its place.
-    pub(super) fn review(&mut self, now: Instant, refusal: &mut ProduceRefusal) {
-        match (refusal.code, self.0) {
+impl LastRetriableError {
+    /// Records a retriable error, or replaces a sequence error with the recorded one.
+    pub(in crate::partition) fn review(&mut self, now: Instant, rejection: &mut ProduceRefusal) {
+        match (rejection.code, self.0) {
             (ErrorCode::KafkaStorageError | ErrorCode::NotEnoughReplicas, _) => {
-                self.0 = Some((refusal.code, now + SETBACK_MEMORY));
+                self.0 = Some((rejection.code, now + SETBACK_MEMORY));
             }
             (ErrorCode::OutOfOrderSequenceNumber, Some((code, until))) if now < until => {
-                *refusal = ProduceRefusal { log_start_offset: refusal.log_start_offset, ..code.into() };
+                *rejection = ProduceRefusal { log_start_offset: rejection.log_start_offset, ..code.into() };
             }
             _ => {}
         }

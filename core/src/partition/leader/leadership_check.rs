@@ -1,58 +1,60 @@
-//! How a leader learns that it still leads, without a write and without a clock.
+//! Confirms that a leader still leads, without a write and without a clock.
 //!
-//! A leader that is cut off may have a successor and not know. That successor was a member of its maximal ISR, and fetches from it no
-//! more. So the leader answers the waiting fetch of every member, and each fetches again: then none of them led when the call began.
+//! A leader behind a network partition may have a successor without knowing it. The successor was in its maximal ISR,
+//! and no longer fetches from it. So the leader responds to the waiting fetch of every member. If each fetches again,
+//! none of them was leader when the check began.
 //!
 //! Source: the read index of Ongaro's dissertation, 6.4.
-//! Deliberately absent: telling the next fetch from one that a follower has repeated on a new connection before the call began.
+//! Deliberately absent: distinguishing the next fetch from one that a follower retried on a new connection before the
+//! check began.
 
 use std::collections::BTreeMap;
 
 use crate::ids::BrokerId;
 
-/// The number of a roll call. An answer to one is an answer to all before it.
+/// The number of a leadership check. A confirmation of one check also confirms all earlier ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(in super::super) struct RollCall(u64);
+pub(in super::super) struct LeadershipCheck(u64);
 
-/// The roll calls of one leader.
+/// The leadership checks of one leader.
 #[derive(Debug, Default)]
-pub(in super::super) struct RollCalls {
-    newest: RollCall,
-    followers: BTreeMap<BrokerId, Called>,
+pub(in super::super) struct LeadershipChecks {
+    newest: LeadershipCheck,
+    followers: BTreeMap<BrokerId, Confirmation>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Called {
-    /// The newest call when a fetch of the follower was answered last.
-    told: RollCall,
-    /// The same, of an answer after which it has fetched again.
-    answered: RollCall,
+struct Confirmation {
+    /// The newest check at the time of the last response to the follower.
+    responded: LeadershipCheck,
+    /// The same, for the last response after which the follower has fetched again.
+    confirmed: LeadershipCheck,
 }
 
-impl RollCalls {
-    pub(in super::super) fn begin(&mut self) -> RollCall {
+impl LeadershipChecks {
+    pub(in super::super) fn begin(&mut self) -> LeadershipCheck {
         self.newest.0 += 1;
         self.newest
     }
 
-    /// Whether a follower's fetch must be answered at once.
+    /// Whether a follower's fetch needs a response at once.
     pub(in super::super) fn is_due(&self, follower: BrokerId) -> bool {
-        self.followers.get(&follower).is_some_and(|called| called.told < self.newest)
+        self.followers.get(&follower).is_some_and(|state| state.responded < self.newest)
     }
 
-    /// A follower's fetch is answered.
-    pub(in super::super) fn note_told(&mut self, follower: BrokerId) {
-        self.followers.entry(follower).and_modify(|called| called.told = self.newest);
+    /// Records a response to a follower's fetch.
+    pub(in super::super) fn mark_responded(&mut self, follower: BrokerId) {
+        self.followers.entry(follower).and_modify(|state| state.responded = self.newest);
     }
 
-    /// A follower fetches in this leader epoch.
+    /// Records a follower's fetch in this leader epoch.
     pub(super) fn note_fetch(&mut self, follower: BrokerId) {
-        let called = self.followers.entry(follower).or_default();
-        called.answered = called.told;
+        let state = self.followers.entry(follower).or_default();
+        state.confirmed = state.responded;
     }
 
-    pub(super) fn has_answered(&self, follower: BrokerId, call: RollCall) -> bool {
-        self.followers.get(&follower).is_some_and(|called| called.answered >= call)
+    pub(super) fn has_confirmed(&self, follower: BrokerId, check: LeadershipCheck) -> bool {
+        self.followers.get(&follower).is_some_and(|state| state.confirmed >= check)
     }
 }
 
@@ -61,15 +63,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fetch_that_was_under_way_answers_no_call_but_the_next_one_does() {
-        let (mut calls, follower) = (RollCalls::default(), BrokerId(2));
-        let call = calls.begin();
-        calls.note_fetch(follower);
-        assert!(calls.is_due(follower) && !calls.has_answered(follower, call));
-        calls.note_told(follower);
-        assert!(!calls.is_due(follower) && !calls.has_answered(follower, call));
-        let later = calls.begin();
-        calls.note_fetch(follower);
-        assert!(calls.has_answered(follower, call) && !calls.has_answered(follower, later));
+    fn only_a_fetch_after_the_response_confirms_a_check() {
+        let (mut checks, follower) = (LeadershipChecks::default(), BrokerId(2));
+        let check = checks.begin();
+        checks.note_fetch(follower);
+        assert!(checks.is_due(follower) && !checks.has_confirmed(follower, check));
+        checks.mark_responded(follower);
+        assert!(!checks.is_due(follower) && !checks.has_confirmed(follower, check));
+        let later = checks.begin();
+        checks.note_fetch(follower);
+        assert!(checks.has_confirmed(follower, check) && !checks.has_confirmed(follower, later));
     }
 }

@@ -1,8 +1,8 @@
-//! How far each follower of one partition has come, as far as its leader knows.
+//! A leader's record of each follower's progress.
 //!
-//! A follower tells by where it fetches: it fetches from the end of what is durable on its disk, so everything before
-//! that counts. Only fetches of this leader epoch and of the follower's registered incarnation are taken note of: what an
-//! earlier incarnation had may be gone.
+//! A follower fetches from the end of its durable log, so everything below its fetch offset counts. Only fetches in
+//! this leader epoch and from the follower's registered incarnation are recorded: an earlier incarnation's data may
+//! have been lost.
 //!
 //! Sources: KIP-497, KIP-903 (broker epochs); Kafka's notion of being caught up.
 
@@ -24,13 +24,13 @@ pub(super) struct Followers {
 /// One follower.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Progress {
-    /// Since when it has been waited for.
+    /// When tracking began.
     since: Instant,
-    /// What it has fetched up to; none if it has not in this leader epoch.
+    /// Its last fetch position. `None` if it has not fetched in this leader epoch.
     position: Option<Position>,
-    /// When it was last known to have all that the leader had.
+    /// When it was last known to have the leader's whole log.
     caught_up_at: Option<Instant>,
-    /// Whether it may join the ISR: the incarnation that fetches is registered, not fenced, and does not want to stop.
+    /// Whether it may join the ISR: the fetching incarnation is registered, not fenced, and not shutting down.
     is_eligible: bool,
     is_in_sync: bool,
 }
@@ -40,16 +40,16 @@ struct Position {
     broker_epoch: i64,
     end: Offset,
     log_start: Offset,
-    /// Of its last fetch.
+    /// The time of its last fetch.
     fetched_at: Instant,
-    /// Where the leader's log ended then.
+    /// The leader's log end offset at that time.
     leader_end: Offset,
-    /// Whether its log was empty when it began to fetch: all that it has is from here.
-    is_copy: bool,
+    /// Whether its log was empty when it began to fetch, so that all its records came from this leader.
+    started_empty: bool,
 }
 
 impl Followers {
-    /// Begins an epoch with these followers, of which nothing is known but that those in the ISR have caught up before.
+    /// Begins a leader epoch. Nothing is known about the followers, except that ISR members count as caught up.
     pub(super) fn reset(&mut self, now: Instant, replicas: impl Iterator<Item = (BrokerId, bool)>) {
         let fresh = |in_sync: bool| Progress {
             since: now,
@@ -61,7 +61,7 @@ impl Followers {
         self.by_id = replicas.map(|(replica, in_sync)| (replica, fresh(in_sync))).collect();
     }
 
-    /// Goes on in the same epoch with these. Whoever has left the ISR has to fetch again before it can come back.
+    /// Updates the followers within a leader epoch. One that has left the ISR must fetch again before it can rejoin.
     pub(super) fn keep(&mut self, now: Instant, replicas: impl Iterator<Item = (BrokerId, bool)>) {
         let known = std::mem::take(&mut self.by_id);
         self.reset(now, replicas);
@@ -73,7 +73,7 @@ impl Followers {
         }
     }
 
-    /// Takes over from the metadata who may join the ISR, and forgets what earlier incarnations had.
+    /// Updates from the metadata which followers may join the ISR, and drops the positions of earlier incarnations.
     pub(super) fn refresh(&mut self, image: &Image) {
         for (&replica, progress) in &mut self.by_id {
             let broker = image.broker(replica);
@@ -84,7 +84,7 @@ impl Followers {
         }
     }
 
-    /// Takes note of a fetch from `end`. False if it says nothing: another incarnation is registered.
+    /// Records a fetch from `end`. Returns false if it does not come from a follower's registered incarnation.
     pub(super) fn note_fetch(
         &mut self,
         now: Instant,
@@ -103,10 +103,10 @@ impl Followers {
         } else if let Some(before) = progress.position.filter(|before| end >= before.leader_end) {
             progress.caught_up_at = progress.caught_up_at.max(Some(before.fetched_at));
         }
-        let goes_on =
-            |before: Position| before.is_copy && before.broker_epoch == replica.broker_epoch && before.end <= end;
-        let is_copy = end == replica.log_start_offset || progress.position.is_some_and(goes_on);
-        // A fetch that was overtaken by a later one takes nothing back.
+        let continues =
+            |before: Position| before.started_empty && before.broker_epoch == replica.broker_epoch && before.end <= end;
+        let started_empty = end == replica.log_start_offset || progress.position.is_some_and(continues);
+        // A fetch that arrives out of order must not lower the position.
         let end = progress.position.map_or(end, |before| before.end.max(end));
         progress.position = Some(Position {
             broker_epoch: replica.broker_epoch,
@@ -114,39 +114,40 @@ impl Followers {
             log_start: replica.log_start_offset,
             fetched_at: now,
             leader_end,
-            is_copy,
+            started_empty,
         });
         progress.is_eligible = image.is_active(replica.broker);
         true
     }
 
-    /// What every replica has, but for those that were not heard of for so long: nobody waits for them.
-    pub(super) fn lowest_end(&mut self, now: Instant, patience: Duration) -> Offset {
+    /// The lowest end offset of the followers, ignoring those that have not fetched within `timeout`.
+    pub(super) fn lowest_end(&mut self, now: Instant, timeout: Duration) -> Offset {
         let mut lowest = Offset(i64::MAX);
         for progress in self.by_id.values_mut() {
-            let heard_at = progress.position.map_or(progress.since, |position| position.fetched_at);
-            if now.since(heard_at) <= patience {
+            let fetched_at = progress.position.map_or(progress.since, |position| position.fetched_at);
+            if now.since(fetched_at) <= timeout {
                 lowest = lowest.min(progress.position.map_or(Offset(0), |position| position.end));
             } else if let Some(position) = &mut progress.position {
-                position.is_copy = false;
+                position.started_empty = false;
             }
         }
         lowest
     }
 
-    /// Whether a replica that fetches from `offset` has nothing but what it has copied here, without having been given up.
-    pub(super) fn is_copying(&self, replica: &FetchingReplica, offset: Offset) -> bool {
+    /// Whether a replica that fetches from `offset` got all its records from this leader, without timing out since.
+    pub(super) fn is_bootstrapping(&self, replica: &FetchingReplica, offset: Offset) -> bool {
         let position = self.by_id.get(&replica.broker).and_then(|progress| progress.position);
-        let is_copy = |position: Position| position.is_copy && position.broker_epoch == replica.broker_epoch;
-        offset == replica.log_start_offset || position.is_some_and(is_copy)
+        let started_empty =
+            |position: Position| position.started_empty && position.broker_epoch == replica.broker_epoch;
+        offset == replica.log_start_offset || position.is_some_and(started_empty)
     }
 
-    /// What a replica has for certain.
+    /// The offset up to which a replica is known to have the log.
     pub(super) fn end_of(&self, replica: BrokerId) -> Option<Offset> {
         self.by_id.get(&replica)?.position.map(|position| position.end)
     }
 
-    /// Where a replica's log starts, if it has told.
+    /// A replica's log start offset, if it has reported one.
     pub(super) fn log_start_of(&self, replica: BrokerId) -> Option<Offset> {
         self.by_id.get(&replica)?.position.map(|position| position.log_start)
     }
@@ -156,21 +157,20 @@ impl Followers {
         self.by_id.get(&replica)?.position.map(|position| position.broker_epoch)
     }
 
-    /// Whether a replica had everything not long ago.
+    /// Whether a replica has had the whole log within the last `lag_max`.
     pub(super) fn is_caught_up(&self, replica: BrokerId, now: Instant, lag_max: Duration, leader_end: Offset) -> bool {
         let Some(progress) = self.by_id.get(&replica) else { return false };
         let has_all = progress.position.is_some_and(|position| position.end >= leader_end);
         has_all || progress.caught_up_at.is_some_and(|at| now.since(at) <= lag_max)
     }
 
-    /// The replicas that may join the ISR once they have what they need for it.
+    /// The replicas that may join the ISR once they have caught up, with their end offsets.
     pub(super) fn eligible(&self) -> impl Iterator<Item = (BrokerId, Offset)> {
         let eligible = self.by_id.iter().filter(|(_, progress)| progress.is_eligible);
         eligible.filter_map(|(replica, progress)| Some((*replica, progress.position?.end)))
     }
 
-    /// The lowest log start offset of the followers that run and of those that may be elected when they do; none if one of them has
-    /// not told.
+    /// The lowest log start offset of the followers that are online or electable. `None` if one has not reported it.
     pub(super) fn lowest_log_start(&self, image: &Image, electable: &[BrokerId]) -> Option<Offset> {
         let counts = |replica: BrokerId| image.is_unfenced(replica) || electable.contains(&replica);
         let counted = self.by_id.iter().filter(|(replica, _)| counts(**replica));
@@ -204,24 +204,24 @@ mod tests {
 
     #[test]
     fn nobody_waits_for_a_follower_that_was_silent_for_too_long() {
-        let (mut followers, patience) = (Followers::default(), Duration::from_secs(10));
+        let (mut followers, timeout) = (Followers::default(), Duration::from_secs(10));
         let at = |seconds| Instant::default() + Duration::from_secs(seconds);
         followers.reset(at(0), [(TWO, false)].into_iter());
-        assert_eq!(followers.lowest_end(at(10), patience), Offset(0), "it has not told what it has");
-        assert_eq!(followers.lowest_end(at(11), patience), Offset(i64::MAX));
+        assert_eq!(followers.lowest_end(at(10), timeout), Offset(0), "it has not told what it has");
+        assert_eq!(followers.lowest_end(at(11), timeout), Offset(i64::MAX));
         // Its log was empty, and grows.
         for (seconds, end) in [(20, 0), (25, 3)] {
             followers.note_fetch(at(seconds), &image(false), &replica(), Offset(end), Offset(9));
         }
-        assert_eq!(followers.lowest_end(at(35), patience), Offset(3));
-        assert!(followers.is_copying(&replica(), Offset(3)), "all that it has is from here");
-        assert_eq!(followers.lowest_end(at(36), patience), Offset(i64::MAX));
-        assert!(!followers.is_copying(&replica(), Offset(3)), "what has gone meanwhile it will not learn");
-        assert!(followers.is_copying(&replica(), Offset(0)), "it has begun again");
+        assert_eq!(followers.lowest_end(at(35), timeout), Offset(3));
+        assert!(followers.is_bootstrapping(&replica(), Offset(3)), "all that it has is from here");
+        assert_eq!(followers.lowest_end(at(36), timeout), Offset(i64::MAX));
+        assert!(!followers.is_bootstrapping(&replica(), Offset(3)), "what has gone meanwhile it will not learn");
+        assert!(followers.is_bootstrapping(&replica(), Offset(0)), "it has begun again");
     }
 
-    /// A follower was killed. The high watermark waited for it for `replica.lag.time.max.ms`, although the controller had
-    /// fenced it long ago: it had caught up so lately that it seemed about to join.
+    /// Regression: the high watermark waited `replica.lag.time.max.ms` for a killed follower that was already fenced.
+    /// It had caught up so recently that it seemed about to join the ISR.
     #[test]
     fn a_fenced_follower_is_not_about_to_join() {
         let mut followers = Followers::default();
@@ -232,7 +232,7 @@ mod tests {
         assert_eq!(followers.eligible().count(), 0);
     }
 
-    /// An eligible replica that did not run while records were deleted was elected, and had them again.
+    /// Regression: an eligible replica was offline while records were deleted, was elected, and exposed them again.
     #[test]
     fn a_fenced_follower_that_may_be_elected_must_have_deleted_too() {
         let mut followers = Followers::default();

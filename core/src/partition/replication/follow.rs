@@ -1,95 +1,83 @@
-//! What followers do with what their leaders send, and the fetches that they send out.
+//! Applies fetch responses to the followers' logs.
 //!
-//! A follower fetches from the end of its log, once all of it is synced: the leader takes what lies before for safe. So one answer is
-//! one step, and what the answer says decides which:
+//! A follower fetches from its log end offset, and only once the whole log is durable, because the leader treats
+//! everything below the fetch offset as safe. Each response is one step:
 //!
-//! | the leader says | the follower |
+//! | the response has | the follower |
 //! |---|---|
-//! | an error | tries again after a while |
-//! | the log does not reach so far, or starts later | drops its own, and begins where the leader's starts |
-//! | a batch that begins before the follower's empty log | the same |
-//! | the logs part | cuts its own back to where they do ([`Follower::divergence`](super::follower::Follower::divergence)) |
-//! | tombstones are gone that it may have | writes that down first, and fetches the same again when it is durable |
+//! | an error | retries after a backoff |
+//! | OFFSET_OUT_OF_RANGE with a log start offset | discards its log, and restarts at that offset |
+//! | a batch that begins before the follower's empty log | does the same |
+//! | a diverging epoch | truncates to the [divergence](crate::partition::follower::Follower::divergence) |
+//! | newly dropped tombstones | records that, and fetches the same offset again once it is durable |
 //! | records | appends them |
-//! | a high watermark, a log start | follows them as far as its log goes |
+//! | a high watermark and a log start offset | adopts them as far as its log reaches |
 //!
-//! An answer to a fetch from elsewhere than the log's end is late, and changes nothing.
+//! A response to a fetch from another offset than the log end is stale, and is ignored.
 
 use bytes::Bytes;
-use highwater_wire::fetch::{FetchResponse, PartitionData};
+use highwater_wire::fetch::PartitionData;
 use highwater_wire::records::Batches;
 use highwater_wire::{ErrorCode, Records};
 
-use super::cuts::Cut;
-use super::replica_fetcher::{FetchNumber, FetchedRow, Identity, Position, ReplicaFetch};
-use super::{Partitions, Readiness};
+use super::Throttles;
+use super::fetchers::{FetchedRow, Position, ReplicaFetchers};
 use crate::event::Event;
-use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId};
+use crate::ids::{LeaderEpoch, Offset, PartitionId};
 use crate::limits;
 use crate::log::{AppendError, Appended, History};
 use crate::outbox::Outbox;
+use crate::partition::durability::Wal;
+use crate::partition::replicas::Replicas;
+use crate::partition::requests::Watches;
 use crate::planted::{self, Bug};
 use crate::time::Now;
 
-impl Partitions {
-    /// The fetches to send to leaders now. Each must be answered by [`Self::handle_fetched`] or
-    /// [`Self::handle_fetch_failed`].
-    pub fn poll_fetches(&mut self, now: Now) -> Vec<ReplicaFetch> {
-        let broker = self.config.broker;
-        let registered = self.image.as_ref().and_then(|image| image.broker(broker));
-        let Some(registered) = registered.filter(|_| self.readiness == Readiness::Ready) else { return Vec::new() };
-        let me = Identity { broker, broker_epoch: registered.epoch, wall: now.wall };
-        #[cfg(planted)]
-        let me = Identity { wall: super::planted::maybe_real(me.wall), ..me };
-        let followers = &self.replicas.followers;
-        self.fetchers.poll(now.mono, me, |id| followers.get(&id).and_then(|follower| follower.position()))
-    }
+/// Applies fetch responses to the followers' logs.
+pub(in crate::partition) struct FetchApplier<'a> {
+    pub(super) fetchers: &'a mut ReplicaFetchers,
+    pub(super) throttles: &'a mut Throttles,
+    pub(super) replicas: &'a mut Replicas,
+    pub(super) wal: &'a mut Wal,
+    pub(super) watches: &'a mut Watches,
+}
 
-    /// Takes the answer to a fetch.
-    pub fn handle_fetched(
-        &mut self,
-        now: Now,
-        leader: BrokerId,
-        number: FetchNumber,
-        response: FetchResponse,
-        out: &mut Outbox,
-    ) {
-        #[cfg(planted)]
-        self.maybe_apply_late(now, leader, &response, out);
-        for row in self.fetchers.handle_response(now.mono, leader, number, response) {
-            // After a failed write the log's tail is unknown: nothing may follow it.
-            if out.halt.is_none() && self.readiness == Readiness::Ready {
-                self.follow(now, row, out);
-            }
-        }
-        self.answer_changed_watches(now, out);
-    }
+/// What a fetch response requires of another part of the shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::partition) enum FollowUp {
+    /// Truncate the log to this offset, or to the start of the batch that contains it.
+    Truncate(Offset),
+    /// Replace the log with an empty one that starts at this offset.
+    Restart(Offset),
+    /// The log start offset has advanced: delete the segments below it.
+    DeleteSegments,
+}
 
-    /// A fetch will not be answered.
-    pub fn handle_fetch_failed(&mut self, now: Now, leader: BrokerId, number: FetchNumber) {
-        self.fetchers.handle_failure(now.mono, leader, number);
-    }
-
-    fn follow(&mut self, now: Now, row: FetchedRow, out: &mut Outbox) {
+impl FetchApplier<'_> {
+    /// Applies one partition of a response.
+    pub(in crate::partition) fn apply(&mut self, now: Now, row: FetchedRow, out: &mut Outbox) -> Option<FollowUp> {
         let FetchedRow { partition: id, sent, data } = row;
-        let Some(follower) = self.replicas.followers.get(&id) else { return };
+        let follower = self.replicas.followers.get(&id)?;
         if sent.offset != follower.replica.log.end_offset() {
-            return;
+            return None;
         }
         match ErrorCode::try_from(data.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None => {}
             ErrorCode::OffsetOutOfRange if data.log_start_offset >= 0 => {
-                return self.begin_cut(now, id, Cut::StartOver(Offset(data.log_start_offset)), out);
+                return Some(FollowUp::Restart(Offset(data.log_start_offset)));
             }
-            _ => return self.fetchers.back_off(now.mono, id),
+            _ => {
+                self.fetchers.back_off(now.mono, id);
+                return None;
+            }
         }
         if data.diverging_epoch.end_offset >= 0 {
             return self.follow_divergence(now, id, &sent, &data, out);
         }
-        self.follow_records(now, id, &sent, data, out);
+        self.follow_records(now, id, &sent, data, out)
     }
 
-    /// Cuts the log back to where it and the leader's part.
+    /// Finds the offset at which the log diverges from the leader's.
     fn follow_divergence(
         &mut self,
         now: Now,
@@ -97,66 +85,77 @@ impl Partitions {
         sent: &Position,
         data: &PartitionData,
         out: &mut Outbox,
-    ) {
+    ) -> Option<FollowUp> {
         let (epoch, end) = (LeaderEpoch(data.diverging_epoch.epoch), Offset(data.diverging_epoch.end_offset));
         if sent.last_fetched_epoch.is_none_or(|last| epoch > last) {
             let reason = format!("the leader finds a divergence in epoch {epoch}, where this replica has no record");
-            return self.note_unusable(now, id, reason, out);
+            self.report_unusable(now, id, reason, out);
+            return None;
         }
         let follower = &self.replicas.followers[&id];
-        let cut = follower.divergence(epoch, end);
-        if cut < follower.replica.log.start_offset() && !planted::is(Bug::CutBelowStart) {
-            return self.begin_cut(now, id, Cut::StartOver(Offset(data.log_start_offset.max(0))), out);
+        let offset = follower.divergence(epoch, end);
+        if offset < follower.replica.log.start_offset() && !planted::is(Bug::CutBelowStart) {
+            return Some(FollowUp::Restart(Offset(data.log_start_offset.max(0))));
         }
-        self.begin_cut(now, id, Cut::To(cut), out);
+        Some(FollowUp::Truncate(offset))
     }
 
-    /// Takes over what the leader has.
-    fn follow_records(&mut self, now: Now, id: PartitionId, sent: &Position, data: PartitionData, out: &mut Outbox) {
+    /// Appends the leader's records, and adopts its high watermark and log start offset.
+    fn follow_records(
+        &mut self,
+        now: Now,
+        id: PartitionId,
+        sent: &Position,
+        data: PartitionData,
+        out: &mut Outbox,
+    ) -> Option<FollowUp> {
         let records = match data.records {
             Records::Inline(records) => records,
             Records::Null => Bytes::new(),
             Records::Gap { .. } => unreachable!("decoding makes no gaps"),
         };
         #[cfg(planted)]
-        let records = super::planted::maybe_swap(records);
-        // An empty log names no epoch, so no divergence is found for it. It may begin inside a batch that it never had.
+        let records = crate::partition::planted::maybe_swap(records);
+        // An empty log has no epoch, so the leader detects no divergence. Yet it may start inside one of the leader's
+        // batches.
         if sent.offset == sent.log_start_offset
             && let Some(Ok((first, _))) = Batches(records.clone()).next()
             && (0..sent.offset.0).contains(&first.base_offset)
         {
             let at = Offset(data.log_start_offset.clamp(0, first.base_offset));
-            return self.begin_cut(now, id, Cut::StartOver(at), out);
+            return Some(FollowUp::Restart(at));
         }
         let history = History::from_wire(data.history);
         if !records.is_empty() {
-            let is_taken = self.follow_tombstones(now, id, sent, &history, out)
+            let is_appended = self.follow_tombstones(now, id, sent, &history, out)
                 && self.append_fetched(now, id, &records, &history, out);
-            if !is_taken {
-                return;
+            if !is_appended {
+                return None;
             }
         }
-        self.note_taken(now, id, records.len() as u64);
-        let follower = self.replicas.followers.get_mut(&id).expect("it was looked at");
+        self.throttles.record_received(now.mono, id, records.len() as u64, self.replicas, self.fetchers);
+        let follower = self.replicas.followers.get_mut(&id).expect("checked by the caller");
         if follower.follow_high_watermark(Offset(data.high_watermark)) {
             self.watches.mark_changed(&follower.replica.watchers);
         }
         match follower.follow_log_start(&mut self.replicas.disk, Offset(data.log_start_offset)) {
-            Ok(false) => {}
+            Ok(false) => None,
             Ok(true) => {
                 self.replicas.lane.mark_awaited(id);
-                self.apply_retention(now, id, out);
+                Some(FollowUp::DeleteSegments)
             }
             Err(error) => {
-                // The start may have moved all the same, and nothing is fetched before that is durable.
+                // The log start offset may have advanced anyway, and fetching waits until that is durable.
                 self.replicas.lane.mark_awaited(id);
                 self.fetchers.back_off(now.mono, id);
-                self.replicas.note_failure(id, "cannot delete records of", error, out);
+                self.replicas.handle_io_error(id, "cannot delete records of", error, out);
+                None
             }
         }
     }
 
-    /// Takes note of tombstones that the leader lacks. False if the records must be fetched again when that is durable.
+    /// Records that the leader has dropped tombstones. Returns false if the records must be fetched again once that is
+    /// durable.
     fn follow_tombstones(
         &mut self,
         now: Now,
@@ -165,21 +164,21 @@ impl Partitions {
         history: &History,
         out: &mut Outbox,
     ) -> bool {
-        let follower = self.replicas.followers.get_mut(&id).expect("it was looked at");
+        let follower = self.replicas.followers.get_mut(&id).expect("checked by the caller");
         match follower.follow_tombstones(&mut self.replicas.disk, sent.offset, history.tombstones_from) {
             Ok(false) => return true,
             Ok(true) => {}
             Err(error) => {
                 self.fetchers.back_off(now.mono, id);
-                self.replicas.note_failure(id, "cannot write down what is missing in", error, out);
+                self.replicas.handle_io_error(id, "cannot write down what is missing in", error, out);
             }
         }
         self.replicas.lane.mark_awaited(id);
         false
     }
 
-    /// Appends what was fetched. False if the partition is left alone for now.
-    pub(super) fn append_fetched(
+    /// Appends fetched records. Returns false if that fails.
+    pub(in crate::partition) fn append_fetched(
         &mut self,
         now: Now,
         id: PartitionId,
@@ -187,35 +186,35 @@ impl Partitions {
         history: &History,
         out: &mut Outbox,
     ) -> bool {
-        let follower = self.replicas.followers.get_mut(&id).expect("it was looked at");
+        let follower = self.replicas.followers.get_mut(&id).expect("checked by the caller");
         let before = follower.replica.log.end_offset();
         let appended = self.replicas.disk.growing(|disk| follower.append(disk, records, history));
-        if follower.replica.log.end_offset() > before && !self.maybe_write_ahead(id) {
+        if follower.replica.log.end_offset() > before && !self.wal.maybe_append(id, self.replicas) {
             self.replicas.lane.mark_awaited(id);
         }
         match appended {
             Ok(appended) => {
-                self.note_fetched(now, id, &appended, out);
+                self.after_append(now, id, &appended, out);
                 true
             }
             Err(AppendError::Full(error)) => {
-                self.note_failed_append(id, error, out);
+                self.wal.handle_failed_append(id, error, self.replicas, out);
                 self.fetchers.back_off(now.mono, id);
                 false
             }
             Err(AppendError::Io(error)) => {
-                self.note_failed_append(id, error, out);
+                self.wal.handle_failed_append(id, error, self.replicas, out);
                 false
             }
-            Err(refused) => {
-                self.note_unusable(now, id, refused.to_string(), out);
+            Err(rejected) => {
+                self.report_unusable(now, id, rejected.to_string(), out);
                 false
             }
         }
     }
 
-    fn note_fetched(&mut self, now: Now, id: PartitionId, appended: &Appended, out: &mut Outbox) {
-        self.replicas.note_room(out);
+    fn after_append(&mut self, now: Now, id: PartitionId, appended: &Appended, out: &mut Outbox) {
+        self.replicas.clear_disk_full(out);
         if let Some(base_offset) = appended.rolled {
             out.events.push(Event::SegmentRolled { partition: id, base_offset });
         }
@@ -224,7 +223,7 @@ impl Partitions {
         }
     }
 
-    fn note_unusable(&mut self, now: Now, id: PartitionId, reason: String, out: &mut Outbox) {
+    fn report_unusable(&mut self, now: Now, id: PartitionId, reason: String, out: &mut Outbox) {
         let topic = self.replicas.followers[&id].replica.state.topic.to_string();
         out.events.push(Event::ReplicationFailed { partition: id, topic, reason });
         self.fetchers.back_off(now.mono, id);

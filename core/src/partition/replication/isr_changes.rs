@@ -1,112 +1,191 @@
-//! The changes of ISRs that this shard's leaders ask the controller for.
+//! The ISR changes that a shard's leaders request from the controller.
 //!
-//! Proposals of several partitions share a request. An answer says only whether to ask again: what the ISR is, leaders
-//! learn from the metadata.
+//! Proposals for several partitions share a request. The response only decides whether to retry: leaders learn the ISR
+//! from the metadata.
 //!
 //! Invariants:
-//! * A proposal is due, on its way, or waits to be repeated.
+//! * A proposal is due, in flight, or waiting for a retry.
 //!
 //! Source: KIP-497.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use highwater_wire::alter_partition::{
     AlterPartitionRequest, AlterPartitionResponse, BrokerState, PartitionData, TopicData,
 };
 use highwater_wire::{ErrorCode, Uuid};
 
-use super::Partitions;
-use super::leader::{Leader, Verdict};
-use crate::controller::{ControllerRequest, ControllerResponse};
+use crate::controller::ControllerRequest;
 use crate::ids::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, PartitionIndex, ShardId, Ticket, TopicId};
 use crate::limits::ALTER_PARTITION_RETRY;
-use crate::message::ShardMessage;
+use crate::message::{FetchTarget, ShardMessage};
+use crate::metadata::Image;
 use crate::outbox::Outbox;
+use crate::partition::leader::{Leader, ProposalStatus};
+use crate::partition::replicas::Replicas;
 use crate::replicated::Asker;
-use crate::time::{Instant, Now, Reason};
+use crate::time::{Instant, Reason};
 
-/// Proposals that are not settled.
-#[derive(Default)]
-pub(super) struct Alterations {
+/// The unresolved ISR proposals of a shard's leaders, and the periodic check for lagging followers.
+pub(in crate::partition) struct IsrChanges {
+    broker: BrokerId,
+    /// `replica.lag.time.max.ms`.
+    lag_max: Duration,
+    /// When to check for lagging ISR members. `None` while no partition led here can change its ISR.
+    lag_check_due: Option<Instant>,
     due: BTreeSet<PartitionId>,
-    in_flight: BTreeMap<Ticket, Vec<Asked>>,
+    in_flight: BTreeMap<Ticket, Vec<SentProposal>>,
     retries: BTreeSet<(Instant, PartitionId)>,
     next: Ticket,
 }
 
-/// A proposal that was sent.
+/// A proposal that was sent to the controller.
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+pub(in crate::partition) struct SentProposal {
     partition: PartitionId,
     leader_epoch: LeaderEpoch,
     partition_epoch: PartitionEpoch,
 }
 
-impl Alterations {
-    /// A partition's leader has something to propose.
-    pub(super) fn mark_due(&mut self, id: PartitionId) {
-        self.due.insert(id);
+impl IsrChanges {
+    pub(super) fn new(broker: BrokerId, lag_max: Duration) -> Self {
+        Self {
+            broker,
+            lag_max,
+            lag_check_due: None,
+            due: BTreeSet::new(),
+            in_flight: BTreeMap::new(),
+            retries: BTreeSet::new(),
+            next: Ticket::default(),
+        }
     }
 
+    /// When [`Self::submit_due`] has something to send.
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         let retry = self.retries.first().map(|(at, _)| *at);
         let due = (!self.due.is_empty()).then_some(Instant(0));
         due.or(retry).map(|at| (at, "ISR change"))
     }
-}
 
-impl Partitions {
-    /// Takes an answer of the controller.
-    pub fn handle_controller(&mut self, now: Now, ticket: Ticket, response: ControllerResponse, out: &mut Outbox) {
-        let ControllerResponse::AlterPartition(response) = response else {
-            unreachable!("partitions ask the controller for nothing else")
-        };
-        let asked = self.alterations.in_flight.remove(&ticket).expect("a request is answered once");
-        for Asked { partition, leader_epoch, partition_epoch } in asked {
-            let answer = answer_for(&response, partition);
-            let Some(leader) = self.replicas.leaders.get_mut(&partition) else { continue };
-            if leader.state().leader_epoch != leader_epoch {
-                continue;
-            }
-            if leader.handle_isr_answer(now.mono, partition_epoch, answer) == Verdict::Unknown {
-                self.alterations.retries.insert((now.mono + ALTER_PARTITION_RETRY, partition));
-            }
-            // A member that was refused is waited for no more.
-            self.note_progress(now, partition, out);
+    pub(super) fn lag_check_due(&self) -> Option<Instant> {
+        self.lag_check_due
+    }
+
+    /// Starts or stops the periodic check for lagging followers.
+    pub(in crate::partition) fn schedule_lag_check(&mut self, now: Instant, is_needed: bool) {
+        self.lag_check_due = self.lag_check_due.or(Some(now + self.lag_max / 2)).filter(|_| is_needed);
+    }
+
+    /// Proposes to remove lagging members from ISRs, if the periodic check is due.
+    pub(super) fn maybe_check_lag(&mut self, now: Instant, image: Option<&Image>, replicas: &mut Replicas) {
+        if self.lag_check_due.is_none_or(|due| now < due) {
+            return;
         }
-        self.answer_changed_watches(now, out);
+        self.lag_check_due = Some(now + self.lag_max / 2);
+        let Some(image) = image else { return };
+        for id in replicas.replicated() {
+            let leader = replicas.leaders.get_mut(&id).expect("it was just listed");
+            if leader.maybe_shrink_isr(now, image) || leader.maybe_end_recovery(now, image) {
+                self.due.insert(id);
+            }
+        }
+    }
+
+    /// Checks against a new image which followers of a partition count, may join its ISR, or must leave it.
+    pub(in crate::partition) fn review(
+        &mut self,
+        now: Instant,
+        id: PartitionId,
+        image: &Image,
+        replicas: &mut Replicas,
+    ) {
+        let leader = replicas.leaders.get_mut(&id).expect("checked by the caller");
+        leader.refresh_followers(image);
+        let is_proposed = leader.maybe_drop_from_isr(now, image)
+            || leader.maybe_expand_isr(now, image)
+            || leader.maybe_end_recovery(now, image)
+            || leader.maybe_report_synced(now, image);
+        if is_proposed {
+            self.due.insert(id);
+        }
+    }
+
+    /// Records a follower's fetch, and proposes an ISR change if that allows one. Returns whether the fetch counts.
+    pub(in crate::partition) fn handle_follower_fetch(
+        &mut self,
+        now: Instant,
+        target: &FetchTarget,
+        image: &Image,
+        leader: &mut Leader,
+    ) -> bool {
+        if !leader.handle_follower_fetch(now, image, target) {
+            return false;
+        }
+        if leader.maybe_expand_isr(now, image) || leader.maybe_report_synced(now, image) {
+            self.due.insert(target.partition);
+        }
+        true
+    }
+
+    /// The proposals of a request whose response has arrived. Each must be passed to [`Self::resolve`].
+    pub(in crate::partition) fn take_in_flight(&mut self, ticket: Ticket) -> Vec<SentProposal> {
+        self.in_flight.remove(&ticket).expect("a request gets one response")
+    }
+
+    /// Applies the controller's response to one proposal. Returns its partition, unless the leader epoch has ended.
+    pub(in crate::partition) fn resolve(
+        &mut self,
+        now: Instant,
+        sent: SentProposal,
+        response: &AlterPartitionResponse,
+        replicas: &mut Replicas,
+    ) -> Option<PartitionId> {
+        let SentProposal { partition, leader_epoch, partition_epoch } = sent;
+        let code = error_code_for(response, partition);
+        let leader =
+            replicas.leaders.get_mut(&partition).filter(|leader| leader.state().leader_epoch == leader_epoch)?;
+        if leader.handle_isr_response(now, partition_epoch, code) == ProposalStatus::Unknown {
+            self.retries.insert((now + ALTER_PARTITION_RETRY, partition));
+        }
+        Some(partition)
     }
 
     /// Sends the proposals that are due.
-    pub(super) fn submit_alterations(&mut self, now: Now, out: &mut Outbox) {
-        let alterations = &mut self.alterations;
-        let still_resting = alterations.retries.split_off(&(Instant(now.mono.0 + 1), PartitionId::default()));
-        let rested = std::mem::replace(&mut alterations.retries, still_resting);
-        alterations.due.extend(rested.into_iter().map(|(_, id)| id));
-        let Some(image) = self.image.as_ref().filter(|_| !self.alterations.due.is_empty()) else { return };
-        let (mut request, mut asked) = (AlterPartitionRequest::default(), Vec::new());
-        request.broker_id = self.config.broker.0;
-        request.broker_epoch = image.broker(self.config.broker).map_or(-1, |broker| broker.epoch);
-        for id in std::mem::take(&mut self.alterations.due) {
-            let Some((data, sent)) = self.replicas.leaders.get_mut(&id).and_then(|leader| attempt(id, leader)) else {
+    pub(super) fn submit_due(
+        &mut self,
+        now: Instant,
+        image: Option<&Image>,
+        replicas: &mut Replicas,
+        out: &mut Outbox,
+    ) {
+        let later = self.retries.split_off(&(Instant(now.0 + 1), PartitionId::default()));
+        let retried = std::mem::replace(&mut self.retries, later);
+        self.due.extend(retried.into_iter().map(|(_, id)| id));
+        let Some(image) = image.filter(|_| !self.due.is_empty()) else { return };
+        let (mut request, mut proposals) = (AlterPartitionRequest::default(), Vec::new());
+        request.broker_id = self.broker.0;
+        request.broker_epoch = image.broker(self.broker).map_or(-1, |broker| broker.epoch);
+        for id in std::mem::take(&mut self.due) {
+            let Some((data, sent)) = replicas.leaders.get_mut(&id).and_then(|leader| attempt(id, leader)) else {
                 continue;
             };
             push(&mut request, id, data);
-            asked.push(sent);
+            proposals.push(sent);
         }
-        if asked.is_empty() {
+        if proposals.is_empty() {
             return;
         }
-        let ticket = self.alterations.next;
-        self.alterations.next = Ticket(ticket.0 + 1);
-        self.alterations.in_flight.insert(ticket, asked);
+        let ticket = self.next;
+        self.next = Ticket(ticket.0 + 1);
+        self.in_flight.insert(ticket, proposals);
         let (asker, request) = (Asker::Partitions(ticket), Box::new(ControllerRequest::AlterPartition(request)));
         out.shards.push((ShardId::CONTROLLER, ShardMessage::ControllerRequest { asker, request, is_forwarded: false }));
     }
 }
 
 /// A leader's proposal, if it has one to send: a retry may be left over from an earlier one.
-fn attempt(id: PartitionId, leader: &mut Leader) -> Option<(PartitionData, Asked)> {
+fn attempt(id: PartitionId, leader: &mut Leader) -> Option<(PartitionData, SentProposal)> {
     let proposal = leader.take_attempt()?;
     let (leader_epoch, partition_epoch) = (leader.state().leader_epoch, proposal.partition_epoch);
     let member = |(broker, epoch): (&BrokerId, &i64)| BrokerState { broker_id: broker.0, broker_epoch: *epoch };
@@ -118,10 +197,10 @@ fn attempt(id: PartitionId, leader: &mut Leader) -> Option<(PartitionData, Asked
         is_synced: proposal.is_synced,
         ..PartitionData::default()
     };
-    Some((data, Asked { partition: id, leader_epoch, partition_epoch }))
+    Some((data, SentProposal { partition: id, leader_epoch, partition_epoch }))
 }
 
-/// Adds a partition to the request; they come in order.
+/// Adds a partition to the request. Partitions must be added in sorted order.
 fn push(request: &mut AlterPartitionRequest, id: PartitionId, data: PartitionData) {
     let topic_id = Uuid(id.topic.0);
     if request.topics.last().is_none_or(|last| last.topic_id != topic_id) {
@@ -130,8 +209,8 @@ fn push(request: &mut AlterPartitionRequest, id: PartitionId, data: PartitionDat
     request.topics.last_mut().expect("pushed above, if it was not there").partitions.push(data);
 }
 
-/// What the controller says of one partition.
-fn answer_for(response: &AlterPartitionResponse, id: PartitionId) -> ErrorCode {
+/// The error code for one partition in the controller's response.
+fn error_code_for(response: &AlterPartitionResponse, id: PartitionId) -> ErrorCode {
     let mut code = Some(response.error_code).filter(|code| *code != 0);
     for topic in response.topics.iter().filter(|topic| TopicId(topic.topic_id.0) == id.topic) {
         let result = topic.partitions.iter().find(|result| PartitionIndex(result.partition_index) == id.index);

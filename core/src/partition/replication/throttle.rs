@@ -1,36 +1,38 @@
-//! Replication at a limited rate, so that replicas that are new or far behind leave room for everybody else.
+//! Replication throttles, which keep new or lagging replicas from using up the bandwidth.
 //!
-//! Bytes of throttled partitions use up time: after so many of them nothing more moves until the rate allows it. A member
-//! of the ISR is never held back, because whoever waits for `acks=all` would wait with it.
+//! After a throttled transfer, the next one waits until the rate allows it. ISR members are never throttled, because
+//! that would delay `acks=all`.
 //!
 //! Invariants:
-//! * Over any stretch of time, throttled bytes exceed the rate by one answer at most.
-//! * A rate that changes counts at once.
+//! * Over any period, throttled bytes exceed the rate by at most one response.
+//! * A changed rate applies at once.
 //!
-//! Source: KIP-73. Unlike Kafka, the bytes of replicas in sync do not count towards the rate.
+//! Source: KIP-73. Unlike in Kafka, the bytes of in-sync replicas do not count towards the rate.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::Partitions;
-use super::replica::Replica;
+use super::fetchers::ReplicaFetchers;
 use crate::ids::{BrokerId, PartitionId, PartitionIndex, ShardId};
 use crate::metadata::{Image, Topic};
+use crate::partition::replica::Replica;
+use crate::partition::replicas::Replicas;
+use crate::partition::requests::Watches;
 use crate::planted::{self, Bug};
-use crate::time::{Instant, Now};
+use crate::time::Instant;
 
-/// On which sides the catching up of replicas is throttled.
+/// The sides on which replicas that catch up are throttled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ThrottledSides {
-    /// Where this broker leads.
+    /// When this broker leads.
     pub leader: bool,
-    /// Where it follows.
+    /// When this broker follows.
     pub follower: bool,
 }
 
 impl ThrottledSides {
-    /// What the metadata says of a partition on a broker.
-    pub(super) fn of(topic: &Topic, index: PartitionIndex, broker: BrokerId) -> Self {
+    /// The topic's setting for one partition on one broker.
+    pub(in crate::partition) fn of(topic: &Topic, index: PartitionIndex, broker: BrokerId) -> Self {
         Self {
             leader: topic.config.leader_replication_throttled_replicas.contains(index, broker),
             follower: topic.config.follower_replication_throttled_replicas.contains(index, broker),
@@ -44,7 +46,7 @@ struct Throttle {
     bytes_per_second: u64,
     /// When the rate allows the next byte.
     free_at: Instant,
-    /// Nothing moves until somebody has seen that it is that time.
+    /// Set until a timeout or a later transfer finds that `free_at` has passed.
     is_closed: bool,
 }
 
@@ -55,7 +57,7 @@ impl Default for Throttle {
 }
 
 impl Throttle {
-    /// Returns whether that is another rate.
+    /// Returns whether the rate has changed.
     fn set_rate(&mut self, bytes_per_second: u64) -> bool {
         if bytes_per_second == self.bytes_per_second {
             return false;
@@ -64,7 +66,7 @@ impl Throttle {
         true
     }
 
-    /// Takes note of bytes that have moved. Returns whether more must wait.
+    /// Counts transferred bytes. Returns whether further transfers must wait.
     fn take(&mut self, now: Instant, bytes: u64) -> bool {
         let seconds = bytes as f64 / self.bytes_per_second as f64;
         let time = Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX);
@@ -73,7 +75,7 @@ impl Throttle {
         self.is_closed
     }
 
-    /// Opens again if it is time. Returns whether it was closed.
+    /// Opens the throttle if `free_at` has passed. Returns whether this call opened it.
     fn maybe_open(&mut self, now: Instant) -> bool {
         let opens = self.is_closed && self.free_at <= now;
         self.is_closed &= !opens;
@@ -81,36 +83,46 @@ impl Throttle {
     }
 }
 
-/// The limits of a shard.
-#[derive(Debug, Default)]
-pub(super) struct Throttles {
+/// The throttles of a shard.
+#[derive(Debug)]
+pub(in crate::partition) struct Throttles {
+    broker: BrokerId,
+    shards: u16,
     leading: Throttle,
     following: Throttle,
 }
 
 impl Throttles {
-    /// When [`Partitions::open_throttles`] is due.
+    pub(super) fn new(broker: BrokerId, shards: u16) -> Self {
+        Self { broker, shards, leading: Throttle::default(), following: Throttle::default() }
+    }
+
+    /// When [`Self::handle_timeout`] is due.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         self.leading.is_closed.then_some(self.leading.free_at)
     }
-}
 
-impl Partitions {
-    /// Takes over the limits: each shard that has throttled partitions gets the same part of its broker's.
-    pub(super) fn adopt_rates(&mut self, image: &Image) {
+    /// Applies the broker's rates, divided equally among the shards that have throttled partitions.
+    pub(super) fn adopt(
+        &mut self,
+        image: &Image,
+        replicas: &Replicas,
+        watches: &mut Watches,
+        fetchers: &mut ReplicaFetchers,
+    ) {
         let (leading, following) = image.replication_rates();
         let (leaders, followers) = self.sharers(image);
-        if self.throttles.leading.set_rate(leading / leaders) {
-            self.wake_throttled();
+        if self.leading.set_rate(leading / leaders) {
+            wake_throttled(replicas, watches);
         }
-        if self.throttles.following.set_rate(following / followers) {
-            self.resume_throttled();
+        if self.following.set_rate(following / followers) {
+            resume_throttled(replicas, fetchers);
         }
     }
 
     /// How many of the broker's shards have something to throttle on each side; 1 if none has.
     fn sharers(&self, image: &Image) -> (u64, u64) {
-        let (broker, shards) = (self.config.broker, self.config.shards);
+        let (broker, shards) = (self.broker, self.shards);
         let (mut leading, mut following) = (BTreeSet::new(), BTreeSet::new());
         for (topic, index, partition) in image.partitions().filter(|(_, _, it)| it.replicas.contains(&broker)) {
             let id = PartitionId { topic: topic.id, index };
@@ -125,49 +137,55 @@ impl Partitions {
         (leading.len().max(1) as u64, following.len().max(1) as u64)
     }
 
-    /// Goes on with what the rate allows again.
-    pub(super) fn open_throttles(&mut self, now: Now) {
-        if self.throttles.leading.maybe_open(now.mono) {
-            self.wake_throttled();
+    /// Wakes the throttled followers' fetches once the rate allows more bytes.
+    pub(super) fn handle_timeout(&mut self, now: Instant, replicas: &Replicas, watches: &mut Watches) {
+        if self.leading.maybe_open(now) {
+            wake_throttled(replicas, watches);
         }
     }
 
-    /// Whether a replica gets nothing from this leader for now.
-    pub(super) fn is_held_back(&self, replica: &Replica, reader: BrokerId) -> bool {
-        self.throttles.leading.is_closed && is_slowed(replica.state.throttled.leader, replica, reader)
+    /// Whether the leader must send no records to the follower `reader` for now.
+    pub(in crate::partition) fn is_held_back(&self, replica: &Replica, reader: BrokerId) -> bool {
+        self.leading.is_closed && is_slowed(replica.state.throttled.leader, replica, reader)
     }
 
-    /// Takes note of what a replica gets from this leader.
-    pub(super) fn note_given(&mut self, now: Now, id: PartitionId, reader: BrokerId, bytes: u64) {
-        let Some(leader) = self.replicas.leaders.get(&id) else { return };
-        if bytes > 0 && is_slowed(leader.state().throttled.leader, &leader.replica, reader) {
-            self.throttles.leading.take(now.mono, bytes);
+    /// Counts the bytes that the leader's `replica` sends to the follower `reader`.
+    pub(in crate::partition) fn record_sent(&mut self, now: Instant, replica: &Replica, reader: BrokerId, bytes: u64) {
+        if bytes > 0 && is_slowed(replica.state.throttled.leader, replica, reader) {
+            self.leading.take(now, bytes);
         }
     }
 
-    /// Takes note of what this follower has got, and lets it wait for as long as the rate wants.
-    pub(super) fn note_taken(&mut self, now: Now, id: PartitionId, bytes: u64) {
-        let Some(follower) = self.replicas.followers.get(&id) else { return };
+    /// Counts the bytes that a follower has received, and pauses its fetches for as long as the rate requires.
+    pub(super) fn record_received(
+        &mut self,
+        now: Instant,
+        id: PartitionId,
+        bytes: u64,
+        replicas: &Replicas,
+        fetchers: &mut ReplicaFetchers,
+    ) {
+        let Some(follower) = replicas.followers.get(&id) else { return };
         let replica = &follower.replica;
-        if bytes > 0 && is_slowed(replica.state.throttled.follower, replica, self.config.broker) {
-            let must_wait = self.throttles.following.take(now.mono, bytes);
+        if bytes > 0 && is_slowed(replica.state.throttled.follower, replica, self.broker) {
+            let must_wait = self.following.take(now, bytes);
             if must_wait {
-                self.fetchers.rest(id, self.throttles.following.free_at);
+                fetchers.pause_until(id, self.following.free_at);
             }
         }
     }
+}
 
-    fn wake_throttled(&mut self) {
-        for leader in self.replicas.leaders.values().filter(|leader| leader.state().throttled.leader) {
-            self.watches.mark_changed(&leader.replica.watchers);
-        }
+fn wake_throttled(replicas: &Replicas, watches: &mut Watches) {
+    for leader in replicas.leaders.values().filter(|leader| leader.state().throttled.leader) {
+        watches.mark_changed(&leader.replica.watchers);
     }
+}
 
-    fn resume_throttled(&mut self) {
-        for (&id, follower) in self.replicas.followers.iter().filter(|(_, it)| it.replica.state.throttled.follower) {
-            if follower.replica.state.leader.is_some() {
-                self.fetchers.resume(id);
-            }
+fn resume_throttled(replicas: &Replicas, fetchers: &mut ReplicaFetchers) {
+    for (&id, follower) in replicas.followers.iter().filter(|(_, it)| it.replica.state.throttled.follower) {
+        if follower.replica.state.leader.is_some() {
+            fetchers.resume(id);
         }
     }
 }

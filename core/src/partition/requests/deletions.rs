@@ -1,7 +1,7 @@
-//! Deletions of records that are not answered yet.
+//! DeleteRecords requests.
 //!
-//! A client is told when the records are gone for good: when that is durable here, and every replica has followed that runs
-//! or may be elected when it does. Who deletes to get rid of data, and not only to hide it, relies on that.
+//! The response is sent once the deletion is durable here and on every replica that is online or electable. A client
+//! that deletes in order to erase data, not just to hide it, relies on that.
 //!
 //! Source: KIP-107 (low watermark).
 
@@ -9,110 +9,114 @@ use std::collections::BTreeMap;
 
 use highwater_wire::ErrorCode;
 
-use super::fetch::WatchId;
-use super::{Partitions, answer};
+use super::{Caller, Watches, respond};
 use crate::ids::{Offset, PartitionId};
 use crate::log::DeleteRecordsError;
 use crate::message::PartitionResponse;
+use crate::metadata::Image;
 use crate::outbox::Outbox;
-use crate::time::{Instant, Now, Reason};
+use crate::partition::replicas::Replicas;
+use crate::time::{Instant, Reason};
 
-/// The deletions of a shard that wait.
+/// The pending DeleteRecords requests of a shard.
 #[derive(Default)]
-pub(super) struct Deletions {
-    pending: BTreeMap<WatchId, Deletion>,
+pub(in crate::partition) struct Deletions {
+    pending: BTreeMap<Caller, Deletion>,
 }
 
 struct Deletion {
     deadline: Instant,
-    /// Where each partition's log starts at least, once it is done, or why that cannot be.
+    /// The log start offset that each partition must reach, or its error.
     rows: Vec<(PartitionId, Result<Offset, ErrorCode>)>,
     is_synced: bool,
 }
 
 impl Deletions {
-    /// When the next deletion that only waits for followers runs out of time.
+    /// When the next request that only waits for followers times out.
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         let waiting = self.pending.values().filter(|deletion| deletion.is_synced);
         waiting.map(|deletion| deletion.deadline).min().map(|at| (at, "deletion of records"))
     }
 
-    /// What was done for this caller is durable.
-    pub(super) fn mark_synced(&mut self, caller: WatchId) {
-        self.pending.get_mut(&caller).expect("a deletion is kept until it is answered").is_synced = true;
+    /// Records that the caller's deletions are durable on this broker.
+    pub(in crate::partition) fn mark_synced(&mut self, caller: Caller) {
+        self.pending.get_mut(&caller).expect("a deletion is kept until its response").is_synced = true;
     }
-}
 
-impl Partitions {
-    pub(super) fn handle_delete_records(
+    /// Parks a request whose records have been deleted locally. It first waits for the next fsync.
+    pub(in crate::partition) fn insert(
         &mut self,
-        now: Now,
-        caller: WatchId,
+        caller: Caller,
         deadline: Instant,
-        targets: &[(PartitionId, Option<Offset>)],
+        rows: Vec<(PartitionId, Result<Offset, ErrorCode>)>,
+    ) {
+        self.pending.insert(caller, Deletion { deadline, rows, is_synced: false });
+    }
+
+    /// Responds to the requests that are complete or have timed out.
+    pub(in crate::partition) fn respond_to_finished(
+        &mut self,
+        now: Instant,
+        image: Option<&Image>,
+        replicas: &Replicas,
         out: &mut Outbox,
     ) {
-        let rows = targets.iter().map(|&(id, offset)| (id, self.delete_records(now, id, offset, out))).collect();
-        self.deletions.pending.insert(caller, Deletion { deadline, rows, is_synced: false });
-        self.replicas.lane.tell_after_sync(caller);
-    }
-
-    fn delete_records(
-        &mut self,
-        now: Now,
-        id: PartitionId,
-        offset: Option<Offset>,
-        out: &mut Outbox,
-    ) -> Result<Offset, ErrorCode> {
-        let Some(leader) = self.replicas.leaders.get_mut(&id) else { return Err(self.absent(id)) };
-        match leader.delete_records_before(&mut self.replicas.disk, offset) {
-            Ok(()) => {
-                self.replicas.lane.mark_dirty(id);
-                let start = leader.replica.log.start_offset();
-                self.watches.mark_appended(&leader.replica.watchers);
-                self.apply_retention(now, id, out);
-                Ok(start)
-            }
-            Err(DeleteRecordsError::OutOfRange { .. }) => Err(ErrorCode::OffsetOutOfRange),
-            Err(DeleteRecordsError::Io(error)) => {
-                self.replicas.note_failure(id, "cannot delete records of", error, out);
-                Err(ErrorCode::KafkaStorageError)
-            }
-        }
-    }
-
-    /// Answers the deletions that are done, or out of time.
-    pub(super) fn answer_deletions(&mut self, now: Now, out: &mut Outbox) {
-        let waiting = self.deletions.pending.iter().filter(|(_, deletion)| deletion.is_synced);
+        let waiting = self.pending.iter().filter(|(_, deletion)| deletion.is_synced);
         let done: Vec<_> = waiting
             .filter_map(|(caller, deletion)| {
-                let is_late = now.mono >= deletion.deadline;
-                let outcome = |(id, row): &(PartitionId, Result<Offset, ErrorCode>)| self.deleted(*id, *row, is_late);
-                let outcomes: Option<Vec<_>> = deletion.rows.iter().map(outcome).collect();
-                Some((*caller, outcomes?))
+                let is_late = now >= deletion.deadline;
+                let outcomes = deletion.rows.iter().map(|&(id, row)| outcome(id, row, is_late, image, replicas));
+                Some((*caller, outcomes.collect::<Option<Vec<_>>>()?))
             })
             .collect();
         for (caller, outcomes) in done {
-            self.deletions.pending.remove(&caller);
-            answer(caller, PartitionResponse::RecordsDeleted(outcomes), out);
+            self.pending.remove(&caller);
+            respond(caller, PartitionResponse::RecordsDeleted(outcomes), out);
         }
     }
+}
 
-    /// What has become of a deletion in one partition; none if that is open.
-    fn deleted(
-        &self,
-        id: PartitionId,
-        row: Result<Offset, ErrorCode>,
-        is_late: bool,
-    ) -> Option<Result<Offset, ErrorCode>> {
-        let Ok(start) = row else { return Some(row) };
-        let (Some(leader), Some(image)) = (self.replicas.leaders.get(&id), &self.image) else {
-            return Some(Err(self.absent(id)));
-        };
-        let elr = image.partition(id).map_or(&[][..], |partition| &partition.elr);
-        match leader.low_watermark(image, elr).filter(|low| *low >= start) {
-            Some(low) => Some(Ok(low)),
-            None => is_late.then_some(Err(ErrorCode::RequestTimedOut)),
+/// Advances a leader's log start offset to `offset`, or to the high watermark. Returns the new log start offset.
+///
+/// # Errors
+/// The partition is not led here, the offset is out of range, or the disk fails.
+pub(in crate::partition) fn delete_records(
+    id: PartitionId,
+    offset: Option<Offset>,
+    replicas: &mut Replicas,
+    watches: &mut Watches,
+    out: &mut Outbox,
+) -> Result<Offset, ErrorCode> {
+    let Some(leader) = replicas.leaders.get_mut(&id) else { return Err(replicas.absent(id)) };
+    match leader.delete_records_before(&mut replicas.disk, offset) {
+        Ok(()) => {
+            replicas.lane.mark_dirty(id);
+            watches.mark_appended(&leader.replica.watchers);
+            Ok(leader.replica.log.start_offset())
         }
+        Err(DeleteRecordsError::OutOfRange { .. }) => Err(ErrorCode::OffsetOutOfRange),
+        Err(DeleteRecordsError::Io(error)) => {
+            replicas.handle_io_error(id, "cannot delete records of", error, out);
+            Err(ErrorCode::KafkaStorageError)
+        }
+    }
+}
+
+/// The outcome of a deletion in one partition. `None` while it waits for followers.
+fn outcome(
+    id: PartitionId,
+    row: Result<Offset, ErrorCode>,
+    is_late: bool,
+    image: Option<&Image>,
+    replicas: &Replicas,
+) -> Option<Result<Offset, ErrorCode>> {
+    let Ok(start) = row else { return Some(row) };
+    let (Some(leader), Some(image)) = (replicas.leaders.get(&id), image) else {
+        return Some(Err(replicas.absent(id)));
+    };
+    let elr = image.partition(id).map_or(&[][..], |partition| &partition.elr);
+    match leader.low_watermark(image, elr).filter(|low| *low >= start) {
+        Some(low) => Some(Ok(low)),
+        None => is_late.then_some(Err(ErrorCode::RequestTimedOut)),
     }
 }

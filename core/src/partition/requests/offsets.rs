@@ -1,52 +1,40 @@
-//! Look-ups of offsets: by timestamp, by leader epoch.
+//! Offset lookups by timestamp and by leader epoch.
 //!
-//! Sources: KIP-79 and KIP-734 (ListOffsets), KIP-207 (after an election), KIP-405 and KIP-1005 (local and tiered offsets), KIP-101 (epochs).
-//! Deliberately absent: tiered storage; its timestamps answer "none".
+//! Sources: KIP-79 and KIP-734 (ListOffsets), KIP-207 (after an election), KIP-405 and KIP-1005 (local and tiered
+//! offsets), KIP-101 (epochs).
+//! Deliberately absent: tiered storage; its special timestamps find no offset.
 
 use std::collections::BTreeMap;
 use std::io;
 
 use highwater_wire::{ErrorCode, Isolation};
 
-use super::leader::Leader;
-use super::{JobIds, Partitions};
+use super::{Caller, respond};
 use crate::disk::Disk;
-use crate::ids::{JobId, LeaderEpoch, Offset, ShardId, Ticket};
+use crate::ids::{JobId, LeaderEpoch, Offset};
 use crate::log::{TimestampAndOffset, TimestampAnswer, TimestampSearch};
-use crate::message::{EpochEndTarget, ListOffsetsTarget, ListedOffset, PartitionResponse, ShardMessage};
+use crate::message::{EpochEndTarget, ListOffsetsTarget, ListedOffset, PartitionResponse};
 use crate::outbox::{Job, Outbox};
+use crate::partition::JobIds;
+use crate::partition::leader::Leader;
+use crate::partition::replicas::Replicas;
 
-impl Partitions {
-    pub(super) fn handle_list_offsets(
-        &mut self,
-        caller: (ShardId, Ticket),
-        targets: &[ListOffsetsTarget],
-        out: &mut Outbox,
-    ) {
-        let mut lookups = Vec::with_capacity(targets.len());
-        for target in targets {
-            let lookup = match self.replicas.leaders.get(&target.partition) {
-                Some(leader) => leader.list_offset(&self.replicas.disk, target),
-                None => Ok(Lookup::Done(Err(self.absent(target.partition)))),
-            };
-            match lookup {
-                Ok(lookup) => lookups.push(lookup),
-                Err(error) => return out.halt(self.replicas.halt_of_log("cannot read", target.partition, error)),
-            }
-        }
-        self.searches.begin(&mut self.jobs, caller, targets, lookups, out);
-    }
-
-    pub(super) fn epoch_end(&self, target: &EpochEndTarget) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
-        let leader = self.replicas.leaders.get(&target.partition).ok_or_else(|| self.absent(target.partition))?;
-        leader.replica.check_epoch(target.current_leader_epoch)?;
-        let log = &leader.replica.log;
-        // Who asks for -1 knows no epoch.
-        let known = Some(target.leader_epoch).filter(|epoch| epoch.0 != -1);
-        let end = known.and_then(|epoch| log.end_offset_for_epoch(epoch));
-        // An epoch begins with a whole batch, of which readers see what lies behind the log's start.
-        Ok(end.map(|(epoch, end)| (epoch, end.max(log.start_offset()))))
-    }
+/// Serves one partition of an OffsetForLeaderEpoch request.
+///
+/// # Errors
+/// The partition is not led here in the epoch that the client expects.
+pub(in crate::partition) fn epoch_end(
+    target: &EpochEndTarget,
+    replicas: &Replicas,
+) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
+    let leader = replicas.leader(target.partition)?;
+    leader.replica.check_epoch(target.current_leader_epoch)?;
+    let log = &leader.replica.log;
+    // A client that knows no epoch sends -1.
+    let known = Some(target.leader_epoch).filter(|epoch| epoch.0 != -1);
+    let end = known.and_then(|epoch| log.end_offset_for_epoch(epoch));
+    // An epoch begins with a whole batch, but clients see only the part from the log start offset on.
+    Ok(end.map(|(epoch, end)| (epoch, end.max(log.start_offset()))))
 }
 
 /// Special timestamps of ListOffsets.
@@ -59,26 +47,26 @@ mod special {
     pub(super) const EARLIEST_PENDING_UPLOAD: i64 = -6;
 }
 
-pub(super) type Listed = Result<ListedOffset, ErrorCode>;
+type Listed = Result<ListedOffset, ErrorCode>;
 
-/// What a look-up by timestamp found out at once.
-pub(super) enum Lookup {
-    /// The answer.
+/// The immediate result of a lookup.
+enum Lookup {
+    /// The lookup is complete.
     Done(Listed),
     /// A segment has to be read.
     Search(TimestampSearch),
 }
 
 impl Leader {
-    /// Answers a question of ListOffsets, or says what has to be read for it.
+    /// Looks up one partition of a ListOffsets request, or returns the search that is needed.
     ///
     /// # Errors
-    /// What the disk fails with.
-    pub(super) fn list_offset(&self, disk: &dyn Disk, target: &ListOffsetsTarget) -> io::Result<Lookup> {
+    /// An I/O error.
+    fn list_offset(&self, disk: &dyn Disk, target: &ListOffsetsTarget) -> io::Result<Lookup> {
         if let Err(code) = self.replica.check_epoch(target.current_leader_epoch) {
             return Ok(Lookup::Done(Err(code)));
         }
-        let answer = match target.timestamp {
+        let found = match target.timestamp {
             special::LATEST if !self.is_caught_up() => return Ok(Lookup::Done(Err(ErrorCode::OffsetNotAvailable))),
             special::LATEST => {
                 let epoch = Some(self.state().leader_epoch);
@@ -96,15 +84,15 @@ impl Leader {
             timestamp if timestamp < 0 => return Ok(Lookup::Done(Err(ErrorCode::UnsupportedVersion))),
             timestamp => self.replica.log.find_timestamp(disk, timestamp)?,
         };
-        Ok(match answer {
+        Ok(match found {
             TimestampAnswer::Search(search) => Lookup::Search(search),
             TimestampAnswer::NotFound => Lookup::Done(self.visible(None, target.isolation)),
         })
     }
 
-    /// What may be told of a record that was found: readers know nothing at or above the high watermark. Until that
-    /// has caught up with what earlier leaders may have shown, there is no telling that a record does not exist.
-    pub(super) fn visible(&self, found: Option<TimestampAndOffset>, isolation: Isolation) -> Listed {
+    /// The result for a record that was found. Records at or above the high watermark are hidden. Until the high
+    /// watermark covers what earlier leaders may have exposed, the absence of a record cannot be reported.
+    fn visible(&self, found: Option<TimestampAndOffset>, isolation: Isolation) -> Listed {
         match found {
             Some(found) if found.offset < self.replica.visible_end(isolation) => Ok(ListedOffset {
                 timestamp: found.timestamp,
@@ -124,24 +112,47 @@ fn listed(offset: Offset, leader_epoch: Option<LeaderEpoch>) -> ListedOffset {
 
 /// The ListOffsets requests of a shard that wait for jobs.
 #[derive(Default)]
-pub(super) struct Searches {
+pub(in crate::partition) struct Searches {
     pending: BTreeMap<u64, Pending>,
     jobs: BTreeMap<JobId, (u64, usize, ListOffsetsTarget)>,
     next_request: u64,
 }
 
 struct Pending {
-    caller: (ShardId, Ticket),
+    caller: Caller,
     listed: Vec<Option<Listed>>,
     missing: usize,
 }
 
 impl Searches {
-    /// Answers a request if all its look-ups are done, else sends the searches off.
-    pub(super) fn begin(
+    /// Handles a ListOffsets request.
+    pub(in crate::partition) fn handle_request(
+        &mut self,
+        caller: Caller,
+        targets: &[ListOffsetsTarget],
+        replicas: &mut Replicas,
+        jobs: &mut JobIds,
+        out: &mut Outbox,
+    ) {
+        let mut lookups = Vec::with_capacity(targets.len());
+        for target in targets {
+            let lookup = match replicas.leader(target.partition) {
+                Ok(leader) => leader.list_offset(&replicas.disk, target),
+                Err(code) => Ok(Lookup::Done(Err(code))),
+            };
+            match lookup {
+                Ok(lookup) => lookups.push(lookup),
+                Err(error) => return out.halt(replicas.halt_of_log("cannot read", target.partition, error)),
+            }
+        }
+        self.begin(jobs, caller, targets, lookups, out);
+    }
+
+    /// Responds if all lookups are complete, and otherwise submits the searches as jobs.
+    fn begin(
         &mut self,
         jobs: &mut JobIds,
-        caller: (ShardId, Ticket),
+        caller: Caller,
         targets: &[ListOffsetsTarget],
         lookups: Vec<Lookup>,
         out: &mut Outbox,
@@ -163,31 +174,37 @@ impl Searches {
             pending.listed.push(listed);
         }
         self.pending.insert(request, pending);
-        self.maybe_answer(request, out);
+        self.maybe_respond(request, out);
     }
 
-    /// What a job searches for.
-    pub(super) fn target(&self, job: JobId) -> ListOffsetsTarget {
-        self.jobs.get(&job).expect("a job ends once").2
-    }
-
-    /// Takes what a job has found.
-    pub(super) fn complete(&mut self, job: JobId, listed: Listed, out: &mut Outbox) {
+    /// Handles the result of a timestamp search.
+    pub(in crate::partition) fn handle_found(
+        &mut self,
+        job: JobId,
+        found: io::Result<Option<TimestampAndOffset>>,
+        replicas: &mut Replicas,
+        out: &mut Outbox,
+    ) {
+        let ListOffsetsTarget { partition: id, isolation, .. } = self.jobs.get(&job).expect("a job ends once").2;
+        let found = match found {
+            Ok(found) => found,
+            Err(error) => return out.halt(replicas.halt_of_log("cannot read", id, error)),
+        };
+        let leader = replicas.leaders.get(&id);
+        let listed = leader.map_or(Err(ErrorCode::NotLeaderOrFollower), |leader| leader.visible(found, isolation));
         let (request, index, _) = self.jobs.remove(&job).expect("a job ends once");
         let pending = self.pending.get_mut(&request).expect("a request is pending while a job of it runs");
         pending.listed[index] = Some(listed);
         pending.missing -= 1;
-        self.maybe_answer(request, out);
+        self.maybe_respond(request, out);
     }
 
-    fn maybe_answer(&mut self, request: u64, out: &mut Outbox) {
+    fn maybe_respond(&mut self, request: u64, out: &mut Outbox) {
         if self.pending[&request].missing > 0 {
             return;
         }
-        let pending = self.pending.remove(&request).expect("looked at above");
+        let pending = self.pending.remove(&request).expect("checked above");
         let listed = pending.listed.into_iter().map(|listed| listed.expect("none is missing")).collect();
-        let (shard, ticket) = pending.caller;
-        let response = PartitionResponse::OffsetsListed(listed);
-        out.shards.push((shard, ShardMessage::PartitionResponse { ticket, response }));
+        respond(pending.caller, PartitionResponse::OffsetsListed(listed), out);
     }
 }

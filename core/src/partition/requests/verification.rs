@@ -1,11 +1,12 @@
-//! A transaction's first write to a partition waits until the coordinator says that the transaction has this partition.
+//! A transaction's first write to a partition waits until the coordinator confirms that the transaction includes it.
 //!
-//! Example: a batch is delayed, its producer aborts, the marker is written, and then the batch arrives. Unasked, it would begin a
-//! transaction that no coordinator knows: no marker would follow, and `read_committed` readers would wait for ever.
+//! For example, a batch is delayed, its producer aborts, the marker is written, and then the batch arrives. Without
+//! verification it would open a transaction that no coordinator knows. No marker would follow, and `read_committed`
+//! consumers would wait forever.
 //!
 //! Invariants:
 //! * The writes of one producer to one partition keep their order.
-//! * An answer counts only if no marker of that epoch can have been written since the question.
+//! * A response is valid only if no marker of that producer epoch can have been written since the request.
 //!
 //! Source: KIP-890.
 
@@ -15,191 +16,195 @@ use bytes::Bytes;
 use highwater_wire::add_partitions_to_txn::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use highwater_wire::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ErrorCode};
 
-use super::Partitions;
-use super::errands::{Errand, Purpose};
-use super::produce::ProduceId;
+use super::ProduceId;
 use crate::group::GroupRequest;
-use crate::ids::{LeaderEpoch, PartitionId, Producer};
+use crate::ids::{BrokerId, LeaderEpoch, PartitionId, Producer};
 use crate::limits::UNVERIFIED_WRITES_MAX;
 use crate::log::{ProducerStanding, TransactionEnd};
 use crate::message::{Acks, InTransaction, ProduceRefusal};
-use crate::metadata::{TRANSACTIONS_TOPIC, coordinator_partition};
-use crate::outbox::Outbox;
+use crate::metadata::{Image, TRANSACTIONS_TOPIC, coordinator_partition};
+use crate::partition::replicas::Replicas;
+use crate::partition::{TxnRpc, TxnRpcPurpose};
 use crate::planted::{self, Bug};
 use crate::replicated::Origin;
-use crate::time::Now;
 use crate::txn::PartitionNames;
 
-/// What a write is refused with while its coordinator cannot tell: every client sends it again after that.
+/// The error for a write that cannot be verified at the moment. Every client retries after it.
 const TRY_AGAIN: ErrorCode = ErrorCode::NotEnoughReplicas;
 
-type Key = (PartitionId, Producer);
+/// A producer in one partition.
+pub(in crate::partition) type WriterKey = (PartitionId, Producer);
 
-/// Something that a producer writes in its transaction.
-pub(super) enum Write {
-    Batch { batch: Bytes, sequence: i32, acks: Acks, waiter: (ProduceId, usize) },
+/// A write within a transaction.
+pub(in crate::partition) enum TxnWrite {
+    Batch(TxnBatch),
     Offsets(Origin, GroupRequest),
 }
 
-/// The writes of one shard that wait.
+/// A transactional batch.
+pub(in crate::partition) struct TxnBatch {
+    pub(in crate::partition) bytes: Bytes,
+    /// The sequence number of its first record.
+    pub(in crate::partition) sequence: i32,
+    pub(in crate::partition) acks: Acks,
+    /// The request, and the batch's index in it.
+    pub(in crate::partition) waiter: (ProduceId, usize),
+}
+
+/// The writes of a shard that wait for verification.
 #[derive(Default)]
-pub(super) struct Verifications {
-    waiting: BTreeMap<Key, Waiting>,
+pub(in crate::partition) struct Verifications {
+    waiting: BTreeMap<WriterKey, Waiting>,
     writes: usize,
-    /// What no coordinator has been asked about yet.
-    unasked: BTreeMap<(InTransaction, Producer), BTreeSet<PartitionId>>,
-    /// The lowest sequence that was turned away of producers that a log does not know. Such a producer may begin anywhere, but its
-    /// second batch must not overtake the first.
-    turned_away: BTreeMap<Key, i32>,
+    /// The verifications that have not been sent yet.
+    unsent: BTreeMap<(InTransaction, Producer), BTreeSet<PartitionId>>,
+    /// The lowest rejected sequence number of each producer that its log does not know. Such a producer may start at
+    /// any sequence number, but its second batch must not overtake its first.
+    first_rejected: BTreeMap<WriterKey, i32>,
 }
 
 struct Waiting {
-    writes: Vec<Write>,
-    /// The leader epoch in which the answer counts; none if a marker has overtaken it.
-    counts_in: Option<LeaderEpoch>,
+    writes: Vec<TxnWrite>,
+    /// The leader epoch in which the response is valid. `None` if a marker has been written since the request.
+    valid_in: Option<LeaderEpoch>,
 }
 
-/// One question to a coordinator.
+/// One verification request to a coordinator.
 #[derive(Debug)]
-pub struct Asked {
+pub struct Verification {
     transaction: InTransaction,
     producer: Producer,
     partitions: BTreeSet<PartitionId>,
 }
 
-impl Partitions {
-    /// Writes at once where the producer's transaction is open already, and otherwise when its coordinator has agreed.
-    pub(super) fn write_in_transaction(
-        &mut self,
-        now: Now,
-        key @ (id, producer): Key,
-        transaction: InTransaction,
-        write: Write,
-        out: &mut Outbox,
-    ) {
-        let verdict = match self.standing(key) {
-            Err(code) => Err(code),
-            Ok(ProducerStanding::InTransaction) if !self.verifications.waiting.contains_key(&key) => Ok(()),
-            Ok(_) if !transaction.adds_partition && planted::is(Bug::ProduceUnverified) => Ok(()),
-            Ok(_) if self.verifications.writes >= UNVERIFIED_WRITES_MAX || self.is_stopping() => Err(TRY_AGAIN),
-            Ok(_) => {
-                let Verifications { waiting, writes, unasked, .. } = &mut self.verifications;
-                let waiting = waiting.entry(key).or_insert_with(|| {
-                    unasked.entry((transaction, producer)).or_default().insert(id);
-                    Waiting { writes: Vec::new(), counts_in: Some(self.replicas.leaders[&id].state().leader_epoch) }
-                });
-                *writes += 1;
-                return waiting.writes.push(write);
-            }
-        };
-        self.settle_write(now, key, write, verdict, out);
-    }
-
-    /// Asks coordinators about the writes that have come since the last call.
-    pub(super) fn ask_for_verifications(&mut self, now: Now, errands: &mut Vec<Errand>, out: &mut Outbox) {
-        while let Some(((transaction, producer), partitions)) = self.verifications.unasked.pop_first() {
-            let asked = Asked { transaction, producer, partitions };
-            let image = self.image.as_ref().expect("partitions are led by what an image says");
-            let coordinator = coordinator_partition(image, TRANSACTIONS_TOPIC, &asked.transaction.id);
-            let names = asked.partitions.iter().filter_map(|id| self.name_of(*id)).collect();
-            match coordinator.and_then(|id| image.partition(id)?.leader) {
-                Some(to) => errands.push(Errand {
-                    to,
-                    request: asked.request(&names).into(),
-                    purpose: Purpose::Verification(asked),
-                }),
-                None => self.handle_verified(now, &asked, None, out),
-            }
-        }
-    }
-
-    /// Takes a coordinator's answer, or its loss.
-    pub(super) fn handle_verified(
-        &mut self,
-        now: Now,
-        asked: &Asked,
-        response: Option<&AddPartitionsToTxnResponse>,
-        out: &mut Outbox,
-    ) {
-        let codes = response.map(codes).unwrap_or_default();
-        for &id in &asked.partitions {
-            let key = (id, asked.producer);
-            let Some(Waiting { writes, counts_in }) = self.verifications.waiting.remove(&key) else { continue };
-            self.verifications.writes -= writes.len();
-            let verdict = self.standing(key).and(verdict(self.name_of(id).and_then(|name| codes.get(&name).copied())));
-            let counts = self.replicas.leaders.get(&id).map(|leader| leader.state().leader_epoch) == counts_in;
-            let verdict = verdict.and(if counts { Ok(()) } else { Err(TRY_AGAIN) });
-            if asked.transaction.adds_partition && self.standing(key) == Ok(ProducerStanding::Unknown) {
-                // Each of its transactions counts from 0.
-                self.verifications.note_turned_away(key, 0);
-            }
-            writes.into_iter().for_each(|write| self.settle_write(now, key, write, verdict, out));
-        }
-    }
-
-    /// Refuses every write that waits: the shard stops.
-    pub(super) fn refuse_unverified(&mut self, now: Now, out: &mut Outbox) {
-        for (key, waiting) in std::mem::take(&mut self.verifications).waiting {
-            waiting
-                .writes
-                .into_iter()
-                .for_each(|write| self.settle_write(now, key, write, Err(ErrorCode::NotLeaderOrFollower), out));
-        }
-    }
-
-    fn settle_write(&mut self, now: Now, key: Key, write: Write, verdict: Result<(), ErrorCode>, out: &mut Outbox) {
-        let (batch, sequence, acks, waiter) = match write {
-            Write::Offsets(origin, request) => {
-                return self.commit_verified(now, key.0, (origin, request), verdict, out);
-            }
-            Write::Batch { batch, sequence, acks, waiter } => (batch, sequence, acks, waiter),
-        };
-        let is_unknown = self.standing(key) == Ok(ProducerStanding::Unknown);
-        let overtakes = is_unknown && self.verifications.turned_away.get(&key).is_some_and(|first| *first < sequence);
-        let outcome = match verdict {
-            Ok(()) if overtakes => {
-                let log_start_offset = Some(self.replicas.leaders[&key.0].replica.log.start_offset());
-                Some(Err(ProduceRefusal { log_start_offset, ..ErrorCode::OutOfOrderSequenceNumber.into() }))
-            }
-            Ok(()) => self.append(now, key.0, &batch, acks, waiter, out),
-            Err(code) => Some(Err(refusal(code))),
-        };
-        match outcome {
-            Some(Err(_)) if is_unknown => self.verifications.note_turned_away(key, sequence),
-            _ => drop(self.verifications.turned_away.remove(&key)),
-        }
-        if let Some(outcome) = outcome {
-            self.produces.complete(waiter.0, waiter.1, outcome, out);
-        }
-    }
-
-    fn standing(&self, (id, producer): Key) -> Result<ProducerStanding, ErrorCode> {
-        let standing = self.replicas.leaders.get(&id).ok_or_else(|| self.absent(id))?.replica.log.standing_of(producer);
-        if standing == ProducerStanding::Fenced { Err(ErrorCode::InvalidProducerEpoch) } else { Ok(standing) }
-    }
-
-    fn name_of(&self, id: PartitionId) -> Option<(&str, i32)> {
-        Some((&self.replicas.leaders.get(&id)?.state().topic, id.index.0))
-    }
-}
-
 impl Verifications {
-    /// A marker was written. One with a bumped epoch fences its transaction's writes by itself.
-    pub(super) fn note_marker(&mut self, id: PartitionId, end: &TransactionEnd) {
-        if let Some(waiting) = self.waiting.get_mut(&(id, end.producer)).filter(|_| !end.bumps_epoch) {
-            waiting.counts_in = None;
+    /// Returns the write with its verdict if it needs no verification, or cannot wait for one. Otherwise parks it.
+    pub(in crate::partition) fn admit(
+        &mut self,
+        key @ (id, producer): WriterKey,
+        transaction: InTransaction,
+        write: TxnWrite,
+        is_stopping: bool,
+        replicas: &Replicas,
+    ) -> Option<(TxnWrite, Result<(), ErrorCode>)> {
+        let verdict = match standing(key, replicas) {
+            Err(code) => Err(code),
+            Ok(ProducerStanding::InTransaction) if !self.waiting.contains_key(&key) => Ok(()),
+            Ok(_) if !transaction.adds_partition && planted::is(Bug::ProduceUnverified) => Ok(()),
+            Ok(_) if self.writes >= UNVERIFIED_WRITES_MAX || is_stopping => Err(TRY_AGAIN),
+            Ok(_) => {
+                let waiting = self.waiting.entry(key).or_insert_with(|| {
+                    self.unsent.entry((transaction, producer)).or_default().insert(id);
+                    Waiting { writes: Vec::new(), valid_in: Some(replicas.leaders[&id].state().leader_epoch) }
+                });
+                self.writes += 1;
+                waiting.writes.push(write);
+                return None;
+            }
+        };
+        Some((write, verdict))
+    }
+
+    /// The next verification that has not been sent to its coordinator.
+    pub(in crate::partition) fn take_unsent(&mut self) -> Option<Verification> {
+        let ((transaction, producer), partitions) = self.unsent.pop_first()?;
+        Some(Verification { transaction, producer, partitions })
+    }
+
+    /// Takes the writes to one partition that waited for `verification`, with their verdict.
+    pub(in crate::partition) fn resolve(
+        &mut self,
+        verification: &Verification,
+        key @ (id, _): WriterKey,
+        codes: &ErrorCodes<'_>,
+        replicas: &Replicas,
+    ) -> Option<(Vec<TxnWrite>, Result<(), ErrorCode>)> {
+        let Waiting { writes, valid_in } = self.waiting.remove(&key)?;
+        self.writes -= writes.len();
+        let code = name_of(id, replicas).and_then(|name| codes.get(&name).copied());
+        let verdict = standing(key, replicas).and(verdict(code));
+        let is_valid = replicas.leaders.get(&id).map(|leader| leader.state().leader_epoch) == valid_in;
+        let verdict = verdict.and(if is_valid { Ok(()) } else { Err(TRY_AGAIN) });
+        if verification.transaction.adds_partition && standing(key, replicas) == Ok(ProducerStanding::Unknown) {
+            // Such a producer starts each transaction at sequence 0.
+            self.record_rejected(key, 0);
+        }
+        Some((writes, verdict))
+    }
+
+    /// Takes every parked write, at shutdown.
+    pub(in crate::partition) fn take_all(&mut self) -> impl Iterator<Item = (WriterKey, TxnWrite)> + use<> {
+        let waiting = std::mem::take(self).waiting.into_iter();
+        waiting.flat_map(|(key, waiting)| waiting.writes.into_iter().map(move |write| (key, write)))
+    }
+
+    /// Whether the log has no state for the producer, so that it would accept any sequence number.
+    pub(in crate::partition) fn is_unknown(key: WriterKey, replicas: &Replicas) -> bool {
+        standing(key, replicas) == Ok(ProducerStanding::Unknown)
+    }
+
+    /// Checks whether a batch with this verdict may be appended.
+    ///
+    /// # Errors
+    /// The verification failed, or the producer `is_unknown` and the batch would overtake a rejected one.
+    pub(in crate::partition) fn check_batch(
+        &self,
+        key: WriterKey,
+        sequence: i32,
+        verdict: Result<(), ErrorCode>,
+        is_unknown: bool,
+        replicas: &Replicas,
+    ) -> Result<(), ProduceRefusal> {
+        verdict.map_err(rejection)?;
+        if is_unknown && self.first_rejected.get(&key).is_some_and(|first| *first < sequence) {
+            let log_start_offset = Some(replicas.leaders[&key.0].replica.log.start_offset());
+            return Err(ProduceRefusal { log_start_offset, ..ErrorCode::OutOfOrderSequenceNumber.into() });
+        }
+        Ok(())
+    }
+
+    /// Records the outcome of a batch. If it was rejected and its producer is unknown, it `blocks_later` batches.
+    pub(in crate::partition) fn record_outcome(&mut self, key: WriterKey, sequence: i32, blocks_later: bool) {
+        if blocks_later {
+            self.record_rejected(key, sequence);
+        } else {
+            self.first_rejected.remove(&key);
         }
     }
 
-    fn note_turned_away(&mut self, key: Key, sequence: i32) {
-        if self.turned_away.len() >= UNVERIFIED_WRITES_MAX {
-            self.turned_away.pop_first();
+    /// Invalidates a verification that a marker has overtaken. A marker that bumps the epoch fences the writes by
+    /// itself.
+    pub(in crate::partition) fn note_marker(&mut self, id: PartitionId, end: &TransactionEnd) {
+        if let Some(waiting) = self.waiting.get_mut(&(id, end.producer)).filter(|_| !end.bumps_epoch) {
+            waiting.valid_in = None;
         }
-        self.turned_away.entry(key).and_modify(|first| *first = sequence.min(*first)).or_insert(sequence);
+    }
+
+    fn record_rejected(&mut self, key: WriterKey, sequence: i32) {
+        if self.first_rejected.len() >= UNVERIFIED_WRITES_MAX {
+            self.first_rejected.pop_first();
+        }
+        self.first_rejected.entry(key).and_modify(|first| *first = sequence.min(*first)).or_insert(sequence);
     }
 }
 
-impl Asked {
+impl Verification {
+    /// The producer in each partition that is being verified.
+    pub(in crate::partition) fn keys(&self) -> impl Iterator<Item = WriterKey> {
+        self.partitions.iter().map(|&id| (id, self.producer))
+    }
+
+    /// The broker that coordinates the transaction, if there is one.
+    pub(in crate::partition) fn coordinator(&self, image: &Image) -> Option<BrokerId> {
+        image.partition(coordinator_partition(image, TRANSACTIONS_TOPIC, &self.transaction.id)?)?.leader
+    }
+
+    /// The request to the coordinator on the broker `to`.
+    pub(in crate::partition) fn into_rpc(self, to: BrokerId, replicas: &Replicas) -> TxnRpc {
+        let names = self.partitions.iter().filter_map(|id| name_of(*id, replicas)).collect();
+        TxnRpc { to, request: self.request(&names).into(), purpose: TxnRpcPurpose::Verification(self) }
+    }
+
     fn request(&self, names: &PartitionNames) -> AddPartitionsToTxnRequest {
         let transaction = AddPartitionsToTxnTransaction {
             transactional_id: self.transaction.id.to_string(),
@@ -212,7 +217,20 @@ impl Asked {
     }
 }
 
-fn codes(response: &AddPartitionsToTxnResponse) -> BTreeMap<(&str, i32), i16> {
+fn standing((id, producer): WriterKey, replicas: &Replicas) -> Result<ProducerStanding, ErrorCode> {
+    let standing = replicas.leader(id)?.replica.log.standing_of(producer);
+    if standing == ProducerStanding::Fenced { Err(ErrorCode::InvalidProducerEpoch) } else { Ok(standing) }
+}
+
+fn name_of(id: PartitionId, replicas: &Replicas) -> Option<(&str, i32)> {
+    Some((&replicas.leaders.get(&id)?.state().topic, id.index.0))
+}
+
+/// Error codes by topic name and partition index.
+type ErrorCodes<'a> = BTreeMap<(&'a str, i32), i16>;
+
+/// The error codes in a coordinator's response.
+pub(in crate::partition) fn error_codes(response: &AddPartitionsToTxnResponse) -> ErrorCodes<'_> {
     let topics = response.results_by_transaction.iter().flat_map(|result| &result.topic_results);
     topics
         .flat_map(|topic| {
@@ -224,7 +242,7 @@ fn codes(response: &AddPartitionsToTxnResponse) -> BTreeMap<(&str, i32), i16> {
         .collect()
 }
 
-/// What a coordinator's word means for a write.
+/// The verdict on a write, given the coordinator's error code.
 fn verdict(code: Option<i16>) -> Result<(), ErrorCode> {
     match code.and_then(|code| ErrorCode::try_from(code).ok()) {
         Some(ErrorCode::None) => Ok(()),
@@ -236,7 +254,7 @@ fn verdict(code: Option<i16>) -> Result<(), ErrorCode> {
     }
 }
 
-fn refusal(code: ErrorCode) -> ProduceRefusal {
+fn rejection(code: ErrorCode) -> ProduceRefusal {
     let message = match code {
         TRY_AGAIN => "the transaction's coordinator cannot tell now whether it has this partition",
         ErrorCode::TransactionAbortable => "the partition is in no transaction of the producer's",

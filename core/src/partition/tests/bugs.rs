@@ -1,18 +1,18 @@
-//! Planted bugs: which stories and how many random histories it takes to find each.
+//! Planted bugs: which scenarios, and how many random histories, find each.
 
 use super::random::play;
-use super::stories::STORIES;
+use super::scenarios::SCENARIOS;
 use crate::planted::{Bug, failure, plant};
 
 /// Histories in which a bug is looked for.
 const HISTORIES_MAX: u64 = 2000;
 
-/// Where a bug shows itself: the first history of two or three brokers, with what notices it there, and every story.
+/// The first history of two or three brokers that fails, with its message, and every scenario that fails.
 fn search() -> (Option<(u64, String)>, Vec<&'static str>) {
     let brokers = |seed| 2 + i32::from(seed % 2 == 1);
     let history = (0..HISTORIES_MAX).find_map(|seed| Some((seed, failure(|| play(seed, brokers(seed)))?)));
-    let stories = STORIES.iter().filter(|(_, story)| failure(story).is_some());
-    (history, stories.map(|(name, _)| *name).collect())
+    let scenarios = SCENARIOS.iter().filter(|(_, scenario)| failure(scenario).is_some());
+    (history, scenarios.map(|(name, _)| *name).collect())
 }
 
 #[test]
@@ -39,11 +39,11 @@ fn every_bug_of_replication_is_found() {
     for bug in bugs {
         let name = bug.name();
         plant(Some(bug));
-        let (history, stories) = search();
+        let (history, scenarios) = search();
         plant(None);
-        missed.extend((history.is_none() && stories.is_empty()).then_some(name));
+        missed.extend((history.is_none() && scenarios.is_empty()).then_some(name));
         let history = history.map_or("none".to_owned(), |(seed, what)| format!("{}: {what}", seed + 1));
-        println!("{name:<36} {history} {}", stories.join(" "));
+        println!("{name:<36} {history} {}", scenarios.join(" "));
     }
     _ = std::panic::take_hook();
     assert_eq!(missed, Vec::<&str>::new());

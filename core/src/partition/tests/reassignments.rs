@@ -1,18 +1,18 @@
-//! Partitions that leave a broker and come back, and logs that somebody has moved away.
+//! Partitions that are reassigned away from a broker and back, and logs that an operator has removed.
 
 use super::*;
 
-/// Broker 3 has a copy of three records, or had one.
-fn three_records() -> World {
-    let mut world = World::new(3, 1);
+/// A cluster in which broker 3 has a replica with three records.
+fn three_records() -> Cluster {
+    let mut cluster = Cluster::new(3, 1);
     for value in ["a", "b", "c"] {
-        world.produce(value);
-        world.settle();
+        cluster.produce(value);
+        cluster.settle();
     }
-    world
+    cluster
 }
 
-impl World {
+impl Cluster {
     fn place(&mut self, replicas: &[i32]) {
         self.controller.place(replicas);
         self.publish();
@@ -22,186 +22,184 @@ impl World {
     /// Nothing but the partition's own directory is left.
     fn check_directories(&mut self) {
         for (id, node) in &self.nodes {
-            let expected = usize::from(node.has_copy());
+            let expected = usize::from(node.has_replica());
             assert_eq!(node.directories().len(), expected, "broker {id} has {:?}", node.directories());
         }
     }
 }
 
-/// The recovery point of the log that had gone kept the broker from starting, every time.
+/// Regression: the recovery point of the removed log prevented every start of the broker.
 #[test]
-fn a_partition_that_comes_back_while_its_broker_is_down_is_copied_again() {
-    let mut world = three_records();
-    world.place(&[1, 2]);
-    assert!(!world.node(3).has_copy());
-    world.check_directories();
-    world.kill(3, false);
-    world.place(&[1, 2, 3]);
-    world.start(3);
-    world.pass(Duration::from_secs(2));
-    world.check_converged();
-    world.check_directories();
+fn a_partition_that_comes_back_while_its_broker_is_down_is_replicated_again() {
+    let mut cluster = three_records();
+    cluster.place(&[1, 2]);
+    assert!(!cluster.node(3).has_replica());
+    cluster.check_directories();
+    cluster.kill(3, false);
+    cluster.place(&[1, 2, 3]);
+    cluster.start(3);
+    cluster.pass(Duration::from_secs(2));
+    cluster.check_converged();
+    cluster.check_directories();
 }
 
-/// The sync that the old log had asked for ended on the new one.
+/// Regression: the old log's fsync was credited to the new log.
 #[test]
-fn a_partition_that_goes_and_comes_back_during_one_sync_is_copied_again() {
-    let mut world = World::new(3, 1);
-    world.produce("a");
-    world.settle();
-    world.stuck_disks = vec![3];
-    world.produce("b");
-    world.settle();
-    assert!(world.node(3).is_syncing());
+fn a_partition_that_goes_and_comes_back_during_one_sync_is_replicated_again() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.produce("a");
+    cluster.settle();
+    cluster.stuck_disks = vec![3];
+    cluster.produce("b");
+    cluster.settle();
+    assert!(cluster.node(3).is_syncing());
     for replicas in [&[1, 2][..], &[1, 2, 3], &[1, 2], &[1, 2, 3]] {
-        world.place(replicas);
+        cluster.place(replicas);
     }
-    world.stuck_disks.clear();
-    world.pass(Duration::from_secs(2));
-    world.check_converged();
-    world.check_directories();
+    cluster.stuck_disks.clear();
+    cluster.pass(Duration::from_secs(2));
+    cluster.check_converged();
+    cluster.check_directories();
 }
 
-/// What was put aside first was in the way of what was to be put aside then.
+/// Regression: the first renamed directory had the name that the second one needed.
 #[test]
 fn a_partition_that_goes_while_its_log_begins_again_can_come_back_and_go() {
-    let mut world = World::new(3, 1);
-    world.produce("a");
-    world.settle();
-    world.stuck_disks = vec![3];
-    let now = world.now;
-    world.node(3).put_log_aside(now);
-    world.settle();
-    world.place(&[1, 2]);
-    world.stuck_disks.clear();
-    world.settle();
-    world.check_directories();
-    world.place(&[1, 2, 3]);
-    world.pass(Duration::from_secs(2));
-    world.check_converged();
-    world.place(&[1, 2]);
-    world.check_directories();
-    world.check_acknowledged(1);
+    let mut cluster = Cluster::new(3, 1);
+    cluster.produce("a");
+    cluster.settle();
+    cluster.stuck_disks = vec![3];
+    cluster.node(3).restart_log();
+    cluster.settle();
+    cluster.place(&[1, 2]);
+    cluster.stuck_disks.clear();
+    cluster.settle();
+    cluster.check_directories();
+    cluster.place(&[1, 2, 3]);
+    cluster.pass(Duration::from_secs(2));
+    cluster.check_converged();
+    cluster.place(&[1, 2]);
+    cluster.check_directories();
+    cluster.check_acknowledged(1);
 }
 
-/// An earlier version has left a directory that it had put aside, under the name that the next one would get.
+/// An earlier version has left a renamed directory under the name that the next one would get.
 #[test]
 fn a_directory_that_was_left_over_is_in_nobodys_way() {
-    let mut world = three_records();
-    world.kill(3, false);
-    let left_over = format!("{}.deleted", world.node(3).directories()[0]);
-    world.node(3).make_directory(&left_over);
-    world.start(3);
-    world.settle();
-    let now = world.now;
-    world.node(3).make_directory(&left_over);
-    world.node(3).put_log_aside(now);
-    world.pass(Duration::from_secs(2));
-    world.check_converged();
-    assert_eq!(world.node(3).directories().len(), 2, "the next start removes it");
-    world.kill(3, false);
-    world.start(3);
-    world.pass(Duration::from_secs(2));
-    world.check_converged();
-    world.check_directories();
+    let mut cluster = three_records();
+    cluster.kill(3, false);
+    let left_over = format!("{}.deleted", cluster.node(3).directories()[0]);
+    cluster.node(3).make_directory(&left_over);
+    cluster.start(3);
+    cluster.settle();
+    cluster.node(3).make_directory(&left_over);
+    cluster.node(3).restart_log();
+    cluster.pass(Duration::from_secs(2));
+    cluster.check_converged();
+    assert_eq!(cluster.node(3).directories().len(), 2, "the next start removes it");
+    cluster.kill(3, false);
+    cluster.start(3);
+    cluster.pass(Duration::from_secs(2));
+    cluster.check_converged();
+    cluster.check_directories();
 }
 
-/// Power is lost at every point on the way out and back, and keeps names without what the recovery points say, or the
-/// other way round.
+/// Power is lost at every step of the reassignment and its reversal. Directory entries survive without the recovery
+/// points, or the other way round.
 #[test]
-fn a_partition_that_goes_and_comes_back_before_power_is_lost_is_copied_again() {
+fn a_partition_that_goes_and_comes_back_before_power_is_lost_is_replicated_again() {
     for syncs in 0..8 {
         for (are_names_kept, are_points_kept) in [(false, false), (false, true), (true, false), (true, true)] {
             for comes_back_first in [false, true] {
-                let mut world = three_records();
-                world.stuck_disks = vec![3];
-                world.place(&[1, 2]);
-                world.end_syncs_of(3, syncs / 2);
+                let mut cluster = three_records();
+                cluster.stuck_disks = vec![3];
+                cluster.place(&[1, 2]);
+                cluster.end_syncs_of(3, syncs / 2);
                 if comes_back_first {
-                    world.place(&[1, 2, 3]);
-                    world.end_syncs_of(3, syncs - syncs / 2);
+                    cluster.place(&[1, 2, 3]);
+                    cluster.end_syncs_of(3, syncs - syncs / 2);
                 }
-                world.node(3).lose_power(are_names_kept, are_points_kept);
-                world.kill(3, true);
-                world.stuck_disks.clear();
-                world.place(&[1, 2, 3]);
-                world.start(3);
-                world.pass(Duration::from_secs(2));
-                world.check_converged();
-                world.check_directories();
+                cluster.node(3).lose_power(are_names_kept, are_points_kept);
+                cluster.kill(3, true);
+                cluster.stuck_disks.clear();
+                cluster.place(&[1, 2, 3]);
+                cluster.start(3);
+                cluster.pass(Duration::from_secs(2));
+                cluster.check_converged();
+                cluster.check_directories();
             }
         }
     }
 }
 
-/// What a broker had of a topic that was deleted while it was down stayed on its disk for ever.
+/// Regression: the log of a topic that was deleted while the broker was down stayed on disk forever.
 #[test]
 fn what_a_broker_has_of_a_partition_that_left_while_it_was_down_goes() {
-    let mut world = three_records();
-    world.kill(3, false);
-    world.node(3).become_member(7);
-    world.start(3);
-    world.pass(Duration::from_secs(2));
-    world.kill(3, false);
-    world.place(&[1, 2]);
-    world.start(3);
-    world.settle();
-    world.check_directories();
-    assert!(world.node(3).events.iter().any(|event| matches!(event, Event::OldDirectoryRemoved { .. })));
+    let mut cluster = three_records();
+    cluster.kill(3, false);
+    cluster.node(3).become_member(7);
+    cluster.start(3);
+    cluster.pass(Duration::from_secs(2));
+    cluster.kill(3, false);
+    cluster.place(&[1, 2]);
+    cluster.start(3);
+    cluster.settle();
+    cluster.check_directories();
+    assert!(cluster.node(3).events.iter().any(|event| matches!(event, Event::OldDirectoryRemoved { .. })));
 }
 
-/// Who joins anew may get metadata that never knew of the topic: its records may be nowhere else.
+/// A node that rejoins may get metadata that never had the topic, so this may be the only replica of its records.
 #[test]
 fn a_directory_that_the_metadata_may_never_have_known_stays() {
-    let mut world = three_records();
-    world.kill(3, false);
-    world.node(3).become_member(7);
-    world.start(3);
-    world.pass(Duration::from_secs(2));
-    world.kill(3, false);
-    world.node(3).become_member(8);
-    world.place(&[1, 2]);
+    let mut cluster = three_records();
+    cluster.kill(3, false);
+    cluster.node(3).become_member(7);
+    cluster.start(3);
+    cluster.pass(Duration::from_secs(2));
+    cluster.kill(3, false);
+    cluster.node(3).become_member(8);
+    cluster.place(&[1, 2]);
     for _ in 0..2 {
-        world.start(3);
-        world.pass(Duration::from_secs(2));
-        assert_eq!((world.node(3).has_copy(), world.node(3).directories().len()), (false, 1));
-        world.kill(3, false);
+        cluster.start(3);
+        cluster.pass(Duration::from_secs(2));
+        assert_eq!((cluster.node(3).has_replica(), cluster.node(3).directories().len()), (false, 1));
+        cluster.kill(3, false);
     }
-    assert!(world.node(3).events.iter().any(|event| matches!(event, Event::StrayDirectory { .. })));
+    assert!(cluster.node(3).events.iter().any(|event| matches!(event, Event::StrayDirectory { .. })));
 }
 
-/// The remedy that the message about a damaged log tells ended in a broker that did not start.
+/// Regression: the broker did not start after the remedy that the error message for a corrupt log advises.
 #[test]
-fn a_log_that_was_moved_away_is_copied_again() {
-    let mut world = three_records();
-    world.kill(3, false);
-    world.fence(3);
-    world.settle();
-    world.node(3).move_partition_away();
-    world.start(3);
-    world.pass(Duration::from_secs(2));
-    world.check_converged();
+fn a_log_that_was_moved_away_is_replicated_again() {
+    let mut cluster = three_records();
+    cluster.kill(3, false);
+    cluster.fence(3);
+    cluster.settle();
+    cluster.node(3).move_partition_away();
+    cluster.start(3);
+    cluster.pass(Duration::from_secs(2));
+    cluster.check_converged();
 }
 
-/// What was synced last was claimed by the next sync only, which nobody had a reason to ask for.
+/// Regression: the recovery point was written only by the next fsync, and nothing requested one.
 #[test]
-fn it_is_claimed_soon_that_there_is_something_to_lose() {
-    let mut world = World::new(3, 1);
-    world.produce("a");
-    world.settle();
+fn the_first_fsync_is_soon_followed_by_a_recovery_point() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.produce("a");
+    cluster.settle();
     for id in 1..=3 {
-        assert_eq!(world.node(id).recovery_point(), Some(Offset(1)), "broker {id}");
+        assert_eq!(cluster.node(id).recovery_point(), Some(Offset(1)), "broker {id}");
     }
 }
 
-/// The shard that would own the metadata's log, were it a partition, took it for one that is gone.
+/// Regression: the shard to which the metadata log's id maps treated that log as a removed partition.
 #[test]
 fn shards_leave_the_recovery_point_of_the_metadata_alone() {
-    let mut world = three_records();
-    world.kill(3, false);
-    world.node(3).claim_metadata(Offset(7));
-    world.start(3);
-    world.pass(Duration::from_secs(2));
-    world.kill(3, false);
-    assert_eq!(world.node(3).claimed_of_metadata(), Some(Offset(7)));
+    let mut cluster = three_records();
+    cluster.kill(3, false);
+    cluster.node(3).claim_metadata(Offset(7));
+    cluster.start(3);
+    cluster.pass(Duration::from_secs(2));
+    cluster.kill(3, false);
+    assert_eq!(cluster.node(3).claimed_of_metadata(), Some(Offset(7)));
 }

@@ -1,4 +1,4 @@
-//! Replication, story by story.
+//! Replication scenarios.
 
 use highwater_wire::Isolation;
 
@@ -21,56 +21,56 @@ fn consumer(offset: i64) -> FetchTarget {
 }
 
 #[test]
-fn a_leaders_gauges_tell_of_missing_replicas_and_then_of_too_few() {
-    let mut world = World::new(3, 2);
-    assert_eq!([world.node(1).gauges(), world.node(2).gauges()], [[1, 1, 0, 0], [1, 0, 0, 0]]);
+fn a_leaders_gauges_report_missing_replicas_and_then_of_too_few() {
+    let mut cluster = Cluster::new(3, 2);
+    assert_eq!([cluster.node(1).gauges(), cluster.node(2).gauges()], [[1, 1, 0, 0], [1, 0, 0, 0]]);
     for (gone, expected) in [(3, [1, 1, 1, 0]), (2, [1, 1, 1, 1])] {
-        world.kill(gone, false);
-        world.fence(gone);
-        world.settle();
-        assert_eq!(world.node(1).gauges(), expected);
+        cluster.kill(gone, false);
+        cluster.fence(gone);
+        cluster.settle();
+        assert_eq!(cluster.node(1).gauges(), expected);
     }
 }
 
 #[test]
 fn a_record_is_acknowledged_when_every_member_of_the_isr_has_synced_it() {
-    let mut world = World::new(3, 2);
-    world.stuck_disks = vec![3];
-    world.produce("a");
-    world.settle();
-    assert_eq!(world.log(3), ["a"], "it is written there");
-    assert_eq!((world.acknowledged().len(), world.high_watermark(1)), (0, 0), "but not synced");
-    world.stuck_disks.clear();
-    world.settle();
-    assert_eq!(world.acknowledged(), ["a"]);
-    assert_eq!([1, 2, 3].map(|id| world.high_watermark(id)), [1; 3], "followers hear of it without waiting");
-    world.check_converged();
+    let mut cluster = Cluster::new(3, 2);
+    cluster.stuck_disks = vec![3];
+    cluster.produce("a");
+    cluster.settle();
+    assert_eq!(cluster.log(3), ["a"], "it is written there");
+    assert_eq!((cluster.acknowledged().len(), cluster.high_watermark(1)), (0, 0), "but not synced");
+    cluster.stuck_disks.clear();
+    cluster.settle();
+    assert_eq!(cluster.acknowledged(), ["a"]);
+    assert_eq!([1, 2, 3].map(|id| cluster.high_watermark(id)), [1; 3], "followers hear of it without waiting");
+    cluster.check_converged();
 }
 
 #[test]
 fn a_record_is_acknowledged_only_when_the_leader_has_synced_it_too() {
-    let mut world = World::new(2, 1);
-    world.stuck_disks = vec![1];
-    world.produce("a");
-    world.settle();
-    assert_eq!((world.log(2).len(), world.acknowledged().len()), (1, 0));
-    world.stuck_disks.clear();
-    world.settle();
-    assert_eq!(world.acknowledged(), ["a"]);
+    let mut cluster = Cluster::new(2, 1);
+    cluster.stuck_disks = vec![1];
+    cluster.produce("a");
+    cluster.settle();
+    assert_eq!((cluster.log(2).len(), cluster.acknowledged().len()), (1, 0));
+    cluster.stuck_disks.clear();
+    cluster.settle();
+    assert_eq!(cluster.acknowledged(), ["a"]);
 }
 
 #[test]
 fn consumers_see_what_the_isr_has_on_the_leader_and_on_followers() {
-    let mut world = World::new(2, 1);
-    world.cut_off = vec![2];
-    world.produce("a");
-    world.settle();
-    let now = world.now;
-    assert!(world.node(1).consume(now, consumer(0)).records.is_empty(), "the follower may not have it");
-    world.cut_off.clear();
-    world.settle();
+    let mut cluster = Cluster::new(2, 1);
+    cluster.partitioned = vec![2];
+    cluster.produce("a");
+    cluster.settle();
+    let now = cluster.now;
+    assert!(cluster.node(1).consume(now, consumer(0)).records.is_empty(), "the follower may not have it");
+    cluster.partitioned.clear();
+    cluster.settle();
     for id in [1, 2] {
-        let read = world.node(id).consume(now, consumer(0));
+        let read = cluster.node(id).consume(now, consumer(0));
         assert_eq!(
             (read.code, read.records.len(), read.high_watermark),
             (ErrorCode::None, 1, Offset(1)),
@@ -78,39 +78,43 @@ fn consumers_see_what_the_isr_has_on_the_leader_and_on_followers() {
         );
     }
     let old = FetchTarget { leader_only: true, ..consumer(0) };
-    assert_eq!(world.node(2).consume(now, old).code, ErrorCode::NotLeaderOrFollower, "older clients know only leaders");
-    assert_eq!(world.node(2).consume(now, consumer(2)).code, ErrorCode::OffsetOutOfRange);
+    assert_eq!(
+        cluster.node(2).consume(now, old).code,
+        ErrorCode::NotLeaderOrFollower,
+        "older clients know only leaders"
+    );
+    assert_eq!(cluster.node(2).consume(now, consumer(2)).code, ErrorCode::OffsetOutOfRange);
 }
 
 #[test]
 fn a_consumer_is_sent_to_a_closer_replica_that_has_what_it_wants() {
-    let mut world = World::new(3, 1);
-    world.produce("a");
-    world.settle();
-    world.cut_off = vec![2];
-    let now = world.now;
+    let mut cluster = Cluster::new(3, 1);
+    cluster.produce("a");
+    cluster.settle();
+    cluster.partitioned = vec![2];
+    let now = cluster.now;
     let nearby = |offset| FetchTarget { nearby: Some(BrokerId(2)), ..consumer(offset) };
-    let read = world.node(1).consume(now, nearby(1));
+    let read = cluster.node(1).consume(now, nearby(1));
     assert_eq!((read.preferred_replica, read.records.len()), (Some(BrokerId(2)), 0));
-    assert_eq!(world.node(1).consume(now, nearby(7)).code, ErrorCode::OffsetOutOfRange);
-    world.produce("b");
-    world.pass(3 * LAG_MAX);
-    assert_eq!(world.isr(), [1, 3]);
-    let read = world.node(1).consume(now, nearby(0));
+    assert_eq!(cluster.node(1).consume(now, nearby(7)).code, ErrorCode::OffsetOutOfRange);
+    cluster.produce("b");
+    cluster.pass(3 * LAG_MAX);
+    assert_eq!(cluster.isr(), [1, 3]);
+    let read = cluster.node(1).consume(now, nearby(0));
     assert_eq!((read.preferred_replica, read.records.len()), (None, 1), "who has left the ISR may be far behind");
 }
 
 #[test]
 fn a_follower_does_not_show_what_it_only_has() {
-    let mut world = World::new(3, 1);
-    world.stuck_disks = vec![3];
-    world.produce("a");
-    world.settle();
-    let now = world.now;
-    assert_eq!(world.log(2), ["a"]);
-    assert!(world.node(2).consume(now, consumer(0)).records.is_empty());
+    let mut cluster = Cluster::new(3, 1);
+    cluster.stuck_disks = vec![3];
+    cluster.produce("a");
+    cluster.settle();
+    let now = cluster.now;
+    assert_eq!(cluster.log(2), ["a"]);
+    assert!(cluster.node(2).consume(now, consumer(0)).records.is_empty());
     assert_eq!(
-        world.node(2).consume(now, consumer(1)).code,
+        cluster.node(2).consume(now, consumer(1)).code,
         ErrorCode::OffsetNotAvailable,
         "the leader may have shown it"
     );
@@ -118,319 +122,319 @@ fn a_follower_does_not_show_what_it_only_has() {
 
 #[test]
 fn a_follower_that_lags_leaves_the_isr_and_what_waits_for_it_is_acknowledged() {
-    let mut world = World::new(3, 2);
-    world.cut_off = vec![3];
-    world.produce("a");
-    world.pass(LAG_MAX);
-    assert_eq!((world.isr().as_slice(), world.acknowledged().len()), (&[1, 2, 3][..], 0));
-    world.pass(LAG_MAX);
-    assert_eq!((world.isr(), world.acknowledged()), (vec![1, 2], vec!["a"]));
-    world.cut_off.clear();
-    world.pass(Duration::from_secs(1));
-    assert_eq!(world.isr(), [1, 2, 3], "it comes back when it has everything");
-    world.check_converged();
+    let mut cluster = Cluster::new(3, 2);
+    cluster.partitioned = vec![3];
+    cluster.produce("a");
+    cluster.pass(LAG_MAX);
+    assert_eq!((cluster.isr().as_slice(), cluster.acknowledged().len()), (&[1, 2, 3][..], 0));
+    cluster.pass(LAG_MAX);
+    assert_eq!((cluster.isr(), cluster.acknowledged()), (vec![1, 2], vec!["a"]));
+    cluster.partitioned.clear();
+    cluster.pass(Duration::from_secs(1));
+    assert_eq!(cluster.isr(), [1, 2, 3], "it comes back when it has everything");
+    cluster.check_converged();
 }
 
 #[test]
 fn what_waits_for_the_only_follower_is_acknowledged_when_that_leaves_the_isr() {
-    let mut world = World::new(2, 1);
-    world.cut_off = vec![2];
-    world.produce("a");
-    world.pass(2 * LAG_MAX);
-    assert_eq!((world.isr(), world.acknowledged()), (vec![1], vec!["a"]));
+    let mut cluster = Cluster::new(2, 1);
+    cluster.partitioned = vec![2];
+    cluster.produce("a");
+    cluster.pass(2 * LAG_MAX);
+    assert_eq!((cluster.isr(), cluster.acknowledged()), (vec![1], vec!["a"]));
 }
 
 #[test]
 fn a_follower_without_anything_to_fetch_stays_in_the_isr() {
-    let mut world = World::new(2, 1);
-    world.produce("a");
-    world.pass(4 * LAG_MAX);
-    assert_eq!(world.isr(), [1, 2]);
+    let mut cluster = Cluster::new(2, 1);
+    cluster.produce("a");
+    cluster.pass(4 * LAG_MAX);
+    assert_eq!(cluster.isr(), [1, 2]);
 }
 
 #[test]
 fn the_high_watermark_stays_while_the_isr_is_smaller_than_the_minimum() {
-    let mut world = World::new(3, 2);
-    world.produce("a");
-    world.settle();
+    let mut cluster = Cluster::new(3, 2);
+    cluster.produce("a");
+    cluster.settle();
     for id in [2, 3] {
-        world.kill(id, false);
-        world.fence(id);
+        cluster.kill(id, false);
+        cluster.fence(id);
     }
-    world.settle();
-    assert_eq!(world.isr(), [1]);
-    world.produce("b");
-    world.produce_at(1, "c", Acks::Leader);
-    world.settle();
-    assert_eq!(world.refused, [("b".to_owned(), ErrorCode::NotEnoughReplicas)]);
-    assert_eq!((world.log(1).len(), world.high_watermark(1)), (2, 1), "what only one broker has is not shown");
-    world.start(2);
-    world.pass(Duration::from_secs(1));
-    assert_eq!((world.isr(), world.high_watermark(1)), (vec![1, 2], 2));
+    cluster.settle();
+    assert_eq!(cluster.isr(), [1]);
+    cluster.produce("b");
+    cluster.produce_at(1, "c", Acks::Leader);
+    cluster.settle();
+    assert_eq!(cluster.rejected, [("b".to_owned(), ErrorCode::NotEnoughReplicas)]);
+    assert_eq!((cluster.log(1).len(), cluster.high_watermark(1)), (2, 1), "what only one broker has is not shown");
+    cluster.start(2);
+    cluster.pass(Duration::from_secs(1));
+    assert_eq!((cluster.isr(), cluster.high_watermark(1)), (vec![1, 2], 2));
 }
 
 #[test]
 fn a_replica_whose_addition_is_not_answered_yet_counts_already() {
-    let mut world = World::new(2, 1);
-    world.kill(2, false);
-    world.fence(2);
-    world.produce("a");
-    world.settle();
-    assert_eq!(world.acknowledged(), ["a"]);
-    world.start(2);
-    world.uninformed = vec![1];
-    // The leader knows of the new process only once it hears the metadata of its registration.
-    let upto = world.controller.records().len();
-    world.deliver(Message::Metadata { to: 1, upto });
-    world.pass(Duration::from_secs(1));
-    assert_eq!(world.isr(), [1, 2], "the controller has added it, and the leader has not heard");
-    world.cut_off = vec![2];
-    world.produce("b");
-    world.settle();
-    assert_eq!(world.acknowledged(), ["a"], "the controller could elect broker 2 now");
-    world.uninformed.clear();
-    world.cut_off.clear();
-    world.pass(Duration::from_secs(1));
-    assert_eq!(world.acknowledged(), ["a", "b"]);
+    let mut cluster = Cluster::new(2, 1);
+    cluster.kill(2, false);
+    cluster.fence(2);
+    cluster.produce("a");
+    cluster.settle();
+    assert_eq!(cluster.acknowledged(), ["a"]);
+    cluster.start(2);
+    cluster.uninformed = vec![1];
+    // The leader learns of the new process only from the metadata of its registration.
+    let upto = cluster.controller.records().len();
+    cluster.deliver(Message::Metadata { to: 1, upto });
+    cluster.pass(Duration::from_secs(1));
+    assert_eq!(cluster.isr(), [1, 2], "the controller has added it, and the leader has not heard");
+    cluster.partitioned = vec![2];
+    cluster.produce("b");
+    cluster.settle();
+    assert_eq!(cluster.acknowledged(), ["a"], "the controller could elect broker 2 now");
+    cluster.uninformed.clear();
+    cluster.partitioned.clear();
+    cluster.pass(Duration::from_secs(1));
+    assert_eq!(cluster.acknowledged(), ["a", "b"]);
 }
 
 #[test]
-fn a_follower_cuts_what_its_new_leader_does_not_have_and_nothing_else() {
-    let mut world = World::new(3, 1);
-    world.produce("a");
-    world.settle();
-    // The followers have "b", but have not heard that it is committed; broker 2 alone has "x".
-    world.produce("b");
-    while world.acknowledged().len() < 2 {
-        let at = world.network.iter().position(|message| {
+fn a_follower_truncates_what_its_new_leader_does_not_have_and_nothing_else() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.produce("a");
+    cluster.settle();
+    // The followers have "b", but do not know that it is committed; only broker 2 has "x".
+    cluster.produce("b");
+    while cluster.acknowledged().len() < 2 {
+        let at = cluster.network.iter().position(|message| {
             !matches!(message, Message::Fetched { response: Some(response), .. }
             if response.responses[0].partitions[0].high_watermark == 2)
         });
         match at {
             Some(at) => {
-                let message = world.network.remove(at);
-                world.deliver(message);
+                let message = cluster.network.remove(at);
+                cluster.deliver(message);
             }
-            None => assert!(world.sync_any()),
+            None => assert!(cluster.sync_any()),
         }
     }
-    world.cut_off = vec![3];
-    world.produce("x");
-    world.settle();
-    assert_eq!((world.log(2).len(), world.log(3).len()), (3, 2));
-    world.kill(1, true);
-    world.fence(1);
-    world.elect(3);
-    world.cut_off.clear();
-    world.settle();
-    assert_eq!(world.log(2), ["a", "b"], "cut by one record");
-    let events = std::mem::take(&mut world.node(2).events);
+    cluster.partitioned = vec![3];
+    cluster.produce("x");
+    cluster.settle();
+    assert_eq!((cluster.log(2).len(), cluster.log(3).len()), (3, 2));
+    cluster.kill(1, true);
+    cluster.fence(1);
+    cluster.elect(3);
+    cluster.partitioned.clear();
+    cluster.settle();
+    assert_eq!(cluster.log(2), ["a", "b"], "cut by one record");
+    let events = std::mem::take(&mut cluster.node(2).events);
     let cut = Event::ReplicaTruncated { partition: PARTITION, topic: "t".to_owned(), from: Offset(3), to: Offset(2) };
     assert!(events.contains(&cut));
-    world.kill(3, true);
-    world.fence(3);
-    world.settle();
-    world.check_acknowledged(2);
+    cluster.kill(3, true);
+    cluster.fence(3);
+    cluster.settle();
+    cluster.check_acknowledged(2);
 }
 
 #[test]
-fn logs_that_parted_in_an_epoch_that_the_leader_does_not_know_are_brought_together() {
-    let mut world = World::new(2, 1);
-    world.produce("a");
-    world.settle();
-    world.cut_off = vec![1, 2];
-    world.produce("b");
-    world.produce("c");
-    world.settle();
-    world.elect(2);
-    world.settle();
-    world.produce("x");
-    world.settle();
-    world.elect(1);
-    world.settle();
-    world.produce("d");
-    world.settle();
+fn logs_that_diverged_in_an_epoch_that_the_leader_does_not_know_are_brought_together() {
+    let mut cluster = Cluster::new(2, 1);
+    cluster.produce("a");
+    cluster.settle();
+    cluster.partitioned = vec![1, 2];
+    cluster.produce("b");
+    cluster.produce("c");
+    cluster.settle();
+    cluster.elect(2);
+    cluster.settle();
+    cluster.produce("x");
+    cluster.settle();
+    cluster.elect(1);
+    cluster.settle();
+    cluster.produce("d");
+    cluster.settle();
     assert_eq!(
-        (world.log(1), world.log(2)),
+        (cluster.log(1), cluster.log(2)),
         (vec!["a".into(), "b".into(), "c".into(), "d".into()], vec!["a".into(), "x".into()])
     );
-    world.cut_off.clear();
-    world.pass(Duration::from_secs(1));
-    assert_eq!(world.log(2), ["a", "b", "c", "d"]);
-    world.check_converged();
+    cluster.partitioned.clear();
+    cluster.pass(Duration::from_secs(1));
+    assert_eq!(cluster.log(2), ["a", "b", "c", "d"]);
+    cluster.check_converged();
 }
 
 #[test]
 fn a_leader_that_lost_its_tail_and_leads_again_is_looked_at_as_closely_as_another() {
-    let mut world = World::new(2, 1);
-    world.produce("a");
-    world.settle();
-    world.stuck_disks = vec![1];
-    world.produce("x");
-    world.settle();
-    assert_eq!(world.log(2), ["a", "x"], "the follower's disk is quicker");
-    world.stuck_disks.clear();
-    world.cut_off = vec![2];
-    world.kill(1, true);
-    world.start(1);
-    world.settle();
-    assert_eq!(world.log(1), ["a"]);
-    world.produce("y");
-    world.settle();
-    world.cut_off.clear();
-    world.pass(Duration::from_secs(1));
-    assert_eq!(world.log(2), ["a", "y"]);
-    world.check_converged();
+    let mut cluster = Cluster::new(2, 1);
+    cluster.produce("a");
+    cluster.settle();
+    cluster.stuck_disks = vec![1];
+    cluster.produce("x");
+    cluster.settle();
+    assert_eq!(cluster.log(2), ["a", "x"], "the follower's disk is quicker");
+    cluster.stuck_disks.clear();
+    cluster.partitioned = vec![2];
+    cluster.kill(1, true);
+    cluster.start(1);
+    cluster.settle();
+    assert_eq!(cluster.log(1), ["a"]);
+    cluster.produce("y");
+    cluster.settle();
+    cluster.partitioned.clear();
+    cluster.pass(Duration::from_secs(1));
+    assert_eq!(cluster.log(2), ["a", "y"]);
+    cluster.check_converged();
 }
 
 #[test]
 fn a_follower_in_an_earlier_epoch_gets_nothing_and_counts_for_nothing() {
-    let mut world = World::new(2, 1);
-    world.uninformed = vec![2];
-    world.elect(1);
-    world.settle();
-    world.produce("a");
-    world.pass(Duration::from_secs(1));
-    assert_eq!((world.log(2).len(), world.acknowledged().len()), (0, 0), "it may have to cut its log first");
-    world.uninformed.clear();
-    world.pass(Duration::from_secs(1));
-    assert_eq!(world.acknowledged(), ["a"]);
+    let mut cluster = Cluster::new(2, 1);
+    cluster.uninformed = vec![2];
+    cluster.elect(1);
+    cluster.settle();
+    cluster.produce("a");
+    cluster.pass(Duration::from_secs(1));
+    assert_eq!((cluster.log(2).len(), cluster.acknowledged().len()), (0, 0), "it may have to cut its log first");
+    cluster.uninformed.clear();
+    cluster.pass(Duration::from_secs(1));
+    assert_eq!(cluster.acknowledged(), ["a"]);
 }
 
 #[test]
 fn a_follower_that_had_everything_in_an_earlier_epoch_does_not_count_in_the_next() {
-    let mut world = World::new(2, 1);
-    world.cut_off = vec![2];
-    world.produce("a");
-    world.settle();
+    let mut cluster = Cluster::new(2, 1);
+    cluster.partitioned = vec![2];
+    cluster.produce("a");
+    cluster.settle();
     // The fetch that would count is under way in the first epoch when the second one begins.
-    world.uninformed = vec![2];
-    world.elect(1);
-    world.settle();
+    cluster.uninformed = vec![2];
+    cluster.elect(1);
+    cluster.settle();
     let fetch = ReplicaFetch {
         leader: BrokerId(1),
         number: FetchNumber(77),
-        request: world.node(2).fetch_request(0, 1, Some(0)),
+        request: cluster.node(2).fetch_request(0, 1, Some(0)),
     };
-    world.deliver(Message::Fetch { from: 2, start: 1, fetch });
-    world.settle();
-    assert_eq!(world.high_watermark(1), 0);
+    cluster.deliver(Message::Fetch { from: 2, start: 1, fetch });
+    cluster.settle();
+    assert_eq!(cluster.high_watermark(1), 0);
 }
 
 #[test]
-fn an_answer_of_an_earlier_leader_is_not_applied() {
-    let mut world = World::new(3, 1);
-    world.cut_off = vec![2, 3];
-    world.produce("x");
-    world.settle();
+fn a_response_of_an_earlier_leader_is_not_applied() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.partitioned = vec![2, 3];
+    cluster.produce("x");
+    cluster.settle();
     let late: Vec<Message> =
-        world.network.extract_if(.., |message| matches!(message, Message::Fetched { to: 2, .. })).collect();
+        cluster.network.extract_if(.., |message| matches!(message, Message::Fetched { to: 2, .. })).collect();
     assert_eq!(late.len(), 1, "the leader has answered, and the answer takes long");
-    world.kill(1, true);
-    world.fence(1);
-    world.elect(3);
-    world.cut_off.clear();
-    world.settle();
-    world.produce("y");
-    late.into_iter().for_each(|message| world.deliver(message));
-    world.pass(Duration::from_secs(1));
-    assert_eq!((world.log(2), world.acknowledged()), (vec!["y".to_owned()], vec!["y"]));
+    cluster.kill(1, true);
+    cluster.fence(1);
+    cluster.elect(3);
+    cluster.partitioned.clear();
+    cluster.settle();
+    cluster.produce("y");
+    late.into_iter().for_each(|message| cluster.deliver(message));
+    cluster.pass(Duration::from_secs(1));
+    assert_eq!((cluster.log(2), cluster.acknowledged()), (vec!["y".to_owned()], vec!["y"]));
 }
 
 #[test]
-fn a_cut_that_was_decided_in_an_earlier_epoch_is_called_off() {
-    let mut world = World::new(3, 1);
-    world.cut_off = vec![3];
-    world.produce("x");
-    world.settle();
-    world.stuck_disks = vec![2];
-    world.cut_off = vec![1];
-    world.elect(3);
-    world.settle();
-    assert_eq!(world.log(2), ["x"], "the cut waits for a sync");
-    world.elect(2);
-    world.settle();
-    world.stuck_disks.clear();
-    world.cut_off.clear();
-    world.pass(Duration::from_secs(1));
-    assert_eq!(world.log(2), ["x"], "who leads does not cut");
-    world.check_converged();
+fn a_truncation_that_was_decided_in_an_earlier_epoch_is_cancelled() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.partitioned = vec![3];
+    cluster.produce("x");
+    cluster.settle();
+    cluster.stuck_disks = vec![2];
+    cluster.partitioned = vec![1];
+    cluster.elect(3);
+    cluster.settle();
+    assert_eq!(cluster.log(2), ["x"], "the cut waits for a sync");
+    cluster.elect(2);
+    cluster.settle();
+    cluster.stuck_disks.clear();
+    cluster.partitioned.clear();
+    cluster.pass(Duration::from_secs(1));
+    assert_eq!(cluster.log(2), ["x"], "who leads does not cut");
+    cluster.check_converged();
 }
 
-/// A world of the simulator found it: power was lost after a cut and brought the records back that had been cut, below those of the
-/// next segment. Both epochs were in order, so that no leader could see that the log parted from its own.
+/// Regression: a power loss after a truncation restored the truncated records, below those of the next segment. The
+/// epochs were in order, so no leader could detect the divergence.
 #[test]
-fn a_follower_appends_nothing_before_its_cut_is_durable() {
-    let mut world = World::new(3, 1);
-    world.cut_off = vec![3];
-    world.produce("x");
-    world.settle();
-    world.stuck_disks = vec![2];
-    world.cut_off = vec![1];
-    world.elect(3);
-    world.settle();
-    world.produce("y");
-    world.settle();
-    assert_eq!(world.log(2), ["x"], "the cut waits for a sync");
-    world.end_syncs_of(2, 1);
-    assert_eq!(world.log(2), Vec::<String>::new(), "what follows waits for another one");
-    world.end_syncs_of(2, 1);
-    assert_eq!(world.log(2), ["y"]);
+fn a_follower_appends_nothing_before_its_truncation_is_durable() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.partitioned = vec![3];
+    cluster.produce("x");
+    cluster.settle();
+    cluster.stuck_disks = vec![2];
+    cluster.partitioned = vec![1];
+    cluster.elect(3);
+    cluster.settle();
+    cluster.produce("y");
+    cluster.settle();
+    assert_eq!(cluster.log(2), ["x"], "the cut waits for a sync");
+    cluster.end_syncs_of(2, 1);
+    assert_eq!(cluster.log(2), Vec::<String>::new(), "what follows waits for another one");
+    cluster.end_syncs_of(2, 1);
+    assert_eq!(cluster.log(2), ["y"]);
 }
 
 #[test]
-fn an_answer_parked_in_one_epoch_is_not_given_in_the_next() {
-    let mut world = World::new(2, 1);
-    world.cut_off = vec![2];
-    world.produce("a");
-    world.settle();
-    world.elect(1);
-    world.settle();
-    assert_eq!(world.refused, [("a".to_owned(), ErrorCode::NotLeaderOrFollower)]);
-    world.cut_off.clear();
-    world.pass(Duration::from_secs(1));
-    assert_eq!((world.high_watermark(1), world.acknowledged().len()), (1, 0));
+fn a_response_parked_in_one_epoch_is_not_given_in_the_next() {
+    let mut cluster = Cluster::new(2, 1);
+    cluster.partitioned = vec![2];
+    cluster.produce("a");
+    cluster.settle();
+    cluster.elect(1);
+    cluster.settle();
+    assert_eq!(cluster.rejected, [("a".to_owned(), ErrorCode::NotLeaderOrFollower)]);
+    cluster.partitioned.clear();
+    cluster.pass(Duration::from_secs(1));
+    assert_eq!((cluster.high_watermark(1), cluster.acknowledged().len()), (1, 0));
 }
 
 #[test]
 fn what_a_restarted_follower_finds_in_the_page_cache_counts_only_after_a_sync() {
-    let mut world = World::new(2, 1);
-    world.stuck_disks = vec![2];
-    world.produce("a");
-    world.settle();
-    assert_eq!(world.log(2), ["a"]);
-    world.kill(2, false);
-    world.start(2);
-    world.settle();
-    assert_eq!((world.log(2), world.acknowledged().len()), (vec!["a".to_owned()], 0));
-    world.kill(2, true);
-    world.stuck_disks.clear();
-    world.start(2);
-    world.pass(Duration::from_secs(1));
-    assert_eq!(world.acknowledged().len() + world.refused.len(), 1);
-    world.check_converged();
+    let mut cluster = Cluster::new(2, 1);
+    cluster.stuck_disks = vec![2];
+    cluster.produce("a");
+    cluster.settle();
+    assert_eq!(cluster.log(2), ["a"]);
+    cluster.kill(2, false);
+    cluster.start(2);
+    cluster.settle();
+    assert_eq!((cluster.log(2), cluster.acknowledged().len()), (vec!["a".to_owned()], 0));
+    cluster.kill(2, true);
+    cluster.stuck_disks.clear();
+    cluster.start(2);
+    cluster.pass(Duration::from_secs(1));
+    assert_eq!(cluster.acknowledged().len() + cluster.rejected.len(), 1);
+    cluster.check_converged();
 }
 
-/// Random histories found it: broker 2 had begun an epoch where its log ended, and took the records of the epoch before
-/// that it got afterwards for that one's.
+/// Regression: broker 2 had begun an epoch at its log end, and attributed to it the records of the previous epoch that
+/// it fetched afterwards.
 #[test]
 fn an_epoch_without_records_leaves_no_trace_in_its_leaders_log() {
-    let mut world = World::new(3, 1);
-    world.cut_off = vec![2];
-    world.produce("a");
-    world.settle();
-    world.elect(2);
-    world.settle();
-    world.elect(1);
-    world.cut_off = vec![3];
-    world.settle();
-    assert_eq!(world.log(2), ["a"]);
-    world.elect(2);
-    world.cut_off.clear();
-    world.pass(Duration::from_secs(1));
-    world.check_converged();
+    let mut cluster = Cluster::new(3, 1);
+    cluster.partitioned = vec![2];
+    cluster.produce("a");
+    cluster.settle();
+    cluster.elect(2);
+    cluster.settle();
+    cluster.elect(1);
+    cluster.partitioned = vec![3];
+    cluster.settle();
+    assert_eq!(cluster.log(2), ["a"]);
+    cluster.elect(2);
+    cluster.partitioned.clear();
+    cluster.pass(Duration::from_secs(1));
+    cluster.check_converged();
     assert!(
-        world
+        cluster
             .nodes
             .values()
             .all(|node| !node.events.iter().any(|event| matches!(event, Event::ReplicaTruncated { .. })))
@@ -439,260 +443,262 @@ fn an_epoch_without_records_leaves_no_trace_in_its_leaders_log() {
 
 #[test]
 fn records_are_deleted_when_every_broker_that_runs_has_deleted_them() {
-    let mut world = World::new(3, 1);
+    let mut cluster = Cluster::new(3, 1);
     for value in ["a", "b", "c"] {
-        world.produce(value);
+        cluster.produce(value);
     }
-    world.settle();
-    world.kill(3, false);
-    world.fence(3);
-    world.cut_off = vec![2];
-    world.settle();
-    let now = world.now;
-    world.node(1).delete_records(now, 2);
-    world.settle();
-    assert_eq!((world.log(1), world.node(1).deleted.len()), (vec!["c".to_owned()], 0));
-    world.cut_off.clear();
-    world.settle();
-    assert_eq!((world.log(2), world.node(1).deleted.as_slice()), (vec!["c".to_owned()], &[Ok(Offset(2))][..]));
-    world.cut_off = vec![2];
-    world.node(1).delete_records(now, 3);
-    world.pass(Duration::from_secs(6));
-    assert_eq!(world.node(1).deleted[1..], [Err(ErrorCode::RequestTimedOut)]);
+    cluster.settle();
+    cluster.kill(3, false);
+    cluster.fence(3);
+    cluster.partitioned = vec![2];
+    cluster.settle();
+    let now = cluster.now;
+    cluster.node(1).delete_records(now, 2);
+    cluster.settle();
+    assert_eq!((cluster.log(1), cluster.node(1).deleted.len()), (vec!["c".to_owned()], 0));
+    cluster.partitioned.clear();
+    cluster.settle();
+    assert_eq!((cluster.log(2), cluster.node(1).deleted.as_slice()), (vec!["c".to_owned()], &[Ok(Offset(2))][..]));
+    cluster.partitioned = vec![2];
+    cluster.node(1).delete_records(now, 3);
+    cluster.pass(Duration::from_secs(6));
+    assert_eq!(cluster.node(1).deleted[1..], [Err(ErrorCode::RequestTimedOut)]);
 }
 
-/// A follower told where its log started before that was durable. The deletion was acknowledged, the follower's sync failed,
-/// and when it led the records were back.
+/// Regression: a follower reported its log start offset before that was durable. The deletion was acknowledged, the
+/// follower's fsync failed, and the records reappeared when it became leader.
 #[test]
 fn records_are_deleted_when_that_is_durable_on_every_broker_that_runs() {
-    let mut world = World::new(2, 1);
+    let mut cluster = Cluster::new(2, 1);
     for value in ["a", "b", "c"] {
-        world.produce(value);
+        cluster.produce(value);
     }
-    world.settle();
-    world.stuck_disks = vec![2];
-    let now = world.now;
-    world.node(1).delete_records(now, 2);
-    world.settle();
-    assert_eq!(world.node(1).deleted.len(), 0);
-    world.stuck_disks.clear();
-    world.settle();
-    assert_eq!(world.node(1).deleted.as_slice(), &[Ok(Offset(2))]);
-    world.kill(2, true);
-    world.start(2);
-    world.settle();
-    assert_eq!(world.log(2), ["c".to_owned()]);
+    cluster.settle();
+    cluster.stuck_disks = vec![2];
+    let now = cluster.now;
+    cluster.node(1).delete_records(now, 2);
+    cluster.settle();
+    assert_eq!(cluster.node(1).deleted.len(), 0);
+    cluster.stuck_disks.clear();
+    cluster.settle();
+    assert_eq!(cluster.node(1).deleted.as_slice(), &[Ok(Offset(2))]);
+    cluster.kill(2, true);
+    cluster.start(2);
+    cluster.settle();
+    assert_eq!(cluster.log(2), ["c".to_owned()]);
 }
 
-/// Records were deleted while a follower was down. It joined the ISR with its first fetch and led: the records were back.
+/// Regression: records were deleted while a follower was down. It joined the ISR with its first fetch and became
+/// leader, and the records reappeared.
 #[test]
 fn a_follower_joins_the_isr_only_when_it_has_deleted_what_its_leader_has() {
-    let mut world = World::new(2, 1);
+    let mut cluster = Cluster::new(2, 1);
     for value in ["a", "b", "c"] {
-        world.produce(value);
+        cluster.produce(value);
     }
-    world.settle();
-    world.kill(2, false);
-    world.fence(2);
-    world.settle();
-    let now = world.now;
-    world.node(1).delete_records(now, 2);
-    world.settle();
-    assert_eq!(world.node(1).deleted.as_slice(), &[Ok(Offset(2))]);
-    world.stuck_disks = vec![2];
-    world.start(2);
-    world.settle();
-    while world.node(2).is_syncing() && world.log(2) != ["c"] {
-        world.end_syncs_of(2, 1);
-        world.settle();
+    cluster.settle();
+    cluster.kill(2, false);
+    cluster.fence(2);
+    cluster.settle();
+    let now = cluster.now;
+    cluster.node(1).delete_records(now, 2);
+    cluster.settle();
+    assert_eq!(cluster.node(1).deleted.as_slice(), &[Ok(Offset(2))]);
+    cluster.stuck_disks = vec![2];
+    cluster.start(2);
+    cluster.settle();
+    while cluster.node(2).is_syncing() && cluster.log(2) != ["c"] {
+        cluster.end_syncs_of(2, 1);
+        cluster.settle();
     }
-    assert_eq!((world.log(2), world.isr()), (vec!["c".to_owned()], vec![1]), "the deletion is not durable there");
-    world.stuck_disks.clear();
-    world.pass(Duration::from_secs(1));
-    assert_eq!(world.isr(), [1, 2]);
+    assert_eq!((cluster.log(2), cluster.isr()), (vec!["c".to_owned()], vec![1]), "the deletion is not durable there");
+    cluster.stuck_disks.clear();
+    cluster.pass(Duration::from_secs(1));
+    assert_eq!(cluster.isr(), [1, 2]);
 }
 
-/// A follower had begun again, with an empty log. A leader that was elected uncleanly had a batch across that offset, which the
-/// follower refused for ever.
+/// Regression: a follower had restarted with an empty log. An uncleanly elected leader had a batch across that offset,
+/// which the follower rejected forever.
 #[test]
 fn an_empty_log_that_begins_inside_a_batch_of_its_leader_begins_again() {
-    let mut world = World::new(3, 1);
+    let mut cluster = Cluster::new(3, 1);
     for id in [2, 3] {
-        world.kill(id, false);
-        world.fence(id);
+        cluster.kill(id, false);
+        cluster.fence(id);
     }
-    world.produce_at(1, "lost", Acks::Leader);
-    world.settle();
-    let now = world.now;
-    world.node(1).delete_records(now, 1);
-    world.start(2);
-    world.pass(Duration::from_secs(1));
-    assert_eq!(world.node(2).replica().log.start_offset(), Offset(1));
-    world.kill(1, false);
-    world.kill(2, false);
-    (world.shown, world.acknowledged) = Default::default();
-    world.start(3);
-    world.controller.elect_uncleanly(3);
-    world.publish();
-    world.settle();
-    let now = world.now;
-    world.node(3).produce_batch(now, &["a", "b"]);
-    world.start(2);
-    world.pass(Duration::from_secs(2));
-    assert_eq!(world.log(2), ["a", "b"]);
+    cluster.produce_at(1, "lost", Acks::Leader);
+    cluster.settle();
+    let now = cluster.now;
+    cluster.node(1).delete_records(now, 1);
+    cluster.start(2);
+    cluster.pass(Duration::from_secs(1));
+    assert_eq!(cluster.node(2).replica().log.start_offset(), Offset(1));
+    cluster.kill(1, false);
+    cluster.kill(2, false);
+    (cluster.shown, cluster.acknowledged) = Default::default();
+    cluster.start(3);
+    cluster.controller.elect_uncleanly(3);
+    cluster.publish();
+    cluster.settle();
+    let now = cluster.now;
+    cluster.node(3).produce_batch(now, &["a", "b"]);
+    cluster.start(2);
+    cluster.pass(Duration::from_secs(2));
+    assert_eq!(cluster.log(2), ["a", "b"]);
 }
 
-/// A leader proposed a follower that was fenced meanwhile. After the refusal nothing looked at the high watermark again.
+/// Regression: a leader proposed a follower that was fenced meanwhile. The high watermark was not recomputed after the
+/// rejection.
 #[test]
-fn a_record_waits_no_longer_for_a_member_that_the_controller_has_refused() {
-    let mut world = World::new(2, 1);
-    world.kill(2, false);
-    world.fence(2);
-    world.settle();
-    world.holds_proposals = true;
-    world.start(2);
-    world.settle();
-    world.kill(2, false);
-    world.fence(2);
-    world.produce("a");
-    world.settle();
-    assert_eq!(world.acknowledged().len(), 0, "the proposed member may be in the ISR");
-    world.holds_proposals = false;
-    world.settle();
-    assert_eq!(world.acknowledged(), ["a"]);
+fn a_record_waits_no_longer_for_a_member_that_the_controller_has_rejected() {
+    let mut cluster = Cluster::new(2, 1);
+    cluster.kill(2, false);
+    cluster.fence(2);
+    cluster.settle();
+    cluster.holds_proposals = true;
+    cluster.start(2);
+    cluster.settle();
+    cluster.kill(2, false);
+    cluster.fence(2);
+    cluster.produce("a");
+    cluster.settle();
+    assert_eq!(cluster.acknowledged().len(), 0, "the proposed member may be in the ISR");
+    cluster.holds_proposals = false;
+    cluster.settle();
+    assert_eq!(cluster.acknowledged(), ["a"]);
 }
 
 #[test]
 fn a_follower_whose_end_lies_before_the_leaders_log_begins_again() {
-    let mut world = World::new(2, 1);
-    world.produce("a");
-    world.settle();
-    world.kill(2, false);
-    world.fence(2);
+    let mut cluster = Cluster::new(2, 1);
+    cluster.produce("a");
+    cluster.settle();
+    cluster.kill(2, false);
+    cluster.fence(2);
     for value in ["b", "c", "d"] {
-        world.produce(value);
+        cluster.produce(value);
     }
-    world.settle();
-    let now = world.now;
-    world.node(1).delete_records(now, 3);
-    world.settle();
-    world.start(2);
-    world.pass(Duration::from_secs(1));
-    assert_eq!((world.log(2), world.isr()), (vec!["d".to_owned()], vec![1, 2]));
+    cluster.settle();
+    let now = cluster.now;
+    cluster.node(1).delete_records(now, 3);
+    cluster.settle();
+    cluster.start(2);
+    cluster.pass(Duration::from_secs(1));
+    assert_eq!((cluster.log(2), cluster.isr()), (vec!["d".to_owned()], vec![1, 2]));
     let over = Event::ReplicaStartedOver { partition: PARTITION, topic: "t".to_owned(), at: Offset(3) };
-    assert!(world.node(2).events.contains(&over));
+    assert!(cluster.node(2).events.contains(&over));
     for loses_power in [false, true] {
-        world.kill(2, loses_power);
-        world.start(2);
-        world.pass(Duration::from_secs(1));
-        assert_eq!((world.log(2), world.isr()), (vec!["d".to_owned()], vec![1, 2]));
+        cluster.kill(2, loses_power);
+        cluster.start(2);
+        cluster.pass(Duration::from_secs(1));
+        assert_eq!((cluster.log(2), cluster.isr()), (vec!["d".to_owned()], vec![1, 2]));
     }
 }
 
-/// A log had been put aside to begin again, and the process was killed before it was durable that nothing of it counted: its
-/// directory was missed when the broker started, and it halted, again and again.
+/// Regression: a log was renamed for a restart, and the process was killed before its recovery point was durably reset.
+/// The broker then halted on the missing directory at every start.
 #[test]
-fn a_log_that_was_put_aside_when_the_process_ended_begins_again() {
-    let mut world = World::new(2, 1);
+fn a_log_that_was_renamed_when_the_process_ended_begins_again() {
+    let mut cluster = Cluster::new(2, 1);
     for value in ["a", "b", "c", "d"] {
-        world.produce(value);
-        world.settle();
+        cluster.produce(value);
+        cluster.settle();
     }
     for loses_power in [false, true] {
-        world.fence(2);
-        let now = world.now;
-        world.node(2).put_log_aside(now);
-        world.kill(2, loses_power);
-        world.start(2);
-        world.pass(Duration::from_secs(1));
-        assert_eq!((world.log(2).len(), world.isr()), (4, vec![1, 2]), "power lost: {loses_power}");
+        cluster.fence(2);
+        cluster.node(2).restart_log();
+        cluster.kill(2, loses_power);
+        cluster.start(2);
+        cluster.pass(Duration::from_secs(1));
+        assert_eq!((cluster.log(2).len(), cluster.isr()), (4, vec![1, 2]), "power lost: {loses_power}");
     }
 }
 
-/// The leader's log started in the middle of a batch, which is where a follower began again: it was sent the whole batch,
-/// from before the end of its own log, and refused it for ever.
+/// Regression: a follower restarted its log at the leader's log start offset, in the middle of a batch. It received the
+/// whole batch, which began below its log end offset, and rejected it forever.
 #[test]
 fn a_follower_begins_again_with_the_whole_batch_that_holds_the_start_of_the_leaders_log() {
-    let mut world = World::new(2, 1);
-    world.produce("a");
-    world.settle();
-    world.kill(2, false);
-    world.fence(2);
-    let now = world.now;
-    world.node(1).produce_batch(now, &["b", "c", "d"]);
-    world.settle();
-    world.node(1).delete_records(now, 3);
-    world.settle();
+    let mut cluster = Cluster::new(2, 1);
+    cluster.produce("a");
+    cluster.settle();
+    cluster.kill(2, false);
+    cluster.fence(2);
+    let now = cluster.now;
+    cluster.node(1).produce_batch(now, &["b", "c", "d"]);
+    cluster.settle();
+    cluster.node(1).delete_records(now, 3);
+    cluster.settle();
     for leader_restarts in [false, true] {
         if leader_restarts {
-            world.kill(1, true);
-            world.start(1);
-            world.settle();
+            cluster.kill(1, true);
+            cluster.start(1);
+            cluster.settle();
         }
-        world.node(2).lose_disk();
-        world.start(2);
-        world.pass(Duration::from_secs(1));
-        let log = &world.node(2).replica().log;
-        assert_eq!((log.start_offset(), log.end_offset(), world.isr()), (Offset(3), Offset(4), vec![1, 2]));
+        cluster.node(2).lose_disk();
+        cluster.start(2);
+        cluster.pass(Duration::from_secs(1));
+        let log = &cluster.node(2).replica().log;
+        assert_eq!((log.start_offset(), log.end_offset(), cluster.isr()), (Offset(3), Offset(4), vec![1, 2]));
         let over = Event::ReplicaStartedOver { partition: PARTITION, topic: "t".to_owned(), at: Offset(1) };
-        assert!(std::mem::take(&mut world.node(2).events).contains(&over));
-        world.kill(2, true);
-        world.fence(2);
+        assert!(std::mem::take(&mut cluster.node(2).events).contains(&over));
+        cluster.kill(2, true);
+        cluster.fence(2);
     }
 }
 
-/// The leader's log started in the middle of the first batch of its epoch, and the epoch with it, as the follower was told: that kept
-/// the records of its own that had the batch's first offsets, and was then sent the whole batch for ever.
+/// Regression: the leader's log started in the middle of the first batch of its epoch, and it reported that offset as
+/// the epoch's start. The follower kept its own records at the batch's first offsets, and received the whole batch
+/// forever.
 #[test]
-fn a_follower_parts_from_its_leader_before_the_batch_that_holds_the_start_of_the_leaders_log() {
-    let mut world = World::new(2, 1);
-    world.produce("a");
-    world.settle();
-    world.cut_off = vec![1, 2];
-    ["x", "y", "z"].iter().for_each(|value| world.produce(value));
-    world.settle();
-    world.kill(1, false);
-    world.fence(1);
-    world.elect(2);
-    world.settle();
-    let now = world.now;
-    world.node(2).produce_batch(now, &["b", "c", "d"]);
-    world.settle();
-    world.node(2).delete_records(now, 3);
-    world.settle();
-    world.cut_off.clear();
-    world.start(1);
-    world.pass(Duration::from_secs(1));
-    let log = &world.node(1).replica().log;
-    assert_eq!((log.start_offset(), log.end_offset(), world.isr()), (Offset(3), Offset(4), vec![1, 2]));
-    assert_eq!(world.node(2).end_of_epoch(0), Some(Offset(3)), "clients are told of no offset that they cannot read");
+fn a_follower_diverges_from_its_leader_before_the_batch_that_holds_the_start_of_the_leaders_log() {
+    let mut cluster = Cluster::new(2, 1);
+    cluster.produce("a");
+    cluster.settle();
+    cluster.partitioned = vec![1, 2];
+    ["x", "y", "z"].iter().for_each(|value| cluster.produce(value));
+    cluster.settle();
+    cluster.kill(1, false);
+    cluster.fence(1);
+    cluster.elect(2);
+    cluster.settle();
+    let now = cluster.now;
+    cluster.node(2).produce_batch(now, &["b", "c", "d"]);
+    cluster.settle();
+    cluster.node(2).delete_records(now, 3);
+    cluster.settle();
+    cluster.partitioned.clear();
+    cluster.start(1);
+    cluster.pass(Duration::from_secs(1));
+    let log = &cluster.node(1).replica().log;
+    assert_eq!((log.start_offset(), log.end_offset(), cluster.isr()), (Offset(3), Offset(4), vec![1, 2]));
+    assert_eq!(cluster.node(2).end_of_epoch(0), Some(Offset(3)), "clients are told of no offset that they cannot read");
 }
 
 #[test]
 fn all_brokers_lose_power_at_once_and_nothing_acknowledged_is_lost() {
-    let mut world = World::new(3, 2);
+    let mut cluster = Cluster::new(3, 2);
     for round in 0..5 {
         for at in 0..4 {
-            world.produce(&format!("{round}.{at}"));
+            cluster.produce(&format!("{round}.{at}"));
         }
         for _ in 0..6 * round {
-            if !world.network.is_empty() {
-                let message = world.network.remove(0);
-                world.deliver(message);
+            if !cluster.network.is_empty() {
+                let message = cluster.network.remove(0);
+                cluster.deliver(message);
             }
-            world.sync_any();
+            cluster.sync_any();
         }
-        (1..=3).for_each(|id| world.kill(id, true));
-        (1..=3).for_each(|id| world.start(id));
-        world.pass(Duration::from_secs(1));
-        world.check_converged();
+        (1..=3).for_each(|id| cluster.kill(id, true));
+        (1..=3).for_each(|id| cluster.start(id));
+        cluster.pass(Duration::from_secs(1));
+        cluster.check_converged();
     }
-    assert!(!world.acknowledged.is_empty());
+    assert!(!cluster.acknowledged.is_empty());
 }
 
 /// All of them, by name.
 #[cfg(planted)]
-pub(super) const STORIES: &[(&str, fn())] = &[
+pub(super) const SCENARIOS: &[(&str, fn())] = &[
     (
         "a_record_is_acknowledged_when_every_member_of_the_isr_has_synced_it",
         a_record_is_acknowledged_when_every_member_of_the_isr_has_synced_it,
@@ -728,12 +734,12 @@ pub(super) const STORIES: &[(&str, fn())] = &[
         a_replica_whose_addition_is_not_answered_yet_counts_already,
     ),
     (
-        "a_follower_cuts_what_its_new_leader_does_not_have_and_nothing_else",
-        a_follower_cuts_what_its_new_leader_does_not_have_and_nothing_else,
+        "a_follower_truncates_what_its_new_leader_does_not_have_and_nothing_else",
+        a_follower_truncates_what_its_new_leader_does_not_have_and_nothing_else,
     ),
     (
-        "logs_that_parted_in_an_epoch_that_the_leader_does_not_know_are_brought_together",
-        logs_that_parted_in_an_epoch_that_the_leader_does_not_know_are_brought_together,
+        "logs_that_diverged_in_an_epoch_that_the_leader_does_not_know_are_brought_together",
+        logs_that_diverged_in_an_epoch_that_the_leader_does_not_know_are_brought_together,
     ),
     (
         "a_leader_that_lost_its_tail_and_leads_again_is_looked_at_as_closely_as_another",
@@ -747,12 +753,15 @@ pub(super) const STORIES: &[(&str, fn())] = &[
         "a_follower_that_had_everything_in_an_earlier_epoch_does_not_count_in_the_next",
         a_follower_that_had_everything_in_an_earlier_epoch_does_not_count_in_the_next,
     ),
-    ("an_answer_of_an_earlier_leader_is_not_applied", an_answer_of_an_earlier_leader_is_not_applied),
+    ("a_response_of_an_earlier_leader_is_not_applied", a_response_of_an_earlier_leader_is_not_applied),
     (
-        "a_cut_that_was_decided_in_an_earlier_epoch_is_called_off",
-        a_cut_that_was_decided_in_an_earlier_epoch_is_called_off,
+        "a_truncation_that_was_decided_in_an_earlier_epoch_is_cancelled",
+        a_truncation_that_was_decided_in_an_earlier_epoch_is_cancelled,
     ),
-    ("an_answer_parked_in_one_epoch_is_not_given_in_the_next", an_answer_parked_in_one_epoch_is_not_given_in_the_next),
+    (
+        "a_response_parked_in_one_epoch_is_not_given_in_the_next",
+        a_response_parked_in_one_epoch_is_not_given_in_the_next,
+    ),
     (
         "what_a_restarted_follower_finds_in_the_page_cache_counts_only_after_a_sync",
         what_a_restarted_follower_finds_in_the_page_cache_counts_only_after_a_sync,
@@ -778,8 +787,8 @@ pub(super) const STORIES: &[(&str, fn())] = &[
         a_follower_begins_again_with_the_whole_batch_that_holds_the_start_of_the_leaders_log,
     ),
     (
-        "a_follower_parts_from_its_leader_before_the_batch_that_holds_the_start_of_the_leaders_log",
-        a_follower_parts_from_its_leader_before_the_batch_that_holds_the_start_of_the_leaders_log,
+        "a_follower_diverges_from_its_leader_before_the_batch_that_holds_the_start_of_the_leaders_log",
+        a_follower_diverges_from_its_leader_before_the_batch_that_holds_the_start_of_the_leaders_log,
     ),
     (
         "all_brokers_lose_power_at_once_and_nothing_acknowledged_is_lost",
@@ -790,88 +799,91 @@ pub(super) const STORIES: &[(&str, fn())] = &[
 #[test]
 fn a_replica_outside_of_the_isr_catches_up_no_faster_than_the_throttle_of_either_side_allows() {
     for side in ["leader", "follower"] {
-        let mut world = World::new(3, 1);
-        world.cut_off = vec![3];
-        // Two answers' worth.
+        let mut cluster = Cluster::new(3, 1);
+        cluster.partitioned = vec![3];
+        // Enough for two responses.
         for record in 0..15 {
-            world.produce(&format!("{record} {}", "x".repeat(100_000)));
+            cluster.produce(&format!("{record} {}", "x".repeat(100_000)));
         }
-        world.pass(3 * LAG_MAX);
-        assert_eq!((world.isr(), world.acknowledged().len()), (vec![1, 2], 15));
-        world.controller.throttle(side, 100_000);
-        world.publish();
-        world.cut_off.clear();
-        world.pass(Duration::from_secs(5));
-        assert!((1..15).contains(&world.log(3).len()), "one answer came, and used up ten seconds of the {side}'s rate");
-        world.produce("new");
-        world.settle();
-        assert_eq!(world.acknowledged().len(), 16, "who is in sync does not wait");
-        world.pass(Duration::from_secs(12));
-        assert_eq!(world.isr(), [1, 2, 3]);
-        world.check_converged();
+        cluster.pass(3 * LAG_MAX);
+        assert_eq!((cluster.isr(), cluster.acknowledged().len()), (vec![1, 2], 15));
+        cluster.controller.throttle(side, 100_000);
+        cluster.publish();
+        cluster.partitioned.clear();
+        cluster.pass(Duration::from_secs(5));
+        assert!(
+            (1..15).contains(&cluster.log(3).len()),
+            "one answer came, and used up ten seconds of the {side}'s rate"
+        );
+        cluster.produce("new");
+        cluster.settle();
+        assert_eq!(cluster.acknowledged().len(), 16, "who is in sync does not wait");
+        cluster.pass(Duration::from_secs(12));
+        assert_eq!(cluster.isr(), [1, 2, 3]);
+        cluster.check_converged();
     }
 }
 
-/// A sole replica has no ISR to change, so it never told that it had recovered.
+/// Regression: a sole replica has no ISR to change, so it never reported that it had recovered.
 #[test]
 fn a_leader_says_that_it_serves_after_an_unclean_election() {
     for brokers in [1, 2] {
-        let mut world = World::new(brokers, 1);
-        world.uninformed = (1..=brokers).collect();
-        world.controller.elect_uncleanly(1);
-        assert!(world.controller.is_recovering());
-        world.uninformed.clear();
-        world.publish();
-        world.settle();
-        assert!(!world.controller.is_recovering());
-        assert_eq!(world.controller.isr().len(), brokers as usize, "the other one has joined again");
-        world.produce("a");
-        world.settle();
-        assert_eq!(world.acknowledged(), ["a"]);
+        let mut cluster = Cluster::new(brokers, 1);
+        cluster.uninformed = (1..=brokers).collect();
+        cluster.controller.elect_uncleanly(1);
+        assert!(cluster.controller.is_recovering());
+        cluster.uninformed.clear();
+        cluster.publish();
+        cluster.settle();
+        assert!(!cluster.controller.is_recovering());
+        assert_eq!(cluster.controller.isr().len(), brokers as usize, "the other one has joined again");
+        cluster.produce("a");
+        cluster.settle();
+        assert_eq!(cluster.acknowledged(), ["a"]);
     }
 }
 
-/// A topic was to be synced from now on. A follower that had only written what was acknowledged before had nothing new to
-/// sync, and lost it with the power.
+/// Regression: a topic was switched to fsync. A follower had the acknowledged records only in its page cache and
+/// nothing new to fsync, and lost them in a power loss.
 #[test]
-fn a_leader_tells_when_all_have_synced_what_was_only_written() {
-    let mut world = World::new(2, 1);
-    world.controller.set_flush("page-cache");
-    world.publish();
-    world.settle();
-    world.stuck_disks = vec![2];
-    world.produce("a");
-    world.settle();
-    assert_eq!(world.acknowledged(), ["a"]);
-    world.controller.set_flush("sync");
-    world.publish();
-    world.settle();
-    assert!(world.controller.is_cached(), "one of them has only written it");
-    world.stuck_disks.clear();
-    world.pass(Duration::from_secs(1));
-    assert!(!world.controller.is_cached());
-    assert_eq!(world.controller.isr(), [1, 2]);
+fn a_leader_reports_when_all_have_synced_what_was_only_written() {
+    let mut cluster = Cluster::new(2, 1);
+    cluster.controller.set_flush("page-cache");
+    cluster.publish();
+    cluster.settle();
+    cluster.stuck_disks = vec![2];
+    cluster.produce("a");
+    cluster.settle();
+    assert_eq!(cluster.acknowledged(), ["a"]);
+    cluster.controller.set_flush("sync");
+    cluster.publish();
+    cluster.settle();
+    assert!(cluster.controller.is_cached(), "one of them has only written it");
+    cluster.stuck_disks.clear();
+    cluster.pass(Duration::from_secs(1));
+    assert!(!cluster.controller.is_cached());
+    assert_eq!(cluster.controller.isr(), [1, 2]);
 }
 
-/// The time to repeat an earlier proposal came while a later one was on its way, which so went out twice. One attempt was refused, and
-/// the leader waited for the proposed member no more; the other one made it a member.
+/// Regression: the retry of an earlier proposal came due while a later one was in flight, which was thus sent twice.
+/// One attempt was rejected, so the leader stopped waiting for the proposed member, and the other added it to the ISR.
 #[test]
 fn a_proposal_is_not_sent_again_before_it_is_answered() {
     let is_proposal = |message: &Message| matches!(message, Message::Alter { .. });
-    let mut world = World::new(3, 1);
-    world.holds_proposals = true;
-    world.kill(3, false);
-    world.fence(3);
-    world.start(3);
-    world.settle();
-    let Some(Message::Alter { from, start, ticket, .. }) = world.network.extract_if(.., |m| is_proposal(m)).next()
+    let mut cluster = Cluster::new(3, 1);
+    cluster.holds_proposals = true;
+    cluster.kill(3, false);
+    cluster.fence(3);
+    cluster.start(3);
+    cluster.settle();
+    let Some(Message::Alter { from, start, ticket, .. }) = cluster.network.extract_if(.., |m| is_proposal(m)).next()
     else {
         panic!("broker 3 has caught up, and is proposed")
     };
     let response = AlterPartitionResponse { error_code: ErrorCode::RequestTimedOut.code(), ..Default::default() };
-    world.deliver(Message::Altered { to: from, start, ticket, response });
-    world.fence(2);
-    world.settle();
-    world.pass(2 * crate::limits::ALTER_PARTITION_RETRY);
-    assert_eq!(world.network.iter().filter(|message| is_proposal(message)).count(), 1);
+    cluster.deliver(Message::Altered { to: from, start, ticket, response });
+    cluster.fence(2);
+    cluster.settle();
+    cluster.pass(2 * crate::limits::ALTER_PARTITION_RETRY);
+    assert_eq!(cluster.network.iter().filter(|message| is_proposal(message)).count(), 1);
 }

@@ -1,8 +1,8 @@
-//! One fetch loop: the partitions that one shard follows one leader in.
+//! One fetch loop: the partitions that a shard fetches from one leader.
 //!
 //! Invariants, asserted by [`Fetcher::check`]:
-//! * What the session has been told of a partition is what the last request that named it said.
-//! * A partition that is left alone is not in the session, or is about to be taken out of it.
+//! * The session's position for a partition is the one in the last request that named it.
+//! * A paused partition is not in the session, or is about to be removed from it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,13 +20,13 @@ use crate::time::Instant;
 pub(super) struct Fetcher {
     session: Session,
     partitions: BTreeMap<PartitionId, Entry>,
-    /// Partitions of which the session may have to be told something.
+    /// Partitions whose position in the session may be out of date.
     changed: BTreeSet<PartitionId>,
     /// Partitions to take out of the session.
     forgotten: BTreeSet<PartitionId>,
     in_flight: Option<InFlight>,
-    /// Nothing is asked before.
-    quiet_until: Instant,
+    /// No request is sent before this time.
+    backoff_until: Instant,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -39,17 +39,17 @@ struct Session {
 #[derive(Debug)]
 struct Entry {
     leader_epoch: LeaderEpoch,
-    /// What the session was told.
-    told: Option<Position>,
-    rest: Rest,
+    /// The position last sent in the session.
+    sent: Option<Position>,
+    pause: Pause,
 }
 
-/// Whether a partition is left alone.
+/// Whether a partition is paused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Rest {
+enum Pause {
     No,
     Until(Instant),
-    UntilTold,
+    UntilResumed,
 }
 
 #[derive(Debug)]
@@ -68,52 +68,52 @@ impl Fetcher {
     }
 
     pub(super) fn assign(&mut self, partition: PartitionId, leader_epoch: LeaderEpoch) {
-        let fresh = Entry { leader_epoch, told: None, rest: Rest::No };
+        let fresh = Entry { leader_epoch, sent: None, pause: Pause::No };
         let entry = self.partitions.entry(partition).or_insert(fresh);
-        (entry.leader_epoch, entry.rest) = (leader_epoch, Rest::No);
+        (entry.leader_epoch, entry.pause) = (leader_epoch, Pause::No);
         self.changed.insert(partition);
     }
 
     pub(super) fn remove(&mut self, partition: PartitionId) {
         self.changed.remove(&partition);
-        if self.partitions.remove(&partition).is_some_and(|entry| entry.told.is_some()) {
+        if self.partitions.remove(&partition).is_some_and(|entry| entry.sent.is_some()) {
             self.forgotten.insert(partition);
         }
     }
 
     pub(super) fn pause(&mut self, partition: PartitionId, until: Option<Instant>) {
-        let entry = self.partitions.get_mut(&partition).expect("only what is fetched is left alone");
-        entry.rest = until.map_or(Rest::UntilTold, Rest::Until);
+        let entry = self.partitions.get_mut(&partition).expect("only fetched partitions are paused");
+        entry.pause = until.map_or(Pause::UntilResumed, Pause::Until);
         self.changed.remove(&partition);
-        if entry.told.take().is_some() {
+        if entry.sent.take().is_some() {
             self.forgotten.insert(partition);
         }
     }
 
     pub(super) fn resume(&mut self, partition: PartitionId) {
-        let entry = self.partitions.get_mut(&partition).expect("only what is fetched is left alone");
-        entry.rest = Rest::No;
+        let entry = self.partitions.get_mut(&partition).expect("only fetched partitions are paused");
+        entry.pause = Pause::No;
         self.changed.insert(partition);
     }
 
-    /// When this loop can go on by itself.
+    /// When a pause or backoff of this loop ends.
     pub(super) fn resumes_at(&self) -> Option<Instant> {
         if self.in_flight.is_some() {
             return None;
         }
-        let until = |entry: &Entry| match entry.rest {
-            Rest::Until(at) => Some(at),
-            Rest::No | Rest::UntilTold => None,
+        let until = |entry: &Entry| match entry.pause {
+            Pause::Until(at) => Some(at),
+            Pause::No | Pause::UntilResumed => None,
         };
-        let rested = self.partitions.values().filter_map(until).min();
-        let quiet = Some(self.quiet_until).filter(|at| *at > Instant(0));
-        match (rested, quiet) {
-            (Some(rested), Some(quiet)) => Some(rested.max(quiet)),
-            (rested, quiet) => quiet.or(rested),
+        let resumed = self.partitions.values().filter_map(until).min();
+        let backoff = Some(self.backoff_until).filter(|at| *at > Instant(0));
+        match (resumed, backoff) {
+            (Some(resumed), Some(backoff)) => Some(resumed.max(backoff)),
+            (resumed, backoff) => backoff.or(resumed),
         }
     }
 
-    /// The next request, if there is something to ask for and nothing to wait for.
+    /// The next request, if there is a partition to fetch and nothing to wait for.
     pub(super) fn next_request(
         &mut self,
         now: Instant,
@@ -122,23 +122,23 @@ impl Fetcher {
         me: Identity,
         position: impl Fn(PartitionId) -> Option<Position>,
     ) -> Option<FetchRequest> {
-        if self.in_flight.is_some() || now < self.quiet_until {
+        if self.in_flight.is_some() || now < self.backoff_until {
             return None;
         }
-        self.quiet_until = Instant(0);
-        self.end_rests(now);
+        self.backoff_until = Instant(0);
+        self.end_pauses(now);
         let is_full = self.session.epoch == 0;
         let mut named = Vec::new();
         for (&id, entry) in self.partitions.iter().filter(|(id, _)| is_full || self.changed.contains(id)) {
-            if entry.rest == Rest::No {
+            if entry.pause == Pause::No {
                 named.push((id, position(id)?));
             }
         }
-        if self.partitions.values().all(|entry| entry.rest != Rest::No) {
+        if self.partitions.values().all(|entry| entry.pause != Pause::No) {
             return None;
         }
         self.changed.clear();
-        named.retain(|(id, position)| self.tell(*id, *position) || is_full);
+        named.retain(|(id, position)| self.record_sent(*id, *position) || is_full);
         let forgotten = std::mem::take(&mut self.forgotten);
         self.in_flight = Some(InFlight { number, is_full });
         Some(FetchRequest {
@@ -149,30 +149,30 @@ impl Fetcher {
             session_id: self.session.id,
             session_epoch: self.session.epoch,
             topics: topics(named, config.partition_bytes_max),
-            // A session that is opened knows nothing yet.
+            // A new session has no partitions to forget.
             forgotten_topics_data: if is_full { Vec::new() } else { forgotten_topics(forgotten) },
             ..FetchRequest::default()
         })
     }
 
-    fn end_rests(&mut self, now: Instant) {
+    fn end_pauses(&mut self, now: Instant) {
         for (&id, entry) in &mut self.partitions {
-            if matches!(entry.rest, Rest::Until(at) if at <= now) {
-                entry.rest = Rest::No;
+            if matches!(entry.pause, Pause::Until(at) if at <= now) {
+                entry.pause = Pause::No;
                 self.changed.insert(id);
             }
         }
     }
 
-    /// Takes note of what the session is told. False if it knows that already.
-    fn tell(&mut self, id: PartitionId, position: Position) -> bool {
-        // Named is stronger than forgotten, which the other side would do last.
+    /// Records the position sent for a partition. Returns false if the session already has it.
+    fn record_sent(&mut self, id: PartitionId, position: Position) -> bool {
+        // The leader applies forgotten partitions last, so a partition that is named must not be forgotten too.
         self.forgotten.remove(&id);
         let entry = self.partitions.get_mut(&id).expect("only what is fetched is named");
-        entry.told.replace(position) != Some(position)
+        entry.sent.replace(position) != Some(position)
     }
 
-    /// Takes the answer to the request under way.
+    /// Handles the response to the request in flight.
     pub(super) fn handle_response(
         &mut self,
         now: Instant,
@@ -198,7 +198,7 @@ impl Fetcher {
             }
             _ => {
                 self.reset_session();
-                self.quiet_until = now + backoff;
+                self.backoff_until = now + backoff;
                 return Vec::new();
             }
         }
@@ -208,7 +208,7 @@ impl Fetcher {
             let topic_id = TopicId(topic.topic_id.0);
             for data in topic.partitions {
                 let partition = PartitionId { topic: topic_id, index: PartitionIndex(data.partition_index) };
-                let Some(sent) = self.asked(partition) else { continue };
+                let Some(sent) = self.sent_position(partition) else { continue };
                 self.changed.insert(partition);
                 rows.push(FetchedRow { partition, sent, data });
             }
@@ -216,17 +216,17 @@ impl Fetcher {
         rows
     }
 
-    /// Where a partition stood when it was asked for, if it is still followed in that leader epoch.
-    fn asked(&self, partition: PartitionId) -> Option<Position> {
+    /// The position sent for a partition, if it is still followed in that leader epoch.
+    fn sent_position(&self, partition: PartitionId) -> Option<Position> {
         let entry = self.partitions.get(&partition)?;
-        entry.told.filter(|sent| sent.leader_epoch == entry.leader_epoch)
+        entry.sent.filter(|sent| sent.leader_epoch == entry.leader_epoch)
     }
 
-    /// A request will not be answered: what the other side knows is unknown.
+    /// Handles a request that will get no response. The session's state on the leader is then unknown.
     pub(super) fn handle_failure(&mut self, now: Instant, number: FetchNumber, backoff: Duration) {
         if self.in_flight.take_if(|fetch| fetch.number == number).is_some() {
             self.reset_session();
-            self.quiet_until = now + backoff;
+            self.backoff_until = now + backoff;
         }
     }
 
@@ -240,7 +240,7 @@ impl Fetcher {
         }
     }
 
-    /// Opens another session next time, in the place of this one.
+    /// Makes the next request open a session that replaces this one.
     fn reset_session(&mut self) {
         self.session.epoch = 0;
         self.forgotten.clear();
@@ -249,12 +249,12 @@ impl Fetcher {
     pub(super) fn check(&self, is_mine: impl Fn(PartitionId) -> bool) {
         assert!(self.partitions.keys().all(|id| is_mine(*id)), "a loop fetches what its broker leads");
         assert!(self.changed.iter().all(|id| self.partitions.contains_key(id)), "only what is fetched is named");
-        let told = |id: &PartitionId| self.partitions.get(id).is_some_and(|entry| entry.told.is_some());
-        assert!(!self.forgotten.iter().any(told), "a partition is named or forgotten");
+        let sent = |id: &PartitionId| self.partitions.get(id).is_some_and(|entry| entry.sent.is_some());
+        assert!(!self.forgotten.iter().any(sent), "a partition is named or forgotten");
     }
 }
 
-/// Sorts by topic; `named` comes in order.
+/// Groups by topic. `named` must be sorted.
 fn topics(named: Vec<(PartitionId, Position)>, bytes_max: i32) -> Vec<FetchTopic> {
     let mut topics: Vec<FetchTopic> = Vec::new();
     for (id, position) in named {

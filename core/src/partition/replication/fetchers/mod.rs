@@ -1,13 +1,13 @@
-//! The fetch loops of a shard's followers: one for each broker that leads something this shard follows.
+//! The fetch loops of a shard's followers: one for each broker that leads a partition which this shard follows.
 //!
-//! A loop has at most one request under way, in an incremental session of its own. It asks again when all that the last
-//! answer brought counts here, which by default means synced: the offset that a follower fetches from tells its leader
-//! what is safe. Requests and answers are values; who carries them knows the connections.
+//! A loop has its own incremental fetch session and at most one request in flight. It sends the next request once the
+//! data of the last response counts here, by default once it is durable: the fetch offset shows the leader what is
+//! safe. Requests and responses are plain values; the shard owns the connections.
 //!
 //! Invariants, asserted by [`ReplicaFetchers::check`]:
-//! * A partition is fetched from one broker at most.
-//! * An answer is used only for the request under way, and only for partitions still followed in the leader epoch in which
-//!   they were asked for.
+//! * A partition is fetched from at most one broker.
+//! * A response is used only for the request in flight, and only for partitions that are still in the leader epoch of
+//!   that request.
 //!
 //! Sources: KIP-227 (sessions), KIP-903 (broker epochs), KIP-1166 (high watermarks in requests).
 
@@ -24,52 +24,52 @@ use crate::config::FetcherConfig;
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId};
 use crate::time::{Instant, Reason, WallMs};
 
-/// Names a fetch within its shard.
+/// Identifies a fetch request within its shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FetchNumber(pub u64);
 
 /// A request for a leader.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReplicaFetch {
-    /// Who leads the partitions in it.
+    /// The leader of the partitions in it.
     pub leader: BrokerId,
-    /// Comes back with the answer.
+    /// Returned together with the response.
     pub number: FetchNumber,
     /// What to send.
     pub request: FetchRequest,
 }
 
-/// Where a follower stands in one partition.
+/// A follower's fetch position in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Position {
-    pub(super) leader_epoch: LeaderEpoch,
-    pub(super) offset: Offset,
+pub(in crate::partition) struct Position {
+    pub(in crate::partition) leader_epoch: LeaderEpoch,
+    pub(in crate::partition) offset: Offset,
     /// The epoch of the last record, if there is one.
-    pub(super) last_fetched_epoch: Option<LeaderEpoch>,
-    pub(super) log_start_offset: Offset,
-    pub(super) high_watermark: Offset,
+    pub(in crate::partition) last_fetched_epoch: Option<LeaderEpoch>,
+    pub(in crate::partition) log_start_offset: Offset,
+    pub(in crate::partition) high_watermark: Offset,
 }
 
-/// Who fetches.
+/// The fetching broker.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Identity {
-    pub(super) broker: BrokerId,
-    pub(super) broker_epoch: i64,
-    /// What its wall clock shows.
-    pub(super) wall: WallMs,
+    pub(in crate::partition) broker: BrokerId,
+    pub(in crate::partition) broker_epoch: i64,
+    /// Its wall clock time.
+    pub(in crate::partition) wall: WallMs,
 }
 
-/// What a leader has told of one partition.
+/// One partition of a fetch response.
 #[derive(Debug)]
-pub(super) struct FetchedRow {
-    pub(super) partition: PartitionId,
-    /// Where the follower stood when it asked.
-    pub(super) sent: Position,
-    pub(super) data: PartitionData,
+pub(in crate::partition) struct FetchedRow {
+    pub(in crate::partition) partition: PartitionId,
+    /// The position that the follower sent.
+    pub(in crate::partition) sent: Position,
+    pub(in crate::partition) data: PartitionData,
 }
 
 /// The fetch loops of one shard.
-pub(super) struct ReplicaFetchers {
+pub(in crate::partition) struct ReplicaFetchers {
     config: FetcherConfig,
     by_leader: BTreeMap<BrokerId, Fetcher>,
     leaders: BTreeMap<PartitionId, BrokerId>,
@@ -81,8 +81,8 @@ impl ReplicaFetchers {
         Self { config, by_leader: BTreeMap::new(), leaders: BTreeMap::new(), next: FetchNumber::default() }
     }
 
-    /// Fetches a partition from this leader in this epoch from now on, at once and whatever happened before.
-    pub(super) fn assign(&mut self, partition: PartitionId, leader: BrokerId, leader_epoch: LeaderEpoch) {
+    /// Starts to fetch a partition from this leader in this epoch, ending any pause.
+    pub(in crate::partition) fn assign(&mut self, partition: PartitionId, leader: BrokerId, leader_epoch: LeaderEpoch) {
         if self.leaders.get(&partition).is_some_and(|&known| known != leader) {
             self.remove(partition);
         }
@@ -90,8 +90,8 @@ impl ReplicaFetchers {
         self.by_leader.entry(leader).or_default().assign(partition, leader_epoch);
     }
 
-    /// Fetches a partition no longer.
-    pub(super) fn remove(&mut self, partition: PartitionId) {
+    /// Stops fetching a partition.
+    pub(in crate::partition) fn remove(&mut self, partition: PartitionId) {
         let Some(leader) = self.leaders.remove(&partition) else { return };
         let fetcher = self.by_leader.get_mut(&leader).expect("a partition's leader has a loop");
         fetcher.remove(partition);
@@ -100,24 +100,24 @@ impl ReplicaFetchers {
         }
     }
 
-    /// Leaves a partition alone for the time that failures are left alone.
-    pub(super) fn back_off(&mut self, now: Instant, partition: PartitionId) {
+    /// Pauses a partition for the backoff time, after a failure.
+    pub(in crate::partition) fn back_off(&mut self, now: Instant, partition: PartitionId) {
         let until = now + self.config.backoff;
         self.with(partition, |fetcher| fetcher.pause(partition, Some(until)));
     }
 
-    /// Leaves a partition alone until then.
-    pub(super) fn rest(&mut self, partition: PartitionId, until: Instant) {
+    /// Pauses a partition until the given time.
+    pub(super) fn pause_until(&mut self, partition: PartitionId, until: Instant) {
         self.with(partition, |fetcher| fetcher.pause(partition, Some(until)));
     }
 
-    /// Leaves a partition alone until [`Self::resume`].
-    pub(super) fn pause(&mut self, partition: PartitionId) {
+    /// Pauses a partition until [`Self::resume`].
+    pub(in crate::partition) fn pause(&mut self, partition: PartitionId) {
         self.with(partition, |fetcher| fetcher.pause(partition, None));
     }
 
-    /// Goes on with a partition.
-    pub(super) fn resume(&mut self, partition: PartitionId) {
+    /// Resumes a paused partition.
+    pub(in crate::partition) fn resume(&mut self, partition: PartitionId) {
         self.with(partition, |fetcher| fetcher.resume(partition));
     }
 
@@ -128,12 +128,13 @@ impl ReplicaFetchers {
         }
     }
 
-    /// When something can be fetched that cannot be now.
+    /// When the next pause or backoff ends.
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         self.by_leader.values().filter_map(Fetcher::resumes_at).min().map(|at| (at, "replica fetch"))
     }
 
-    /// The requests that can be sent now. `position` says where a follower stands, or that it cannot tell before a sync.
+    /// The requests that can be sent now. `position` returns a follower's position, or `None` while it waits for an
+    /// fsync.
     pub(super) fn poll(
         &mut self,
         now: Instant,
@@ -149,8 +150,8 @@ impl ReplicaFetchers {
         fetches
     }
 
-    /// Takes an answer; returns what it says of partitions that are still followed as they were when it was asked for.
-    pub(super) fn handle_response(
+    /// Handles a response. Returns its partitions that are still followed in the leader epoch of the request.
+    pub(in crate::partition) fn handle_response(
         &mut self,
         now: Instant,
         leader: BrokerId,
@@ -161,8 +162,8 @@ impl ReplicaFetchers {
         fetcher.handle_response(now, number, response, self.config.backoff)
     }
 
-    /// A request will not be answered.
-    pub(super) fn handle_failure(&mut self, now: Instant, leader: BrokerId, number: FetchNumber) {
+    /// Handles a request that will get no response.
+    pub(in crate::partition) fn handle_failure(&mut self, now: Instant, leader: BrokerId, number: FetchNumber) {
         if let Some(fetcher) = self.by_leader.get_mut(&leader) {
             fetcher.handle_failure(now, number, self.config.backoff);
         }

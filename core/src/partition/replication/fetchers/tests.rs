@@ -1,4 +1,4 @@
-//! Fetch loops without logs: what is asked, and which answers are used.
+//! Fetch loops without logs: which requests they send, and which responses they use.
 
 use std::time::Duration;
 
@@ -43,10 +43,10 @@ fn fetchers(partitions: i32) -> ReplicaFetchers {
 }
 
 /// A request: its number, its session's id and epoch, the partitions that it names, and those that it forgets.
-type Asked = (FetchNumber, (i32, i32), Vec<i32>, Vec<i32>);
+type SentRequest = (FetchNumber, (i32, i32), Vec<i32>, Vec<i32>);
 
 /// The one request that can be sent.
-fn asked(fetchers: &mut ReplicaFetchers, now: Instant, offset: i64) -> Option<Asked> {
+fn next_request(fetchers: &mut ReplicaFetchers, now: Instant, offset: i64) -> Option<SentRequest> {
     let mut fetches = fetchers.poll(now, ME, |_| Some(at(offset)));
     fetchers.check();
     let fetch = fetches.pop()?;
@@ -58,8 +58,8 @@ fn asked(fetchers: &mut ReplicaFetchers, now: Instant, offset: i64) -> Option<As
     Some((number, (request.session_id, request.session_epoch), named.collect(), forgotten.collect()))
 }
 
-/// An answer that tells of these partitions.
-fn answer(session_id: i32, rows: &[i32]) -> FetchResponse {
+/// A response for these partitions.
+fn response(session_id: i32, rows: &[i32]) -> FetchResponse {
     let row = |&partition_index: &i32| PartitionData { partition_index, ..PartitionData::default() };
     let topic = FetchableTopicResponse {
         topic_id: Uuid(7),
@@ -76,87 +76,87 @@ fn used(fetchers: &mut ReplicaFetchers, number: FetchNumber, response: FetchResp
 }
 
 #[test]
-fn a_session_is_told_only_what_has_changed() {
+fn a_session_is_sent_only_what_has_changed() {
     let mut fetchers = fetchers(3);
-    let (first, session, named, _) = asked(&mut fetchers, START, 0).unwrap();
+    let (first, session, named, _) = next_request(&mut fetchers, START, 0).unwrap();
     assert_eq!((session, named), ((0, 0), vec![0, 1, 2]));
-    assert!(asked(&mut fetchers, START, 0).is_none(), "one request at a time");
-    assert_eq!(used(&mut fetchers, first, answer(9, &[0, 1, 2])), [0, 1, 2]);
-    let (second, session, named, _) = asked(&mut fetchers, START, 0).unwrap();
+    assert!(next_request(&mut fetchers, START, 0).is_none(), "one request at a time");
+    assert_eq!(used(&mut fetchers, first, response(9, &[0, 1, 2])), [0, 1, 2]);
+    let (second, session, named, _) = next_request(&mut fetchers, START, 0).unwrap();
     assert_eq!((session, named), ((9, 1), vec![]), "nothing has moved");
-    assert_eq!(used(&mut fetchers, second, answer(9, &[1])), [1]);
-    let (_, session, named, _) = asked(&mut fetchers, START, 5).unwrap();
+    assert_eq!(used(&mut fetchers, second, response(9, &[1])), [1]);
+    let (_, session, named, _) = next_request(&mut fetchers, START, 5).unwrap();
     assert_eq!((session, named), ((9, 2), vec![1]));
 }
 
 #[test]
-fn nothing_is_asked_before_what_the_last_answer_brought_counts() {
+fn nothing_is_fetched_before_what_the_last_response_brought_counts() {
     let mut fetchers = fetchers(2);
-    let (first, ..) = asked(&mut fetchers, START, 0).unwrap();
-    used(&mut fetchers, first, answer(9, &[0]));
+    let (first, ..) = next_request(&mut fetchers, START, 0).unwrap();
+    used(&mut fetchers, first, response(9, &[0]));
     let unsynced = |id: PartitionId| (id != partition(0)).then(|| at(0));
     assert!(fetchers.poll(START, ME, unsynced).is_empty());
     assert_eq!(fetchers.poll_timeout(), None, "the end of a sync is an input of its own");
-    assert!(asked(&mut fetchers, START, 5).is_some());
+    assert!(next_request(&mut fetchers, START, 5).is_some());
 }
 
 #[test]
-fn a_partition_that_is_left_alone_is_taken_out_of_the_session_until_it_is_time() {
+fn a_partition_that_is_paused_is_taken_out_of_the_session_until_it_is_time() {
     let mut fetchers = fetchers(2);
-    let (first, ..) = asked(&mut fetchers, START, 0).unwrap();
-    used(&mut fetchers, first, answer(9, &[0, 1]));
+    let (first, ..) = next_request(&mut fetchers, START, 0).unwrap();
+    used(&mut fetchers, first, response(9, &[0, 1]));
     fetchers.back_off(START, partition(1));
-    let (second, _, named, forgotten) = asked(&mut fetchers, START, 5).unwrap();
+    let (second, _, named, forgotten) = next_request(&mut fetchers, START, 5).unwrap();
     assert_eq!((named, forgotten), (vec![0], vec![1]));
-    used(&mut fetchers, second, answer(9, &[]));
+    used(&mut fetchers, second, response(9, &[]));
     assert_eq!(fetchers.poll_timeout().map(|(at, _)| at), Some(START + BACKOFF));
-    let (_, _, named, forgotten) = asked(&mut fetchers, START + BACKOFF, 5).unwrap();
+    let (_, _, named, forgotten) = next_request(&mut fetchers, START + BACKOFF, 5).unwrap();
     assert_eq!((named, forgotten), (vec![1], vec![]));
 }
 
 #[test]
 fn a_request_that_is_lost_is_repeated_in_a_new_session_after_a_while() {
     let mut fetchers = fetchers(2);
-    let (first, ..) = asked(&mut fetchers, START, 0).unwrap();
-    used(&mut fetchers, first, answer(9, &[0, 1]));
-    let (lost, ..) = asked(&mut fetchers, START, 5).unwrap();
+    let (first, ..) = next_request(&mut fetchers, START, 0).unwrap();
+    used(&mut fetchers, first, response(9, &[0, 1]));
+    let (lost, ..) = next_request(&mut fetchers, START, 5).unwrap();
     fetchers.handle_failure(START, LEADER, lost);
-    assert!(asked(&mut fetchers, START, 5).is_none());
-    let (_, session, named, _) = asked(&mut fetchers, START + BACKOFF, 5).unwrap();
+    assert!(next_request(&mut fetchers, START, 5).is_none());
+    let (_, session, named, _) = next_request(&mut fetchers, START + BACKOFF, 5).unwrap();
     assert_eq!((session, named), ((9, 0), vec![0, 1]), "in the place of the old one");
-    assert_eq!(used(&mut fetchers, lost, answer(9, &[0])), [], "its answer comes too late");
+    assert_eq!(used(&mut fetchers, lost, response(9, &[0])), [], "its answer comes too late");
 }
 
 #[test]
 fn a_session_that_the_leader_has_forgotten_is_opened_again_at_once() {
     let mut fetchers = fetchers(1);
-    let (first, ..) = asked(&mut fetchers, START, 0).unwrap();
-    used(&mut fetchers, first, answer(9, &[0]));
-    let (second, ..) = asked(&mut fetchers, START, 5).unwrap();
+    let (first, ..) = next_request(&mut fetchers, START, 0).unwrap();
+    used(&mut fetchers, first, response(9, &[0]));
+    let (second, ..) = next_request(&mut fetchers, START, 5).unwrap();
     let gone = |code: ErrorCode| FetchResponse { error_code: code.code(), ..FetchResponse::default() };
     used(&mut fetchers, second, gone(ErrorCode::FetchSessionIdNotFound));
-    let (third, session, named, _) = asked(&mut fetchers, START, 5).unwrap();
+    let (third, session, named, _) = next_request(&mut fetchers, START, 5).unwrap();
     assert_eq!((session, named), ((9, 0), vec![0]));
     used(&mut fetchers, third, gone(ErrorCode::FetchSessionIdNotFound));
-    assert!(asked(&mut fetchers, START, 5).is_none(), "a leader that cannot open one is left alone");
+    assert!(next_request(&mut fetchers, START, 5).is_none(), "a leader that cannot open one is left alone");
 }
 
 #[test]
-fn an_answer_says_nothing_of_partitions_that_are_led_otherwise_by_now() {
+fn a_response_says_nothing_of_partitions_that_are_led_otherwise_by_now() {
     let mut fetchers = fetchers(3);
-    let (first, ..) = asked(&mut fetchers, START, 0).unwrap();
+    let (first, ..) = next_request(&mut fetchers, START, 0).unwrap();
     fetchers.assign(partition(0), LEADER, LeaderEpoch(4));
     fetchers.assign(partition(1), BrokerId(5), LeaderEpoch(4));
-    assert_eq!(used(&mut fetchers, first, answer(9, &[0, 1, 2])), [2]);
+    assert_eq!(used(&mut fetchers, first, response(9, &[0, 1, 2])), [2]);
 }
 
 #[test]
 fn a_loop_that_has_lost_its_last_partition_begins_anew() {
     let mut fetchers = fetchers(1);
-    let (first, ..) = asked(&mut fetchers, START, 0).unwrap();
+    let (first, ..) = next_request(&mut fetchers, START, 0).unwrap();
     fetchers.remove(partition(0));
     fetchers.assign(partition(0), LEADER, LeaderEpoch(3));
-    let (_, session, ..) = asked(&mut fetchers, START, 0).unwrap();
+    let (_, session, ..) = next_request(&mut fetchers, START, 0).unwrap();
     assert_eq!(session, (0, 0));
-    assert_eq!(used(&mut fetchers, first, answer(9, &[0])), [], "what was asked before counts no more");
+    assert_eq!(used(&mut fetchers, first, response(9, &[0])), [], "what was asked before counts no more");
 }

@@ -1,0 +1,148 @@
+//! Deletes old data from a shard's logs: retention by time and size, and compaction.
+
+mod cleaner;
+mod clocks;
+
+use std::time::Duration;
+
+use cleaner::{Cleaner, Resources};
+pub(super) use clocks::Clocks;
+
+use super::durability::Truncations;
+use super::replicas::Replicas;
+use super::{JobIds, PartitionsConfig, earliest};
+use crate::config::CleanerConfig;
+use crate::event::Event;
+use crate::ids::{JobId, PartitionId};
+use crate::log::{CompactionStepDone, RemovedSegment};
+use crate::metadata::Image;
+use crate::outbox::Outbox;
+use crate::time::{Instant, Now, Reason};
+
+/// See the [module](self).
+pub(super) struct Cleaning {
+    cleaner: Cleaner,
+    clocks: Clocks,
+    retention_check_interval: Duration,
+    retention_due: Instant,
+}
+
+impl Cleaning {
+    pub(super) fn new(config: &PartitionsConfig, now: Instant) -> Self {
+        Self {
+            cleaner: Cleaner::new(config.cleaner, now),
+            clocks: Clocks::new(now),
+            retention_check_interval: config.retention_check_interval,
+            retention_due: now + config.retention_check_interval,
+        }
+    }
+
+    pub(super) fn clocks_mut(&mut self) -> &mut Clocks {
+        &mut self.clocks
+    }
+
+    /// Applies a changed compaction configuration.
+    pub(super) fn adopt(&mut self, config: CleanerConfig, now: Instant) {
+        self.cleaner.adopt(config, now);
+    }
+
+    /// Compaction runs only while the shard `is_ready`.
+    pub(super) fn poll_timeout(&self, is_ready: bool) -> Option<(Instant, Reason)> {
+        earliest(&[Some((self.retention_due, "retention check")), self.cleaner.poll_timeout().filter(|_| is_ready)])
+    }
+
+    /// Applies retention to every log, if the periodic check is due. Returns whether it was.
+    pub(super) fn maybe_check_retention(
+        &mut self,
+        now: Now,
+        image: Option<&Image>,
+        replicas: &mut Replicas,
+        out: &mut Outbox,
+    ) -> bool {
+        if now.mono < self.retention_due {
+            return false;
+        }
+        self.retention_due = now.mono + self.retention_check_interval;
+        replicas.ids().into_iter().for_each(|id| self.apply_retention(now, id, image, replicas, out));
+        true
+    }
+
+    /// Deletes segments. Only the leader applies the time and size limits; followers follow its log start offset.
+    pub(super) fn apply_retention(
+        &mut self,
+        now: Now,
+        id: PartitionId,
+        image: Option<&Image>,
+        replicas: &mut Replicas,
+        out: &mut Outbox,
+    ) {
+        let now = self.clocks.agreed(now);
+        let is_alone = image.is_none_or(|image| image.brokers().nth(1).is_none());
+        let is_time_known = is_alone || self.clocks.are_compared(now.mono);
+        let decides = replicas.leaders.contains_key(&id) && is_time_known;
+        let (replica, disk) = replicas.on_disk(id).expect("retention applies to open logs");
+        if is_time_known {
+            replica.log.note_time(now);
+        }
+        let removed = if decides { replica.apply_retention(disk, now) } else { replica.remove_deleted(disk) };
+        if replica.log.awaits_settling() {
+            replicas.lane.mark_dirty(id);
+        }
+        match removed {
+            Ok(removed) if removed.is_empty() => {}
+            Ok(removed) => {
+                replicas.lane.mark_dirty(id);
+                for RemovedSegment { base_offset, bytes } in removed {
+                    out.events.push(Event::SegmentDeleted { partition: id, base_offset, bytes });
+                }
+            }
+            Err(error) => replicas.handle_io_error(id, "cannot remove old segments of", error, out),
+        }
+    }
+
+    /// Borrows the logs in order to advance compaction.
+    pub(super) fn compaction<'a>(
+        &'a mut self,
+        replicas: &'a mut Replicas,
+        truncations: &'a Truncations,
+        jobs: &'a mut JobIds,
+    ) -> Compaction<'a> {
+        Compaction {
+            cleaner: &mut self.cleaner,
+            resources: Resources { replicas, truncations, clocks: &mut self.clocks, jobs },
+        }
+    }
+
+    /// Abandons the running compaction.
+    pub(super) fn stop_compaction(&mut self, replicas: &mut Replicas, out: &mut Outbox) {
+        self.cleaner.stop(replicas, out);
+    }
+
+    /// Abandons the running compaction if it is of this log.
+    pub(super) fn stop_compaction_of(&mut self, id: PartitionId, replicas: &mut Replicas, out: &mut Outbox) {
+        self.cleaner.stop_if_compacting(id, replicas, out);
+    }
+}
+
+/// The cleaner together with the logs, for one input.
+pub(super) struct Compaction<'a> {
+    cleaner: &'a mut Cleaner,
+    resources: Resources<'a>,
+}
+
+impl Compaction<'_> {
+    /// Starts a compaction or resumes a paused one, if that is due.
+    pub(super) fn handle_timeout(mut self, now: Now, out: &mut Outbox) {
+        self.cleaner.clean(now, &mut self.resources, out);
+    }
+
+    /// Handles the result of a compaction job.
+    pub(super) fn handle_step(mut self, now: Now, job: JobId, done: CompactionStepDone, out: &mut Outbox) {
+        self.cleaner.handle_step(now, job, done, &mut self.resources, out);
+    }
+
+    /// Handles a completed fsync.
+    pub(super) fn handle_synced(mut self, now: Now, may_begin: bool, out: &mut Outbox) {
+        self.cleaner.handle_synced(now, may_begin, &mut self.resources, out);
+    }
+}

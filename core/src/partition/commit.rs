@@ -1,0 +1,70 @@
+//! The path from an append on a leader to its commit: making it durable, advancing the high watermark, and releasing
+//! the fetches and produce requests that wait for it.
+//!
+//! Producers' batches and the coordinators' records share this path. Coordinators also wait for commits and may append
+//! again when released, so they are not called from here: the caller releases them afterwards.
+
+use super::durability::Wal;
+use super::leader::Leader;
+use super::replica::Counting;
+use super::replicas::Replicas;
+use super::requests::{Produces, Watches};
+use crate::ids::PartitionId;
+use crate::limits::CHECKPOINT_BYTES;
+use crate::outbox::Outbox;
+use crate::time::Now;
+
+/// See the [module](self).
+pub(super) struct CommitPath<'a> {
+    wal: &'a mut Wal,
+    watches: &'a mut Watches,
+    produces: &'a mut Produces,
+}
+
+impl<'a> CommitPath<'a> {
+    pub(super) fn new(wal: &'a mut Wal, watches: &'a mut Watches, produces: &'a mut Produces) -> Self {
+        Self { wal, watches, produces }
+    }
+
+    /// Wakes the followers after an append of `bytes`, and schedules a WAL write or an fsync. If written bytes count
+    /// without either, [advances](Self::advance) the leader instead, and returns true.
+    #[must_use]
+    pub(super) fn after_append(
+        &mut self,
+        now: Now,
+        id: PartitionId,
+        bytes: u64,
+        replicas: &mut Replicas,
+        out: &mut Outbox,
+    ) -> bool {
+        replicas.clear_disk_full(out);
+        let leader = replicas.leaders.get(&id).expect("it has just appended");
+        self.wake_followers(leader);
+        if leader.replica.bytes_since_checkpoint >= CHECKPOINT_BYTES {
+            replicas.checkpoint(now, id, out);
+        }
+        let counting = replicas.leaders[&id].state().counting;
+        match counting {
+            Counting::Synced if self.wal.maybe_append(id, replicas) => {}
+            Counting::Synced => replicas.lane.mark_appended(id, bytes),
+            Counting::Written => self.advance(now, id, replicas, out),
+        }
+        counting == Counting::Written
+    }
+
+    /// Advances a leader's high watermark, wakes its fetches, and acknowledges the batches that are now complete.
+    pub(super) fn advance(&mut self, now: Now, id: PartitionId, replicas: &mut Replicas, out: &mut Outbox) {
+        let leader = replicas.leaders.get_mut(&id).expect("only leaders advance the high watermark");
+        let before = leader.high_watermark();
+        let released = leader.handle_progress(now.mono);
+        if leader.high_watermark() != before {
+            self.watches.mark_changed(&leader.replica.watchers);
+        }
+        self.produces.release(released, out);
+    }
+
+    /// Wakes the waiting fetches of a leader's followers.
+    pub(super) fn wake_followers(&mut self, leader: &Leader) {
+        self.watches.mark_appended(&leader.replica.watchers);
+    }
+}

@@ -1,0 +1,126 @@
+//! Starts a coordinator when its partition gets a leader here, and rebuilds its state from the log.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+
+use super::{Coordinator, Host, HostedCoordinators, Hosting, Phase, Trigger};
+use crate::event::Event;
+use crate::group::GroupCoordinator;
+use crate::ids::{JobId, PartitionId};
+use crate::limits::LOAD_BYTES;
+use crate::log::ReadError;
+use crate::outbox::{Halt, Outbox};
+use crate::planted::{self, Bug};
+use crate::replicated::{Hosted, Replay, ReplayError};
+use crate::time::{Instant, Now, Wakefulness};
+use crate::txn::TxnCoordinator;
+
+impl HostedCoordinators {
+    /// Starts a coordinator for a new leader epoch, if the partition is a coordinator's log. The previous one must have
+    /// ended.
+    pub(in crate::partition) fn begin(&mut self, now: Now, id: PartitionId, host: &mut Host<'_>, out: &mut Outbox) {
+        let leader = host.replicas.leaders.get(&id).expect("coordinators begin with their leader");
+        match &*leader.state().topic {
+            GroupCoordinator::TOPIC => self.begin_one::<GroupCoordinator>(now, id, host, out),
+            TxnCoordinator::TOPIC => self.begin_one::<TxnCoordinator>(now, id, host, out),
+            _ => {}
+        }
+    }
+
+    fn begin_one<M: Coordinator>(&mut self, now: Now, id: PartitionId, host: &mut Host<'_>, out: &mut Outbox) {
+        let leader = host.replicas.leaders.get(&id).expect("checked by the caller");
+        let (next, end) = (leader.replica.log.start_offset(), leader.replica.log.end_offset());
+        let image = self.image.clone().expect("leadership comes from an image");
+        let hosted = M::hosted_mut(self);
+        let hosting = Hosting {
+            hosted: Hosted::new(M::begin(&hosted.config, image), leader.high_watermark()),
+            phase: Phase::Loading { next, end, job: None, skipped: 0 },
+            pending: BTreeMap::new(),
+            unconfirmed: VecDeque::new(),
+            image_is_new: false,
+            image_retry_at: Instant(0),
+            retry_at: Instant(0),
+            wakefulness: Wakefulness::default(),
+        };
+        hosted.by_partition.insert(id, hosting);
+        self.continue_loading::<M>(now, id, host, out);
+    }
+
+    /// Replays a part of the log that a job has read.
+    pub(in crate::partition) fn handle_loaded<M: Coordinator>(
+        &mut self,
+        now: Now,
+        job: JobId,
+        loaded: Result<Replay<M::Record>, ReplayError>,
+        host: &mut Host<'_>,
+        out: &mut Outbox,
+    ) {
+        let hosted = M::hosted_mut(self);
+        let id = hosted.loads.remove(&job).expect("a job ends once");
+        let Some(hosting) = hosted.by_partition.get_mut(&id) else { return };
+        let Phase::Loading { next, job: expected, skipped, .. } = &mut hosting.phase else { return };
+        if *expected != Some(job) {
+            return;
+        }
+        let replay = match loaded {
+            Ok(replay) => replay,
+            Err(ReplayError::Io(error)) => return out.halt(host.replicas.halt_of_log("cannot read", id, error)),
+            Err(ReplayError::Batch(error)) => {
+                let damage = io::Error::new(io::ErrorKind::InvalidData, error);
+                return out.halt(host.replicas.halt_of_log("cannot read", id, damage));
+            }
+            Err(unusable @ ReplayError::Record { .. }) => {
+                return out.halt(Halt::Damaged(format!("cannot use partition {id} of {}: {unusable}", M::TOPIC)));
+            }
+        };
+        assert!(replay.end > *next, "a read below the end finds a batch");
+        (*next, *expected) = (replay.end, None);
+        *skipped += replay.skipped;
+        hosting.hosted.replay(&replay.records);
+        self.continue_loading::<M>(now, id, host, out);
+    }
+
+    fn continue_loading<M: Coordinator>(&mut self, now: Now, id: PartitionId, host: &mut Host<'_>, out: &mut Outbox) {
+        let hosted = M::hosted_mut(self);
+        let hosting = hosted.by_partition.get_mut(&id).expect("the caller has it");
+        let Phase::Loading { next, end, job, skipped } = &mut hosting.phase else {
+            unreachable!("only a loading coordinator reads its log")
+        };
+        let skipped = *skipped;
+        if *next >= *end || planted::is(Bug::ServeBeforeLoaded) {
+            return self.go_live::<M>(now, id, skipped, host, out);
+        }
+        let leader = host.replicas.leaders.get(&id).expect("only partitions that are led have a coordinator");
+        // Compaction or DeleteRecords may have advanced the log start offset meanwhile.
+        let from = (*next).max(leader.replica.log.start_offset());
+        let read = match leader.replica.log.read(&host.replicas.disk, from, *end, LOAD_BYTES, true) {
+            Ok(read) => read,
+            Err(ReadError::OutOfRange { .. }) => unreachable!("a leader's log does not shrink"),
+            Err(ReadError::Io(error)) => return out.halt(host.replicas.halt_of_log("cannot read", id, error)),
+        };
+        if read.slices.is_empty() {
+            return self.go_live::<M>(now, id, skipped, host, out);
+        }
+        let load = host.jobs.issue();
+        *job = Some(load);
+        hosted.loads.insert(load, id);
+        out.jobs.push((load, M::load(read.slices)));
+    }
+
+    fn go_live<M: Coordinator>(
+        &mut self,
+        now: Now,
+        id: PartitionId,
+        skipped: u64,
+        host: &mut Host<'_>,
+        out: &mut Outbox,
+    ) {
+        let hosting = M::hosted_mut(self).by_partition.get_mut(&id).expect("the caller has it");
+        let leader = host.replicas.leaders.get(&id).expect("only partitions that are led have a coordinator");
+        hosting.phase = Phase::Live;
+        hosting.hosted.reach(leader.replica.log.end_offset());
+        let log_end_offset = leader.replica.log.end_offset();
+        out.events.push(Event::CoordinatorLoaded { partition: id, log_end_offset, skipped });
+        self.decide::<M>(now, id, Trigger::Own, M::LOADED, host, out);
+    }
+}

@@ -1,0 +1,91 @@
+//! Fetch responses from leaders, and the controller's responses to ISR changes.
+
+use highwater_wire::fetch::FetchResponse;
+
+use crate::controller::ControllerResponse;
+use crate::ids::{BrokerId, Offset, PartitionId, Ticket};
+use crate::outbox::Outbox;
+use crate::partition::replica::Replica;
+use crate::partition::replication::{FetchApplier, FollowUp};
+use crate::partition::{Assignment, FetchNumber, Partitions, Readiness, ReplicaFetch};
+use crate::time::Now;
+
+impl Partitions {
+    /// The fetch requests to send to leaders now. Each must end in [`Self::handle_fetched`] or
+    /// [`Self::handle_fetch_failed`].
+    pub fn poll_fetches(&mut self, now: Now) -> Vec<ReplicaFetch> {
+        let Some(image) = self.image.as_ref().filter(|_| self.readiness == Readiness::Ready) else { return Vec::new() };
+        self.replication.poll_fetches(now, image, &self.replicas)
+    }
+
+    /// Handles a leader's response to a fetch request.
+    pub fn handle_fetched(
+        &mut self,
+        now: Now,
+        leader: BrokerId,
+        number: FetchNumber,
+        response: FetchResponse,
+        out: &mut Outbox,
+    ) {
+        #[cfg(planted)]
+        self.maybe_apply_late(now, leader, &response, out);
+        for row in self.replication.fetchers_mut().handle_response(now.mono, leader, number, response) {
+            // After a failed write the log's tail is unknown, so nothing may be appended to it.
+            if out.halt.is_some() || self.readiness != Readiness::Ready {
+                continue;
+            }
+            let id = row.partition;
+            match self.fetch_applier().apply(now, row, out) {
+                None => {}
+                Some(FollowUp::Truncate(offset)) => self.begin_truncation(now, id, offset, out),
+                Some(FollowUp::Restart(start)) => self.restart_log(id, start, out),
+                Some(FollowUp::DeleteSegments) => self.apply_retention(now, id, out),
+            }
+        }
+        self.respond_to_changed_watches(now, out);
+    }
+
+    /// Handles a fetch request that will get no response.
+    pub fn handle_fetch_failed(&mut self, now: Now, leader: BrokerId, number: FetchNumber) {
+        self.replication.fetchers_mut().handle_failure(now.mono, leader, number);
+    }
+
+    /// Handles the controller's response to an AlterPartition request.
+    pub fn handle_controller(&mut self, now: Now, ticket: Ticket, response: ControllerResponse, out: &mut Outbox) {
+        let ControllerResponse::AlterPartition(response) = response else {
+            unreachable!("partitions send the controller no other request")
+        };
+        for sent in self.replication.isr_changes_mut().take_in_flight(ticket) {
+            if let Some(id) = self.replication.isr_changes_mut().resolve(now.mono, sent, &response, &mut self.replicas)
+            {
+                // The high watermark no longer waits for a member that the controller has rejected.
+                self.advance_leader(now, id, out);
+            }
+        }
+        self.respond_to_changed_watches(now, out);
+    }
+
+    pub(in crate::partition) fn fetch_applier(&mut self) -> FetchApplier<'_> {
+        self.replication.applier(&mut self.replicas, self.durability.wal_mut(), &mut self.requests.watches)
+    }
+
+    /// Prepares to truncate a follower's log, and pauses its fetches until that is done.
+    fn begin_truncation(&mut self, now: Now, id: PartitionId, offset: Offset, out: &mut Outbox) {
+        self.replication.fetchers_mut().pause(id);
+        if let Err(error) = self.durability.truncations_mut().begin_truncation(id, offset, &mut self.replicas) {
+            self.replication.fetchers_mut().back_off(now.mono, id);
+            self.replicas.handle_io_error(id, "cannot prepare to cut", error, out);
+        }
+    }
+
+    /// Begins to replace a follower's log with an empty one that starts at `start`, and pauses its fetches meanwhile.
+    pub(in crate::partition) fn restart_log(&mut self, id: PartitionId, start: Offset, out: &mut Outbox) {
+        self.replication.fetchers_mut().pause(id);
+        let follower = self.replicas.followers.remove(&id).expect("only followers start over");
+        self.requests.watches.mark_changed(&follower.replica.watchers);
+        let Replica { log, state, .. } = follower.into_replica();
+        let assignment = Assignment { log: log.config().clone(), keys: log.keys().cloned(), state };
+        self.remove_log(id, log, out);
+        self.durability.truncations_mut().restart_after_removal(id, assignment, start);
+    }
+}

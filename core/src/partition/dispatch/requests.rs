@@ -1,0 +1,198 @@
+//! Requests from gateways.
+
+use bytes::Bytes;
+use highwater_wire::ErrorCode;
+use highwater_wire::records::BatchHeader;
+
+use crate::disk::Disk;
+use crate::ids::{LeaderEpoch, Offset, PartitionId, Producer, ShardId, Ticket};
+use crate::limits::TRANSACTION_WRITE_WAIT_MAX;
+use crate::log::TransactionEnd;
+use crate::message::{
+    Acks, FetchTarget, FetchingReplica, InTransaction, PartitionRequest, PartitionResponse, ProduceOutcome,
+};
+use crate::outbox::Outbox;
+use crate::partition::Partitions;
+use crate::partition::requests::{self, Batch, Caller, ProduceId, TxnBatch, TxnWrite, Watch, respond};
+use crate::time::{Instant, Now};
+
+type Marker = (PartitionId, Option<LeaderEpoch>, TransactionEnd);
+
+impl Partitions {
+    /// Handles a request from the gateway on the shard `from`.
+    pub fn handle_request(
+        &mut self,
+        now: Now,
+        from: ShardId,
+        ticket: Ticket,
+        request: PartitionRequest,
+        out: &mut Outbox,
+    ) {
+        let caller = (from, ticket);
+        match request {
+            PartitionRequest::Produce { acks, deadline, batches, transaction } => {
+                self.handle_produce(now, caller, (acks, deadline), batches, transaction.as_ref(), out);
+            }
+            PartitionRequest::WriteMarkers(markers) => self.handle_markers(now, caller, &markers, out),
+            PartitionRequest::DescribeProducers(ids) => {
+                let describe = |id| {
+                    let producers = self.replicas.get_mut(id).map(|replica| replica.log.describe_producers());
+                    producers.ok_or_else(|| self.replicas.absent(id))
+                };
+                respond(caller, PartitionResponse::Producers(ids.into_iter().map(describe).collect()), out);
+            }
+            PartitionRequest::Probe { targets, watch, budget } => {
+                self.handle_probe(now, caller, Watch { targets, budget }, watch, out);
+            }
+            PartitionRequest::Unwatch => self.requests.watches.unwatch(caller, &mut self.replicas),
+            PartitionRequest::Read { targets } => {
+                self.requests.watches.unwatch(caller, &mut self.replicas);
+                let (_, mut reader) = self.watches();
+                reader.handle_read(now, caller, &targets, out);
+            }
+            PartitionRequest::ListOffsets { targets } => {
+                self.requests.searches.handle_request(caller, &targets, &mut self.replicas, &mut self.jobs, out);
+            }
+            PartitionRequest::EpochEnds { targets } => {
+                let ends = targets.iter().map(|target| requests::epoch_end(target, &self.replicas)).collect();
+                respond(caller, PartitionResponse::EpochEnds(ends), out);
+            }
+            PartitionRequest::DeleteRecords { deadline, targets } => {
+                self.handle_delete_records(now, caller, deadline, &targets, out);
+            }
+            PartitionRequest::DescribeLogDirs => {
+                let sizes = self.replicas.iter().map(|(id, replica)| (id, replica.log.size_bytes())).collect();
+                respond(caller, PartitionResponse::LogDirs { sizes, space: self.replicas.disk.space().ok() }, out);
+            }
+        }
+        self.respond_to_changed_watches(now, out);
+    }
+
+    /// See [`Machine::note_handled`](crate::outbox::Machine::note_handled).
+    pub fn note_handled(&mut self, now: Instant) {
+        self.requests.produces.note_written(now);
+    }
+
+    fn handle_produce(
+        &mut self,
+        now: Now,
+        caller: Caller,
+        (acks, deadline): (Acks, Instant),
+        batches: Vec<(PartitionId, Bytes)>,
+        transaction: Option<&InTransaction>,
+        out: &mut Outbox,
+    ) {
+        let deadline = Some(deadline).filter(|_| acks == Acks::All);
+        let produce = self.requests.produces.begin(caller, batches.len(), deadline);
+        for (index, (partition, bytes)) in batches.into_iter().enumerate() {
+            let waiter = (produce, index);
+            let header =
+                BatchHeader::parse(&bytes).ok().filter(|header| header.is_transactional() && header.has_producer_id());
+            let outcome = match (header, transaction) {
+                (None, _) => self.append(now, Batch { partition, bytes: &bytes, acks, waiter }, out),
+                (Some(_), None) => Some(Err(ErrorCode::TransactionalIdAuthorizationFailed.into())),
+                (Some(header), Some(transaction)) => {
+                    let producer = Producer::new(header.producer_id, header.producer_epoch);
+                    let write = TxnWrite::Batch(TxnBatch { bytes, sequence: header.base_sequence, acks, waiter });
+                    self.write_in_transaction(now, (partition, producer), transaction.clone(), write, out);
+                    None
+                }
+            };
+            if let Some(outcome) = outcome {
+                self.requests.produces.complete(produce, index, outcome, out);
+            }
+        }
+    }
+
+    /// Appends one batch. Returns `None` if its outcome has to wait.
+    pub(super) fn append(&mut self, now: Now, batch: Batch<'_>, out: &mut Outbox) -> Option<ProduceOutcome> {
+        let Self { requests, replicas, durability, traffic, .. } = self;
+        let result = requests.appender.append(now, batch, replicas, durability.wal_mut(), traffic, out);
+        if result.is_ok() {
+            self.after_append(now, batch.partition, batch.bytes.len(), out);
+        }
+        result.transpose()
+    }
+
+    /// Appends transaction markers, and responds as to a produce request with `acks=all`.
+    fn handle_markers(&mut self, now: Now, caller: Caller, markers: &[Marker], out: &mut Outbox) {
+        let produce = self.requests.produces.begin(caller, markers.len(), Some(now.mono + TRANSACTION_WRITE_WAIT_MAX));
+        for (index, marker) in markers.iter().enumerate() {
+            if let Some(outcome) = self.append_marker(now, marker, (produce, index), out) {
+                self.requests.produces.complete(produce, index, outcome, out);
+            }
+        }
+    }
+
+    fn append_marker(
+        &mut self,
+        now: Now,
+        marker: &Marker,
+        waiter: (ProduceId, usize),
+        out: &mut Outbox,
+    ) -> Option<ProduceOutcome> {
+        let &(id, _, ref end) = marker;
+        let is_blocked = out.halt.is_some() || self.coordinators.is_loading_groups(id);
+        let appended = match requests::append_marker(now, marker, waiter, is_blocked, &mut self.replicas) {
+            Ok(appended) => appended,
+            Err(code) => return Some(Err(code.into())),
+        };
+        if let Some(offset) = appended.offset {
+            self.requests.verifications.note_marker(id, end);
+            self.coordinators.note_marker(id, offset, end, out);
+        }
+        let result = requests::finish_append(id, appended.accepted, &mut self.replicas, self.durability.wal_mut(), out);
+        if result.is_ok() {
+            self.after_append(now, id, BatchHeader::LEN, out);
+        }
+        result.transpose()
+    }
+
+    fn handle_probe(&mut self, now: Now, caller: Caller, watch: Watch, stays: bool, out: &mut Outbox) {
+        for target in watch.targets.iter().filter(|target| target.replica.is_some()) {
+            self.handle_follower_fetch(now, target, out);
+        }
+        let (watches, mut reader) = self.watches();
+        watches.handle_probe(now, caller, watch, stays, &mut reader, out);
+    }
+
+    /// Records a follower's progress: it has everything below its fetch offset.
+    fn handle_follower_fetch(&mut self, now: Now, target: &FetchTarget, out: &mut Outbox) {
+        let id = target.partition;
+        if let Some(FetchingReplica { broker, wall: Some(wall), .. }) = target.replica {
+            self.cleaning.clocks_mut().record(now.mono, broker, wall);
+        }
+        if requests::must_start_over(target, self.image.as_deref(), &self.replicas) {
+            return;
+        }
+        let (Some(leader), Some(image)) = (self.replicas.leaders.get_mut(&id), &self.image) else { return };
+        if !self.replication.isr_changes_mut().handle_follower_fetch(now.mono, target, image, leader) {
+            return;
+        }
+        if leader.replica.log.drops_tombstones_from(target.offset) {
+            self.cleaning.stop_compaction_of(id, &mut self.replicas, out);
+        }
+        self.advance_leader(now, id, out);
+        self.respond_to_deletions(now, out);
+    }
+
+    fn handle_delete_records(
+        &mut self,
+        now: Now,
+        caller: Caller,
+        deadline: Instant,
+        targets: &[(PartitionId, Option<Offset>)],
+        out: &mut Outbox,
+    ) {
+        let delete = |&(id, offset): &(PartitionId, Option<Offset>)| {
+            let start = requests::delete_records(id, offset, &mut self.replicas, &mut self.requests.watches, out);
+            if start.is_ok() {
+                self.apply_retention(now, id, out);
+            }
+            (id, start)
+        };
+        let rows = targets.iter().map(delete).collect();
+        self.requests.deletions.insert(caller, deadline, rows);
+        self.replicas.lane.notify_after_sync(caller);
+    }
+}

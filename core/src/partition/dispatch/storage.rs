@@ -1,0 +1,117 @@
+//! Completions of fsyncs, WAL writes and background jobs.
+
+use std::io;
+
+use crate::controller::page_cache;
+use crate::event::Event;
+use crate::group::GroupCoordinator;
+use crate::ids::{JobId, PartitionId, SyncToken};
+use crate::log::Log;
+use crate::outbox::{JobOutput, Outbox};
+use crate::partition::durability::Removal;
+use crate::partition::{Partitions, Readiness, halt_of};
+use crate::time::Now;
+use crate::txn::TxnCoordinator;
+use crate::wal;
+
+impl Partitions {
+    /// Handles the completion of an fsync.
+    pub fn handle_synced(&mut self, now: Now, token: SyncToken, result: io::Result<()>, out: &mut Outbox) {
+        if let Err(error) = result {
+            return self.halt_on_write_failure("cannot sync", "the data directory", error, out);
+        }
+        let done = self.replicas.lane.complete(now.mono, token);
+        for (id, offset) in done.reached {
+            self.durability.mark_synced(id, offset, &mut self.replicas);
+            if self.replicas.leaders.contains_key(&id) {
+                self.advance_leader(now, id, out);
+            }
+        }
+        self.durability.handle_synced(token, &mut self.replicas, out);
+        self.apply_truncations(now, out);
+        done.waiters.into_iter().for_each(|caller| self.requests.deletions.mark_synced(caller));
+        self.respond_to_deletions(now, out);
+        let is_ready = self.readiness == Readiness::Ready;
+        self.compaction().handle_synced(now, is_ready, out);
+        self.maybe_become_ready(out);
+        self.maybe_finish_stop(now, out);
+        self.respond_to_changed_watches(now, out);
+    }
+
+    /// Handles the completion of a WAL write.
+    pub fn handle_overwritten(&mut self, now: Now, result: io::Result<()>, out: &mut Outbox) {
+        if let Err(error) = result {
+            return self.halt_on_write_failure("cannot write to", wal::DIRECTORY, error, out);
+        }
+        for (id, tail) in self.durability.wal_mut().complete_write(now.mono) {
+            self.durability.wal_mut().mark_written(id, &tail, &mut self.replicas);
+            if self.replicas.leaders.contains_key(&id) {
+                self.advance_leader(now, id, out);
+            }
+        }
+        self.apply_truncations(now, out);
+        self.respond_to_deletions(now, out);
+        self.maybe_finish_stop(now, out);
+        self.respond_to_changed_watches(now, out);
+    }
+
+    /// Handles the result of a background job.
+    pub fn handle_job(&mut self, now: Now, job: JobId, output: JobOutput, out: &mut Outbox) {
+        match output {
+            JobOutput::FoundTimestamp(found) => {
+                self.requests.searches.handle_found(job, found, &mut self.replicas, out)
+            }
+            JobOutput::Compacted(done) => self.compaction().handle_step(now, job, done, out),
+            JobOutput::TransactionsLoaded(loaded) => {
+                let (coordinators, mut host) = self.coordinators();
+                coordinators.handle_loaded::<TxnCoordinator>(now, job, loaded, &mut host, out);
+            }
+            JobOutput::GroupsLoaded(loaded) => {
+                let (coordinators, mut host) = self.coordinators();
+                coordinators.handle_loaded::<GroupCoordinator>(now, job, loaded, &mut host, out);
+            }
+            JobOutput::LoginChecked(_) => unreachable!("authentication jobs belong to the gateway"),
+        }
+    }
+
+    /// After a failed write or fsync, the page cache may differ from the disk, so the next start must not trust it.
+    fn halt_on_write_failure(&mut self, action: &'static str, path: &str, error: io::Error, out: &mut Outbox) {
+        page_cache::distrust(&mut self.replicas.disk);
+        out.halt(halt_of(action, path, error));
+    }
+
+    /// Closes a log and begins its removal.
+    pub(super) fn remove_log(&mut self, id: PartitionId, log: Log, out: &mut Outbox) {
+        self.cleaning.stop_compaction_of(id, &mut self.replicas, out);
+        let path = log.dir().clone();
+        log.close(&mut self.replicas.disk);
+        self.durability.truncations_mut().retire_directory(id, &path, &mut self.replicas, out);
+    }
+
+    /// Carries out the truncations and removals whose preparation is durable.
+    fn apply_truncations(&mut self, now: Now, out: &mut Outbox) {
+        let prepared = self.durability.take_prepared();
+        for (id, truncation) in prepared.truncations {
+            if truncation.apply(id, &mut self.replicas, out) {
+                let replica = self.replicas.get_mut(id).expect("it was just truncated");
+                self.requests.watches.mark_changed(&replica.watchers);
+                self.replication.fetchers_mut().resume(id);
+            }
+        }
+        for (id, removal) in prepared.removals {
+            self.finish_removal(now, id, removal, out);
+        }
+    }
+
+    fn finish_removal(&mut self, now: Now, id: PartitionId, removal: Removal, out: &mut Outbox) {
+        if !self.durability.finish_removal(id, &removal, &mut self.replicas, out) {
+            return;
+        }
+        let Some((assignment, start)) = removal.into_replacement() else { return };
+        let topic = assignment.state.topic.to_string();
+        self.open_partition_at(now, id, assignment, start.unwrap_or_default(), out);
+        if let Some(at) = start {
+            out.events.push(Event::ReplicaStartedOver { partition: id, topic, at });
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! Makes a shard's logs durable: fsyncs, the WAL, recovery points, checkpoints and crash-safe truncation.
+//!
+//! Other parts mark logs as dirty in the [`SyncLane`] or hand appends to the [`Wal`]. [`Durability`] turns both into
+//! disk requests, and records in the logs how far each completed request reached.
+//!
+//! Invariant: a recovery point never exceeds the offset up to which its log's segments are fsynced.
+
+mod checkpoints;
+mod fsync;
+mod recovery;
+mod truncations;
+mod wal;
+
+use checkpoints::CheckpointSchedule;
+pub(super) use fsync::SyncLane;
+pub(super) use truncations::{Removal, Truncations};
+pub(super) use wal::Wal;
+
+use super::replicas::Replicas;
+use super::{PartitionsConfig, earliest, halt_of};
+use crate::disk::is_refusal;
+use crate::disk::reserve::DiskWithReserve;
+use crate::ids::{Offset, PartitionId, SyncToken};
+use crate::log::RecoveryPoints;
+use crate::outbox::{Halt, Outbox};
+use crate::planted::{self, Bug};
+use crate::time::{Instant, Now, Reason};
+use crate::wal::Unfilled;
+
+/// See the [module](self).
+pub(super) struct Durability {
+    wal: Wal,
+    truncations: Truncations,
+    recovery_points: RecoveryPoints,
+    checkpoints: CheckpointSchedule,
+}
+
+impl Durability {
+    /// Reads the shard's recovery points. `wal_salt` must be unpredictable for clients.
+    ///
+    /// # Errors
+    /// The recovery points cannot be read.
+    pub(super) fn open(
+        config: &PartitionsConfig,
+        disk: &mut DiskWithReserve,
+        wal_salt: u64,
+        now: Instant,
+    ) -> Result<Self, Halt> {
+        let recovery_points =
+            RecoveryPoints::open(disk, config.shard).map_err(|error| Halt::Damaged(error.to_string()))?;
+        let file =
+            (config.write_ahead_bytes > 0).then(|| Unfilled::new(config.shard, wal_salt, config.write_ahead_bytes));
+        Ok(Self {
+            wal: Wal::new(file),
+            truncations: Truncations::default(),
+            recovery_points,
+            checkpoints: CheckpointSchedule::new(now),
+        })
+    }
+
+    pub(super) fn wal(&self) -> &Wal {
+        &self.wal
+    }
+
+    pub(super) fn wal_mut(&mut self) -> &mut Wal {
+        &mut self.wal
+    }
+
+    pub(super) fn truncations(&self) -> &Truncations {
+        &self.truncations
+    }
+
+    pub(super) fn truncations_mut(&mut self) -> &mut Truncations {
+        &mut self.truncations
+    }
+
+    #[cfg(test)]
+    pub(super) fn recovery_point(&self, id: PartitionId) -> Option<Offset> {
+        self.recovery_points.get(id)
+    }
+
+    pub(super) fn poll_timeout(&self, lane: &SyncLane) -> Option<(Instant, Reason)> {
+        let sync = lane.due().map(|due| (due, "sync"));
+        let checkpoint = Some((self.checkpoints.due(), "checkpoint"));
+        earliest(&[self.wal.poll_timeout(), self.truncations.poll_timeout(), sync, checkpoint])
+    }
+
+    /// Whether [`Self::checkpoint_next`] is due. If so, the one after it is scheduled.
+    pub(super) fn take_checkpoint_due(&mut self, now: Instant) -> bool {
+        self.checkpoints.take_due(now)
+    }
+
+    /// Checkpoints the next share of the logs.
+    pub(super) fn checkpoint_next(&mut self, now: Now, replicas: &mut Replicas, out: &mut Outbox) {
+        let logs = replicas.ids();
+        self.checkpoints.take_turn(&logs).iter().for_each(|id| replicas.checkpoint(now, *id, out));
+    }
+
+    /// Submits the WAL write and the fsync that are due.
+    pub(super) fn submit_due(&mut self, now: Instant, replicas: &mut Replicas, out: &mut Outbox) {
+        self.truncations.take_overdue(now).into_iter().for_each(|id| replicas.lane.mark_awaited(id));
+        if let Some(reserve) = replicas.disk.take_dirty() {
+            replicas.lane.mark_directory(reserve);
+        }
+        self.wal.maybe_submit_write(now, replicas, out);
+        if replicas.lane.due().is_some_and(|due| due <= now) {
+            self.submit_sync(now, replicas, out);
+        }
+    }
+
+    fn submit_sync(&mut self, now: Instant, replicas: &mut Replicas, out: &mut Outbox) {
+        let mut files = Vec::new();
+        let mut directories = Vec::new();
+        let mut reached = Vec::new();
+        let mut points = Vec::new();
+        for id in replicas.lane.take_dirty() {
+            let Some((replica, disk)) = replicas.on_disk(id) else { continue };
+            if !self.truncations.contains(id) {
+                points.push((id, replica.log.settled_offset()));
+            }
+            let Some(mut dirty) = replica.log.dirty(disk) else { continue };
+            files.append(&mut dirty.files);
+            directories.append(&mut dirty.directories);
+            reached.push((id, dirty.upto));
+        }
+        // The recovery point of a log is lowered before the log is truncated.
+        for (id, limit) in self.truncations.recovery_point_limits() {
+            let flushed = replicas.get_mut(id).map_or(limit, |replica| replica.log.settled_offset());
+            points.push((id, limit.min(flushed)));
+        }
+        match self.record_points(&points, &mut replicas.disk, out) {
+            true => self.truncations.mark_submitted(),
+            false if out.halt.is_some() => return,
+            false => self.truncations.postpone(now),
+        }
+        self.recovery_points.add_dirty(&replicas.disk, &mut files, &mut directories);
+        let mut sync = replicas.lane.submit(now, files, directories, reached);
+        self.wal.maybe_preallocate(&mut sync, &mut replicas.disk, out);
+        out.syncs.push(sync);
+    }
+
+    /// Returns false if the old recovery points remain, as on a full disk. Recovery then trusts less, and loses
+    /// nothing.
+    fn record_points(
+        &mut self,
+        points: &[(PartitionId, Offset)],
+        disk: &mut DiskWithReserve,
+        out: &mut Outbox,
+    ) -> bool {
+        let Err(error) = self.recovery_points.record(disk, points) else { return true };
+        if !is_refusal(&error) {
+            out.halt(halt_of("cannot write", "the recovery points", error));
+        }
+        false
+    }
+
+    /// Records that a completed fsync covers a log up to `offset`.
+    pub(super) fn mark_synced(&self, id: PartitionId, offset: Offset, replicas: &mut Replicas) {
+        let Some(replica) = replicas.get_mut(id) else { return };
+        let before = replica.log.settled_offset();
+        replica.log.mark_synced(offset);
+        if before == Offset(0) && offset > before && !self.truncations.contains(id) {
+            // The log now has data to lose. Another fsync records a recovery point, by which a loss can be detected.
+            replicas.lane.mark_dirty(id);
+        }
+    }
+
+    /// Advances the WAL flush and the truncations that waited for this fsync.
+    pub(super) fn handle_synced(&mut self, token: SyncToken, replicas: &mut Replicas, out: &mut Outbox) {
+        if let Some((mut synced, flush)) = self.wal.handle_synced(token, &mut replicas.disk, out) {
+            synced.retain(|id| !self.truncations.contains(*id));
+            let point = |id| Some((id, replicas.get_mut(id)?.log.settled_offset()));
+            let points: Vec<_> = synced.into_iter().filter_map(point).collect();
+            self.record_points(&points, &mut replicas.disk, out);
+            self.wal.continue_flush(flush, &mut replicas.lane);
+        }
+        for id in self.truncations.mark_synced() {
+            if self.wal.holds(id) && !planted::is(Bug::CutWhileHeld) {
+                self.wal.release(id);
+            }
+        }
+    }
+
+    /// Takes the truncations and removals whose preparation is durable, and whose logs the WAL has released.
+    pub(super) fn take_prepared(&mut self) -> truncations::Prepared {
+        self.truncations.take_prepared(|id| self.wal.awaits_release(id))
+    }
+
+    /// Deletes the directories of a removed log, and then its recovery point. Returns false if the broker halts.
+    pub(super) fn finish_removal(
+        &mut self,
+        id: PartitionId,
+        removal: &Removal,
+        replicas: &mut Replicas,
+        out: &mut Outbox,
+    ) -> bool {
+        for directory in removal.directories() {
+            if let Err(error) = replicas.remove_directory(directory) {
+                out.halt(halt_of("cannot remove", directory.as_str(), error));
+                return false;
+            }
+        }
+        if !planted::is(Bug::RecoveryPointKept) {
+            self.recovery_points.forget(id);
+        }
+        true
+    }
+
+    /// Drops a removal without making the lowered recovery point durable. Only a planted bug does this.
+    pub(super) fn abandon_removal(&mut self, id: PartitionId) {
+        self.truncations.forget_removal(id);
+        self.recovery_points.forget(id);
+    }
+}

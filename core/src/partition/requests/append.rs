@@ -1,0 +1,175 @@
+//! Appends producers' batches and transaction markers to a leader's log, and maps failures to error codes.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use bytes::Bytes;
+use highwater_wire::ErrorCode;
+use highwater_wire::records::Codecs;
+
+use super::ProduceId;
+use crate::event::Event;
+use crate::ids::{LeaderEpoch, Offset, PartitionId, TopicId};
+use crate::log::{AppendError, TransactionEnd};
+use crate::measure::Traffic;
+use crate::message::{Acks, ProduceRefusal, Produced};
+use crate::outbox::Outbox;
+use crate::partition::durability::Wal;
+use crate::partition::leader::{Acceptance, AppendRejection};
+use crate::partition::replicas::Replicas;
+use crate::planted::{self, Bug};
+use crate::time::Now;
+
+/// A producer's batch for one partition.
+#[derive(Clone, Copy)]
+pub(in crate::partition) struct Batch<'a> {
+    pub(in crate::partition) partition: PartitionId,
+    pub(in crate::partition) bytes: &'a Bytes,
+    pub(in crate::partition) acks: Acks,
+    /// The request, and the batch's index in it.
+    pub(in crate::partition) waiter: (ProduceId, usize),
+}
+
+/// Appends batches, reusing the codecs with which it validates them.
+#[derive(Default)]
+pub(in crate::partition) struct Appender {
+    codecs: Codecs,
+}
+
+impl Appender {
+    /// Appends one batch. Returns its result, or `None` if that is parked in the leader.
+    ///
+    /// # Errors
+    /// The batch is rejected.
+    pub(in crate::partition) fn append(
+        &mut self,
+        now: Now,
+        batch: Batch<'_>,
+        replicas: &mut Replicas,
+        wal: &mut Wal,
+        traffic: &mut BTreeMap<TopicId, Traffic>,
+        out: &mut Outbox,
+    ) -> Result<Option<Produced>, ProduceRefusal> {
+        let Batch { partition: id, bytes, acks, waiter } = batch;
+        let Some(leader) = replicas.leaders.get_mut(&id) else { return Err(replicas.absent(id).into()) };
+        if out.halt.is_some() {
+            // After a failed write the log's tail is unknown, so nothing may be appended to it.
+            return Err(ErrorCode::KafkaStorageError.into());
+        }
+        let (codecs, end) = (&mut self.codecs, leader.replica.log.end_offset());
+        let accepted = replicas.disk.growing(|disk| leader.append(disk, codecs, bytes, acks, waiter, now));
+        let traffic = traffic.entry(id.topic).or_default();
+        match leader.replica.log.end_offset().0 - end.0 {
+            0 => traffic.refused += u64::from(accepted.is_err()),
+            records => {
+                traffic.records_in += records.unsigned_abs();
+                traffic.bytes_in += bytes.len() as u64;
+            }
+        }
+        let mut result = finish_append(id, accepted, replicas, wal, out);
+        if let Err(rejection) = &mut result
+            && let Some(leader) = replicas.leaders.get_mut(&id)
+        {
+            leader.last_retriable_error.review(now.mono, rejection);
+        }
+        result
+    }
+}
+
+/// The result of [`append_marker`].
+pub(in crate::partition) struct MarkerAppend {
+    /// The marker's offset, if the log has grown.
+    pub(in crate::partition) offset: Option<Offset>,
+    /// To be passed to [`finish_append`].
+    pub(in crate::partition) accepted: Result<Acceptance, AppendRejection>,
+}
+
+/// Appends a transaction marker.
+///
+/// # Errors
+/// The partition is not led here in the given epoch, or it `is_blocked` for markers.
+pub(in crate::partition) fn append_marker(
+    now: Now,
+    &(id, epoch, end): &(PartitionId, Option<LeaderEpoch>, TransactionEnd),
+    waiter: (ProduceId, usize),
+    is_blocked: bool,
+    replicas: &mut Replicas,
+) -> Result<MarkerAppend, ErrorCode> {
+    let Some(leader) = replicas.leaders.get_mut(&id) else { return Err(replicas.absent(id)) };
+    let is_current = epoch.is_none_or(|epoch| epoch == leader.state().leader_epoch);
+    if !is_current || is_blocked {
+        return Err(ErrorCode::NotLeaderOrFollower);
+    }
+    let offset = leader.replica.log.end_offset();
+    let accepted = replicas.disk.growing(|disk| leader.append_marker(disk, &end, waiter, now));
+    Ok(MarkerAppend { offset: (leader.replica.log.end_offset() > offset).then_some(offset), accepted })
+}
+
+/// Reports a rolled segment or a disk error. Returns the append's result, or `None` if that is parked in the leader.
+///
+/// # Errors
+/// The append was rejected, or the disk has failed.
+pub(in crate::partition) fn finish_append(
+    id: PartitionId,
+    accepted: Result<Acceptance, AppendRejection>,
+    replicas: &mut Replicas,
+    wal: &mut Wal,
+    out: &mut Outbox,
+) -> Result<Option<Produced>, ProduceRefusal> {
+    match accepted {
+        Ok(accepted) => {
+            if let Some(base_offset) = accepted.rolled {
+                out.events.push(Event::SegmentRolled { partition: id, base_offset });
+            }
+            Ok(accepted.response)
+        }
+        Err(rejected) => {
+            let log_start = replicas.leaders[&id].replica.log.start_offset();
+            Err(rejection(rejected, log_start).unwrap_or_else(|error| {
+                wal.handle_failed_append(id, error, replicas, out);
+                out.halt.take_if(|_| planted::is(Bug::AppendAfterFailedAppend));
+                ErrorCode::KafkaStorageError.into()
+            }))
+        }
+    }
+}
+
+/// The error that a client gets for a rejected batch.
+///
+/// # Errors
+/// The cause is an I/O error, whose details are not for the client.
+fn rejection(rejected: AppendRejection, log_start: Offset) -> Result<ProduceRefusal, io::Error> {
+    let log_start_offset = Some(log_start);
+    let error = match rejected {
+        AppendRejection::NotEnoughReplicas => {
+            return Ok(ProduceRefusal { log_start_offset, ..ErrorCode::NotEnoughReplicas.into() });
+        }
+        AppendRejection::Log(error) => error,
+    };
+    // Kafka reports the log start offset, unless it rejects the batch for its framing, checksum or size.
+    let is_framing_error = matches!(
+        error,
+        AppendError::CorruptMessage(_)
+            | AppendError::NotOneBatch(_)
+            | AppendError::MessageTooLarge(_)
+            | AppendError::RecordListTooLarge(_)
+    );
+    let log_start_offset = log_start_offset.filter(|_| !is_framing_error);
+    let (code, message, records) = match error {
+        AppendError::CorruptMessage(message) => (ErrorCode::CorruptMessage, message, Vec::new()),
+        AppendError::NotOneBatch(message) => (ErrorCode::InvalidRecord, message, Vec::new()),
+        AppendError::InvalidRecord(rejection) => (ErrorCode::InvalidRecord, rejection.message, rejection.records),
+        AppendError::InvalidTimestamp(rejection) => (ErrorCode::InvalidTimestamp, rejection.message, rejection.records),
+        AppendError::MessageTooLarge(message) => (ErrorCode::MessageTooLarge, message, Vec::new()),
+        AppendError::RecordListTooLarge(message) => (ErrorCode::RecordListTooLarge, message, Vec::new()),
+        AppendError::UnsupportedCompressionType(message) => {
+            (ErrorCode::UnsupportedCompressionType, message, Vec::new())
+        }
+        AppendError::InvalidProducerEpoch(message) => (ErrorCode::InvalidProducerEpoch, message, Vec::new()),
+        AppendError::OutOfOrderSequence(message) => (ErrorCode::OutOfOrderSequenceNumber, message, Vec::new()),
+        AppendError::InvalidTxnState(message) => (ErrorCode::InvalidTxnState, message, Vec::new()),
+        AppendError::CoordinatorFenced(message) => (ErrorCode::TransactionCoordinatorFenced, message, Vec::new()),
+        AppendError::Full(error) | AppendError::Io(error) => return Err(error),
+    };
+    Ok(ProduceRefusal { code, message: Some(message), records, log_start_offset })
+}

@@ -1,0 +1,107 @@
+//! Long-polling fetches: probes that stay registered, and are evaluated again when one of their partitions changes.
+//!
+//! Invariant: a watch is registered with every partition among its targets that has a replica here.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Caller, Reader};
+use crate::message::{FetchBudget, FetchTarget};
+use crate::outbox::Outbox;
+use crate::partition::replica::Watchers;
+use crate::partition::replicas::Replicas;
+use crate::time::Now;
+
+/// A watch is identified by its caller.
+pub(in crate::partition) type WatchId = Caller;
+
+/// What a probe asks for.
+pub(in crate::partition) struct Watch {
+    /// The fetch position in each partition.
+    pub(in crate::partition) targets: Vec<FetchTarget>,
+    /// How much data warrants a response with records, if this shard can decide that alone.
+    pub(in crate::partition) budget: Option<FetchBudget>,
+}
+
+/// The watches of a shard.
+#[derive(Default)]
+pub(in crate::partition) struct Watches {
+    watches: BTreeMap<WatchId, Watch>,
+    changed: BTreeSet<WatchId>,
+}
+
+impl Watches {
+    /// Responds to a probe. If it `stays` and got no records, it is registered as a watch.
+    pub(in crate::partition) fn handle_probe(
+        &mut self,
+        now: Now,
+        id: WatchId,
+        watch: Watch,
+        stays: bool,
+        reader: &mut Reader<'_>,
+        out: &mut Outbox,
+    ) {
+        if reader.respond_to_probe(now, id, &watch, out) || !stays {
+            return;
+        }
+        for target in &watch.targets {
+            if let Some(replica) = reader.replicas.get_mut(target.partition) {
+                replica.watchers.insert(id, target);
+            }
+        }
+        self.insert(id, watch);
+    }
+
+    /// Removes a watch, if it is registered.
+    pub(in crate::partition) fn unwatch(&mut self, id: WatchId, replicas: &mut Replicas) {
+        if let Some(Watch { targets, .. }) = self.remove(id) {
+            unregister(id, &targets, replicas);
+        }
+    }
+
+    /// Wakes all watchers of a partition: it has more visible records, has another leader, or is gone.
+    pub(in crate::partition) fn mark_changed(&mut self, watchers: &Watchers) {
+        self.changed.extend(&watchers.consumers);
+        self.changed.extend(&watchers.replicas);
+    }
+
+    /// Wakes only the followers among the watchers of a partition.
+    pub(in crate::partition) fn mark_appended(&mut self, watchers: &Watchers) {
+        self.changed.extend(&watchers.replicas);
+    }
+
+    /// Evaluates the woken watches again, and responds to each.
+    pub(in crate::partition) fn respond_to_changed(&mut self, now: Now, reader: &mut Reader<'_>, out: &mut Outbox) {
+        for id in std::mem::take(&mut self.changed) {
+            let watch = self.remove(id).expect("a removed watch is not among the changed");
+            match reader.respond_to_probe(now, id, &watch, out) {
+                true => unregister(id, &watch.targets, reader.replicas),
+                false => self.insert(id, watch),
+            }
+        }
+    }
+
+    fn insert(&mut self, id: WatchId, watch: Watch) {
+        let replaced = self.watches.insert(id, watch);
+        assert!(replaced.is_none(), "a ticket is used once");
+    }
+
+    fn remove(&mut self, id: WatchId) -> Option<Watch> {
+        self.changed.remove(&id);
+        self.watches.remove(&id)
+    }
+}
+
+fn unregister(id: WatchId, targets: &[FetchTarget], replicas: &mut Replicas) {
+    for target in targets {
+        if let Some(replica) = replicas.get_mut(target.partition) {
+            replica.watchers.remove(id);
+        }
+    }
+}
+
+impl Watchers {
+    fn insert(&mut self, watch: WatchId, target: &FetchTarget) {
+        let readers = if target.replica.is_some() { &mut self.replicas } else { &mut self.consumers };
+        readers.insert(watch);
+    }
+}
