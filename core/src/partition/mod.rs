@@ -333,7 +333,7 @@ fn earliest(timeouts: &[Option<(Instant, Reason)>]) -> Option<(Instant, Reason)>
 }
 
 fn cannot_reserve(error: io::Error) -> Halt {
-    halt_of("cannot write", "the reserve", error)
+    halt_of("cannot write", "the disk space reserve", error)
 }
 
 fn halt_of(action: &'static str, path: &str, error: io::Error) -> Halt {

@@ -148,7 +148,7 @@ impl Cleaner {
                 replicas.lane.mark_dirty(id);
             }
             Err(error) => {
-                replicas.handle_io_error(id, "cannot close a segment of", error, out);
+                replicas.handle_io_error(id, "cannot roll a segment of", error, out);
                 return None;
             }
         }

@@ -278,8 +278,9 @@ impl Partitions {
 fn missing_master_key(image: &Image) -> Option<Halt> {
     let (topic, key) = image.topics().find_map(|topic| Some((topic, topic.keys.as_ref()?.missing_master_key()?)))?;
     Some(Halt::Refused(format!(
-        "topic {} is encrypted under the master key {key}, which this node does not have; give it the keys that the cluster's \
-         nodes were last started with, by encryption.master.keys, its .file or its .command",
+        "topic {} is encrypted under the master key {key}, which this node does not have; configure the master keys \
+         that the cluster's nodes were last started with in encryption.master.keys, encryption.master.keys.file or \
+         encryption.master.keys.command",
         topic.name
     )))
 }

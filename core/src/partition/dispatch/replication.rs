@@ -74,7 +74,7 @@ impl Partitions {
         self.replication.fetchers_mut().pause(id);
         if let Err(error) = self.durability.truncations_mut().begin_truncation(id, offset, &mut self.replicas) {
             self.replication.fetchers_mut().back_off(now.mono, id);
-            self.replicas.handle_io_error(id, "cannot prepare to cut", error, out);
+            self.replicas.handle_io_error(id, "cannot prepare to truncate", error, out);
         }
     }
 

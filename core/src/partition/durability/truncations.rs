@@ -237,7 +237,7 @@ impl Truncation {
         let Some((replica, disk)) = replicas.on_disk(id) else { return false };
         let from = replica.log.end_offset();
         if let Err(error) = replica.log.truncate_to(disk, self.offset) {
-            out.halt(replicas.halt_of_log("cannot cut", id, error));
+            out.halt(replicas.halt_of_log("cannot truncate", id, error));
             return false;
         }
         replica.lower_high_watermark();

@@ -156,7 +156,7 @@ impl Wal {
         match file.begin_round(&replicas.disk, &mut tails) {
             Ok(write) => out.overwrites.extend(write),
             Err(error) if is_refusal(&error) => {}
-            Err(error) => return out.halt(halt_of("cannot read what is to go to", DIRECTORY, error)),
+            Err(error) => return out.halt(halt_of("cannot read the appended data for", DIRECTORY, error)),
         }
         tails.into_iter().for_each(|(id, _)| replicas.lane.mark_awaited(id));
         if file.is_filling_up() {

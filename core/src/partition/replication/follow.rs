@@ -88,7 +88,8 @@ impl FetchApplier<'_> {
     ) -> Option<FollowUp> {
         let (epoch, end) = (LeaderEpoch(data.diverging_epoch.epoch), Offset(data.diverging_epoch.end_offset));
         if sent.last_fetched_epoch.is_none_or(|last| epoch > last) {
-            let reason = format!("the leader finds a divergence in epoch {epoch}, where this replica has no record");
+            let reason =
+                format!("the leader reports a divergence in epoch {epoch}, in which this replica has no records");
             self.report_unusable(now, id, reason, out);
             return None;
         }
@@ -170,7 +171,7 @@ impl FetchApplier<'_> {
             Ok(true) => {}
             Err(error) => {
                 self.fetchers.back_off(now.mono, id);
-                self.replicas.handle_io_error(id, "cannot write down what is missing in", error, out);
+                self.replicas.handle_io_error(id, "cannot record the dropped tombstones of", error, out);
             }
         }
         self.replicas.lane.mark_awaited(id);
