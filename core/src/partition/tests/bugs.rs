@@ -16,6 +16,7 @@ fn search() -> (Option<(u64, String)>, Vec<&'static str>) {
 }
 
 #[test]
+#[allow(clippy::disallowed_macros, reason = "the test prints what finds each bug")]
 fn every_bug_of_replication_is_found() {
     std::panic::set_hook(Box::new(|_| {}));
     let bugs = [
