@@ -27,7 +27,7 @@ pub enum Event {
     /// The broker is ready to shut down: the response to [`Input::Leave`](crate::Input::Leave).
     Left,
     /// A node with an empty data directory has bootstrapped a new cluster.
-    ClusterFounded {
+    ClusterBootstrapped {
         /// The new cluster's id.
         cluster_id: String,
     },
@@ -39,7 +39,7 @@ pub enum Event {
         offset: Offset,
     },
     /// A node sent messages addressed to another cluster or another node. They were ignored.
-    StrangerRefused {
+    ForeignNodeRejected {
         /// The id that the sender claims.
         node: BrokerId,
         /// The sender's cluster id.
@@ -51,7 +51,7 @@ pub enum Event {
         has_others: bool,
     },
     /// The disk responds again.
-    DiskAnswers,
+    DiskResponsive,
     /// Another broker is unreachable, or the connection to it was lost. This broker keeps retrying.
     PeerUnreachable {
         /// Its address.
@@ -71,7 +71,7 @@ pub enum Event {
     },
     /// The data directory may have lost data. It gets a new id, and none of its replicas counts as complete until it
     /// has been compared with others.
-    DirectoryDoubted,
+    DirectoryUntrusted,
     /// The metadata log is gone: the node joins its cluster as a new member of the quorum.
     MembershipLost,
     /// A partition's log was opened.
@@ -214,7 +214,7 @@ pub enum Event {
         reason: String,
     },
     /// The disk has free space again.
-    DiskHasRoom,
+    DiskSpaceAvailable,
     /// A client's request took longer than `request.slow.ms`.
     SlowRequest {
         /// The request's API.
@@ -227,7 +227,7 @@ pub enum Event {
         parts: Option<crate::measure::Parts>,
     },
     /// A shard's WAL is preallocated. From now on one write makes small appends to all of its logs durable.
-    WritesAhead,
+    WalReady,
     /// Records that the segments lost with the page cache were restored from the WAL.
     Restored {
         /// How much that was.
@@ -291,7 +291,7 @@ impl From<TxnEvent> for Event {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccessEvent {
     /// A connection has authenticated.
-    LoggedIn {
+    Authenticated {
         /// The authenticated principal.
         principal: Principal,
         /// The client's address.
@@ -300,7 +300,7 @@ pub enum AccessEvent {
         mechanism: Mechanism,
     },
     /// A connection is closed because authentication failed.
-    KeptOut {
+    AuthenticationFailed {
         /// The listener's name.
         listener: String,
         /// The client's address.

@@ -27,7 +27,7 @@ pub struct Measures {
     /// From asking for a sync until it has ended.
     pub syncs: Histogram,
     /// The same for WAL writes.
-    pub rounds: Histogram,
+    pub wal_writes: Histogram,
     /// What clients have written to the topics and read of them here.
     pub traffic: BTreeMap<TopicId, Traffic>,
     /// The local replicas.
@@ -122,7 +122,7 @@ impl Measures {
         other.gauges.into_iter().for_each(|(gauge, value)| *self.gauges.entry(gauge).or_default() += value);
         self.requests.add(&other.requests);
         self.syncs.add(&other.syncs);
-        self.rounds.add(&other.rounds);
+        self.wal_writes.add(&other.wal_writes);
         other.traffic.into_iter().for_each(|(topic, traffic)| self.traffic.entry(topic).or_default().add(traffic));
         self.logs.append(&mut other.logs);
         self.groups.append(&mut other.groups);

@@ -12,7 +12,7 @@ use highwater_wire::{AnyResponse, ErrorCode, Isolation, JoinQuorumRequest, RaftM
 
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::disk::{FileSlice, Space};
-use crate::group::{GroupAsk, GroupResponse};
+use crate::group::{GroupClientRequest, GroupResponse};
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, Ticket};
 use crate::log::{History, RecordError, TransactionEnd};
 use crate::metadata::Image;
@@ -36,7 +36,7 @@ pub enum ShardMessage {
     /// The quota usage of the sender's clients since its last report.
     QuotaUsed(crate::gateway::QuotaUse),
     /// The sender suspects this broker: its connection to it, as a follower, broke.
-    Doubted(BrokerId),
+    Suspected(BrokerId),
     /// Asks the controller to decide something.
     ControllerRequest {
         /// Returned with the response.
@@ -86,7 +86,7 @@ pub enum ShardMessage {
         /// The partition of `__consumer_offsets` that the coordinator is for.
         partition: PartitionId,
         /// Who asks what.
-        ask: GroupAsk,
+        ask: GroupClientRequest,
     },
     /// The response to a [`ShardMessage::GroupRequest`]: what it tells is committed.
     GroupResponse {
@@ -224,7 +224,7 @@ pub enum PartitionResponse {
 }
 
 /// The outcome of one batch.
-pub type ProduceOutcome = Result<Produced, ProduceRefusal>;
+pub type ProduceOutcome = Result<Produced, ProduceRejection>;
 
 /// An accepted batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -245,7 +245,7 @@ pub struct Produced {
 
 /// A rejected batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ProduceRefusal {
+pub struct ProduceRejection {
     /// Kafka's error code.
     pub code: ErrorCode,
     /// What exactly is wrong, for the client's log.
@@ -256,7 +256,7 @@ pub struct ProduceRefusal {
     pub log_start_offset: Option<Offset>,
 }
 
-impl From<ErrorCode> for ProduceRefusal {
+impl From<ErrorCode> for ProduceRejection {
     fn from(code: ErrorCode) -> Self {
         Self { code, message: None, records: Vec::new(), log_start_offset: None }
     }

@@ -214,7 +214,7 @@ pub enum Flow {
     Resume,
     /// The client has authenticated, so its requests may exceed
     /// [`LOGIN_REQUEST_BYTES_MAX`](crate::limits::LOGIN_REQUEST_BYTES_MAX).
-    LoggedIn,
+    Authenticated,
     /// Send what is queued, then close.
     Close(CloseReason),
 }
@@ -259,7 +259,7 @@ pub enum Job {
     /// A step of a log's compaction.
     Compact(crate::log::CompactionStep),
     /// Hash a password, or check a signature.
-    CheckLogin(Check),
+    CheckCredentials(Check),
 }
 
 /// What a job found.
@@ -273,8 +273,8 @@ pub enum JobOutput {
     TransactionsLoaded(Result<Replay<TxnRecord>, ReplayError>),
     /// The end of [`Job::Compact`].
     Compacted(crate::log::CompactionStepDone),
-    /// The response to [`Job::CheckLogin`].
-    LoginChecked(Step),
+    /// The response to [`Job::CheckCredentials`].
+    CredentialsChecked(Step),
 }
 
 impl Job {
@@ -285,7 +285,7 @@ impl Job {
             Self::LoadGroups(slices) => JobOutput::GroupsLoaded(Replay::read(&slices)),
             Self::LoadTransactions(slices) => JobOutput::TransactionsLoaded(Replay::read(&slices)),
             Self::Compact(step) => JobOutput::Compacted(step.run()),
-            Self::CheckLogin(check) => JobOutput::LoginChecked(check.run()),
+            Self::CheckCredentials(check) => JobOutput::CredentialsChecked(check.run()),
         }
     }
 }

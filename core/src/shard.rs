@@ -125,7 +125,7 @@ impl Shard {
                 Asker::Node => unreachable!("the node asks from the controller's shard"),
             },
             ShardMessage::QuotaUsed(used) => self.gateway.handle_quota_use(now, used),
-            ShardMessage::Doubted(broker) => self.gateway.handle_doubt(now, broker),
+            ShardMessage::Suspected(broker) => self.gateway.handle_suspected_broker(now, broker),
             ShardMessage::Image(image) => self.adopt(now, image, out),
             ShardMessage::NotController { ticket } => self.gateway.handle_not_controller(now, ticket, out),
             ShardMessage::QuorumResponse { ticket, response } => {
@@ -176,7 +176,7 @@ impl Shard {
                     self.partitions.handle_fetch_failed(now, leader, number);
                 }
                 PeerEvent::Broken(leader) => {
-                    out.shards.extend((1..=self.shards).map(|shard| (ShardId(shard), ShardMessage::Doubted(leader))));
+                    out.shards.extend((1..=self.shards).map(|shard| (ShardId(shard), ShardMessage::Suspected(leader))));
                 }
             }
         }
@@ -234,7 +234,7 @@ impl Machine for Shard {
             Input::Synced { token, result } => self.partitions.handle_synced(now, token, result, out),
             Input::Overwritten(result) => self.partitions.handle_overwritten(now, result, out),
             Input::JobDone { job, output } => match *output {
-                JobOutput::LoginChecked(step) => self.gateway.handle_login_checked(now, job, step, out),
+                JobOutput::CredentialsChecked(step) => self.gateway.handle_credentials_checked(now, job, step, out),
                 output => self.partitions.handle_job(now, job, output, out),
             },
             Input::SigningKeys { listener, keys } => self.gateway.set_signing_keys(listener, keys),

@@ -15,13 +15,13 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
         Event::Access(event) => log_access(log, event, repeats),
         Event::Ready => debug!(log, "shard ready"),
         Event::Left => debug!(log, "leadership handed over to other brokers"),
-        Event::ClusterFounded { cluster_id } => info!(log, "bootstrapped a new cluster"; "cluster" => cluster_id),
+        Event::ClusterBootstrapped { cluster_id } => info!(log, "bootstrapped a new cluster"; "cluster" => cluster_id),
         Event::KeysErased { offset } => info!(log, "retired keys are erased on this node"; "offset" => offset.0),
         Event::Roster(roster) => {
             let nodes: Vec<i32> = roster.nodes.iter().map(|key| key.node_id).collect();
             info!(log, "these nodes have keys of the cluster"; "nodes" => ?nodes);
         }
-        Event::StrangerRefused { node, cluster_id } => {
+        Event::ForeignNodeRejected { node, cluster_id } => {
             warn!(log, "rejected messages from a node of another cluster"; "node" => node.0,
                 "its_cluster" => cluster_id);
         }
@@ -35,7 +35,7 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
                  recovers"
             );
         }
-        Event::DiskAnswers => info!(log, "the disk responds again"),
+        Event::DiskResponsive => info!(log, "the disk responds again"),
         Event::PeerUnreachable { address, reason } => {
             info!(log, "broker is unreachable"; "address" => address, "reason" => reason);
         }
@@ -74,7 +74,7 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
                  unclean election (kafka-leader-election --election-type unclean)";
                 "topic" => topic, "partition" => partition.index.0);
         }
-        Event::DirectoryDoubted => {
+        Event::DirectoryUntrusted => {
             warn!(
                 log,
                 "the data directory may have lost writes: its replicas are not trusted until they are compared \
@@ -125,14 +125,14 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
             error!(log, "disk is full; produce requests are rejected until space is freed: {}", reason;
                 "partition" => %partition);
         }
-        Event::DiskHasRoom => info!(log, "disk has free space again"),
+        Event::DiskSpaceAvailable => info!(log, "disk has free space again"),
         Event::SlowRequest { api, client_id, took, parts } => {
             let Some(left_out) = repeats.count(Instant::now(), format!("slow {}", api.name())) else { return };
             let parts = parts.map_or_else(String::new, |parts| format!(": {parts}"));
             warn!(log, "a {} request took {:.1?}{}", api.name(), took, parts;
                 "client_id" => client_id.escape_debug().to_string(), "left_out" => left_out);
         }
-        Event::WritesAhead => debug!(log, "WAL enabled for small batches"),
+        Event::WalReady => debug!(log, "WAL enabled for small batches"),
         Event::Restored { bytes } => info!(log, "records restored from the WAL"; "bytes" => *bytes),
         Event::OldDirectoryRemoved { path } => {
             info!(log, "directory removed: its partition was reassigned or deleted"; "path" => path);
@@ -164,10 +164,10 @@ fn log_access(log: &Logger, event: &AccessEvent, repeats: &Repeats) {
     let left_out = || repeats.count(Instant::now(), format!("{event:?}"));
     let quoted = |text: &dyn ToString| text.to_string().escape_debug().to_string();
     match event {
-        AccessEvent::LoggedIn { principal, peer, mechanism } => {
+        AccessEvent::Authenticated { principal, peer, mechanism } => {
             debug!(log, "authenticated"; "principal" => quoted(principal), "peer" => %peer, "mechanism" => %mechanism);
         }
-        AccessEvent::KeptOut { listener, peer, reason } => {
+        AccessEvent::AuthenticationFailed { listener, peer, reason } => {
             let Some(left_out) = left_out() else { return };
             let reason = reason.to_string().replace(char::is_control, " ");
             warn!(log, "authentication failed"; "listener" => listener, "peer" => %peer, "reason" => reason,

@@ -41,9 +41,9 @@ pub fn run(args: &ServeArgs) -> Exit {
         }
     };
     let (log, _flushed_when_dropped) = logging::logger(config.log_format, config.log_level);
-    let without_effect: Vec<_> = config.without_effect().collect();
-    if !without_effect.is_empty() {
-        info!(log, "these Kafka configuration keys are accepted but have no effect: {}", without_effect.join(", "));
+    let ignored_keys: Vec<_> = config.ignored_keys().collect();
+    if !ignored_keys.is_empty() {
+        info!(log, "these Kafka configuration keys are accepted but have no effect: {}", ignored_keys.join(", "));
     }
     match prepare(config, args, &log) {
         Ok((setup, _locked)) => start(setup),

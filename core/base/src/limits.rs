@@ -20,7 +20,7 @@ pub const TOPIC_NAME_BYTES_MAX: usize = 249;
 pub const PRODUCER_BATCHES_REMEMBERED: usize = 5;
 
 /// Leader epochs whose start offsets one response sends to a replica.
-pub const EPOCHS_TOLD_MAX: usize = 1000;
+pub const EPOCHS_PER_RESPONSE_MAX: usize = 1000;
 
 /// How long a tombstone is kept for an absent replica, as a multiple of `delete.retention.ms`.
 pub const TOMBSTONE_PATIENCE: u32 = 7;
@@ -100,32 +100,32 @@ pub const SYNC_GATHERED_BYTES_MAX: u64 = 1024 * 1024;
 
 /// Unsynced bytes of one log above which an fsync of its segment is cheaper than also writing them to the WAL. A full
 /// batch of Java's default size, 16 KiB, still goes to the WAL.
-pub const WRITE_AHEAD_TAIL_BYTES_MAX: u64 = 32 * 1024;
+pub const WAL_TAIL_BYTES_MAX: u64 = 32 * 1024;
 
 /// Bytes of one WAL write.
-pub const WRITE_AHEAD_ROUND_BYTES_MAX: u64 = 4 * 1024 * 1024;
+pub const WAL_WRITE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 /// Bytes of a shard's WAL, which startup reads into memory.
-pub const WRITE_AHEAD_BYTES_MAX: u64 = 1024 * 1024 * 1024;
+pub const WAL_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
 /// Bytes of the WAL that a sync preallocates for each other file that it covers: such a sync is slow anyway.
-pub const WRITE_AHEAD_FILL_BYTES: u64 = 128 * 1024;
+pub const WAL_FILL_BYTES: u64 = 128 * 1024;
 
 /// Bytes of one log in the WAL at which its segment is flushed.
-pub const SETTLED_LOG_BYTES: u64 = 256 * 1024;
+pub const FLUSH_LOG_BYTES: u64 = 256 * 1024;
 
 /// Bytes that one sync flushes to segments. A WAL write may have to wait for the device to finish them.
-pub const SETTLED_PORTION_BYTES: u64 = 512 * 1024;
+pub const FLUSH_PORTION_BYTES: u64 = 512 * 1024;
 
 /// The fixed cost of a file in such a portion, in addition to its bytes.
-pub const SETTLED_FILE_BYTES: u64 = 8 * 1024;
+pub const FLUSH_FILE_COST_BYTES: u64 = 8 * 1024;
 
 /// A WAL is created only while the free disk space is this multiple of its size.
-pub const WRITE_AHEAD_ROOM_FACTOR: u64 = 8;
+pub const WAL_FREE_SPACE_FACTOR: u64 = 8;
 
 /// How long a Metadata response waits for the controller's decision on a suspected leader. That takes longest when the
 /// leader was also the controller: an election, and one and a half heartbeats.
-pub const LEADER_DOUBT_MAX: Duration = Duration::from_secs(1);
+pub const SUSPECTED_LEADER_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// How often every log writes a checkpoint, so that recovery has little to read.
 pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
@@ -280,7 +280,7 @@ pub const LOGIN_REQUESTS_MAX: u8 = 8;
 pub const LOGIN_REQUEST_BYTES_MAX: u32 = 64 * 1024;
 
 /// Authorization denials of one request that are reported as events.
-pub const REPORTED_REFUSALS_MAX: usize = 10;
+pub const REPORTED_DENIALS_MAX: usize = 10;
 
 /// Nodes that have a key of their cluster: the roster is one record.
 pub const ROSTER_NODES_MAX: usize = 1000;
@@ -293,4 +293,4 @@ pub const INVITATION_MS_MAX: i32 = 24 * 3600 * 1000;
 
 /// How long a gap in a producer's sequence is attributed to a batch that failed with a retriable error. Clients back
 /// off for up to a second, separately for each batch.
-pub const SETBACK_MEMORY: Duration = Duration::from_secs(3);
+pub const RETRIABLE_ERROR_MEMORY: Duration = Duration::from_secs(3);

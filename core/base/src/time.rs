@@ -60,12 +60,12 @@ pub type Reason = &'static str;
 /// Detects that this process was paused, for example by CPU starvation or a suspended machine. Heartbeats that arrived
 /// meanwhile are still in its sockets, and must be read before a peer is timed out.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Wakefulness {
+pub struct PauseDetector {
     /// When a timeout was last deferred.
     listens_since: Option<Instant>,
 }
 
-impl Wakefulness {
+impl PauseDetector {
     /// A deadline that is handled this late indicates a pause.
     const LATE: Duration = Duration::from_millis(100);
 
@@ -73,12 +73,12 @@ impl Wakefulness {
     const ENOUGH_FOR: Duration = Duration::from_secs(2);
 
     /// Whether a timeout that was `due` must be deferred until pending input has been read.
-    pub fn must_listen(&mut self, due: Instant, now: Instant) -> bool {
+    pub fn should_defer(&mut self, due: Instant, now: Instant) -> bool {
         let has_listened = self.listens_since.is_some_and(|since| now.since(since) < Self::ENOUGH_FOR);
-        let must_listen = now.since(due) >= Self::LATE && !has_listened;
-        if must_listen {
+        let should_defer = now.since(due) >= Self::LATE && !has_listened;
+        if should_defer {
             self.listens_since = Some(now);
         }
-        must_listen
+        should_defer
     }
 }

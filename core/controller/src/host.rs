@@ -21,7 +21,7 @@ use bytes::Bytes;
 use highwater_base::ids::{BrokerId, Offset, RaftId};
 use highwater_base::limits::UNCOMMITTED_DECISIONS_MAX;
 use highwater_base::planted::{self, Bug};
-use highwater_base::time::{Instant, Now, Wakefulness};
+use highwater_base::time::{Instant, Now, PauseDetector};
 use highwater_metadata::Image;
 use highwater_metadata::config::BrokerConfig;
 use highwater_metadata::record::Record;
@@ -71,7 +71,7 @@ pub struct QuorumHost {
     /// The machine's timeouts are deferred until then: after one could not be appended, or after a process pause, so
     /// that pending heartbeats are read first.
     timeouts_deferred_until: Instant,
-    wakefulness: Wakefulness,
+    pause_detector: PauseDetector,
     /// Keys retired up to this offset are known to be erased from the disk.
     erased: Option<Offset>,
     /// When to take the next step of an erasure.
@@ -129,7 +129,7 @@ impl QuorumHost {
             voter_change: None,
             events: Vec::new(),
             timeouts_deferred_until: Instant::default(),
-            wakefulness: Wakefulness::default(),
+            pause_detector: PauseDetector::default(),
             erased: None,
             erase_at: Instant::default(),
         };
@@ -333,7 +333,7 @@ impl QuorumHost {
         self.tick_voter_change(disk, now)?;
         self.maybe_erase(disk, now)?;
         if let Some(due) = self.decision_due().filter(|due| *due <= now.mono) {
-            if self.wakefulness.must_listen(due, now.mono) {
+            if self.pause_detector.should_defer(due, now.mono) {
                 self.timeouts_deferred_until = suspect_deadline(self.machine.image(), now.mono);
                 return Ok(());
             }

@@ -22,7 +22,7 @@ mod tests;
 pub use api::{ControllerRequest, ControllerResponse};
 pub use decide::{
     Controller, METADATA_FEATURE, Registration, Request, Soft, acl_filter, check_security, check_topic_name,
-    refuse_request, token_owner,
+    reject_request, token_owner,
 };
 pub use error::ApiError;
 pub use events::{ControllerEvent, HostEvent};

@@ -16,7 +16,7 @@ pub const SUPPORTED: [(&str, RangeInclusive<i16>); 4] = [
 
 /// The capabilities of a broker's version. Each level includes all earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Knowledge {
+pub enum CapabilityLevel {
     /// The capabilities of the first release.
     Basics = 0,
     /// Transactions: an older broker would return aborted records and reject transaction markers.
@@ -25,7 +25,7 @@ pub enum Knowledge {
     Security = 2,
 }
 
-impl Knowledge {
+impl CapabilityLevel {
     /// The level of this version.
     pub const OWN: Self = Self::Security;
 
@@ -46,12 +46,12 @@ impl Knowledge {
 
 /// Whether transactions are served.
 pub fn has_transactions(image: &Image) -> bool {
-    image.brokers().all(|broker| broker.knowledge >= Knowledge::Transactions)
+    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Transactions)
 }
 
 /// Whether the metadata may contain users, ACLs and quotas.
 pub fn has_security(image: &Image) -> bool {
-    image.brokers().all(|broker| broker.knowledge >= Knowledge::Security)
+    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Security)
 }
 
 /// The cluster's level of a feature: the highest that all brokers support, unless an operator has set one.

@@ -115,7 +115,7 @@ pub struct BrokerRecord {
     /// Identifies the period in which its page cache has lost nothing, if known.
     #[prost(message, optional, tag = "10")]
     pub page_cache_id: Option<Id>,
-    /// The [capabilities](super::features::Knowledge) of its version.
+    /// The [capabilities](super::features::CapabilityLevel) of its version.
     #[prost(int32, tag = "11")]
     pub knowledge: i32,
     /// The ids of its master keys, the preferred one first.
@@ -138,7 +138,7 @@ pub struct BrokerChangeRecord {
     /// Whether it is being drained of its replicas.
     #[prost(bool, optional, tag = "4")]
     pub is_drained: Option<bool>,
-    /// The [capabilities](super::features::Knowledge) of its version.
+    /// The [capabilities](super::features::CapabilityLevel) of its version.
     #[prost(int32, optional, tag = "5")]
     pub knowledge: Option<i32>,
 }

@@ -77,7 +77,7 @@ impl Inventory {
 
     /// The warnings to report. `is_suspect` says that the directory's contents cannot be trusted.
     pub fn events(&self, image: &Image, broker: BrokerId, is_suspect: bool) -> Vec<Event> {
-        let suspect = (is_suspect && !self.present.is_empty()).then_some(Event::DirectoryDoubted);
+        let suspect = (is_suspect && !self.present.is_empty()).then_some(Event::DirectoryUntrusted);
         let placed = self.missing.difference(&self.set_aside).filter(|id| is_placed(image, **id, broker));
         let event = |id: &PartitionId| {
             let topic = image.topic_by_id(id.topic)?;

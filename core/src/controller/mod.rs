@@ -17,5 +17,5 @@ mod tests;
 
 pub use highwater_controller::*;
 pub use identity::META_FILE;
-pub use recovery::{RecoveredQuorum, forget_quorum, recover_quorum};
+pub use recovery::{RecoveredQuorum, recover_quorum, reset_quorum};
 pub use shard::ControllerShard;

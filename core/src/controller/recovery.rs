@@ -57,7 +57,7 @@ pub fn recover_quorum(disk: &mut dyn Disk, now: Now) -> Result<RecoveredQuorum, 
 ///
 /// # Errors
 /// The directory is damaged, belongs to no node, or cannot be written.
-pub fn forget_quorum(disk: &mut dyn Disk) -> Result<Dirty, Halt> {
+pub fn reset_quorum(disk: &mut dyn Disk) -> Result<Dirty, Halt> {
     Identity::read(disk)?.ok_or_else(|| Halt::Refused("its data directory belongs to no node yet".into()))?;
     let mut points = RecoveryPoints::open(disk, ShardId::CONTROLLER)?;
     let failed = |error| Halt::Io { action: "cannot append to", path: "recovery-points".into(), error };

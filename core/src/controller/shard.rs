@@ -277,8 +277,8 @@ impl ControllerShard {
 
     fn name_cluster(&mut self, now: Now, identity: &Identity) -> Result<(), Halt> {
         let (cluster_id, founder) = (identity.cluster_id.clone(), Some(self.host.quorum().id()));
-        self.host.handle(&mut self.disk, now, Request::Found { cluster_id: cluster_id.clone(), founder })?;
-        self.events.push(Event::ClusterFounded { cluster_id });
+        self.host.handle(&mut self.disk, now, Request::Bootstrap { cluster_id: cluster_id.clone(), founder })?;
+        self.events.push(Event::ClusterBootstrapped { cluster_id });
         Ok(())
     }
 
@@ -345,7 +345,7 @@ impl ControllerShard {
             }
             ShardMessage::Image(_)
             | ShardMessage::QuotaUsed(_)
-            | ShardMessage::Doubted(_)
+            | ShardMessage::Suspected(_)
             | ShardMessage::ControllerResponse { .. }
             | ShardMessage::NotController { .. }
             | ShardMessage::QuorumResponse { .. }

@@ -495,12 +495,12 @@ fn a_directory_without_its_recovery_points_gets_a_new_id_and_serves_what_nobody_
     driver.settle();
     assert_ne!(directory_id(&driver), before);
     assert_eq!(leaders(&driver), [Some(BrokerId(1)), None], "what is not there is not served");
-    assert!(driver.out.events.contains(&Event::DirectoryDoubted));
+    assert!(driver.out.events.contains(&Event::DirectoryUntrusted));
     let after = directory_id(&driver);
     let mut driver = Driver::open(&driver.disk(), 7);
     driver.settle();
     assert_eq!(directory_id(&driver), after, "from now on it can be told");
-    assert!(!driver.out.events.contains(&Event::DirectoryDoubted));
+    assert!(!driver.out.events.contains(&Event::DirectoryUntrusted));
 }
 
 fn remove_metadata(disk: &mut MemoryDisk) {

@@ -26,12 +26,12 @@ impl Gateway {
     }
 
     /// Handles the result of an expensive credential check.
-    pub fn handle_login_checked(&mut self, now: Now, job: JobId, step: Step, out: &mut Outbox) {
+    pub fn handle_credentials_checked(&mut self, now: Now, job: JobId, step: Step, out: &mut Outbox) {
         self.authenticator.handle_checked(out);
         let ticket = Ticket(job.0);
         let Some(call) = self.tickets.call(ticket) else { return };
         self.tickets.redeem(ticket);
-        self.advance(now, call, out, |work, context| work.handle_login_checked(context, step));
+        self.advance(now, call, out, |work, context| work.handle_credentials_checked(context, step));
     }
 
     /// Takes what the clients of another shard have used of their quotas.
@@ -177,7 +177,7 @@ impl Gateway {
         out.events.push(match reason.clone() {
             CloseReason::Login(reason) => {
                 let listener = self.config.listeners[connection.listener].name.clone();
-                Event::Access(AccessEvent::KeptOut { listener, peer: connection.peer, reason })
+                Event::Access(AccessEvent::AuthenticationFailed { listener, peer: connection.peer, reason })
             }
             reason => Event::ConnectionClosed { connection: id, reason },
         });

@@ -8,7 +8,7 @@ use highwater_wire::ErrorCode;
 
 use super::call::Context;
 use crate::event::AccessEvent;
-use crate::limits::REPORTED_REFUSALS_MAX;
+use crate::limits::REPORTED_DENIALS_MAX;
 
 /// The codes of the kinds of resources that have a configuration.
 pub(super) const TOPIC_CONFIGS: i8 = 2;
@@ -38,7 +38,7 @@ impl Context<'_> {
             return Ok(());
         }
         let mut denials = self.caller.denials.borrow_mut();
-        if denials.len() < REPORTED_REFUSALS_MAX {
+        if denials.len() < REPORTED_DENIALS_MAX {
             let denial = AccessEvent::Refused {
                 principal: self.caller.principal().clone(),
                 peer: self.caller.peer,

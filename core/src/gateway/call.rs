@@ -18,7 +18,7 @@ use crate::config::BrokerConfig;
 use crate::controller::ControllerRequest;
 use crate::disk::FileSlice;
 use crate::event::AccessEvent;
-use crate::group::{Client, GroupAsk, GroupCall};
+use crate::group::{Client, GroupCall, GroupClientRequest};
 use crate::ids::{ConnectionId, PartitionId, ShardId, Ticket};
 use crate::measure::Parts;
 use crate::message::{PartitionRequest, QuorumRequest, ShardMessage};
@@ -216,7 +216,8 @@ impl<'a> Context<'a> {
     /// Asks the group coordinator in a partition. The response comes to this call.
     pub(super) fn ask_group(&mut self, shard: ShardId, partition: PartitionId, call: GroupCall) -> Ticket {
         let ticket = self.tickets.issue(self.call);
-        let ask = GroupAsk { client: self.caller.client(), is_behind: self.caller.is_behind, call: Box::new(call) };
+        let ask =
+            GroupClientRequest { client: self.caller.client(), is_behind: self.caller.is_behind, call: Box::new(call) };
         self.out.shards.push((shard, ShardMessage::GroupRequest { ticket, partition, ask }));
         ticket
     }

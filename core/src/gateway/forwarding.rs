@@ -11,7 +11,7 @@ use highwater_wire::{
 
 use super::access::{NO_AUTHORIZER, token_requester};
 use super::call::Context;
-use crate::controller::{ApiError, ControllerRequest, ControllerResponse, check_security, refuse_request, token_owner};
+use crate::controller::{ApiError, ControllerRequest, ControllerResponse, check_security, reject_request, token_owner};
 use crate::ids::TopicId;
 use crate::limits::CREATED_PARTITIONS_MAX;
 use crate::metadata::Topic;
@@ -35,7 +35,7 @@ impl ControllerCall {
                 context.ask_controller(request);
                 Self { answer: None, withheld }
             }
-            Err(error) => Self { answer: Some(refuse_request(&request, &error)), withheld: Vec::new() },
+            Err(error) => Self { answer: Some(reject_request(&request, &error)), withheld: Vec::new() },
         }
     }
 
@@ -153,7 +153,7 @@ fn withhold<T>(
     for row in std::mem::take(rows) {
         match check(&row) {
             Ok(()) => rows.push(row),
-            Err(code) => answers.push(refuse_request(&request_of(vec![row]), &code.into())),
+            Err(code) => answers.push(reject_request(&request_of(vec![row]), &code.into())),
         }
     }
     answers

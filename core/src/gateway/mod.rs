@@ -160,7 +160,7 @@ impl Gateway {
     }
 
     /// Handles a sign that a broker has failed.
-    pub fn handle_doubt(&mut self, now: Now, broker: BrokerId) {
+    pub fn handle_suspected_broker(&mut self, now: Now, broker: BrokerId) {
         self.suspected.raise(now.mono, broker);
     }
 

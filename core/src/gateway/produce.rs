@@ -21,7 +21,7 @@ use crate::ids::{PartitionId, Ticket};
 use crate::limits;
 use crate::log::RecordError;
 use crate::measure::Parts;
-use crate::message::{Acks, InTransaction, PartitionRequest, ProduceOutcome, ProduceRefusal, Produced};
+use crate::message::{Acks, InTransaction, PartitionRequest, ProduceOutcome, ProduceRejection, Produced};
 use crate::metadata::Topic;
 use crate::outbox::CloseReason;
 use crate::time::Instant;
@@ -174,7 +174,7 @@ fn batch_for(
     context: &Context<'_>,
     topic: &TopicRef,
     data: PartitionProduceData,
-) -> Result<(PartitionId, Bytes), ProduceRefusal> {
+) -> Result<(PartitionId, Bytes), ProduceRejection> {
     let partition = topic.partition_to(Operation::Write, context, data.index)?;
     if context.image.topic_by_id(partition.topic).is_some_and(Topic::is_internal) {
         return Err(ErrorCode::InvalidTopicException.into());
@@ -186,7 +186,7 @@ fn batch_for(
         Records::Inline(batch) => Ok((partition, batch)),
         Records::Null => {
             let message = Some("the batch is null".to_owned());
-            Err(ProduceRefusal { message, ..ErrorCode::InvalidRecord.into() })
+            Err(ProduceRejection { message, ..ErrorCode::InvalidRecord.into() })
         }
         Records::Gap { .. } => unreachable!("decoding makes no gaps"),
     }

@@ -11,7 +11,7 @@ use highwater_wire::Uuid;
 use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic};
 
 use crate::ids::{BrokerId, TopicId};
-use crate::limits::LEADER_DOUBT_MAX;
+use crate::limits::SUSPECTED_LEADER_WAIT_MAX;
 use crate::metadata::{Image, Topic};
 use crate::time::Instant;
 
@@ -24,7 +24,7 @@ impl SuspectedBrokers {
     /// forever.
     pub(super) fn raise(&mut self, now: Instant, broker: BrokerId) {
         self.0.retain(|_, until| *until > now);
-        self.0.entry(broker).or_insert(now + LEADER_DOUBT_MAX);
+        self.0.entry(broker).or_insert(now + SUSPECTED_LEADER_WAIT_MAX);
     }
 
     /// Drops the brokers that the image has fenced. Returns whether any broker was suspected.

@@ -179,7 +179,7 @@ impl Work {
     }
 
     /// Handles the result of an expensive credential check.
-    pub(super) fn handle_login_checked(&mut self, context: &mut Context<'_>, step: Step) {
+    pub(super) fn handle_credentials_checked(&mut self, context: &mut Context<'_>, step: Step) {
         let Self::Login(call) = self else { unreachable!("only logins are checked") };
         call.handle_checked(context, step);
     }

@@ -50,8 +50,8 @@ use crate::limits::{COORDINATOR_REQUESTS_MAX, COORDINATOR_RETRY};
 use crate::metadata::Image;
 use crate::outbox::Outbox;
 use crate::planted::{self, Bug, refuses};
-use crate::replicated::{Asker, Hosted, MachineLog, Origin, Refusal, Unwritten};
-use crate::time::{Instant, Now, Reason, Wakefulness};
+use crate::replicated::{AppendFailure, Asker, Hosted, MachineLog, Origin, Refusal};
+use crate::time::{Instant, Now, PauseDetector, Reason};
 use crate::txn::TxnCoordinator;
 
 /// How long a coordinator delays its timeouts after a pause of the process, so that queued heartbeats arrive first.
@@ -98,7 +98,7 @@ struct Hosting<M: Coordinator> {
     image_retry_at: Instant,
     /// Timeouts are delayed until then: after a failed append, or after a pause of the process.
     retry_at: Instant,
-    wakefulness: Wakefulness,
+    pause_detector: PauseDetector,
 }
 
 /// What makes a coordinator decide.
@@ -225,13 +225,13 @@ impl<M: Coordinator> Hosting<M> {
     }
 
     /// Whether a timeout fires so late that the clients' queued requests must be handled first.
-    fn must_listen(&mut self, now: Instant) -> bool {
+    fn should_defer(&mut self, now: Instant) -> bool {
         let due = self.next_decision().map_or(now, |(due, _)| due);
-        let must_listen = self.wakefulness.must_listen(due, now);
-        if must_listen {
+        let should_defer = self.pause_detector.should_defer(due, now);
+        if should_defer {
             self.retry_at = now + PAUSE_GRACE;
         }
-        must_listen
+        should_defer
     }
 
     /// Serves a read-only request from the committed state. `None` for other requests, and while nothing is known to be
@@ -313,7 +313,7 @@ impl HostedCoordinators {
             let update = image.filter(|_| std::mem::take(&mut hosting.image_is_new)).and_then(M::image);
             let (trigger, request) = match update {
                 Some(request) => (Trigger::Image, request),
-                None if hosting.must_listen(now.mono) => continue,
+                None if hosting.should_defer(now.mono) => continue,
                 None => (Trigger::Own, M::TIMEOUT),
             };
             self.decide::<M>(now, id, trigger, request, host, out);
@@ -421,13 +421,13 @@ impl HostedCoordinators {
     }
 }
 
-fn handle_append_failure(id: PartitionId, unwritten: Unwritten, replicas: &mut Replicas, out: &mut Outbox) {
+fn handle_append_failure(id: PartitionId, unwritten: AppendFailure, replicas: &mut Replicas, out: &mut Outbox) {
     match unwritten {
-        Unwritten::Refused(Refusal::DiskFull) => {
+        AppendFailure::Refused(Refusal::DiskFull) => {
             replicas.report_disk_full(id, &io::ErrorKind::StorageFull.into(), out);
         }
-        Unwritten::Refused(_) => {}
-        Unwritten::Io(error) => out.halt(replicas.halt_of_log("cannot append to", id, error)),
+        AppendFailure::Refused(_) => {}
+        AppendFailure::Io(error) => out.halt(replicas.halt_of_log("cannot append to", id, error)),
     }
 }
 
@@ -446,13 +446,13 @@ impl MachineLog for LeaderLog<'_> {
         self.leader.replica.log.end_offset()
     }
 
-    fn append(&mut self, batch: &Bytes, now: Now) -> Result<Offset, Unwritten> {
+    fn append(&mut self, batch: &Bytes, now: Now) -> Result<Offset, AppendFailure> {
         match self.disk.growing(|disk| self.leader.append_internal(disk, batch, now)) {
             Ok(appended) => {
                 (self.appended, self.rolled) = (batch.len() as u64, appended.rolled);
                 Ok(appended.base_offset)
             }
-            Err(AppendRejection::NotEnoughReplicas) => Err(Unwritten::Refused(Refusal::TooFewReplicas)),
+            Err(AppendRejection::NotEnoughReplicas) => Err(AppendFailure::Refused(Refusal::TooFewReplicas)),
             Err(AppendRejection::Log(error)) => Err(error.into()),
         }
     }

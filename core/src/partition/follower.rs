@@ -63,7 +63,7 @@ impl Follower {
         if (self.replica.counted() < end || !is_start_safe) && !planted::is(Bug::FetchBeforeSync) {
             return None;
         }
-        if !log.is_cut_synced() {
+        if !log.is_truncation_synced() {
             return None;
         }
         let last = end.0.checked_sub(1).and_then(|last| log.epoch_at(Offset(last)));
@@ -86,7 +86,7 @@ impl Follower {
         history: &History,
     ) -> Result<Appended, AppendError> {
         let before = self.replica.log.end_offset();
-        let appended = self.replica.log.append_copies(disk, records, history);
+        let appended = self.replica.log.append_replicated(disk, records, history);
         if self.replica.log.end_offset() > before {
             self.replica.bytes_since_checkpoint += records.len() as u64;
         }

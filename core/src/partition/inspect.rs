@@ -24,7 +24,7 @@ pub struct ReplicaView<'a> {
     /// The end of what consumers may see.
     pub high_watermark: Offset,
     /// Whether a truncation of its log is pending.
-    pub awaits_cut: bool,
+    pub awaits_truncation: bool,
     /// The ISR that its leader has proposed, with the members' broker epochs, while the outcome is unknown.
     pub proposed: Option<&'a BTreeMap<BrokerId, i64>>,
 }
@@ -52,7 +52,7 @@ impl Partitions {
         Measures {
             gauges: self.gauges().into(),
             syncs: self.replicas.lane.latencies().clone(),
-            rounds: self.durability.wal().latencies().clone(),
+            wal_writes: self.durability.wal().latencies().clone(),
             traffic: self.traffic.clone(),
             logs: self.replicas.iter().map(log).collect(),
             groups: self.coordinators.known_groups(),
@@ -80,7 +80,7 @@ impl Partitions {
                 state: &replica.state,
                 log: &replica.log,
                 high_watermark: replica.high_watermark,
-                awaits_cut: self.durability.truncations().is_truncating(id),
+                awaits_truncation: self.durability.truncations().is_truncating(id),
                 proposed: leader.and_then(Leader::proposal).map(|proposal| &proposal.isr),
             }
         })

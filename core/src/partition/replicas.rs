@@ -16,8 +16,8 @@ use super::leader::Leader;
 use super::replica::{PartitionState, Replica};
 use super::{Assignment, halt_of};
 use crate::disk::reserve::DiskWithReserve;
-use crate::disk::{Disk, LogPath, is_refusal};
-use crate::encryption::{PartitionKeys, Sealer};
+use crate::disk::{Disk, LogPath, is_resource_exhausted};
+use crate::encryption::{Encryptor, PartitionKeys};
 use crate::event::Event;
 use crate::ids::PartitionId;
 use crate::log::{self, Log, LogConfig};
@@ -132,7 +132,7 @@ impl Replicas {
         error: io::Error,
         out: &mut Outbox,
     ) {
-        if is_refusal(&error) {
+        if is_resource_exhausted(&error) {
             self.report_disk_full(id, &error, out);
         } else {
             out.halt(self.halt_of_log(action, id, error));
@@ -149,7 +149,7 @@ impl Replicas {
     /// Reports that the disk has space again, after a successful write.
     pub(super) fn clear_disk_full(&mut self, out: &mut Outbox) {
         if std::mem::take(&mut self.disk_is_full) {
-            out.events.push(Event::DiskHasRoom);
+            out.events.push(Event::DiskSpaceAvailable);
         }
     }
 
@@ -192,6 +192,6 @@ impl Replicas {
 
 fn set_keys(log: &mut Log, keys: Option<PartitionKeys>, serials: &mut ChaCha12Rng) {
     if let Some(keys) = keys.filter(|keys| log.keys() != Some(keys)) {
-        log.seal_with(Sealer::new(keys, u128::from(serials.next_u64()) << 64 | u128::from(serials.next_u64())));
+        log.encrypt_with(Encryptor::new(keys, u128::from(serials.next_u64()) << 64 | u128::from(serials.next_u64())));
     }
 }

@@ -74,7 +74,7 @@ impl World {
     /// A broker that is ready, with one topic `t` of two partitions and one client.
     fn new() -> Self {
         let mut world = Self::on(MemoryDisk::new());
-        world.controller_decides(Request::Found { cluster_id: "test".to_owned(), founder: None });
+        world.controller_decides(Request::Bootstrap { cluster_id: "test".to_owned(), founder: None });
         world.start();
         world.create_topic("t", 2);
         world
@@ -562,7 +562,7 @@ fn what_was_synced_of_a_deleted_topic_is_forgotten_at_the_next_start() {
     let gone = PartitionId { topic: TopicId(0xdead), index: PartitionIndex(0) };
     RecoveryPoints::open(&mut disk, SHARD).unwrap().record(&mut disk, &[(gone, Offset(5))]).unwrap();
     let mut world = World::on(disk);
-    world.controller_decides(Request::Found { cluster_id: "test".to_owned(), founder: None });
+    world.controller_decides(Request::Bootstrap { cluster_id: "test".to_owned(), founder: None });
     world.start();
     world.create_topic("t", 1);
     world.append(0, &["a"]);
@@ -731,7 +731,7 @@ fn a_full_disk_refuses_produces_until_there_is_room() {
     assert!(records_len(&world.fetched()) > 0, "reads go on");
     world.shard.partitions.disk_mut().set_capacity(u64::MAX);
     world.append(0, &["c"]);
-    assert!(world.events.contains(&Event::DiskHasRoom));
+    assert!(world.events.contains(&Event::DiskSpaceAvailable));
     assert!(world.halt.is_none());
 }
 
@@ -752,7 +752,7 @@ fn the_batch_behind_one_that_found_no_room_is_not_out_of_order() {
     assert_eq!([1, 2].map(|sequence| send(&mut world, sequence)), [ErrorCode::KafkaStorageError; 2]);
     world.shard.partitions.disk_mut().set_capacity(u64::MAX);
     assert_eq!(send(&mut world, 2), ErrorCode::KafkaStorageError);
-    world.advance(crate::limits::SETBACK_MEMORY);
+    world.advance(crate::limits::RETRIABLE_ERROR_MEMORY);
     assert_eq!(send(&mut world, 2), ErrorCode::OutOfOrderSequenceNumber);
     assert_eq!([1, 2].map(|sequence| send(&mut world, sequence)), [ErrorCode::None; 2]);
 }

@@ -94,7 +94,7 @@ impl fmt::Display for LogPath {
 }
 
 /// Whether an operation failed for lack of disk space or file descriptors, and may succeed later.
-pub fn is_refusal(error: &io::Error) -> bool {
+pub fn is_resource_exhausted(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 

@@ -15,7 +15,7 @@
 //! ```
 //!
 //! Invariants:
-//! * No serial is used twice: each [`Sealer`] counts up from 128 random bits. Offsets would not do, because truncation
+//! * No serial is used twice: each [`Encryptor`] counts up from 128 random bits. Offsets would not do, because truncation
 //!   and compaction put different bytes at the same offset.
 //! * A batch decrypts only at the offset and in the partition for which it was encrypted.
 //!
@@ -74,12 +74,12 @@ impl From<DecryptError> for io::Error {
 
 /// Encrypts the batches of one log.
 #[derive(Debug)]
-pub struct Sealer {
+pub struct Encryptor {
     ciphers: Ciphers,
     serial: u128,
 }
 
-impl Sealer {
+impl Encryptor {
     /// `random` must be fresh for every instance.
     pub fn new(keys: PartitionKeys, random: u128) -> Self {
         Self { ciphers: Ciphers::new(keys), serial: random }
@@ -162,7 +162,7 @@ impl Decryptor {
 }
 
 /// Whether a stored batch is encrypted.
-pub fn is_sealed(header: &BatchHeader) -> bool {
+pub fn is_encrypted_batch(header: &BatchHeader) -> bool {
     header.attributes & ENCRYPTED == ENCRYPTED
 }
 
@@ -173,7 +173,7 @@ pub fn key_version(stored: &[u8]) -> Option<KeyVersion> {
 
 /// The transaction marker in a stored batch, encrypted or not; `None` for a data batch.
 pub fn marker_of(header: &BatchHeader, stored: &[u8]) -> Option<Marker> {
-    if !(header.is_control() && is_sealed(header)) {
+    if !(header.is_control() && is_encrypted_batch(header)) {
         return Marker::of(header, stored);
     }
     let (header, ..) = take_apart(stored)?;
@@ -188,7 +188,7 @@ fn stored_header(header: &BatchHeader) -> BatchHeader {
 
 /// Splits an encrypted batch into the producer's header, the tag and the trailer.
 fn take_apart(stored: &[u8]) -> Option<(BatchHeader, [u8; TAG_LEN], Trailer)> {
-    let is_whole = |header: &BatchHeader| is_sealed(header) && header.size_in_bytes() == stored.len();
+    let is_whole = |header: &BatchHeader| is_encrypted_batch(header) && header.size_in_bytes() == stored.len();
     let header = BatchHeader::parse(stored).ok().filter(is_whole)?;
     let (rest, trailer) = stored[BatchHeader::LEN..].split_last_chunk()?;
     let (tag, trailer) = (*rest.last_chunk()?, Trailer::read(trailer));
@@ -284,7 +284,7 @@ pub(crate) mod tests {
         builder.build()
     }
 
-    fn encrypted(encryptor: &mut Sealer, batch: &[u8]) -> Vec<u8> {
+    fn encrypted(encryptor: &mut Encryptor, batch: &[u8]) -> Vec<u8> {
         let mut stored = Vec::new();
         encryptor.encrypt(&BatchHeader::parse(batch).unwrap(), &batch[BatchHeader::LEN..], 1, &mut stored);
         stored
@@ -297,7 +297,7 @@ pub(crate) mod tests {
     #[test]
     fn an_encrypted_batch_is_valid_hides_its_records_and_decrypts_unchanged() {
         for batch in [batch(Compression::None), batch(Compression::Zstd)] {
-            let stored = encrypted(&mut Sealer::new(keys(0, &[1]), 0), &batch);
+            let stored = encrypted(&mut Encryptor::new(keys(0, &[1]), 0), &batch);
             assert_eq!((verify_crc(&stored), stored.len()), (Ok(()), batch.len() + OVERHEAD));
             assert!(!stored.windows(6).any(|window| window == b"secret"));
             assert_eq!(decrypted(keys(0, &[1, 2]), &stored), Ok(batch));
@@ -308,7 +308,7 @@ pub(crate) mod tests {
     fn every_changed_bit_is_noticed_by_the_tag_or_by_the_checksum_that_it_is() {
         let marker = Marker { control: ControlType::Commit, coordinator_epoch: 3 }.to_batch(7, 0, 0);
         for batch in [batch(Compression::None), marker] {
-            let stored = encrypted(&mut Sealer::new(keys(0, &[1]), 0), &batch);
+            let stored = encrypted(&mut Encryptor::new(keys(0, &[1]), 0), &batch);
             for bit in 0..8 * stored.len() {
                 let mut changed = stored.clone();
                 changed[bit / 8] ^= 1 << (bit % 8);
@@ -321,7 +321,7 @@ pub(crate) mod tests {
     #[test]
     fn a_batch_is_rejected_in_another_partition_without_its_key_or_unencrypted() {
         let batch = batch(Compression::None);
-        let stored = encrypted(&mut Sealer::new(keys(0, &[1, 2]), 0), &batch);
+        let stored = encrypted(&mut Encryptor::new(keys(0, &[1, 2]), 0), &batch);
         assert_eq!(decrypted(keys(1, &[1, 2]), &stored), Err(DecryptError::Changed(5)));
         assert_eq!(decrypted(keys(0, &[1]), &stored), Err(DecryptError::UnknownKey(5, KeyVersion(2))));
         assert_eq!(decrypted(keys(0, &[1, 2]), &batch), Err(DecryptError::NotEncrypted));
@@ -329,7 +329,7 @@ pub(crate) mod tests {
 
     #[test]
     fn a_batch_never_encrypts_the_same_way_twice_even_across_ciphers() {
-        let (batch, mut encryptor) = (batch(Compression::None), Sealer::new(keys(0, &[1]), u128::MAX - 2));
+        let (batch, mut encryptor) = (batch(Compression::None), Encryptor::new(keys(0, &[1]), u128::MAX - 2));
         let all: Vec<_> = (0..4).map(|_| encrypted(&mut encryptor, &batch)).collect();
         let records = all.iter().map(|stored| &stored[BatchHeader::LEN..batch.len()]);
         assert_eq!(records.collect::<std::collections::BTreeSet<_>>().len(), 4);
@@ -341,7 +341,7 @@ pub(crate) mod tests {
     #[test]
     fn a_marker_is_read_without_a_key() {
         let marker = Marker { control: ControlType::Abort, coordinator_epoch: 3 };
-        let stored = encrypted(&mut Sealer::new(keys(0, &[1]), 0), &marker.to_batch(7, 0, 0));
+        let stored = encrypted(&mut Encryptor::new(keys(0, &[1]), 0), &marker.to_batch(7, 0, 0));
         assert_eq!(marker_of(&BatchHeader::parse(&stored).unwrap(), &stored), Some(marker));
     }
 }

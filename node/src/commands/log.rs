@@ -12,7 +12,7 @@ use highwater_cli::table::print_line;
 use highwater_core::Disk;
 use highwater_core::controller::METADATA_LOG;
 use highwater_core::disk::LogPath;
-use highwater_core::encryption::{PartitionKeys, is_sealed, marker_of};
+use highwater_core::encryption::{PartitionKeys, is_encrypted_batch, marker_of};
 use highwater_core::ids::{Offset, PartitionId};
 use highwater_core::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use highwater_core::log::inspect::{self, Finding, Found, FoundBatch, SegmentReader, Verified};
@@ -278,7 +278,7 @@ impl<W: Write> Dump<W> {
         if !self.records {
             return Ok(());
         }
-        if is_sealed(&batch.header) {
+        if is_encrypted_batch(&batch.header) {
             let reason = "reading its records requires the master key (--keys-file) and a metadata log that \
                  still has its topic";
             return Err(CliError::Usage(format!("{path} is encrypted: {reason}")));

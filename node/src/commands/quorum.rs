@@ -12,7 +12,7 @@ use highwater_cli::table::print_line;
 use highwater_cli::{json, quorum, wait_for};
 use highwater_client::Clock;
 use highwater_core::controller::quorum::Member;
-use highwater_core::controller::{METADATA_LOG, RecoveredQuorum, forget_quorum, recover_quorum};
+use highwater_core::controller::{METADATA_LOG, RecoveredQuorum, recover_quorum, reset_quorum};
 use highwater_core::disk::LogPath;
 use highwater_core::log::Dirty;
 use highwater_core::outbox::Halt;
@@ -102,7 +102,7 @@ fn rejoin(data: &Path, yes: bool) -> Result<(), CliError> {
         return Err(CliError::Usage(message.into()));
     }
     let (directory, mut files) = open(data)?;
-    let unsynced = forget_quorum(&mut files).map_err(|halt| rejected(data, halt))?;
+    let unsynced = reset_quorum(&mut files).map_err(|halt| rejected(data, halt))?;
     sync(&files, &unsynced).map_err(|error| failed(data, error))?;
     match fs::remove_dir_all(directory.path().join(METADATA_LOG)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(data, error)),

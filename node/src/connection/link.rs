@@ -71,7 +71,7 @@ impl Link {
         match flow {
             Flow::Pause => self.paused.set(true),
             Flow::Resume => self.paused.set(false),
-            Flow::LoggedIn => self.is_authenticated.set(true),
+            Flow::Authenticated => self.is_authenticated.set(true),
             Flow::Close(reason) => {
                 self.closing.borrow_mut().get_or_insert(Closing::Core(reason));
             }

@@ -119,7 +119,7 @@ impl Writer {
                     if self.reading.is_some() {
                         continue;
                     }
-                    let is_copied = front.len <= COPIED_BYTES_MAX || slice.sealed.is_some();
+                    let is_copied = front.len <= COPIED_BYTES_MAX || slice.encrypted.is_some();
                     let Some(socket) = stream.socket_for_files().filter(|_| !is_copied) else {
                         self.replace_file(read_front(slice).map_err(SendError::File)?);
                         continue;

@@ -114,7 +114,7 @@ pub const METRICS: &[Metric] = &[
         &["of"],
         "Disk latency of WAL writes (`round`) and of fsyncs of partition files (`files`).",
         |it, out| {
-            out.put_times(&["round"], &it.measures.rounds);
+            out.put_times(&["round"], &it.measures.wal_writes);
             out.put_times(&["files"], &it.measures.syncs);
         },
     )

@@ -1,6 +1,6 @@
 //! The machine that a simulated broker runs on: its disk, its clocks and its random streams.
 //!
-//! It is a crate of its own because `tests/madsim` runs whole brokers on the same disk as the
+//! It is a crate of its own because `tests/faults/madsim` runs whole brokers on the same disk as the
 //! [simulator](../highwater_sim/index.html).
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]

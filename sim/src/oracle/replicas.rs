@@ -163,7 +163,7 @@ impl Replicas {
             if *seen == before {
                 continue;
             }
-            if before.truncation_asked_in.is_none() && view.awaits_cut {
+            if before.truncation_asked_in.is_none() && view.awaits_truncation {
                 self.triggers.push((Trigger::PreparesCut, broker));
             }
             self.terms
@@ -385,7 +385,7 @@ impl Seen {
             log_start,
             log_end,
             truncation_asked_in: view
-                .awaits_cut
+                .awaits_truncation
                 .then(|| before.truncation_asked_in.filter(|_| before.incarnation == incarnation).unwrap_or(epoch)),
             maximal_isr,
             retention: Retention::of(view.log.config()),

@@ -304,12 +304,12 @@ impl Simulation {
             }
             CoreEvent::DiskFull { .. } => self.outcome.branch("disk full detected"),
             CoreEvent::TransactionTimedOut { .. } => self.outcome.branch("transaction timed out"),
-            CoreEvent::DiskHasRoom => self.outcome.branch("disk space available again"),
-            CoreEvent::WritesAhead => self.outcome.branch("WAL filled"),
+            CoreEvent::DiskSpaceAvailable => self.outcome.branch("disk space available again"),
+            CoreEvent::WalReady => self.outcome.branch("WAL filled"),
             CoreEvent::Restored { .. } => self.outcome.branch("records restored from the WAL"),
             CoreEvent::ConnectionClosed { .. } => self.outcome.branch("connection closed by the broker"),
             CoreEvent::ReplicaLost { partition, .. } => self.judge_loss(index, *partition),
-            CoreEvent::DirectoryDoubted => self.outcome.branch("data directory untrusted"),
+            CoreEvent::DirectoryUntrusted => self.outcome.branch("data directory untrusted"),
             CoreEvent::MembershipLost => self.outcome.branch("metadata log lost"),
             CoreEvent::OldDirectoryRemoved { .. } => self.outcome.branch("old directory removed"),
             CoreEvent::StrayDirectory { .. } => self.outcome.branch("stray directory"),
@@ -333,14 +333,14 @@ impl Simulation {
             CoreEvent::KeysErased { offset } => self.judge_erasure(index, *offset),
             CoreEvent::Controller(_) | CoreEvent::Access(_) | CoreEvent::SlowRequest { .. } => {}
             CoreEvent::DiskHangs { .. } => self.outcome.branch("hung disk detected"),
-            CoreEvent::DiskAnswers => self.outcome.branch("disk responsive again"),
+            CoreEvent::DiskResponsive => self.outcome.branch("disk responsive again"),
             CoreEvent::PeerUnreachable { .. } => self.outcome.branch("peer unreachable"),
             CoreEvent::ReplicaTruncated { .. } => self.outcome.branch("replica truncated"),
             CoreEvent::ReplicaStartedOver { .. } => self.outcome.branch("replica started over"),
             CoreEvent::ReplicationFailed { .. } => self.outcome.branch("replication failed"),
             CoreEvent::IsrChanged { .. } => self.outcome.branch("ISR changed"),
             CoreEvent::Roster(_) => self.outcome.branch("roster changed"),
-            CoreEvent::StrangerRefused { .. } => self.outcome.branch("unknown node rejected"),
+            CoreEvent::ForeignNodeRejected { .. } => self.outcome.branch("unknown node rejected"),
             CoreEvent::Left => {
                 self.judge_leaving(index);
                 self.stop_process(index);
@@ -351,7 +351,9 @@ impl Simulation {
                     self.judge_return(index, *partition);
                 }
             }
-            CoreEvent::ClusterFounded { .. } | CoreEvent::TransactionHangs { .. } | CoreEvent::LogRecovered { .. } => {}
+            CoreEvent::ClusterBootstrapped { .. }
+            | CoreEvent::TransactionHangs { .. }
+            | CoreEvent::LogRecovered { .. } => {}
         }
     }
 

@@ -232,7 +232,7 @@ impl Simulation {
                     self.read(id, &bytes);
                 }
             }
-            Flow::LoggedIn => {}
+            Flow::Authenticated => {}
             Flow::Close(_) => self.close_by_broker(id),
         }
     }

@@ -40,14 +40,14 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
             note(format!("opens the log, which ends at {log_end_offset}"), of(*partition))
         }
         CoreEvent::Left => note("has handed over its leaderships".to_owned(), None),
-        CoreEvent::ClusterFounded { .. } => note("bootstraps the cluster".to_owned(), None),
+        CoreEvent::ClusterBootstrapped { .. } => note("bootstraps the cluster".to_owned(), None),
         CoreEvent::Roster(roster) => note(format!("knows the keys of {} nodes", roster.nodes.len()), None),
         CoreEvent::KeysErased { offset } => note(format!("has erased the keys that were retired up to {offset}"), None),
-        CoreEvent::StrangerRefused { node, .. } => note(format!("rejects the unknown node {node}"), None),
+        CoreEvent::ForeignNodeRejected { node, .. } => note(format!("rejects the unknown node {node}"), None),
         CoreEvent::DiskHangs { .. } => note("detects a hung disk".to_owned(), None),
-        CoreEvent::DiskAnswers => note("detects that its disk responds again".to_owned(), None),
+        CoreEvent::DiskResponsive => note("detects that its disk responds again".to_owned(), None),
         CoreEvent::ReplicaLost { partition, .. } => note("detects that its log is lost".to_owned(), of(*partition)),
-        CoreEvent::DirectoryDoubted => note("distrusts its whole data directory".to_owned(), None),
+        CoreEvent::DirectoryUntrusted => note("distrusts its whole data directory".to_owned(), None),
         CoreEvent::MembershipLost => note("has lost the metadata log and rejoins the quorum".to_owned(), None),
         CoreEvent::ReplicationFailed { partition, reason, .. } => {
             note(format!("cannot replicate from the leader: {reason}"), of(*partition))
@@ -63,9 +63,9 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
             note(format!("cannot compact: {reason}"), of(*partition))
         }
         CoreEvent::DiskFull { partition, .. } => note("detects a full disk".to_owned(), of(*partition)),
-        CoreEvent::DiskHasRoom => note("detects free disk space again".to_owned(), None),
+        CoreEvent::DiskSpaceAvailable => note("detects free disk space again".to_owned(), None),
         CoreEvent::SlowRequest { api, took, .. } => note(format!("responds to {} after {took:?}", api.name()), None),
-        CoreEvent::WritesAhead => note("starts using the WAL".to_owned(), None),
+        CoreEvent::WalReady => note("starts using the WAL".to_owned(), None),
         CoreEvent::Restored { bytes } => note(format!("restores {bytes} bytes from the WAL"), None),
         CoreEvent::OldDirectoryRemoved { path } => {
             note(format!("removes {path}, which is no longer assigned to it"), None)

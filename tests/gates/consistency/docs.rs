@@ -6,8 +6,8 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use highwater_core::config::{
-    ACCESS_KEYS, BROKER_KEYS, COORDINATOR_KEYS, Check, ENCRYPTION_KEYS, GROUP_KEYS, KEPT_KEYS, Key, LOG_KEYS, TLS_KEYS,
-    TOPIC_KEYS, Update,
+    ACCESS_KEYS, BROKER_KEYS, COORDINATOR_KEYS, Check, ENCRYPTION_KEYS, GROUP_KEYS, IGNORED_KEYS, Key, LOG_KEYS,
+    TLS_KEYS, TOPIC_KEYS, Update,
 };
 use highwater_core::gateway::served;
 use highwater_wire::ApiKey;
@@ -31,7 +31,7 @@ fn the_tables_of_keys_are_what_can_be_configured() {
         ("TLS", TLS_KEYS),
         ("Logins and rights", ACCESS_KEYS),
         ("Encryption on disk", ENCRYPTION_KEYS),
-        ("Kept without effect", KEPT_KEYS),
+        ("Kept without effect", IGNORED_KEYS),
         ("Topics", TOPIC_KEYS),
         ("Groups", GROUP_KEYS),
     ] {

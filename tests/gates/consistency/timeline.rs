@@ -58,7 +58,7 @@ fn who_leads_and_who_follows_is_drawn_as_the_log_tells_it() {
         standing(Role::Follower),
         follows(None),
         Event::ReplicaLeft { partition, topic: topic() },
-        Event::DiskHasRoom,
+        Event::DiskSpaceAvailable,
     ];
     let told = page(&logged);
     let texts = r#"["leads in epoch 7","controller in term 5","in sync: [1, 2]","follows broker 2 in epoch 8","log is truncated from 9 to 6","has no leader in epoch 8","disk has free space again"]"#;

@@ -5,7 +5,7 @@
 use highwater_base::ids::{BrokerId, Offset};
 use highwater_base::planted::{self, Bug};
 use highwater_base::time::Instant;
-use highwater_metadata::features::Knowledge;
+use highwater_metadata::features::CapabilityLevel;
 use highwater_metadata::record::{BrokerChangeRecord, Record, RemoveBrokerRecord};
 use highwater_metadata::{Broker, Image};
 use highwater_wire::ErrorCode;
@@ -34,7 +34,7 @@ pub(super) fn decide_heartbeat(
     let metadata_offset = Offset(request.current_metadata_offset);
     let is_caught_up = metadata_offset.0 >= before.epoch || planted::is(Bug::UnfencedBeforeCaughtUp);
     change(draft, &before, is_caught_up, request);
-    features::note_upgraded(draft, id, Knowledge::from_code(request.knowledge.into()));
+    features::note_upgraded(draft, id, CapabilityLevel::from_code(request.knowledge.into()));
     let broker = draft.image().broker(id).expect("a heartbeat does not remove its broker");
     let contact =
         Soft::Heartbeat { broker: id, epoch: broker.epoch, deadline: deadline(draft.image(), now), metadata_offset };

@@ -1,7 +1,9 @@
 //! The levels of [features](highwater_metadata::features), and which of them each broker supports.
 
 use highwater_base::ids::BrokerId;
-use highwater_metadata::features::{Knowledge, SUPPORTED, TRANSACTION_VERSION, has_security, has_transactions, level};
+use highwater_metadata::features::{
+    CapabilityLevel, SUPPORTED, TRANSACTION_VERSION, has_security, has_transactions, level,
+};
 use highwater_metadata::record::{BrokerChangeRecord, FeatureRecord, Record};
 use highwater_metadata::{Broker, Image, TRANSACTIONS_TOPIC};
 use highwater_wire::update_features::{FeatureUpdateKey, UpdatableFeatureResult};
@@ -40,31 +42,33 @@ pub(super) fn reject_update(error: &ApiError) -> UpdateFeaturesResponse {
 
 /// The capability level that a broker needs to register. An older broker could not read what the cluster's logs may
 /// hold.
-pub(super) fn needed(image: &Image) -> Knowledge {
+pub(super) fn needed(image: &Image) -> CapabilityLevel {
     if image.access().to_records().next().is_some() {
-        Knowledge::Security
+        CapabilityLevel::Security
     } else if has_transactions(image) && image.topic(TRANSACTIONS_TOPIC).is_some() {
-        Knowledge::Transactions
+        CapabilityLevel::Transactions
     } else {
-        Knowledge::Basics
+        CapabilityLevel::Basics
     }
 }
 
 /// Records the capability level of broker `id`, and that of the controller's own broker. The metadata lacks these
 /// levels if an older controller registered the brokers. The levels of the other brokers are written again, because
 /// snapshots that the broker took before its upgrade omit the field.
-pub(super) fn note_upgraded(draft: &mut Draft, id: BrokerId, knowledge: Knowledge) {
+pub(super) fn note_upgraded(draft: &mut Draft, id: BrokerId, knowledge: CapabilityLevel) {
     let image = draft.image();
     let known = |broker: &Broker| match broker.id {
-        own if own == image.broker_config().node_id => Knowledge::OWN,
+        own if own == image.broker_config().node_id => CapabilityLevel::OWN,
         other if other == id => knowledge.max(broker.knowledge),
         _ => broker.knowledge,
     };
-    if knowledge == Knowledge::Basics || image.brokers().all(|broker| known(broker) == broker.knowledge) {
+    if knowledge == CapabilityLevel::Basics || image.brokers().all(|broker| known(broker) == broker.knowledge) {
         return;
     }
-    let knowing =
-        image.brokers().map(|broker| (broker.id.0, known(broker))).filter(|(_, known)| *known > Knowledge::Basics);
+    let knowing = image
+        .brokers()
+        .map(|broker| (broker.id.0, known(broker)))
+        .filter(|(_, known)| *known > CapabilityLevel::Basics);
     for (broker_id, known) in knowing.collect::<Vec<_>>() {
         let change = BrokerChangeRecord { broker_id, knowledge: Some(known.code().into()), ..Default::default() };
         draft.push(Record::BrokerChange(change));

@@ -57,7 +57,7 @@ pub struct Controller {
 #[derive(Clone, Debug)]
 pub enum Request {
     /// Bootstraps a new cluster from an empty directory.
-    Found {
+    Bootstrap {
         /// The cluster id.
         cluster_id: String,
         /// The quorum member of the first node.
@@ -127,7 +127,7 @@ impl StateMachine for Controller {
         let mut draft = Draft::new(&self.image);
         let (mut replies, mut soft) = (Vec::new(), Vec::new());
         match request {
-            Request::Found { cluster_id, founder } => {
+            Request::Bootstrap { cluster_id, founder } => {
                 registration::decide_bootstrap(&mut draft, cluster_id, *founder);
             }
             Request::Register(registration) => {
@@ -158,8 +158,8 @@ impl StateMachine for Controller {
 
     fn refuse(&self, request: &Request, refusal: Refusal) -> Vec<(Origin, ControllerResponse)> {
         match request {
-            Request::Ask { origin, request, .. } => vec![(*origin, refuse_request(request, &refusal.into()))],
-            Request::Found { .. }
+            Request::Ask { origin, request, .. } => vec![(*origin, reject_request(request, &refusal.into()))],
+            Request::Bootstrap { .. }
             | Request::Register(_)
             | Request::BeginTerm { .. }
             | Request::ConnectionLost { .. }
@@ -236,7 +236,7 @@ impl Controller {
             }
             // `QuorumHost` handles these. Without a host there is no quorum.
             Req::DescribeQuorum(_) | Req::AddRaftVoter(_) | Req::RemoveRaftVoter(_) => {
-                refuse_request(request, &ErrorCode::NotController.into())
+                reject_request(request, &ErrorCode::NotController.into())
             }
             Req::UnregisterBroker(request) => {
                 Resp::UnregisterBroker(brokers::decide_unregister(draft, wall.0, request))
@@ -266,7 +266,7 @@ impl Controller {
 }
 
 /// Builds the response that rejects a request, and each of its parts, with `error`.
-pub fn refuse_request(request: &ControllerRequest, error: &ApiError) -> ControllerResponse {
+pub fn reject_request(request: &ControllerRequest, error: &ApiError) -> ControllerResponse {
     use ControllerRequest as Req;
     use ControllerResponse as Resp;
     match request {

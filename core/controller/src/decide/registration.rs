@@ -7,7 +7,7 @@ use highwater_base::limits::PRODUCER_IDS_PER_BLOCK;
 use highwater_base::planted::{self, Bug, refuses};
 use highwater_base::time::Instant;
 use highwater_metadata::config::{BrokerConfig, Flush};
-use highwater_metadata::features::{Knowledge, SUPPORTED, TRANSACTION_VERSION};
+use highwater_metadata::features::{CapabilityLevel, SUPPORTED, TRANSACTION_VERSION};
 use highwater_metadata::record::{
     BrokerRecord, ClusterRecord, CredentialRecord, Endpoint, FeatureRecord, Id, ProducerIdsRecord, Record,
 };
@@ -48,7 +48,7 @@ pub struct Registration {
     /// Identifies the period in which its page cache has lost no data, if known.
     pub page_cache_id: Option<u128>,
     /// The capability level of its version.
-    pub knowledge: Knowledge,
+    pub knowledge: CapabilityLevel,
     /// Its master keys, the preferred one first.
     pub master_keys: Vec<MasterKeyId>,
 }
@@ -77,7 +77,7 @@ impl Registration {
             lost: BTreeSet::new(),
             sole: BTreeSet::new(),
             page_cache_id: None,
-            knowledge: Knowledge::OWN,
+            knowledge: CapabilityLevel::OWN,
             master_keys: config.encryption.master_keys.iter().map(MasterKey::id).collect(),
         }
     }
@@ -107,7 +107,7 @@ impl Registration {
             lost: from_wire(&request.lost_replicas),
             sole: from_wire(&request.sole_replicas),
             page_cache_id: Some(request.page_cache_id.0).filter(|id| *id != 0),
-            knowledge: Knowledge::from_code(i32::from(request.knowledge).max(has_transactions.into())),
+            knowledge: CapabilityLevel::from_code(i32::from(request.knowledge).max(has_transactions.into())),
             master_keys: request.master_keys.iter().map(|id| MasterKeyId(id.cast_unsigned())).collect(),
         })
     }

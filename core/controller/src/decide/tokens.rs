@@ -138,7 +138,7 @@ fn end_after(draft: &mut Draft, hmac: &[u8], requester: &str, now: WallMs, perio
     let key = &config(draft.image())?.secret_key;
     let found = draft.image().access().tokens().find(|(id, _)| is_token_hmac(key, id, hmac));
     let (id, token) = found.ok_or(ErrorCode::DelegationTokenNotFound)?;
-    if !token.is_in_care_of(requester) {
+    if !token.is_manageable_by(requester) {
         return Err(ErrorCode::DelegationTokenOwnerMismatch);
     }
     if period_ms >= 0 && token.expires_ms < now.0 {

@@ -8,7 +8,7 @@ use std::io;
 use bytes::Bytes;
 use highwater_base::planted::{self, Bug};
 use highwater_base::time::Now;
-use highwater_storage::disk::{Disk, LogPath, is_refusal};
+use highwater_storage::disk::{Disk, LogPath, is_resource_exhausted};
 use highwater_storage::log::inspect::{Found, SegmentReader};
 
 use super::files::{FileError, SavedSnapshot};
@@ -37,7 +37,7 @@ impl Quorum {
             return Ok(false);
         }
         let last_to_go = match self.journal.close_segments_before(disk, index) {
-            Err(error) if is_refusal(&error) => return Ok(false),
+            Err(error) if is_resource_exhausted(&error) => return Ok(false),
             closed => closed?,
         };
         self.erasure.snapshot_due = index.max(last_to_go);

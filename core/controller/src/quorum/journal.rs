@@ -19,7 +19,7 @@ use std::io;
 use highwater_base::ids::{Offset, RaftId};
 use highwater_base::planted::{self, Bug};
 use highwater_base::time::Now;
-use highwater_storage::disk::{Disk, LogPath, is_refusal};
+use highwater_storage::disk::{Disk, LogPath, is_resource_exhausted};
 use highwater_storage::log::{AppendError, DeleteRecordsError, Dirty, Log};
 use raft::eraftpb::{Entry, Message};
 
@@ -174,7 +174,7 @@ impl Journal {
                     self.writes.push_front(write);
                     break;
                 }
-                Err(error) if is_refusal(&error) => {
+                Err(error) if is_resource_exhausted(&error) => {
                     self.writes.push_front(write);
                     self.is_full = true;
                     return Ok(());
@@ -239,7 +239,7 @@ impl Journal {
         }
         self.changes += u64::from(start > self.log.start_offset());
         match self.log.delete_records_before(disk, start) {
-            Err(DeleteRecordsError::Io(error)) if is_refusal(&error) => return Ok(()),
+            Err(DeleteRecordsError::Io(error)) if is_resource_exhausted(&error) => return Ok(()),
             Err(DeleteRecordsError::Io(error)) => return Err(error),
             Err(DeleteRecordsError::OutOfRange { .. }) => unreachable!("it is not beyond the log's end"),
             Ok(()) => {}

@@ -11,7 +11,7 @@ use highwater_base::ids::{BrokerId, Incarnation, Offset, PartitionId, PartitionI
 use highwater_base::time::{Instant, Now, WallMs};
 use highwater_metadata::Partition;
 use highwater_metadata::config::BrokerConfig;
-use highwater_metadata::features::Knowledge;
+use highwater_metadata::features::CapabilityLevel;
 use highwater_metadata::replicated::{Origin, StateMachine};
 use highwater_wire::alter_partition::{AlterPartitionRequest, BrokerState, PartitionData, TopicData};
 use highwater_wire::alter_partition_reassignments::{
@@ -70,7 +70,7 @@ impl Cluster {
             running: BTreeMap::new(),
             told: Vec::new(),
         };
-        cluster.decide(&Request::Found { cluster_id: "cluster".into(), founder: None });
+        cluster.decide(&Request::Bootstrap { cluster_id: "cluster".into(), founder: None });
         cluster.decide(&Request::BeginTerm { last_active: None });
         (1..=brokers).for_each(|broker| cluster.start(broker, Start::Clean));
         cluster
@@ -488,7 +488,7 @@ fn without(cluster: &mut Cluster, broker: i32, lost: &[&str]) -> Registration {
         lost: lost.iter().map(id).collect(),
         sole: BTreeSet::new(),
         page_cache_id: None,
-        knowledge: Knowledge::OWN,
+        knowledge: CapabilityLevel::OWN,
         master_keys: Vec::new(),
     }
 }

@@ -61,7 +61,7 @@ impl Hosts {
         }
         let now = hosts.now;
         hosts.with(0, |disk, host| host.bootstrap(disk, now, member(0, host.quorum().id())).unwrap());
-        hosts.ask(0, Request::Found { cluster_id: "c".into(), founder: None });
+        hosts.ask(0, Request::Bootstrap { cluster_id: "c".into(), founder: None });
         let config = BrokerConfig::default();
         hosts.ask(0, Request::Register(Registration::new(&config, Incarnation(1), 1)));
         for node in 1..3 {

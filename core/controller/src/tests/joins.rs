@@ -24,7 +24,7 @@ fn bootstrapped() -> (MemoryDisk, QuorumHost) {
         QuorumHost::open(&mut disk, dir, Arc::clone(&config), &quorum, Offset(0), now).expect("an empty disk");
     let member = Member { raft_id: 11, node_id: 1, directory_id: Id::new(1), ..Member::default() };
     host.bootstrap(&mut disk, now, member).unwrap();
-    host.handle(&mut disk, now, Request::Found { cluster_id: "c".into(), founder: None }).unwrap();
+    host.handle(&mut disk, now, Request::Bootstrap { cluster_id: "c".into(), founder: None }).unwrap();
     host.handle(&mut disk, now, Request::Register(Registration::new(&config, Incarnation(1), 1))).unwrap();
     while host.needs_sync() {
         host.dirty(&disk).unwrap();

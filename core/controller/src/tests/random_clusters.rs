@@ -11,7 +11,7 @@ use std::time::Duration;
 use highwater_base::ids::{BrokerId, Incarnation, Offset, PartitionId, ShardId, Ticket};
 use highwater_base::time::{Instant, Now, WallMs};
 use highwater_metadata::config::BrokerConfig;
-use highwater_metadata::features::Knowledge;
+use highwater_metadata::features::CapabilityLevel;
 use highwater_metadata::replicated::{Origin, StateMachine};
 use highwater_metadata::{Image, Partition};
 use highwater_wire::Uuid;
@@ -167,7 +167,7 @@ impl World {
             late: Vec::new(),
             complete: BTreeMap::new(),
         };
-        world.decide(&Request::Found { cluster_id: "cluster".into(), founder: None });
+        world.decide(&Request::Bootstrap { cluster_id: "cluster".into(), founder: None });
         world.restart(OWN, Restart::Clean);
         world.decide(&Request::BeginTerm { last_active: None });
         for broker in 2..=BROKERS {
@@ -251,7 +251,7 @@ impl World {
             lost,
             sole,
             page_cache_id: None,
-            knowledge: Knowledge::OWN,
+            knowledge: CapabilityLevel::OWN,
             master_keys: Vec::new(),
         };
         if broker == OWN {
@@ -404,7 +404,7 @@ impl World {
             lost: BTreeSet::new(),
             sole: BTreeSet::new(),
             page_cache_id: None,
-            knowledge: Knowledge::OWN,
+            knowledge: CapabilityLevel::OWN,
             master_keys: Vec::new(),
         };
         assert_ne!(self.register(&registration), 0, "a living broker has no rival");

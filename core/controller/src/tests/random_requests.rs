@@ -146,7 +146,7 @@ proptest! {
         for (number, step) in [(0, None), (1, None)].into_iter().chain(steps) {
             let request = match (number, step) {
                 (number, Some(step)) => request(step, number, &Arc::clone(host.machine().image())),
-                (0, None) => Request::Found { cluster_id: "c".into(), founder: None },
+                (0, None) => Request::Bootstrap { cluster_id: "c".into(), founder: None },
                 (_, None) => register(1, 1),
             };
             host.handle(&mut disk, Now::default(), request).unwrap();

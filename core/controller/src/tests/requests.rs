@@ -35,7 +35,7 @@ impl Harness {
     fn new(pairs: &[(&str, &str)]) -> Self {
         let config = BrokerConfig::from_pairs(pairs.iter().map(|(key, value)| (*key, *value, "the test"))).unwrap();
         let mut harness = Self { controller: Controller::new(Arc::new(config)), log: Vec::new(), asked: 0 };
-        harness.decide(&Request::Found { cluster_id: "cluster".into(), founder: None });
+        harness.decide(&Request::Bootstrap { cluster_id: "cluster".into(), founder: None });
         harness.register(1, 1);
         harness
     }

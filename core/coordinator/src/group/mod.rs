@@ -35,7 +35,7 @@ pub use event::{GroupEvent, Standing};
 use highwater_wire::Uuid;
 pub use known::KnownGroups;
 pub use machine::GroupCoordinator;
-pub use request::{Client, CommitKind, GroupAsk, GroupCall, GroupRequest, GroupResponse};
+pub use request::{Client, CommitKind, GroupCall, GroupClientRequest, GroupRequest, GroupResponse};
 
 /// A group's name.
 pub type GroupId = Arc<str>;

@@ -69,7 +69,7 @@ impl Client {
 
 /// A request as it comes from a client.
 #[derive(Debug)]
-pub struct GroupAsk {
+pub struct GroupClientRequest {
     /// The client.
     pub client: Client,
     /// Whether an earlier request of the client is still pending. If so, this one must see its effects.

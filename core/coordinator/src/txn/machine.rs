@@ -13,9 +13,7 @@ use highwater_wire::records::ControlType;
 use rpds::RedBlackTreeMapSync as Map;
 
 use super::TxnEvent;
-use super::{
-    PartitionNames, Status, TransactionalId, TxnAnswer, TxnCall, TxnRecord, TxnRequest, TxnResponse, TxnState,
-};
+use super::{PartitionNames, Status, TransactionalId, TxnCall, TxnRecord, TxnReply, TxnRequest, TxnResponse, TxnState};
 
 /// Decides about the transactional ids of one partition of `__transaction_state`.
 #[derive(Debug)]
@@ -96,18 +94,18 @@ impl TxnCoordinator {
     ) -> TxnResponse {
         let known = self.known.get(id).ok_or(ErrorCode::InvalidProducerIdMapping);
         let next = match *call {
-            TxnCall::Look => return Ok(TxnAnswer::Known(self.view())),
+            TxnCall::Look => return Ok(TxnReply::Known(self.view())),
             TxnCall::Verify { producer, ref partitions } => {
                 let state = known?;
                 state.admit(producer)?;
-                return Ok(TxnAnswer::Lacks(
+                return Ok(TxnReply::Lacks(
                     partitions.iter().filter(|partition| !state.partitions.contains(*partition)).collect(),
                 ));
             }
             TxnCall::Add { producer, ref partitions, bumps_epoch } => {
                 known?.admit(producer)?;
                 self.step(decision, now, id, known?.add(partitions, bumps_epoch, now.wall)?);
-                return Ok(TxnAnswer::Lacks(PartitionNames::default()));
+                return Ok(TxnReply::Lacks(PartitionNames::default()));
             }
             TxnCall::Init { timeout_ms, current, spare } => {
                 let fresh = TxnState::new(spare, timeout_ms, now.wall);
@@ -124,7 +122,7 @@ impl TxnCoordinator {
         let must_ask_again = matches!(call, TxnCall::Init { .. }) && next.status != Status::Empty;
         let producer = next.successor();
         self.step(decision, now, id, next);
-        if must_ask_again { Err(ErrorCode::ConcurrentTransactions) } else { Ok(TxnAnswer::Producer(producer)) }
+        if must_ask_again { Err(ErrorCode::ConcurrentTransactions) } else { Ok(TxnReply::Producer(producer)) }
     }
 
     /// Handles the earliest expired deadline: aborts the transaction, or expires the id.

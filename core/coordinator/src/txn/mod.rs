@@ -27,7 +27,7 @@ mod tests;
 pub use event::TxnEvent;
 pub use machine::{KnownTransactions, TxnCoordinator};
 pub use record::TxnRecord;
-pub use request::{TxnAnswer, TxnCall, TxnRequest, TxnResponse};
+pub use request::{TxnCall, TxnReply, TxnRequest, TxnResponse};
 pub use state::{PartitionNames, Status, TxnState};
 
 /// A producer's `transactional.id`.

@@ -64,11 +64,11 @@ pub enum TxnCall {
 }
 
 /// The result of a call.
-pub type TxnResponse = Result<TxnAnswer, ErrorCode>;
+pub type TxnResponse = Result<TxnReply, ErrorCode>;
 
 /// The response to a successful call.
 #[derive(Clone, Debug)]
-pub enum TxnAnswer {
+pub enum TxnReply {
     /// To `Init` and `End`: the producer's id and epoch from now on.
     Producer(Producer),
     /// To `Add` and `Verify`: the partitions that the transaction lacks.

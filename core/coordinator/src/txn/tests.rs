@@ -60,7 +60,7 @@ impl Script {
 
     fn call(&mut self, call: TxnCall) -> Result<Producer, ErrorCode> {
         match self.handle(&TxnRequest::Call(Origin::client(ShardId(1), Ticket(0)), "x".into(), call)).unwrap()? {
-            TxnAnswer::Producer(producer) => Ok(producer),
+            TxnReply::Producer(producer) => Ok(producer),
             _ => Ok(Producer::NONE),
         }
     }

@@ -195,7 +195,7 @@ impl BrokerConfig {
     }
 
     /// The keys that were set but are ignored.
-    pub fn without_effect(&self) -> impl Iterator<Item = &str> {
+    pub fn ignored_keys(&self) -> impl Iterator<Item = &str> {
         let is_ignored = |key: &&String| broker_key(key).is_some_and(|key| !key.has_effect);
         self.settings.keys().filter(is_ignored).map(String::as_str)
     }
@@ -644,7 +644,7 @@ mod tests {
         let config = BrokerConfig::from_pairs(pairs.map(|(key, value)| (key, value, "server.properties"))).unwrap();
         assert_eq!(config.controller_quorum_bootstrap_servers, []);
         assert_eq!([0, 1].map(|listener| config.is_internal(listener)), [false, true], "clients reach no private API");
-        assert_eq!(config.without_effect().collect::<Vec<_>>(), ["num.io.threads", "num.network.threads"]);
+        assert_eq!(config.ignored_keys().collect::<Vec<_>>(), ["num.io.threads", "num.network.threads"]);
     }
 
     #[test]

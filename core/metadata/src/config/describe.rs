@@ -6,7 +6,7 @@ use highwater_wire::describe_configs::{DescribeConfigsResourceResult, DescribeCo
 use super::Configs;
 use super::broker_keys::{broker_key, supported_keys};
 use super::group_keys::GROUP_KEYS;
-use super::ignored_keys::KEPT_KEYS;
+use super::ignored_keys::IGNORED_KEYS;
 use super::key::{Key, Update, Value};
 use super::layers::{Layers, Setting, Source, effective};
 use super::topic_keys::TOPIC_KEYS;
@@ -60,7 +60,7 @@ pub fn broker_rows(broker: &Layers<'_>, detail: Detail<'_>) -> Vec<DescribeConfi
     // Ignored keys are listed only if they are set.
     let is_set =
         |key: &&'static Key| broker.broker_settings(key).iter().any(|setting| setting.source != Source::Default);
-    let keys = supported_keys().chain(KEPT_KEYS.iter().filter(is_set)).filter(|key| detail.wants(key));
+    let keys = supported_keys().chain(IGNORED_KEYS.iter().filter(is_set)).filter(|key| detail.wants(key));
     keys.map(|key| row(key, &broker.broker_settings(key), detail)).collect()
 }
 

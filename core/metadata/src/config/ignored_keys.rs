@@ -7,7 +7,7 @@
 use super::key::{Check, Key, Kind, MAX_LONG};
 
 /// The keys, sorted by name.
-pub const KEPT_KEYS: &[Key] = &[
+pub const IGNORED_KEYS: &[Key] = &[
     dynamic("background.threads", "10", "How many threads do what is not urgent."),
     fixed("controller.quorum.append.linger.ms", "25", "How long the controller gathers records."),
     fixed("controller.quorum.election.backoff.max.ms", "1000", "How long a candidate waits after a lost election."),
@@ -94,8 +94,8 @@ mod tests {
 
     #[test]
     fn names_are_sorted_valid_and_in_one_table_only() {
-        assert!(KEPT_KEYS.is_sorted_by(|left, right| left.name < right.name));
-        for key in KEPT_KEYS {
+        assert!(IGNORED_KEYS.is_sorted_by(|left, right| left.name < right.name));
+        for key in IGNORED_KEYS {
             assert!(key.default.is_some_and(|default| key.parse(default).is_ok()), "{}", key.name);
             assert!(!key.has_effect && supported_keys().all(|other| other.name != key.name), "{}", key.name);
         }

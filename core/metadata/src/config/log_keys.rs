@@ -233,7 +233,7 @@ pub const LOG_KEYS: &[Key] = &[
         "log.write.ahead.bytes",
         Kind::Long,
         Some("33554432"),
-        Check::BetweenOr(16 * 1024, limits::WRITE_AHEAD_BYTES_MAX.cast_signed(), 0),
+        Check::BetweenOr(16 * 1024, limits::WAL_BYTES_MAX.cast_signed(), 0),
         "Highwater's own: the size of the file, one for each core, in which one write makes small batches of any number of \
          partitions durable. With 0 every partition's own file is synced.",
     )

@@ -44,7 +44,7 @@ pub use highwater_base::config::{
     Synonym, TLS_KEYS, TlsConfig, Update, Value,
 };
 use highwater_base::config::{error, key, reader};
-pub use ignored_keys::KEPT_KEYS;
+pub use ignored_keys::IGNORED_KEYS;
 pub use layers::{Layers, Setting, Source};
 pub use listener::Listener;
 pub use log_keys::LOG_KEYS;

@@ -3,7 +3,7 @@
 use highwater_base::ids::{BrokerId, Incarnation, Offset};
 use highwater_security::encryption::MasterKeyId;
 
-use crate::features::Knowledge;
+use crate::features::CapabilityLevel;
 use crate::record::{BrokerChangeRecord, BrokerRecord, Endpoint, Id, Record};
 
 /// A broker that has registered.
@@ -33,7 +33,7 @@ pub struct Broker {
     /// Identifies the period in which its page cache has lost nothing, if known.
     pub page_cache_id: Option<u128>,
     /// The capabilities of its version.
-    pub knowledge: Knowledge,
+    pub knowledge: CapabilityLevel,
     /// Its master keys, the preferred one first.
     pub master_keys: Vec<MasterKeyId>,
 }
@@ -52,7 +52,7 @@ impl Broker {
             stopping_since: record.stopping_since.map(Offset),
             is_drained: record.is_drained,
             page_cache_id: record.page_cache_id.map(Id::bits),
-            knowledge: Knowledge::from_code(record.knowledge),
+            knowledge: CapabilityLevel::from_code(record.knowledge),
             master_keys: record.master_keys.iter().copied().map(MasterKeyId).collect(),
         }
     }
@@ -66,7 +66,7 @@ impl Broker {
                 None => self.stopping_since,
             },
             is_drained: record.is_drained.unwrap_or(self.is_drained),
-            knowledge: record.knowledge.map_or(self.knowledge, Knowledge::from_code),
+            knowledge: record.knowledge.map_or(self.knowledge, CapabilityLevel::from_code),
             ..self.clone()
         }
     }

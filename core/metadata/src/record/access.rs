@@ -155,7 +155,7 @@ pub struct Token {
 
 impl Token {
     /// Whether a user may describe, renew and expire it.
-    pub fn is_in_care_of(&self, user: &str) -> bool {
+    pub fn is_manageable_by(&self, user: &str) -> bool {
         [&self.owner, &self.requester].into_iter().chain(&self.renewers).any(|known| known == user)
     }
 }

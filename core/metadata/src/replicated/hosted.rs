@@ -58,12 +58,12 @@ pub trait MachineLog {
     ///
     /// # Errors
     /// Nothing was appended, unless the error is an I/O error: then the log's tail is unknown.
-    fn append(&mut self, batch: &Bytes, now: Now) -> Result<Offset, Unwritten>;
+    fn append(&mut self, batch: &Bytes, now: Now) -> Result<Offset, AppendFailure>;
 }
 
 /// Why a decision was not appended.
 #[derive(Debug)]
-pub enum Unwritten {
+pub enum AppendFailure {
     /// It was rejected, temporarily or permanently.
     Refused(Refusal),
     /// A write failed, so the tail of the log is unknown.
@@ -164,9 +164,9 @@ impl<M: StateMachine> Hosted<M> {
     ///
     /// # Errors
     /// The decision was not appended. For a rejection, the error response has already been released.
-    pub fn handle(&mut self, log: &mut impl MachineLog, now: Now, request: &M::Request) -> Result<(), Unwritten> {
+    pub fn handle(&mut self, log: &mut impl MachineLog, now: Now, request: &M::Request) -> Result<(), AppendFailure> {
         let decided = self.decide(log, now, request);
-        if let Err(Unwritten::Refused(refusal)) = decided {
+        if let Err(AppendFailure::Refused(refusal)) = decided {
             self.refuse(request, refusal);
         }
         decided
@@ -219,9 +219,9 @@ impl<M: StateMachine> Hosted<M> {
         );
     }
 
-    fn decide(&mut self, log: &mut impl MachineLog, now: Now, request: &M::Request) -> Result<(), Unwritten> {
+    fn decide(&mut self, log: &mut impl MachineLog, now: Now, request: &M::Request) -> Result<(), AppendFailure> {
         if self.views.len() >= UNCOMMITTED_DECISIONS_MAX {
-            return Err(Unwritten::Refused(Refusal::Busy));
+            return Err(AppendFailure::Refused(Refusal::Busy));
         }
         let Decision { records, replies, soft } = self.machine.decide(now, request);
         self.is_checked.set(false);
@@ -246,7 +246,7 @@ impl<M: StateMachine> Hosted<M> {
         now: Now,
         records: &[M::Record],
         producer: Option<Producer>,
-    ) -> Result<(), Unwritten> {
+    ) -> Result<(), AppendFailure> {
         let mut batch = BatchBuilder::new(Compression::None);
         if let Some(Producer { id, epoch }) = producer {
             batch = batch.producer(id.0, epoch.0, 0).transactional();
@@ -322,7 +322,7 @@ impl<R: LogRecord> Replay<R> {
     }
 }
 
-impl From<AppendError> for Unwritten {
+impl From<AppendError> for AppendFailure {
     fn from(error: AppendError) -> Self {
         match error {
             AppendError::Full(_) => Self::Refused(Refusal::DiskFull),

@@ -12,7 +12,7 @@ use highwater_base::ids::{Offset, Producer, ProducerId, ShardId, Ticket};
 use highwater_base::time::Now;
 use highwater_base::time::{Instant, Reason};
 use highwater_wire::records::ControlType;
-pub use hosted::{Entry, Hosted, MachineLog, Replay, ReplayError, Unwritten};
+pub use hosted::{AppendFailure, Entry, Hosted, MachineLog, Replay, ReplayError};
 
 /// A deterministic state machine whose changes are records in a log.
 pub trait StateMachine {

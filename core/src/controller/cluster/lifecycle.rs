@@ -12,7 +12,7 @@ use crate::config::BrokerConfig;
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::ids::{BrokerId, Incarnation};
 use crate::metadata::Image;
-use crate::metadata::features::Knowledge;
+use crate::metadata::features::CapabilityLevel;
 use crate::planted::{self, Bug};
 use crate::time::Instant;
 
@@ -86,7 +86,7 @@ impl Lifecycle {
                 broker_epoch,
                 current_metadata_offset: image.offset().0,
                 want_shut_down: self.hands_over(image),
-                knowledge: Knowledge::OWN.code(),
+                knowledge: CapabilityLevel::OWN.code(),
                 ..Default::default()
             }),
         })

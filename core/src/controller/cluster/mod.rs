@@ -226,7 +226,7 @@ impl Cluster {
                 self.handle_unknown_sender(local, sender)?;
             }
             let node = BrokerId(request.sender_node_id);
-            out.events.push(Event::StrangerRefused { node, cluster_id: request.cluster_id });
+            out.events.push(Event::ForeignNodeRejected { node, cluster_id: request.cluster_id });
             return Ok(RaftMessagesResponse::default());
         }
         (self.last_sender, self.contacted_at) = (Some(sender), now.mono);
@@ -408,7 +408,7 @@ impl Cluster {
         if self.lifecycle.note_disk_wait(now.mono, wait) {
             let has_others = local.host.view().brokers().nth(1).is_some();
             let hangs = self.lifecycle.is_disk_hung();
-            out.events.push(if hangs { Event::DiskHangs { has_others } } else { Event::DiskAnswers });
+            out.events.push(if hangs { Event::DiskHangs { has_others } } else { Event::DiskResponsive });
         }
         let quorum = local.host.quorum();
         let may_go = quorum.leading_term().is_some() && !quorum.is_transferring();

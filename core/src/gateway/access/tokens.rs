@@ -40,13 +40,13 @@ fn visible(
     let config = context.config.access.tokens.as_ref().ok_or(ErrorCode::DelegationTokenAuthDisabled)?;
     let is_wanted = |token: &Token| {
         let has_it = |user: &TokenPrincipal| {
-            user.principal_type == Principal::USER_TYPE && token.is_in_care_of(&user.principal_name)
+            user.principal_type == Principal::USER_TYPE && token.is_manageable_by(&user.principal_name)
         };
         context.now.wall.0 <= token.expires_ms && request.owners.as_ref().is_none_or(|owners| owners.iter().any(has_it))
     };
     let may_see = |id: &str, token: &Token| {
         let owner = Principal::user(&token.owner).to_string();
-        token.is_in_care_of(requester)
+        token.is_manageable_by(requester)
             || context.may(Operation::Describe, Resource { kind: ResourceType::DelegationToken, name: id })
             || context.may(Operation::DescribeTokens, Resource { kind: ResourceType::User, name: &owner })
     };

@@ -170,8 +170,8 @@ impl Method {
         let stage = Stage::In { until: lifetime.map(|lifetime| now.mono + lifetime) };
         *session = Session { stage, admitted: Some((identity, self.mechanism)), requests: 0 };
         context.authenticator.deadlines.clear(id);
-        context.out.flow.push((id, Flow::LoggedIn));
-        let event = AccessEvent::LoggedIn { principal, peer: context.caller.peer, mechanism: self.mechanism };
+        context.out.flow.push((id, Flow::Authenticated));
+        let event = AccessEvent::Authenticated { principal, peer: context.caller.peer, mechanism: self.mechanism };
         context.out.events.push(Event::Access(event));
         Ok(lifetime)
     }

@@ -207,7 +207,7 @@ impl Authenticator {
             && let Some((ticket, check)) = self.checks.pop_first()
         {
             self.is_checking = true;
-            out.jobs.push((JobId(ticket.0), Job::CheckLogin(check)));
+            out.jobs.push((JobId(ticket.0), Job::CheckCredentials(check)));
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::gateway::call::{Context, Outcome};
 use crate::gateway::gather::Gather;
 use crate::ids::Producer;
 use crate::metadata::{OFFSETS_TOPIC, coordinator_index, coordinator_partition, is_internal};
-use crate::txn::{PartitionNames, TxnAnswer, TxnCall, TxnResponse};
+use crate::txn::{PartitionNames, TxnCall, TxnReply, TxnResponse};
 
 /// The first version in which brokers ask.
 const BROKERS_VERSION: i16 = 4;
@@ -86,7 +86,7 @@ pub(super) fn added(mut results: Vec<Adding>, answers: &[TxnResponse], version: 
         for topic in &mut result.topic_results {
             for row in topic.results_by_partition.iter_mut().filter(|row| row.partition_error_code == 0) {
                 row.partition_error_code = match answer {
-                    Ok(TxnAnswer::Lacks(lacking)) if lacking.contains((&topic.name, row.partition_index)) => {
+                    Ok(TxnReply::Lacks(lacking)) if lacking.contains((&topic.name, row.partition_index)) => {
                         ErrorCode::TransactionAbortable.code()
                     }
                     Ok(_) => ErrorCode::None.code(),

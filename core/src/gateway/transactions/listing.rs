@@ -14,7 +14,7 @@ use crate::gateway::call::Context;
 use crate::gateway::gather::Gather;
 use crate::metadata::TRANSACTIONS_TOPIC;
 use crate::pattern::Pattern;
-use crate::txn::{KnownTransactions, Status, TxnAnswer, TxnCall, TxnResponse, TxnState};
+use crate::txn::{KnownTransactions, Status, TxnCall, TxnReply, TxnResponse, TxnState};
 
 /// States that Kafka has names for, and never lists.
 const PASSING_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
@@ -124,7 +124,7 @@ fn select(
 
 fn known(answer: &TxnResponse) -> Result<&KnownTransactions, ErrorCode> {
     match answer {
-        Ok(TxnAnswer::Known(known)) => Ok(known),
+        Ok(TxnReply::Known(known)) => Ok(known),
         Ok(other) => unreachable!("not an answer to what was asked: {other:?}"),
         Err(code) => Err(*code),
     }

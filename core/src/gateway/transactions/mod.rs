@@ -20,7 +20,7 @@ use super::producer_ids;
 use crate::controller::ControllerResponse;
 use crate::ids::{Producer, ProducerId, Ticket};
 use crate::metadata::{TRANSACTIONS_TOPIC, coordinator_partition, features};
-use crate::txn::{TxnAnswer, TxnCall, TxnResponse, TxnState};
+use crate::txn::{TxnCall, TxnReply, TxnResponse, TxnState};
 
 /// The first version of InitProducerId that knows PRODUCER_FENCED.
 const INIT_FENCED_VERSION: i16 = 4;
@@ -115,7 +115,7 @@ impl TransactionsCall {
         };
         let answers: Vec<_> = self.answers.finish().into_iter().map(|answer| answer.map_err(known)).collect();
         let (error, producer) = match answers.first() {
-            Some(Ok(TxnAnswer::Producer(producer))) => (ErrorCode::None, *producer),
+            Some(Ok(TxnReply::Producer(producer))) => (ErrorCode::None, *producer),
             Some(Err(code)) => (*code, Producer::NONE),
             Some(Ok(_)) | None => (ErrorCode::None, Producer::NONE),
         };
@@ -149,7 +149,7 @@ impl TransactionsCall {
             (_, Err(code)) => return self.answers.set(0, Err(code)),
             (Asked::Init(request), Ok(Some(spare))) => {
                 let Some(id) = &request.transactional_id else {
-                    return self.answers.set(0, Ok(TxnAnswer::Producer(Producer::new(spare.0, 0))));
+                    return self.answers.set(0, Ok(TxnReply::Producer(Producer::new(spare.0, 0))));
                 };
                 let current = Some(Producer::new(request.producer_id, request.producer_epoch))
                     .filter(|current| *current != Producer::NONE);

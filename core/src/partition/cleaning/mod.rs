@@ -85,7 +85,7 @@ impl Cleaning {
             replica.log.note_time(now);
         }
         let removed = if decides { replica.apply_retention(disk, now) } else { replica.remove_deleted(disk) };
-        if replica.log.awaits_settling() {
+        if replica.log.awaits_flush() {
             replicas.lane.mark_dirty(id);
         }
         match removed {

@@ -9,7 +9,7 @@ use crate::ids::{BrokerId, Offset, PartitionId};
 use crate::outbox::Outbox;
 use crate::partition::replicas::Replicas;
 use crate::planted::{self, Bug};
-use crate::replicated::{Hosted, MachineLog, Unwritten};
+use crate::replicated::{AppendFailure, Hosted, MachineLog};
 use crate::time::Now;
 use crate::txn::TxnCoordinator;
 
@@ -55,7 +55,7 @@ impl MachineLog for Nowhere {
         self.0
     }
 
-    fn append(&mut self, batch: &Bytes, _: Now) -> Result<Offset, Unwritten> {
+    fn append(&mut self, batch: &Bytes, _: Now) -> Result<Offset, AppendFailure> {
         let records: i64 = Batches(batch.clone()).flatten().map(|(header, _)| i64::from(header.record_count)).sum();
         let base = self.0;
         self.0 = Offset(base.0 + records);

@@ -10,7 +10,7 @@ use super::{Coordinators, Host, HostedCoordinators, Hosting, respond};
 use crate::config::GroupConfig;
 use crate::disk::FileSlice;
 use crate::event::Event;
-use crate::group::{GroupAsk, GroupCall, GroupCoordinator, GroupRequest, GroupResponse, KnownGroups};
+use crate::group::{GroupCall, GroupClientRequest, GroupCoordinator, GroupRequest, GroupResponse, KnownGroups};
 use crate::ids::{Offset, PartitionId, Ticket};
 use crate::log::TransactionEnd;
 use crate::message::ShardMessage;
@@ -25,7 +25,7 @@ impl HostedCoordinators {
     pub(in crate::partition) fn group_request(
         &mut self,
         origin: Origin,
-        GroupAsk { client, call, .. }: GroupAsk,
+        GroupClientRequest { client, call, .. }: GroupClientRequest,
     ) -> GroupRequest {
         GroupRequest::Call { origin, entropy: self.entropy(), client, call }
     }

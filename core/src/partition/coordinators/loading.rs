@@ -12,7 +12,7 @@ use crate::log::ReadError;
 use crate::outbox::{Halt, Outbox};
 use crate::planted::{self, Bug};
 use crate::replicated::{Hosted, Replay, ReplayError};
-use crate::time::{Instant, Now, Wakefulness};
+use crate::time::{Instant, Now, PauseDetector};
 use crate::txn::TxnCoordinator;
 
 impl HostedCoordinators {
@@ -40,7 +40,7 @@ impl HostedCoordinators {
             image_is_new: false,
             image_retry_at: Instant(0),
             retry_at: Instant(0),
-            wakefulness: Wakefulness::default(),
+            pause_detector: PauseDetector::default(),
         };
         hosted.by_partition.insert(id, hosting);
         self.continue_loading::<M>(now, id, host, out);

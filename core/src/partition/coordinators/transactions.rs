@@ -24,7 +24,7 @@ use crate::metadata::{Image, TRANSACTIONS_TOPIC};
 use crate::outbox::{Job, Outbox};
 use crate::replicated::{Origin, StateMachine};
 use crate::time::{Instant, Now, Reason};
-use crate::txn::{KnownTransactions, TransactionalId, TxnAnswer, TxnCall, TxnCoordinator, TxnRequest, TxnResponse};
+use crate::txn::{KnownTransactions, TransactionalId, TxnCall, TxnCoordinator, TxnReply, TxnRequest, TxnResponse};
 
 /// The calls that wait for markers, the oldest first.
 #[derive(Default)]
@@ -183,7 +183,7 @@ impl Coordinator for TxnCoordinator {
     }
 
     fn read(view: &KnownTransactions, request: &TxnRequest) -> Option<TxnResponse> {
-        matches!(request, TxnRequest::Call(_, _, TxnCall::Look)).then(|| Ok(TxnAnswer::Known(view.clone())))
+        matches!(request, TxnRequest::Call(_, _, TxnCall::Look)).then(|| Ok(TxnReply::Known(view.clone())))
     }
 
     fn error_response(_: &TxnRequest, error: ErrorCode) -> TxnResponse {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use highwater_wire::ErrorCode;
 
-use crate::disk::{LogPath, is_refusal};
+use crate::disk::{LogPath, is_resource_exhausted};
 use crate::event::Event;
 use crate::ids::{Offset, PartitionId};
 use crate::log::OpenLogError;
@@ -211,7 +211,7 @@ impl Partitions {
                     self.begin_following(id, replica, out);
                 }
             }
-            Err(OpenLogError::Io { error, .. }) if is_refusal(&error) => {
+            Err(OpenLogError::Io { error, .. }) if is_resource_exhausted(&error) => {
                 self.replicas.unopened.insert(id, assignment);
                 self.replicas.report_disk_full(id, &error, out);
             }

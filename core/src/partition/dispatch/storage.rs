@@ -70,7 +70,7 @@ impl Partitions {
                 let (coordinators, mut host) = self.coordinators();
                 coordinators.handle_loaded::<GroupCoordinator>(now, job, loaded, &mut host, out);
             }
-            JobOutput::LoginChecked(_) => unreachable!("authentication jobs belong to the gateway"),
+            JobOutput::CredentialsChecked(_) => unreachable!("authentication jobs belong to the gateway"),
         }
     }
 

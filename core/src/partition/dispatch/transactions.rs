@@ -5,7 +5,7 @@
 
 use highwater_wire::{AddPartitionsToTxnResponse, AnyResponse, ErrorCode};
 
-use crate::group::GroupAsk;
+use crate::group::GroupClientRequest;
 use crate::ids::PartitionId;
 use crate::message::InTransaction;
 use crate::outbox::Outbox;
@@ -18,7 +18,14 @@ use crate::txn::{TransactionalId, TxnCall};
 
 impl Partitions {
     /// Handles a client's request to the group coordinator of a partition.
-    pub fn handle_group_request(&mut self, now: Now, origin: Origin, id: PartitionId, ask: GroupAsk, out: &mut Outbox) {
+    pub fn handle_group_request(
+        &mut self,
+        now: Now,
+        origin: Origin,
+        id: PartitionId,
+        ask: GroupClientRequest,
+        out: &mut Outbox,
+    ) {
         let must_wait = ask.is_behind;
         let request = self.coordinators.group_request(origin, ask);
         if let Some((producer, transaction)) = request.transaction() {

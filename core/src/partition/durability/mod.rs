@@ -18,14 +18,14 @@ pub(super) use wal::Wal;
 
 use super::replicas::Replicas;
 use super::{PartitionsConfig, earliest, halt_of};
-use crate::disk::is_refusal;
+use crate::disk::is_resource_exhausted;
 use crate::disk::reserve::DiskWithReserve;
 use crate::ids::{Offset, PartitionId, SyncToken};
 use crate::log::RecoveryPoints;
 use crate::outbox::{Halt, Outbox};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now, Reason};
-use crate::wal::Unfilled;
+use crate::wal::PreallocatingWal;
 
 /// See the [module](self).
 pub(super) struct Durability {
@@ -48,8 +48,8 @@ impl Durability {
     ) -> Result<Self, Halt> {
         let recovery_points =
             RecoveryPoints::open(disk, config.shard).map_err(|error| Halt::Damaged(error.to_string()))?;
-        let file =
-            (config.write_ahead_bytes > 0).then(|| Unfilled::new(config.shard, wal_salt, config.write_ahead_bytes));
+        let file = (config.write_ahead_bytes > 0)
+            .then(|| PreallocatingWal::new(config.shard, wal_salt, config.write_ahead_bytes));
         Ok(Self {
             wal: Wal::new(file),
             truncations: Truncations::default(),
@@ -116,7 +116,7 @@ impl Durability {
         for id in replicas.lane.take_dirty() {
             let Some((replica, disk)) = replicas.on_disk(id) else { continue };
             if !self.truncations.contains(id) {
-                points.push((id, replica.log.settled_offset()));
+                points.push((id, replica.log.flushed_offset()));
             }
             let Some(mut dirty) = replica.log.dirty(disk) else { continue };
             files.append(&mut dirty.files);
@@ -125,7 +125,7 @@ impl Durability {
         }
         // The recovery point of a log is lowered before the log is truncated.
         for (id, limit) in self.truncations.recovery_point_limits() {
-            let flushed = replicas.get_mut(id).map_or(limit, |replica| replica.log.settled_offset());
+            let flushed = replicas.get_mut(id).map_or(limit, |replica| replica.log.flushed_offset());
             points.push((id, limit.min(flushed)));
         }
         match self.record_points(&points, &mut replicas.disk, out) {
@@ -148,7 +148,7 @@ impl Durability {
         out: &mut Outbox,
     ) -> bool {
         let Err(error) = self.recovery_points.record(disk, points) else { return true };
-        if !is_refusal(&error) {
+        if !is_resource_exhausted(&error) {
             out.halt(halt_of("cannot write", "the recovery points", error));
         }
         false
@@ -157,7 +157,7 @@ impl Durability {
     /// Records that a completed fsync covers a log up to `offset`.
     pub(super) fn mark_synced(&self, id: PartitionId, offset: Offset, replicas: &mut Replicas) {
         let Some(replica) = replicas.get_mut(id) else { return };
-        let before = replica.log.settled_offset();
+        let before = replica.log.flushed_offset();
         replica.log.mark_synced(offset);
         if before == Offset(0) && offset > before && !self.truncations.contains(id) {
             // The log now has data to lose. Another fsync records a recovery point, by which a loss can be detected.
@@ -169,7 +169,7 @@ impl Durability {
     pub(super) fn handle_synced(&mut self, token: SyncToken, replicas: &mut Replicas, out: &mut Outbox) {
         if let Some((mut synced, flush)) = self.wal.handle_synced(token, &mut replicas.disk, out) {
             synced.retain(|id| !self.truncations.contains(*id));
-            let point = |id| Some((id, replicas.get_mut(id)?.log.settled_offset()));
+            let point = |id| Some((id, replicas.get_mut(id)?.log.flushed_offset()));
             let points: Vec<_> = synced.into_iter().filter_map(point).collect();
             self.record_points(&points, &mut replicas.disk, out);
             self.wal.continue_flush(flush, &mut replicas.lane);

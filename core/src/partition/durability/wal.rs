@@ -18,10 +18,10 @@ use std::io;
 
 use super::SyncLane;
 use crate::disk::reserve::DiskWithReserve;
-use crate::disk::{Disk, is_refusal};
+use crate::disk::{Disk, is_resource_exhausted};
 use crate::event::Event;
 use crate::ids::{PartitionId, SyncToken};
-use crate::limits::{SETTLED_FILE_BYTES, SETTLED_LOG_BYTES, SETTLED_PORTION_BYTES, WRITE_AHEAD_TAIL_BYTES_MAX};
+use crate::limits::{FLUSH_FILE_COST_BYTES, FLUSH_LOG_BYTES, FLUSH_PORTION_BYTES, WAL_TAIL_BYTES_MAX};
 use crate::log::Tail;
 use crate::measure::Histogram;
 use crate::outbox::{Outbox, SyncRequest};
@@ -29,7 +29,7 @@ use crate::partition::halt_of;
 use crate::partition::replicas::Replicas;
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Reason};
-use crate::wal::{DIRECTORY, Place, Ring, Unfilled};
+use crate::wal::{DIRECTORY, Place, PreallocatingWal, WalFile};
 
 /// A shard's WAL, and the appends that wait for it.
 #[derive(Default)]
@@ -37,10 +37,10 @@ pub(in crate::partition) struct Wal {
     /// Whether appends may use the WAL: from the end of recovery until shutdown begins.
     is_enabled: bool,
     /// The file while it is being preallocated. `None` afterwards, and if the WAL is configured off.
-    unfilled: Option<Unfilled>,
+    unfilled: Option<PreallocatingWal>,
     /// Whether an append since the last fsync would have used the WAL, had the file been ready.
     is_wanted: bool,
-    file: Option<Ring>,
+    file: Option<WalFile>,
     /// The logs that wait for the next WAL write.
     appended: BTreeSet<PartitionId>,
     /// Bytes that each log has put in the WAL since it was last scheduled for a flush.
@@ -68,7 +68,7 @@ struct FlushStep {
 }
 
 impl Wal {
-    pub(super) fn new(unfilled: Option<Unfilled>) -> Self {
+    pub(super) fn new(unfilled: Option<PreallocatingWal>) -> Self {
         Self { unfilled, ..Self::default() }
     }
 
@@ -99,24 +99,24 @@ impl Wal {
 
     /// A WAL write is never delayed: it groups the appends that arrived while the previous one ran.
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
-        let is_due = |file: &Ring| !file.is_writing() && (!self.appended.is_empty() || file.has_news());
+        let is_due = |file: &WalFile| !file.is_writing() && (!self.appended.is_empty() || file.has_metadata_to_write());
         self.file.as_ref().is_some_and(is_due).then_some((Instant(0), "round"))
     }
 
     /// Whether no WAL write is due or in flight.
     pub(in crate::partition) fn is_idle(&self) -> bool {
-        self.poll_timeout().is_none() && !self.file.as_ref().is_some_and(Ring::is_writing)
+        self.poll_timeout().is_none() && !self.file.as_ref().is_some_and(WalFile::is_writing)
     }
 
     pub(in crate::partition) fn check(&self, is_ready: bool) {
         assert_eq!(self.is_enabled, is_ready, "the WAL takes appends exactly while the shard is ready");
-        self.file.iter().for_each(Ring::check);
+        self.file.iter().for_each(WalFile::check);
     }
 
     /// Adds a log's new data to the next WAL write. Returns false if an fsync must make it durable instead.
     pub(in crate::partition) fn maybe_append(&mut self, id: PartitionId, replicas: &mut Replicas) -> bool {
         let len = replicas.get_mut(id).and_then(|replica| replica.log.tail_len());
-        if !self.is_enabled || len.is_none_or(|len| len > WRITE_AHEAD_TAIL_BYTES_MAX) {
+        if !self.is_enabled || len.is_none_or(|len| len > WAL_TAIL_BYTES_MAX) {
             return false;
         }
         self.is_wanted = self.file.is_none();
@@ -153,9 +153,9 @@ impl Wal {
                 None => replicas.lane.mark_awaited(id),
             }
         }
-        match file.begin_round(&replicas.disk, &mut tails) {
+        match file.begin_write(&replicas.disk, &mut tails) {
             Ok(write) => out.overwrites.extend(write),
-            Err(error) if is_refusal(&error) => {}
+            Err(error) if is_resource_exhausted(&error) => {}
             Err(error) => return out.halt(halt_of("cannot read the appended data for", DIRECTORY, error)),
         }
         tails.into_iter().for_each(|(id, _)| replicas.lane.mark_awaited(id));
@@ -167,16 +167,16 @@ impl Wal {
     /// Completes the WAL write in flight. Each returned tail must be passed to [`Self::mark_written`].
     pub(in crate::partition) fn complete_write(&mut self, now: Instant) -> Vec<(PartitionId, Tail)> {
         self.latencies.note(now - self.submitted_at);
-        self.file.as_mut().expect("a WAL write needs a WAL file").end_round()
+        self.file.as_mut().expect("a WAL write needs a WAL file").end_write()
     }
 
     /// Records that a log's tail is durable in the WAL.
     pub(in crate::partition) fn mark_written(&mut self, id: PartitionId, tail: &Tail, replicas: &mut Replicas) {
         let Some(replica) = replicas.get_mut(id) else { return };
-        replica.log.mark_written_ahead(tail);
+        replica.log.mark_durable_in_wal(tail);
         let unflushed = self.unflushed_bytes.entry(id).or_default();
         *unflushed += u64::from(tail.len);
-        if *unflushed >= SETTLED_LOG_BYTES {
+        if *unflushed >= FLUSH_LOG_BYTES {
             self.unflushed_bytes.remove(&id);
             replicas.lane.mark_dirty(id);
         }
@@ -193,8 +193,8 @@ impl Wal {
     /// Makes the next fsync cover another portion of the logs, and the recovery points of the previous portion.
     pub(super) fn continue_flush(&mut self, mut rest: Flush, lane: &mut SyncLane) {
         let (mut synced, mut bytes) = (Vec::new(), 0);
-        while let Some(id) = rest.unsynced.pop_if(|_| bytes < SETTLED_PORTION_BYTES) {
-            bytes += SETTLED_FILE_BYTES + self.unflushed_bytes.remove(&id).unwrap_or(0);
+        while let Some(id) = rest.unsynced.pop_if(|_| bytes < FLUSH_PORTION_BYTES) {
+            bytes += FLUSH_FILE_COST_BYTES + self.unflushed_bytes.remove(&id).unwrap_or(0);
             lane.mark_dirty(id);
             synced.push(id);
         }
@@ -206,7 +206,7 @@ impl Wal {
         let is_wanted = std::mem::take(&mut self.is_wanted);
         let Some(unfilled) = self.unfilled.as_mut().filter(|_| is_wanted) else { return };
         match disk.growing(|disk| unfilled.fill(disk, sync)) {
-            Err(error) if !is_refusal(&error) => out.halt(halt_of("cannot write to", DIRECTORY, error)),
+            Err(error) if !is_resource_exhausted(&error) => out.halt(halt_of("cannot write to", DIRECTORY, error)),
             Ok(()) | Err(_) => {}
         }
     }
@@ -220,8 +220,8 @@ impl Wal {
         out: &mut Outbox,
     ) -> Option<(Vec<PartitionId>, Flush)> {
         if let Some(filled) = self.unfilled.take_if(|unfilled| unfilled.is_whole()) {
-            self.file = Some(filled.into_ring(disk));
-            out.events.push(Event::WritesAhead);
+            self.file = Some(filled.into_wal(disk));
+            out.events.push(Event::WalReady);
         }
         let FlushStep { rest, synced, .. } = self.flushing.take_if(|step| step.awaited == token)?;
         if synced.is_empty() {
@@ -234,7 +234,7 @@ impl Wal {
     /// Deletes the WAL file. All its data must be fsynced in the segments.
     pub(in crate::partition) fn remove(&mut self, disk: &mut DiskWithReserve, out: &mut Outbox) {
         let Self { unfilled, file, .. } = std::mem::take(self);
-        let path = file.as_ref().map(Ring::path).or_else(|| unfilled.as_ref()?.path());
+        let path = file.as_ref().map(WalFile::path).or_else(|| unfilled.as_ref()?.path());
         if let Some(Err(error)) = path.map(|path| disk.remove(path)) {
             out.halt(halt_of("cannot remove from", DIRECTORY, error));
         }

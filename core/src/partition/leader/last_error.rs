@@ -7,8 +7,8 @@
 
 use highwater_wire::ErrorCode;
 
-use crate::limits::SETBACK_MEMORY;
-use crate::message::ProduceRefusal;
+use crate::limits::RETRIABLE_ERROR_MEMORY;
+use crate::message::ProduceRejection;
 use crate::time::Instant;
 
 /// A leader's last retriable append error, and until when sequence gaps are attributed to it.
@@ -17,13 +17,13 @@ pub(in crate::partition) struct LastRetriableError(Option<(ErrorCode, Instant)>)
 
 impl LastRetriableError {
     /// Records a retriable error, or replaces a sequence error with the recorded one.
-    pub(in crate::partition) fn review(&mut self, now: Instant, rejection: &mut ProduceRefusal) {
+    pub(in crate::partition) fn review(&mut self, now: Instant, rejection: &mut ProduceRejection) {
         match (rejection.code, self.0) {
             (ErrorCode::KafkaStorageError | ErrorCode::NotEnoughReplicas, _) => {
-                self.0 = Some((rejection.code, now + SETBACK_MEMORY));
+                self.0 = Some((rejection.code, now + RETRIABLE_ERROR_MEMORY));
             }
             (ErrorCode::OutOfOrderSequenceNumber, Some((code, until))) if now < until => {
-                *rejection = ProduceRefusal { log_start_offset: rejection.log_start_offset, ..code.into() };
+                *rejection = ProduceRejection { log_start_offset: rejection.log_start_offset, ..code.into() };
             }
             _ => {}
         }

@@ -12,7 +12,7 @@ use crate::event::Event;
 use crate::ids::{LeaderEpoch, Offset, PartitionId, TopicId};
 use crate::log::{AppendError, TransactionEnd};
 use crate::measure::Traffic;
-use crate::message::{Acks, ProduceRefusal, Produced};
+use crate::message::{Acks, ProduceRejection, Produced};
 use crate::outbox::Outbox;
 use crate::partition::durability::Wal;
 use crate::partition::leader::{Acceptance, AppendRejection};
@@ -49,7 +49,7 @@ impl Appender {
         wal: &mut Wal,
         traffic: &mut BTreeMap<TopicId, Traffic>,
         out: &mut Outbox,
-    ) -> Result<Option<Produced>, ProduceRefusal> {
+    ) -> Result<Option<Produced>, ProduceRejection> {
         let Batch { partition: id, bytes, acks, waiter } = batch;
         let Some(leader) = replicas.leaders.get_mut(&id) else { return Err(replicas.absent(id).into()) };
         if out.halt.is_some() {
@@ -115,7 +115,7 @@ pub(in crate::partition) fn finish_append(
     replicas: &mut Replicas,
     wal: &mut Wal,
     out: &mut Outbox,
-) -> Result<Option<Produced>, ProduceRefusal> {
+) -> Result<Option<Produced>, ProduceRejection> {
     match accepted {
         Ok(accepted) => {
             if let Some(base_offset) = accepted.rolled {
@@ -138,11 +138,11 @@ pub(in crate::partition) fn finish_append(
 ///
 /// # Errors
 /// The cause is an I/O error, whose details are not for the client.
-fn rejection(rejected: AppendRejection, log_start: Offset) -> Result<ProduceRefusal, io::Error> {
+fn rejection(rejected: AppendRejection, log_start: Offset) -> Result<ProduceRejection, io::Error> {
     let log_start_offset = Some(log_start);
     let error = match rejected {
         AppendRejection::NotEnoughReplicas => {
-            return Ok(ProduceRefusal { log_start_offset, ..ErrorCode::NotEnoughReplicas.into() });
+            return Ok(ProduceRejection { log_start_offset, ..ErrorCode::NotEnoughReplicas.into() });
         }
         AppendRejection::Log(error) => error,
     };
@@ -171,5 +171,5 @@ fn rejection(rejected: AppendRejection, log_start: Offset) -> Result<ProduceRefu
         AppendError::CoordinatorFenced(message) => (ErrorCode::TransactionCoordinatorFenced, message, Vec::new()),
         AppendError::Full(error) | AppendError::Io(error) => return Err(error),
     };
-    Ok(ProduceRefusal { code, message: Some(message), records, log_start_offset })
+    Ok(ProduceRejection { code, message: Some(message), records, log_start_offset })
 }

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_wire::ErrorCode;
 
 use super::{Caller, respond};
-use crate::message::{PartitionResponse, ProduceOutcome, ProduceRefusal, Produced};
+use crate::message::{PartitionResponse, ProduceOutcome, ProduceRejection, Produced};
 use crate::outbox::Outbox;
 use crate::partition::leader::Parked;
 use crate::time::Instant;
@@ -116,7 +116,7 @@ impl Produces {
         if let Some(at) = pending.deadline {
             self.deadlines.remove(&(at, id));
         }
-        let timed_out = || Err(ProduceRefusal::from(ErrorCode::RequestTimedOut));
+        let timed_out = || Err(ProduceRejection::from(ErrorCode::RequestTimedOut));
         let timed = |batch: Produced| Produced { written_at: batch.written_at.max(pending.written_at), ..batch };
         let outcomes =
             pending.outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(timed_out).map(timed)).collect();

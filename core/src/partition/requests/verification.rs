@@ -20,8 +20,8 @@ use super::ProduceId;
 use crate::group::GroupRequest;
 use crate::ids::{BrokerId, LeaderEpoch, PartitionId, Producer};
 use crate::limits::UNVERIFIED_WRITES_MAX;
-use crate::log::{ProducerStanding, TransactionEnd};
-use crate::message::{Acks, InTransaction, ProduceRefusal};
+use crate::log::{ProducerTxnStatus, TransactionEnd};
+use crate::message::{Acks, InTransaction, ProduceRejection};
 use crate::metadata::{Image, TRANSACTIONS_TOPIC, coordinator_partition};
 use crate::partition::replicas::Replicas;
 use crate::partition::{TxnRpc, TxnRpcPurpose};
@@ -89,7 +89,7 @@ impl Verifications {
     ) -> Option<(TxnWrite, Result<(), ErrorCode>)> {
         let verdict = match standing(key, replicas) {
             Err(code) => Err(code),
-            Ok(ProducerStanding::InTransaction) if !self.waiting.contains_key(&key) => Ok(()),
+            Ok(ProducerTxnStatus::InTransaction) if !self.waiting.contains_key(&key) => Ok(()),
             Ok(_) if !transaction.adds_partition && planted::is(Bug::ProduceUnverified) => Ok(()),
             Ok(_) if self.writes >= UNVERIFIED_WRITES_MAX || is_stopping => Err(TRY_AGAIN),
             Ok(_) => {
@@ -125,7 +125,7 @@ impl Verifications {
         let verdict = standing(key, replicas).and(verdict(code));
         let is_valid = replicas.leaders.get(&id).map(|leader| leader.state().leader_epoch) == valid_in;
         let verdict = verdict.and(if is_valid { Ok(()) } else { Err(TRY_AGAIN) });
-        if verification.transaction.adds_partition && standing(key, replicas) == Ok(ProducerStanding::Unknown) {
+        if verification.transaction.adds_partition && standing(key, replicas) == Ok(ProducerTxnStatus::Unknown) {
             // Such a producer starts each transaction at sequence 0.
             self.record_rejected(key, 0);
         }
@@ -140,7 +140,7 @@ impl Verifications {
 
     /// Whether the log has no state for the producer, so that it would accept any sequence number.
     pub(in crate::partition) fn is_unknown(key: WriterKey, replicas: &Replicas) -> bool {
-        standing(key, replicas) == Ok(ProducerStanding::Unknown)
+        standing(key, replicas) == Ok(ProducerTxnStatus::Unknown)
     }
 
     /// Checks whether a batch with this verdict may be appended.
@@ -154,11 +154,11 @@ impl Verifications {
         verdict: Result<(), ErrorCode>,
         is_unknown: bool,
         replicas: &Replicas,
-    ) -> Result<(), ProduceRefusal> {
+    ) -> Result<(), ProduceRejection> {
         verdict.map_err(rejection)?;
         if is_unknown && self.first_rejected.get(&key).is_some_and(|first| *first < sequence) {
             let log_start_offset = Some(replicas.leaders[&key.0].replica.log.start_offset());
-            return Err(ProduceRefusal { log_start_offset, ..ErrorCode::OutOfOrderSequenceNumber.into() });
+            return Err(ProduceRejection { log_start_offset, ..ErrorCode::OutOfOrderSequenceNumber.into() });
         }
         Ok(())
     }
@@ -217,9 +217,9 @@ impl Verification {
     }
 }
 
-fn standing((id, producer): WriterKey, replicas: &Replicas) -> Result<ProducerStanding, ErrorCode> {
-    let standing = replicas.leader(id)?.replica.log.standing_of(producer);
-    if standing == ProducerStanding::Fenced { Err(ErrorCode::InvalidProducerEpoch) } else { Ok(standing) }
+fn standing((id, producer): WriterKey, replicas: &Replicas) -> Result<ProducerTxnStatus, ErrorCode> {
+    let standing = replicas.leader(id)?.replica.log.txn_status_of(producer);
+    if standing == ProducerTxnStatus::Fenced { Err(ErrorCode::InvalidProducerEpoch) } else { Ok(standing) }
 }
 
 fn name_of(id: PartitionId, replicas: &Replicas) -> Option<(&str, i32)> {
@@ -254,11 +254,11 @@ fn verdict(code: Option<i16>) -> Result<(), ErrorCode> {
     }
 }
 
-fn rejection(code: ErrorCode) -> ProduceRefusal {
+fn rejection(code: ErrorCode) -> ProduceRejection {
     let message = match code {
         TRY_AGAIN => "the transaction's coordinator cannot tell now whether it has this partition",
         ErrorCode::TransactionAbortable => "the partition is in no transaction of the producer's",
         _ => return code.into(),
     };
-    ProduceRefusal { message: Some(message.to_owned()), ..code.into() }
+    ProduceRejection { message: Some(message.to_owned()), ..code.into() }
 }

@@ -23,7 +23,7 @@ fn a_connection_acts_as_the_user_that_it_has_logged_in_as() {
     for (mechanism, user, topics) in [(SCRAM, "root", 1), (Mechanism::Plain, "root", 1), (SCRAM, "alice", 0)] {
         world.connect(1, Some("CN=root"));
         assert_eq!(world.log_in(&login(mechanism, user, "secret")).unwrap().session_lifetime_ms, 0);
-        assert_eq!((world.visible_topics().len(), &world.flow[..]), (topics, &[Flow::LoggedIn][..]));
+        assert_eq!((world.visible_topics().len(), &world.flow[..]), (topics, &[Flow::Authenticated][..]));
     }
 }
 
@@ -50,7 +50,9 @@ fn a_failure_is_told_late_and_only_the_operator_hears_why() {
         assert!(world.answers.is_empty() && world.closed().is_none());
         world.advance(Duration::from_millis(1));
         told.extend(world.answers.pop());
-        let Some(AccessEvent::KeptOut { reason, .. }) = world.access_events().pop() else { panic!("no event") };
+        let Some(AccessEvent::AuthenticationFailed { reason, .. }) = world.access_events().pop() else {
+            panic!("no event")
+        };
         assert!(reason.to_string().contains(why) && world.closed().is_some(), "{reason}");
     }
     let [AnyResponse::SaslAuthenticate(first), AnyResponse::SaslAuthenticate(second)] = &told[..] else {
@@ -85,7 +87,7 @@ fn passwords_are_checked_one_at_a_time_and_not_for_those_who_have_left() {
         world.handle(Input::JobDone { job, output: work.run().into() });
         checked += 1;
     }
-    assert_eq!((checked, &world.flow[..]), (2, &[Flow::LoggedIn][..]));
+    assert_eq!((checked, &world.flow[..]), (2, &[Flow::Authenticated][..]));
 }
 
 #[test]

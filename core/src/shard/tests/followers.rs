@@ -10,7 +10,7 @@ use crate::limits::WATERMARK_LINGER;
 fn world(pairs: &[(&str, &str)]) -> World {
     let listeners = ("listeners", "PLAINTEXT://127.0.0.1:9092,INTERNAL://127.0.0.1:9093");
     let mut world = World::with(MemoryDisk::new(), &[pairs, &[listeners]].concat());
-    world.controller_decides(Request::Found { cluster_id: "test".to_owned(), founder: None });
+    world.controller_decides(Request::Bootstrap { cluster_id: "test".to_owned(), founder: None });
     world.start();
     world.create_topic("t", 1);
     world.append(0, &["first"]);

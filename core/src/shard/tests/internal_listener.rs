@@ -8,7 +8,7 @@ const PEER: ConnectionId = ConnectionId(2);
 fn world() -> World {
     let listeners = "PLAINTEXT://127.0.0.1:9092,INTERNAL://127.0.0.1:9093";
     let mut world = World::with(MemoryDisk::new(), &[("listeners", listeners)]);
-    world.controller_decides(Request::Found { cluster_id: "test".to_owned(), founder: None });
+    world.controller_decides(Request::Bootstrap { cluster_id: "test".to_owned(), founder: None });
     world.start();
     let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);
     world.handle(Input::Connection(PEER, ConnectionInput::Opened { listener: 1, peer, certificate: None }));

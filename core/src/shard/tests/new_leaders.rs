@@ -72,7 +72,7 @@ fn a_consumer_at_the_wrong_broker_is_told_who_leads() {
 
 /// Requests the leader of a topic's first partition while broker 2 is suspected.
 fn ask_while_suspected(world: &mut World, topic: &str) {
-    world.handle(Input::Shard(SHARD, ShardMessage::Doubted(BrokerId(2))));
+    world.handle(Input::Shard(SHARD, ShardMessage::Suspected(BrokerId(2))));
     let topics = Some(vec![MetadataRequestTopic { name: Some(topic.to_owned()), ..Default::default() }]);
     world.send(MetadataRequest { topics, ..Default::default() }, 12);
 }
@@ -100,8 +100,8 @@ fn metadata_wait_for_the_word_on_a_leader_whose_connection_broke() {
 fn a_suspected_leader_that_is_alive_is_returned_when_the_wait_ends() {
     let mut world = world();
     ask_while_suspected(&mut world, "far");
-    world.advance(crate::limits::LEADER_DOUBT_MAX / 2);
+    world.advance(crate::limits::SUSPECTED_LEADER_WAIT_MAX / 2);
     ask_while_suspected(&mut world, "far");
-    world.advance(crate::limits::LEADER_DOUBT_MAX / 2);
+    world.advance(crate::limits::SUSPECTED_LEADER_WAIT_MAX / 2);
     assert_eq!([told_leader(&mut world), told_leader(&mut world)], [Some(2); 2]);
 }

@@ -31,7 +31,7 @@ impl World {
             ("transaction.state.log.num.partitions", "1"),
         ];
         let mut world = Self::with(MemoryDisk::new(), &[&pairs, more].concat());
-        world.controller_decides(Request::Found { cluster_id: "test".to_owned(), founder: None });
+        world.controller_decides(Request::Bootstrap { cluster_id: "test".to_owned(), founder: None });
         world.start();
         world.be("root");
         world.create_topic("t", 2);

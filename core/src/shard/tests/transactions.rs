@@ -9,7 +9,7 @@ use highwater_wire::{
 use super::groups::{commit, fetched};
 use super::*;
 use crate::ids::{BrokerId, Ticket};
-use crate::metadata::features::Knowledge;
+use crate::metadata::features::CapabilityLevel;
 
 fn find(world: &mut World) -> i16 {
     let request = FindCoordinatorRequest {
@@ -123,14 +123,18 @@ fn transactions_are_refused_for_good_until_the_last_broker_is_upgraded() {
     let own = Registration::new(world.controller.image().broker_config(), Incarnation(9), 9);
     world.controller_decides(Request::Register(Registration {
         broker: BrokerId(2),
-        knowledge: Knowledge::Basics,
+        knowledge: CapabilityLevel::Basics,
         ..own
     }));
     world.publish();
     assert_eq!((level(&mut world), find(&mut world)), (None, ErrorCode::UnsupportedVersion.code()));
     let broker_epoch = world.controller.image().broker(BrokerId(2)).unwrap().epoch;
-    let heartbeat =
-        BrokerHeartbeatRequest { broker_id: 2, broker_epoch, knowledge: Knowledge::OWN.code(), ..Default::default() };
+    let heartbeat = BrokerHeartbeatRequest {
+        broker_id: 2,
+        broker_epoch,
+        knowledge: CapabilityLevel::OWN.code(),
+        ..Default::default()
+    };
     world.answer_as_controller(Asker::Gateway(Ticket(u64::MAX)), ControllerRequest::BrokerHeartbeat(heartbeat));
     assert_eq!(level(&mut world), Some(2));
 }

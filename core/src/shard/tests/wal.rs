@@ -5,15 +5,15 @@ use super::*;
 /// A broker whose WAL of eight blocks is preallocated, with two records in each partition of `t`.
 fn world() -> World {
     let mut world = World::with(MemoryDisk::new(), &[("log.write.ahead.bytes", "32768")]);
-    world.controller_decides(Request::Found { cluster_id: "test".to_owned(), founder: None });
+    world.controller_decides(Request::Bootstrap { cluster_id: "test".to_owned(), founder: None });
     world.start();
     world.create_topic("t", 2);
     [0, 1, 0].into_iter().for_each(|partition| world.append(partition, &["first"]));
-    assert!(world.events.contains(&Event::WritesAhead));
+    assert!(world.events.contains(&Event::WalReady));
     world
 }
 
-fn end_round(world: &mut World) {
+fn end_write(world: &mut World) {
     assert_eq!(std::mem::take(&mut world.out.overwrites).len(), 1);
     world.handle(Input::Overwritten(Ok(())));
 }
@@ -23,9 +23,9 @@ fn one_wal_write_acknowledges_all_partitions_and_no_file_is_synced() {
     let mut world = world();
     [0, 1, 0].into_iter().for_each(|partition| world.send(produce(-1, "t", partition, batch(&["a"])), 12));
     assert!(world.answers.is_empty(), "nothing is acknowledged before it is durable");
-    end_round(&mut world);
+    end_write(&mut world);
     assert_eq!(world.produced().len(), 1);
-    end_round(&mut world);
+    end_write(&mut world);
     assert_eq!(world.produced().len(), 2, "what came during the first round shares the second");
     assert!(world.out.syncs.is_empty() && world.out.overwrites.is_empty());
 }
@@ -35,7 +35,7 @@ fn a_large_batch_is_synced_in_its_own_file_and_keeps_no_small_one_waiting() {
     let mut world = world();
     world.send(produce(-1, "t", 1, batch(&["small"])), 12);
     world.send(produce(-1, "t", 0, batch(&[&"large".repeat(100_000)])), 12);
-    end_round(&mut world);
+    end_write(&mut world);
     assert_eq!((world.produced().len(), world.out.overwrites.len()), (1, 0));
     world.sync_all();
     assert_eq!(world.produced().len(), 1);
@@ -47,17 +47,17 @@ fn a_full_wal_falls_back_to_segment_syncs_until_it_has_space() {
     let send = |world: &mut World| world.send(produce(-1, "t", 0, batch(&["a"])), 12);
     for _ in 0..7 {
         send(&mut world);
-        end_round(&mut world);
+        end_write(&mut world);
     }
     send(&mut world);
     assert_eq!((world.produced().len(), world.out.overwrites.len()), (7, 0));
     world.sync_all();
     assert_eq!(world.produced().len(), 1);
     while !world.out.overwrites.is_empty() {
-        end_round(&mut world);
+        end_write(&mut world);
     }
     send(&mut world);
-    end_round(&mut world);
+    end_write(&mut world);
     assert_eq!(world.produced().len(), 1);
 }
 
@@ -82,7 +82,7 @@ fn a_slow_request_says_where_its_time_went_and_tells_a_client_that_asks() {
     world.shard.note_handled(world.now.mono + log);
     world.shard.note_handled(world.now.mono + 2 * log);
     world.advance(log + sync);
-    end_round(&mut world);
+    end_write(&mut world);
     let parts = Some(crate::measure::Parts { read, log, sync, ..Default::default() });
     let slow =
         Event::SlowRequest { api: ApiKey::Produce, client_id: "test".to_owned(), took: read + log + sync, parts };
@@ -90,6 +90,6 @@ fn a_slow_request_says_where_its_time_went_and_tells_a_client_that_asks() {
     assert_eq!(world.produced()[0].parts_us, [200_000, 0, 30_000, 900_000, 0]);
 
     world.send(produce(1, "t", 0, batch(&["b"])), 12);
-    end_round(&mut world);
+    end_write(&mut world);
     assert_eq!(world.produced()[0].parts_us, [0; 0], "Kafka's clients get Kafka's answer");
 }

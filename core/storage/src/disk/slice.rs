@@ -18,7 +18,7 @@ pub struct FileSlice {
     /// How many bytes its reader gets.
     pub len: u64,
     /// Set if the file is encrypted. The slice must then be read and decrypted, and cannot be sent directly.
-    pub sealed: Option<EncryptedRun>,
+    pub encrypted: Option<EncryptedRun>,
 }
 
 /// The stored form of a run of encrypted batches.
@@ -33,13 +33,13 @@ pub struct EncryptedRun {
 impl FileSlice {
     /// A slice of unencrypted bytes.
     pub fn new(bytes: Pin, pos: u64, len: u64) -> Self {
-        Self { bytes, pos, len, sealed: None }
+        Self { bytes, pos, len, encrypted: None }
     }
 
     /// The bytes in the file that it is made of, the first `len_max` at most.
     #[must_use]
     pub fn stored(&self, len_max: u64) -> Self {
-        let len = self.sealed.as_ref().map_or(self.len, |sealed| sealed.stored_len);
+        let len = self.encrypted.as_ref().map_or(self.len, |encrypted| encrypted.stored_len);
         Self::new(Pin::clone(&self.bytes), self.pos, len.min(len_max))
     }
 
@@ -59,14 +59,14 @@ impl FileSlice {
     /// An I/O error; [`io::ErrorKind::InvalidData`] if an encrypted batch is corrupt.
     pub fn take_front(&mut self, len_max: u64) -> io::Result<Bytes> {
         let mut bytes = self.read_stored(len_max)?;
-        let stored_len = match &self.sealed {
+        let stored_len = match &self.encrypted {
             None => bytes.len(),
-            Some(sealed) => {
+            Some(encrypted) => {
                 let first_len = BatchHeader::parse(&bytes).map_err(|_| self.no_batches())?.size_in_bytes();
                 if first_len > bytes.len() {
                     bytes = self.read_stored(first_len as u64)?;
                 }
-                Decryptor::new(sealed.keys.clone()).decrypt_front(&mut bytes)?
+                Decryptor::new(encrypted.keys.clone()).decrypt_front(&mut bytes)?
             }
         };
         if bytes.len() as u64 > self.len || bytes.is_empty() && self.len > 0 {
@@ -74,8 +74,8 @@ impl FileSlice {
         }
         self.pos += stored_len as u64;
         self.len -= bytes.len() as u64;
-        if let Some(sealed) = &mut self.sealed {
-            sealed.stored_len -= stored_len as u64;
+        if let Some(encrypted) = &mut self.encrypted {
+            encrypted.stored_len -= stored_len as u64;
         }
         Ok(bytes.into())
     }

@@ -114,14 +114,14 @@ impl Log {
     /// Bytes that are not batches, or batches that do not go on where the log ends; a full disk, or a broken one. The
     /// batches before the one at fault are appended.
     pub fn append_as_follower(&mut self, disk: &mut dyn Disk, records: &Bytes) -> Result<Appended, AppendError> {
-        self.append_copies(disk, records, &History::default())
+        self.append_replicated(disk, records, &History::default())
     }
 
     /// Appends the leader's batches unchanged, together with the history that they do not carry.
     ///
     /// # Errors
     /// As [`Self::append_as_follower`].
-    pub fn append_copies(
+    pub fn append_replicated(
         &mut self,
         disk: &mut dyn Disk,
         records: &Bytes,

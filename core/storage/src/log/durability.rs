@@ -112,7 +112,7 @@ impl Durability {
     }
 
     /// These bytes are durable in the WAL.
-    pub fn mark_written_ahead(&mut self, tail: &Tail) {
+    pub fn mark_durable_in_wal(&mut self, tail: &Tail) {
         self.in_wal = self.in_wal.max(tail.upto);
         if tail.change == self.relied_on {
             self.durable_len = self.durable_len.max(Some(tail.position + u64::from(tail.len)));

@@ -7,17 +7,17 @@ use highwater_wire::records::BatchHeader;
 use super::Log;
 use super::segment::Segment;
 use crate::disk::{Disk, EncryptedRun, FileSlice};
-use crate::encryption::{COUNT_LEN, OVERHEAD, PartitionKeys, Sealer};
+use crate::encryption::{COUNT_LEN, Encryptor, OVERHEAD, PartitionKeys};
 
 impl Log {
     /// Encrypts all further appends. An encrypted log opens without keys, but needs them before it is used.
-    pub fn seal_with(&mut self, encryptor: Sealer) {
+    pub fn encrypt_with(&mut self, encryptor: Encryptor) {
         self.encryptor = Some(encryptor);
     }
 
     /// The keys that decrypt its batches, if it is encrypted.
     pub fn keys(&self) -> Option<&PartitionKeys> {
-        self.encryptor.as_ref().map(Sealer::keys)
+        self.encryptor.as_ref().map(Encryptor::keys)
     }
 
     /// The bytes that encryption adds to each stored batch.
@@ -35,7 +35,7 @@ impl Log {
                 let reason = format!("{count} encrypted batches do not fit between the bytes {from} and {to}");
                 io::Error::new(io::ErrorKind::InvalidData, reason)
             })?;
-        Ok(FileSlice { len, sealed: Some(EncryptedRun { keys: keys.clone(), stored_len: stored.len }), ..stored })
+        Ok(FileSlice { len, encrypted: Some(EncryptedRun { keys: keys.clone(), stored_len: stored.len }), ..stored })
     }
 }
 
@@ -44,7 +44,7 @@ impl Segment {
     pub(super) fn append_encrypted<'a>(
         &mut self,
         disk: &mut dyn Disk,
-        encryptor: &mut Sealer,
+        encryptor: &mut Encryptor,
         batches: impl IntoIterator<Item = (&'a BatchHeader, &'a [u8])>,
         index_interval_bytes: u32,
     ) -> io::Result<()> {

@@ -9,7 +9,7 @@
 //! Deliberately absent: repair. A replica that was built without a history keeps the epochs that it derived.
 
 use highwater_base::ids::{LeaderEpoch, Offset};
-use highwater_base::limits::EPOCHS_TOLD_MAX;
+use highwater_base::limits::EPOCHS_PER_RESPONSE_MAX;
 use highwater_base::planted::{self, Bug};
 use highwater_wire::fetch::{EpochStart, LogHistory};
 use highwater_wire::records::{BatchHeader, crc32c};
@@ -19,7 +19,7 @@ use super::Log;
 /// What a replica must know beside the batches that it copies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    /// Where the leader epochs began that the replica has no record of: the first ones, up to [`EPOCHS_TOLD_MAX`].
+    /// Where the leader epochs began that the replica has no record of: the first ones, up to [`EPOCHS_PER_RESPONSE_MAX`].
     pub epochs: Vec<(LeaderEpoch, Offset)>,
     /// The state of producers that have written nothing from this offset on has expired.
     pub producers_from: Offset,
@@ -34,14 +34,14 @@ impl Log {
         let epochs = self.epochs.after(last_epoch).filter(|(_, start)| is_told && *start < self.end_offset());
         let producers_from = Some(self.producers_from).filter(|from| *from > offset).unwrap_or_default();
         let tombstones_from = self.tombstones_from;
-        History { epochs: epochs.take(EPOCHS_TOLD_MAX).collect(), producers_from, tombstones_from }
+        History { epochs: epochs.take(EPOCHS_PER_RESPONSE_MAX).collect(), producers_from, tombstones_from }
     }
 }
 
 impl History {
     /// Whether a batch at `offset` lies beyond epochs that this history omits.
     pub(super) fn ends_before(&self, offset: Offset) -> bool {
-        self.epochs.len() >= EPOCHS_TOLD_MAX && self.epochs.last().is_some_and(|(_, start)| *start < offset)
+        self.epochs.len() >= EPOCHS_PER_RESPONSE_MAX && self.epochs.last().is_some_and(|(_, start)| *start < offset)
     }
 
     /// The wire form; `None` if there is nothing to send.

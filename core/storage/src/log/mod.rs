@@ -67,11 +67,11 @@ pub use retention::{DeleteRecordsError, RemovedSegment};
 pub use search::{TimestampAndOffset, TimestampAnswer, TimestampSearch};
 use segment::Segment;
 use transactions::EndedTransactions;
-pub use transactions::{ProducerStanding, TransactionEnd};
+pub use transactions::{ProducerTxnStatus, TransactionEnd};
 pub use validate::{AppendError, RecordError, Rejection};
 
-use crate::disk::{Disk, LogPath, is_refusal};
-use crate::encryption::Sealer;
+use crate::disk::{Disk, LogPath, is_resource_exhausted};
+use crate::encryption::Encryptor;
 
 /// One partition's log.
 #[derive(Debug)]
@@ -79,7 +79,7 @@ pub struct Log {
     dir: LogPath,
     config: LogConfig,
     /// There if the topic is encrypted.
-    encryptor: Option<Sealer>,
+    encryptor: Option<Encryptor>,
     /// By their base offsets. Never empty.
     segments: BTreeMap<Offset, Segment>,
     start: Offset,
@@ -208,7 +208,7 @@ impl Log {
 
     /// Whether the last truncation is durable. Until then, power loss may restore the removed bytes below newer
     /// appends, where recovery would not look for them.
-    pub fn is_cut_synced(&self) -> bool {
+    pub fn is_truncation_synced(&self) -> bool {
         self.durability.is_change_synced(self.truncation_change)
     }
 
@@ -229,7 +229,7 @@ impl Log {
     }
 
     /// Everything below this is flushed to the segments. Records that are durable only in the WAL are not.
-    pub fn settled_offset(&self) -> Offset {
+    pub fn flushed_offset(&self) -> Offset {
         self.durability.flushed()
     }
 
@@ -291,7 +291,7 @@ impl Log {
     }
 
     /// The unsynced bytes of the last segment, if nothing else is missing for the log to be durable. The log must not
-    /// be truncated until they are returned through [`Self::mark_written_ahead`].
+    /// be truncated until they are returned through [`Self::mark_durable_in_wal`].
     pub fn tail(&self) -> Option<Tail> {
         let ((position, change), last) = (self.durability.tail_start()?, self.active());
         let len = u32::try_from(last.size - position).ok()?;
@@ -304,13 +304,13 @@ impl Log {
     }
 
     /// The bytes from [`Self::tail`] are durable in the WAL, which is replayed before the log is opened again.
-    pub fn mark_written_ahead(&mut self, tail: &Tail) {
-        self.durability.mark_written_ahead(tail);
+    pub fn mark_durable_in_wal(&mut self, tail: &Tail) {
+        self.durability.mark_durable_in_wal(tail);
     }
 
     /// Whether a checkpoint waits for records that are in the WAL but not flushed to the segments.
-    pub fn awaits_settling(&self) -> bool {
-        self.prepared.is_some() && self.settled_offset() < self.synced_offset()
+    pub fn awaits_flush(&self) -> bool {
+        self.prepared.is_some() && self.flushed_offset() < self.synced_offset()
     }
 
     /// The sync for the oldest [`Dirty`] in progress has ended; `upto` is what that said.
@@ -332,7 +332,7 @@ impl Log {
         self.purge(disk)?;
         self.expire_producers(now);
         match self.checkpoint_now(disk) {
-            Err(error) if is_refusal(&error) => Ok(()),
+            Err(error) if is_resource_exhausted(&error) => Ok(()),
             result => result,
         }
     }
@@ -364,7 +364,7 @@ impl Log {
 
     fn publish_prepared(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
         // A segment may be empty, and not durable, although all records are.
-        let synced = Some(self.settled_offset()).filter(|_| self.durability.is_change_synced(self.rolled_at));
+        let synced = Some(self.flushed_offset()).filter(|_| self.durability.is_change_synced(self.rolled_at));
         let is_covered = |prepared: &mut Checkpoint| {
             synced.is_some_and(|synced| prepared.offset <= synced) || planted::is(Bug::CheckpointAheadOfSync)
         };

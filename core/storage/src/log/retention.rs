@@ -13,7 +13,7 @@ use highwater_base::time::Now;
 use super::scan::Headers;
 use super::small_file::{self, SmallFileError};
 use super::{Log, Segment, names};
-use crate::disk::{Disk, is_refusal};
+use crate::disk::{Disk, is_resource_exhausted};
 
 const TAG: [u8; 4] = *b"HWst";
 const VERSION: u16 = 1;
@@ -98,7 +98,7 @@ impl Log {
     fn remove_expired(&mut self, disk: &mut dyn Disk, count: usize) -> io::Result<Vec<RemovedSegment>> {
         self.purge(disk)?;
         match self.remove_checkpointed(disk, count) {
-            Err(error) if is_refusal(&error) => Ok(Vec::new()),
+            Err(error) if is_resource_exhausted(&error) => Ok(Vec::new()),
             result => result,
         }
     }

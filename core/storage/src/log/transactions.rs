@@ -46,7 +46,7 @@ pub struct TransactionEnd {
 
 /// A log's state for a producer that wants to write in a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ProducerStanding {
+pub enum ProducerTxnStatus {
     /// The producer is unknown or has expired.
     Unknown,
     /// It has no open transaction of this epoch.
@@ -103,8 +103,8 @@ impl Log {
     }
 
     /// The log's transactional state for a producer.
-    pub fn standing_of(&self, producer: Producer) -> ProducerStanding {
-        self.producers.standing_of(producer)
+    pub fn txn_status_of(&self, producer: Producer) -> ProducerTxnStatus {
+        self.producers.txn_status_of(producer)
     }
 
     /// All producers that the log knows.

@@ -17,7 +17,7 @@ use highwater_wire::records::{
 };
 
 use super::config::{CompressionPolicy, LogConfig};
-use crate::disk::is_refusal;
+use crate::disk::is_resource_exhausted;
 
 /// Why a batch was not appended. Each kind but the last two is one of Kafka's error codes.
 #[derive(Debug, thiserror::Error)]
@@ -66,7 +66,7 @@ pub enum AppendError {
 impl AppendError {
     /// Tells a full disk from a broken one.
     pub(super) fn of_disk(error: io::Error) -> Self {
-        if is_refusal(&error) { Self::Full(error) } else { Self::Io(error) }
+        if is_resource_exhausted(&error) { Self::Full(error) } else { Self::Io(error) }
     }
 
     fn invalid(message: impl Into<String>) -> Self {

@@ -5,7 +5,7 @@
 //!           ^ head           ^ tail         ^ skipped: write 7 did not fit
 //! ```
 //!
-//! Invariants, asserted by [`Ring::check`]:
+//! Invariants, asserted by [`WalFile::check`]:
 //! * The head is never more than the file's size ahead of the tail.
 //! * One block stays free for the write that advances the tail, unless such a write is in flight.
 
@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use highwater_base::ids::PartitionId;
-use highwater_base::limits::WRITE_AHEAD_ROUND_BYTES_MAX;
+use highwater_base::limits::WAL_WRITE_BYTES_MAX;
 
 use super::BLOCK_BYTES;
 use super::format::Draft;
@@ -23,7 +23,7 @@ use crate::log::Tail;
 
 /// A shard's WAL, preallocated and durable.
 #[derive(Debug)]
-pub struct Ring {
+pub struct WalFile {
     path: LogPath,
     salt: u64,
     size: u64,
@@ -61,7 +61,7 @@ struct InFlight {
     tails: Vec<(PartitionId, Tail)>,
 }
 
-impl Ring {
+impl WalFile {
     pub(super) fn new(path: LogPath, salt: u64, size: u64) -> Self {
         let (held, releasing, start) = (BTreeMap::new(), BTreeSet::new(), Place::default());
         Self { path, salt, size, head: start, tail: start, needed_from: start, held, releasing, in_flight: None }
@@ -93,7 +93,7 @@ impl Ring {
     }
 
     /// Whether a write is needed even without log bytes, to advance the tail or release a log, and has space.
-    pub fn has_news(&self) -> bool {
+    pub fn has_metadata_to_write(&self) -> bool {
         self.needed_from != self.tail || !self.releasing.is_empty() && self.free_bytes() > 0
     }
 
@@ -123,13 +123,13 @@ impl Ring {
     ///
     /// # Errors
     /// A segment cannot be read. The WAL is unchanged.
-    pub fn begin_round(
+    pub fn begin_write(
         &mut self,
         disk: &dyn Disk,
         tails: &mut Vec<(PartitionId, Tail)>,
     ) -> io::Result<Option<Overwrite>> {
         assert!(!self.is_writing(), "one WAL write at a time");
-        let mut draft = Draft::new(self.free_bytes().min(WRITE_AHEAD_ROUND_BYTES_MAX) as usize);
+        let mut draft = Draft::new(self.free_bytes().min(WAL_WRITE_BYTES_MAX) as usize);
         let released: Vec<_> =
             self.releasing.iter().copied().filter(|id| draft.release(&self.held[id].directory)).collect();
         let mut taken = 0;
@@ -151,7 +151,7 @@ impl Ring {
     }
 
     /// Completes the write in flight, which is now durable. Returns the tails in it.
-    pub fn end_round(&mut self) -> Vec<(PartitionId, Tail)> {
+    pub fn end_write(&mut self) -> Vec<(PartitionId, Tail)> {
         let InFlight { needed_from, released, tails } = self.in_flight.take().expect("a WAL write ends after it began");
         released.iter().for_each(|id| drop(self.held.remove(id)));
         if std::mem::replace(&mut self.tail, needed_from) != needed_from {

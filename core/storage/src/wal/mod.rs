@@ -27,8 +27,8 @@ mod format;
 mod preallocation;
 mod replay;
 
-pub use file::{Place, Ring};
-pub use preallocation::Unfilled;
+pub use file::{Place, WalFile};
+pub use preallocation::PreallocatingWal;
 pub use replay::Replayed;
 
 use crate::disk::LogPath;

@@ -7,15 +7,15 @@
 use std::io;
 
 use highwater_base::ids::{FileId, ShardId};
-use highwater_base::limits::{WRITE_AHEAD_FILL_BYTES, WRITE_AHEAD_ROOM_FACTOR, WRITE_AHEAD_ROUND_BYTES_MAX};
+use highwater_base::limits::{WAL_FILL_BYTES, WAL_FREE_SPACE_FACTOR, WAL_WRITE_BYTES_MAX};
 
-use super::{BLOCK_BYTES, Ring, directory};
+use super::{BLOCK_BYTES, WalFile, directory};
 use crate::disk::SyncRequest;
 use crate::disk::{Disk, LogPath, OpenMode};
 
 /// See the [module](self).
 #[derive(Debug)]
-pub struct Unfilled {
+pub struct PreallocatingWal {
     path: LogPath,
     salt: u64,
     size: u64,
@@ -23,7 +23,7 @@ pub struct Unfilled {
     len: u64,
 }
 
-impl Unfilled {
+impl PreallocatingWal {
     /// A WAL of about `size` bytes with nothing on disk yet. `salt` must not be known outside this machine.
     pub fn new(shard: ShardId, salt: u64, size: u64) -> Self {
         let path = directory().join(&format!("{shard}.{salt:016x}"));
@@ -45,7 +45,7 @@ impl Unfilled {
     /// # Errors
     /// An I/O error, including a full disk.
     pub fn fill(&mut self, disk: &mut dyn Disk, sync: &mut SyncRequest) -> io::Result<()> {
-        if disk.space()?.usable < self.size * WRITE_AHEAD_ROOM_FACTOR {
+        if disk.space()?.usable < self.size * WAL_FREE_SPACE_FACTOR {
             return Ok(());
         }
         let file = match self.file {
@@ -57,7 +57,7 @@ impl Unfilled {
                 *self.file.insert(made)
             }
         };
-        let wanted = (WRITE_AHEAD_FILL_BYTES * (1 + sync.files.len() as u64)).min(WRITE_AHEAD_ROUND_BYTES_MAX);
+        let wanted = (WAL_FILL_BYTES * (1 + sync.files.len() as u64)).min(WAL_WRITE_BYTES_MAX);
         let piece = vec![0; (self.size - self.len).min(wanted) as usize];
         self.len = disk.append(file, &[&piece])?;
         sync.files.push(disk.pin(file));
@@ -65,10 +65,10 @@ impl Unfilled {
     }
 
     /// Returns the usable WAL, once the last piece is synced.
-    pub fn into_ring(self, disk: &mut dyn Disk) -> Ring {
+    pub fn into_wal(self, disk: &mut dyn Disk) -> WalFile {
         assert!(self.is_whole(), "WAL writes go only to preallocated blocks");
         self.file.into_iter().for_each(|file| disk.close(file));
-        Ring::new(self.path, self.salt, self.size)
+        WalFile::new(self.path, self.salt, self.size)
     }
 }
 

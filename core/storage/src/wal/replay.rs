@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use highwater_base::ids::FileId;
-use highwater_base::limits::WRITE_AHEAD_BYTES_MAX;
+use highwater_base::limits::WAL_BYTES_MAX;
 use highwater_base::planted::{self, Bug};
 
 use super::format::{Entry, Header};
@@ -49,7 +49,7 @@ impl Replayed {
         let mut replayed = Self { wals: Vec::new(), segments: BTreeMap::new(), restored_bytes: 0, is_pending: true };
         for (salt, name) in entries.iter().filter_map(|entry| Some((salt_of(&entry.name)?, &entry.name))) {
             let path = directory().join(name);
-            let wal = read_file(disk, &path, WRITE_AHEAD_BYTES_MAX).map_err(failed("cannot read", &directory()))?;
+            let wal = read_file(disk, &path, WAL_BYTES_MAX).map_err(failed("cannot read", &directory()))?;
             let wal = wal.unwrap_or_default();
             for entry in unreleased(needed(salt, &wal).map_err(damaged)?) {
                 let Entry::Bytes { segment, position, bytes } = entry else { continue };

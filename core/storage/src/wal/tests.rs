@@ -14,7 +14,7 @@ const LOG: PartitionId = PartitionId { topic: TopicId(1), index: PartitionIndex(
 
 struct Shard {
     disk: MemoryDisk,
-    wal: Ring,
+    wal: WalFile,
     file: FileId,
 }
 
@@ -25,11 +25,11 @@ fn segment() -> LogPath {
 impl Shard {
     fn new(blocks: u64) -> Self {
         let mut disk = MemoryDisk::new();
-        let mut preallocating = Unfilled::new(ShardId(1), SALT, blocks * BLOCK_BYTES);
+        let mut preallocating = PreallocatingWal::new(ShardId(1), SALT, blocks * BLOCK_BYTES);
         let mut sync = SyncRequest { token: SyncToken(0), files: Vec::new(), directories: Vec::new() };
         preallocating.fill(&mut disk, &mut sync).unwrap();
         disk.create_dir(&segment().parent().unwrap()).unwrap();
-        Self { file: disk.open(&segment(), OpenMode::New).unwrap(), wal: preallocating.into_ring(&mut disk), disk }
+        Self { file: disk.open(&segment(), OpenMode::New).unwrap(), wal: preallocating.into_wal(&mut disk), disk }
     }
 
     /// Appends, and begins a WAL write with those bytes; `None` if they do not fit.
@@ -37,7 +37,7 @@ impl Shard {
         let position = self.disk.len(self.file).unwrap();
         self.disk.append(self.file, &[bytes]).unwrap();
         let tail = Tail::of(segment(), self.file, position, bytes.len() as u32);
-        let write = self.wal.begin_round(&self.disk, &mut vec![(LOG, tail)]).unwrap();
+        let write = self.wal.begin_write(&self.disk, &mut vec![(LOG, tail)]).unwrap();
         self.wal.check();
         write
     }
@@ -46,7 +46,7 @@ impl Shard {
     fn end(&mut self, write: &Overwrite) -> usize {
         let position = write.position as usize;
         self.wal_bytes()[position..][..write.bytes.len()].copy_from_slice(&write.bytes);
-        self.wal.end_round();
+        self.wal.end_write();
         self.wal.check();
         position / BLOCK
     }
@@ -56,8 +56,8 @@ impl Shard {
     }
 
     fn write_news(&mut self) {
-        assert!(self.wal.has_news());
-        let write = self.wal.begin_round(&self.disk, &mut Vec::new()).unwrap().unwrap();
+        assert!(self.wal.has_metadata_to_write());
+        let write = self.wal.begin_write(&self.disk, &mut Vec::new()).unwrap().unwrap();
         self.end(&write);
     }
 

@@ -11,7 +11,11 @@ fn upgrade(cluster: &mut Cluster, broker: i32) {
     let current_metadata_offset = cluster.offset;
     cluster.send(
         broker,
-        BrokerHeartbeatRequest { current_metadata_offset, knowledge: Knowledge::OWN.code(), ..Default::default() },
+        BrokerHeartbeatRequest {
+            current_metadata_offset,
+            knowledge: CapabilityLevel::OWN.code(),
+            ..Default::default()
+        },
     );
 }
 

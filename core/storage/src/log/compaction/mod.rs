@@ -41,8 +41,8 @@ pub use plan::Cleanable;
 use super::names::Generation;
 use super::transactions::AbortedBatches;
 use super::{Log, Segment};
-use crate::disk::{Disk, FileSlice, is_refusal};
-use crate::encryption::Sealer;
+use crate::disk::{Disk, FileSlice, is_resource_exhausted};
+use crate::encryption::Encryptor;
 
 /// Bytes that a step reads at least, whatever the configuration says.
 const STEP_BYTES_MIN: u64 = 4096;
@@ -191,7 +191,7 @@ impl Log {
         }
         let taken = done.map_or(Ok(()), |done| self.take_step(disk, done));
         match taken.and_then(|()| self.next_step(disk)) {
-            Err(error) if is_refusal(&error) => {
+            Err(error) if is_resource_exhausted(&error) => {
                 self.abandon_compaction(disk)?;
                 Ok(CompactionProgress::Abandoned)
             }
@@ -401,10 +401,10 @@ impl Log {
 }
 
 impl Compaction {
-    fn step(&self, slice: FileSlice, encryptor: Option<&Sealer>, task: Task) -> CompactionStep {
+    fn step(&self, slice: FileSlice, encryptor: Option<&Encryptor>, task: Task) -> CompactionStep {
         CompactionStep {
             slice,
-            keys: encryptor.map(Sealer::keys).cloned(),
+            keys: encryptor.map(Encryptor::keys).cloned(),
             budget: self.limits.step_bytes.max(STEP_BYTES_MIN),
             aborted: Arc::clone(&self.aborted),
             task,

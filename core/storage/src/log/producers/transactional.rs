@@ -13,7 +13,7 @@ use highwater_wire::records::{BatchHeader, Marker};
 
 use super::{ProducerState, Producers};
 use crate::log::small_file::{Contents, SmallFileError};
-use crate::log::{AppendError, ProducerStanding, TransactionEnd};
+use crate::log::{AppendError, ProducerTxnStatus, TransactionEnd};
 
 /// A producer's last marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,14 +62,14 @@ impl Producers {
         (self.states[id].silent_ms > Some(silent_ms)).then_some((*id, *first))
     }
 
-    pub fn standing_of(&self, producer: Producer) -> ProducerStanding {
+    pub fn txn_status_of(&self, producer: Producer) -> ProducerTxnStatus {
         match self.states.get(&producer.id) {
-            None => ProducerStanding::Unknown,
-            Some(state) if state.epoch > producer.epoch => ProducerStanding::Fenced,
+            None => ProducerTxnStatus::Unknown,
+            Some(state) if state.epoch > producer.epoch => ProducerTxnStatus::Fenced,
             Some(state) if state.epoch == producer.epoch && state.transaction_start.is_some() => {
-                ProducerStanding::InTransaction
+                ProducerTxnStatus::InTransaction
             }
-            Some(_) => ProducerStanding::Idle,
+            Some(_) => ProducerTxnStatus::Idle,
         }
     }
 
@@ -85,10 +85,10 @@ impl Producers {
     /// Whether a marker may follow what the log has of its producer.
     pub fn admit_marker(&self, end: &TransactionEnd) -> Result<(), AppendError> {
         let Producer { id, epoch } = end.producer;
-        let is_over = match self.standing_of(end.producer) {
-            ProducerStanding::Fenced => true,
-            ProducerStanding::InTransaction => end.bumps_epoch && epoch.0 < i16::MAX,
-            ProducerStanding::Unknown | ProducerStanding::Idle => false,
+        let is_over = match self.txn_status_of(end.producer) {
+            ProducerTxnStatus::Fenced => true,
+            ProducerTxnStatus::InTransaction => end.bumps_epoch && epoch.0 < i16::MAX,
+            ProducerTxnStatus::Unknown | ProducerTxnStatus::Idle => false,
         };
         if is_over {
             return Err(AppendError::InvalidProducerEpoch(format!("producer {id} is past a marker of epoch {epoch}")));

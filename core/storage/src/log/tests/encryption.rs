@@ -3,11 +3,11 @@
 use super::compaction::{compact_all, compacted, flush, put};
 use super::*;
 use crate::encryption::tests::keys;
-use crate::encryption::{OVERHEAD, Sealer};
+use crate::encryption::{Encryptor, OVERHEAD};
 
 fn encrypted(disk: &mut MemoryDisk, config: LogConfig) -> Log {
     let mut log = Log::create(disk, dir(), config).unwrap();
-    log.seal_with(Sealer::new(keys(0, &[1]), 0));
+    log.encrypt_with(Encryptor::new(keys(0, &[1]), 0));
     log
 }
 
@@ -23,7 +23,7 @@ fn every_range_reads_the_same_across_keys_a_restart_and_a_truncation() {
     for at in 0..30 {
         if at == 10 {
             log = reopen(&mut disk, small(), Offset(0)).0;
-            log.seal_with(Sealer::new(keys(0, &[1, 2]), 1 << 64));
+            log.encrypt_with(Encryptor::new(keys(0, &[1, 2]), 1 << 64));
         }
         for (log, disk) in [(&mut log, &mut disk), (&mut twin, &mut twin_disk)] {
             if at == 20 {
@@ -71,7 +71,7 @@ fn compaction_encrypts_its_output_with_the_newest_key() {
     for at in 0..20 {
         put(&mut log, &mut disk, &[("secret", Some("old")), (&format!("secret {at}"), Some("stays"))]);
     }
-    log.seal_with(Sealer::new(keys(0, &[1, 2]), 1 << 64));
+    log.encrypt_with(Encryptor::new(keys(0, &[1, 2]), 1 << 64));
     log.roll(&mut disk).unwrap();
     flush(&mut log, &mut disk);
     let report = compact_all(&mut log, &mut disk, 5000);

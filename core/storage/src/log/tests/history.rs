@@ -1,6 +1,6 @@
 //! The state that a replica cannot derive from its batches.
 
-use highwater_base::limits::EPOCHS_TOLD_MAX;
+use highwater_base::limits::EPOCHS_PER_RESPONSE_MAX;
 
 use super::*;
 
@@ -29,7 +29,7 @@ fn copy(log: &Log, disk: &MemoryDisk, copy: &mut Log, copys_disk: &mut MemoryDis
         }
         let read = log.read(disk, from, log.end_offset(), u64::MAX, true).unwrap();
         let history = History::from_wire(log.history(from, copy.latest_epoch()).into_wire());
-        copy.append_copies(copys_disk, &resolve(&read), &history).unwrap();
+        copy.append_replicated(copys_disk, &resolve(&read), &history).unwrap();
         copy.check();
         assert!(copy.end_offset() > from, "each fetch brings something");
     }
@@ -63,7 +63,7 @@ fn a_replica_learns_where_epochs_began_whose_first_batches_are_gone() {
 fn a_replica_with_a_partial_epoch_history_appends_nothing_beyond_it() {
     let (mut disk, mut copys_disk) = (MemoryDisk::new(), MemoryDisk::new());
     let epochs: Vec<(i32, i64)> =
-        (1..=2 * EPOCHS_TOLD_MAX as i32 + 1).map(|epoch| (epoch, i64::from(epoch) * 3)).collect();
+        (1..=2 * EPOCHS_PER_RESPONSE_MAX as i32 + 1).map(|epoch| (epoch, i64::from(epoch) * 3)).collect();
     let log = emptied(&mut disk, &epochs, 10_000);
     let mut copied = Log::create(&mut copys_disk, dir(), small()).unwrap();
     assert_eq!(copy(&log, &disk, &mut copied, &mut copys_disk), 3);
