@@ -93,7 +93,7 @@ fn the_founder_s_administrator_makes_users_and_rules_that_outlive_a_crash() {
     assert_eq!(fixture.ok("admin", "acl list --topic shop.orders --json").lines().count(), 2);
     fixture.ok("admin", "acl create --principal * --operation write --topic shop.orders --deny");
     let why = "acl why --principal alice --operation write --topic shop.orders";
-    fixture.refused("admin", why, r#"denied: the rule: Deny "User:*" from "*" to Write Topic "shop.orders""#);
+    fixture.refused("admin", why, r#"denied: the ACL: Deny "User:*" from "*" to Write Topic "shop.orders""#);
     fixture.ok("admin", "acl delete --topic shop.orders");
     assert!(fixture.ok("admin", why).contains(r#"Allow "User:alice" from "*" to Write Topic prefix "shop.""#));
     fixture.ok("admin", "user delete alice");

@@ -26,10 +26,10 @@ pub struct KeySet(Vec<(Option<String>, DecodingKey)>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeySetError {
     /// The text is not a key set.
-    #[error("it is no JSON Web Key Set: a JSON object with a list \"keys\"")]
+    #[error("it is not a JSON Web Key Set: expected a JSON object with a list \"keys\"")]
     Malformed,
     /// None of its keys can be used.
-    #[error("it holds no RSA, EC or Ed25519 key for signatures")]
+    #[error("it contains no RSA, EC or Ed25519 signing key")]
     Empty,
 }
 

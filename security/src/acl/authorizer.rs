@@ -108,9 +108,9 @@ impl fmt::Display for Verdict<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::SuperUser => f.write_str("the principal is a super user"),
-            Self::Rule(acl) => write!(f, "the rule: {acl}"),
-            Self::Open => f.write_str("no rule is about the resource, and allow.everyone.if.no.acl.found is true"),
-            Self::NotAllowed => f.write_str("no rule allows it"),
+            Self::Rule(acl) => write!(f, "the ACL: {acl}"),
+            Self::Open => f.write_str("the resource has no ACL, and allow.everyone.if.no.acl.found is true"),
+            Self::NotAllowed => f.write_str("no ACL allows it"),
         }
     }
 }

@@ -39,7 +39,7 @@ pub enum TokenError {
     #[error("the keys of sasl.oauthbearer.jwks.endpoint.url have not been read yet")]
     NoKeys,
     /// It is not a signed token.
-    #[error("it is no signed JSON Web Token")]
+    #[error("it is not a signed JSON Web Token")]
     Malformed,
     /// Its key is not in the set.
     #[error("it names a key that is not in the key set")]

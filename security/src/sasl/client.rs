@@ -30,7 +30,7 @@ pub struct Login {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoginError {
     /// The broker's message is not valid at this step of the mechanism.
-    #[error("the broker's answer does not follow the mechanism")]
+    #[error("the broker's response is not valid for the SASL mechanism")]
     Malformed,
     /// The broker asks for too few or too many iterations.
     #[error("the broker asks for {0} iterations")]
@@ -39,7 +39,7 @@ pub enum LoginError {
     #[error("the broker cannot prove that it knows the credential")]
     Impostor,
     /// The broker rejects a bearer token as RFC 7628 specifies.
-    #[error("the broker refuses the token")]
+    #[error("the broker rejected the token")]
     TokenRefused,
 }
 

@@ -76,10 +76,10 @@ impl Identity {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
     /// A message is not valid at this step of the mechanism.
-    #[error("a message does not follow the mechanism")]
+    #[error("a message is not valid for the SASL mechanism")]
     Malformed,
     /// The client wants to act as another user.
-    #[error("{0:?} wants to act in another user's name")]
+    #[error("{0:?} requested to act as another user")]
     Impersonation(String),
     /// The user has no credential for this mechanism.
     #[error("there is no credential of this mechanism for the user {0:?}")]
@@ -91,7 +91,7 @@ pub enum Failure {
     #[error("the password of {0:?} is wrong")]
     WrongPassword(String),
     /// A bearer token is not accepted.
-    #[error("the bearer token is refused: {0}")]
+    #[error("the bearer token is rejected: {0}")]
     Bearer(#[from] TokenError),
 }
 

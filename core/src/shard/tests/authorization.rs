@@ -279,8 +279,8 @@ fn a_verdict_is_explained_by_the_deciding_acl() {
         let response = ask!(world, ExplainAccess, request, 0);
         (response.is_allowed, response.reason.unwrap())
     };
-    assert_eq!(explain(Describe), (true, r#"the rule: Allow "User:alice" from "*" to Read Topic "*""#.to_owned()));
-    assert_eq!(explain(Write), (false, "no rule allows it".to_owned()));
+    assert_eq!(explain(Describe), (true, r#"the ACL: Allow "User:alice" from "*" to Read Topic "*""#.to_owned()));
+    assert_eq!(explain(Write), (false, "no ACL allows it".to_owned()));
 }
 
 #[test]
