@@ -173,7 +173,7 @@ impl Key {
         if self.has_effect {
             self.doc.to_owned()
         } else {
-            format!("{} Highwater keeps the value but does not act on it.", self.doc)
+            format!("{} Highwater accepts this key but ignores it.", self.doc)
         }
     }
 

@@ -8,8 +8,9 @@ const fn optional(name: &'static str, kind: Kind, doc: &'static str) -> Key {
 }
 
 const fn store_type(name: &'static str) -> Key {
-    let doc =
-        "PEM or PKCS12. What a file holds decides, whatever this key says: Java writes PKCS12 under the name JKS too.";
+    let doc = "The format of the store: PEM or PKCS12. The format is detected from the file's contents regardless of \
+               this key. The value JKS is accepted because Java also writes PKCS12 files under that name, but files in \
+               the JKS format are not supported.";
     Key::new(name, Kind::String, None, Check::With(is_store_type), doc).read_only()
 }
 
@@ -20,21 +21,22 @@ pub const TLS_KEYS: &[Key] = &[
         Kind::Long,
         Some("2592000000"),
         Check::Between(3_000, 31_536_000_000),
-        "How long the certificate lasts that a listener without a keystore gets from the cluster's authority. It is renewed after a \
-         third of that. Highwater's own key.",
+        "The lifetime in milliseconds of the certificate that the cluster's certificate authority (CA) issues to a \
+         listener without a keystore. The certificate is renewed after a third of its lifetime. Highwater's own key.",
     )
     .read_only(),
     optional(
         "ssl.cipher.suites",
         Kind::List,
-        "The cipher suites that may be used, by their standard names. Without it, all that Highwater has.",
+        "The enabled TLS cipher suites, by their standard names. If unset, all supported suites are enabled.",
     ),
     Key::new(
         "ssl.client.auth",
         Kind::String,
         Some("none"),
         Check::OneOf(&["required", "requested", "none"]),
-        "Whether clients must show a certificate, may, or are not asked. Between nodes with SSL they always must.",
+        "Whether a client certificate (mutual TLS, mTLS) is required, optional (requested) or not requested (none). An \
+         SSL inter-broker listener always requires one.",
     )
     .read_only(),
     Key::new(
@@ -42,7 +44,7 @@ pub const TLS_KEYS: &[Key] = &[
         Kind::List,
         Some("TLSv1.2,TLSv1.3"),
         Check::With(has_version),
-        "The versions of TLS that may be used. Those below TLSv1.2 are never used, even if they are named.",
+        "The enabled TLS versions. Versions below TLSv1.2 are never used, even if they are listed.",
     )
     .read_only(),
     Key::new(
@@ -50,7 +52,8 @@ pub const TLS_KEYS: &[Key] = &[
         Kind::String,
         Some("https"),
         Check::With(is_identification),
-        "With https, the certificate of another node must name the host that was connected to. Empty: any name will do.",
+        "Hostname verification. With https, the certificate of another node must match the host that was connected to. \
+         An empty value or none disables the check.",
     )
     .read_only(),
     Key::new(
@@ -58,35 +61,45 @@ pub const TLS_KEYS: &[Key] = &[
         Kind::Int,
         Some("10000"),
         Check::AtLeast(1),
-        "How long the handshake of a connection may take. Highwater's own key.",
+        "The timeout in milliseconds for the TLS handshake of a connection. Highwater's own key.",
     )
     .read_only(),
-    optional("ssl.key.password", Kind::Password, "The password of an encrypted private key in PEM."),
-    optional("ssl.keymanager.algorithm", Kind::String, "How Java chooses a key.").ignored(),
+    optional("ssl.key.password", Kind::Password, "The password of an encrypted private key in PEM format."),
+    optional("ssl.keymanager.algorithm", Kind::String, "In Kafka, the algorithm of Java's key manager factory.")
+        .ignored(),
     optional(
         "ssl.keystore.certificate.chain",
         Kind::Password,
-        "The certificate and those of its issuers, as PEM in place of a file.",
+        "The certificate chain as inline PEM, instead of ssl.keystore.location.",
     ),
-    optional("ssl.keystore.key", Kind::Password, "The private key of ssl.keystore.certificate.chain, as PEM."),
+    optional("ssl.keystore.key", Kind::Password, "The private key for ssl.keystore.certificate.chain, as inline PEM."),
     optional(
         "ssl.keystore.location",
         Kind::String,
-        "A file with the private key, its certificate and those of its issuers. It is read again when it changes.",
+        "The path of the keystore: a PEM or PKCS12 file with the private key and its certificate chain. The file is \
+         reloaded when it changes, so certificates can be rotated without a restart.",
     ),
-    optional("ssl.keystore.password", Kind::Password, "The password of a keystore in PKCS12."),
+    optional("ssl.keystore.password", Kind::Password, "The password of a PKCS12 keystore."),
     store_type("ssl.keystore.type"),
-    optional("ssl.protocol", Kind::String, "The version by which Java chooses its implementation of TLS.").ignored(),
-    optional("ssl.provider", Kind::String, "Java's implementation of TLS.").ignored(),
-    optional("ssl.secure.random.implementation", Kind::String, "Java's source of random bytes.").ignored(),
-    optional("ssl.trustmanager.algorithm", Kind::String, "How Java checks a certificate.").ignored(),
-    optional("ssl.truststore.certificates", Kind::Password, "The certificates that are trusted, as PEM in place of a file."),
+    optional("ssl.protocol", Kind::String, "In Kafka, the protocol name with which Java creates its SSLContext.")
+        .ignored(),
+    optional("ssl.provider", Kind::String, "In Kafka, the Java security provider for TLS.").ignored(),
+    optional("ssl.secure.random.implementation", Kind::String, "In Kafka, the SecureRandom implementation for TLS.")
+        .ignored(),
+    optional("ssl.trustmanager.algorithm", Kind::String, "In Kafka, the algorithm of Java's trust manager factory.")
+        .ignored(),
+    optional(
+        "ssl.truststore.certificates",
+        Kind::Password,
+        "The trusted CA certificates as inline PEM, instead of ssl.truststore.location.",
+    ),
     optional(
         "ssl.truststore.location",
         Kind::String,
-        "A file with the certificates that are trusted. It is read again when it changes.",
+        "The path of the truststore: a PEM or PKCS12 file with the trusted CA certificates. The file is reloaded when \
+         it changes.",
     ),
-    optional("ssl.truststore.password", Kind::Password, "The password of a truststore in PKCS12."),
+    optional("ssl.truststore.password", Kind::Password, "The password of a PKCS12 truststore."),
     store_type("ssl.truststore.type"),
 ];
 

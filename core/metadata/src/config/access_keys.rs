@@ -18,108 +18,118 @@ pub const ACCESS_KEYS: &[Key] = &[
     key(
         "allow.everyone.if.no.acl.found",
         (Kind::Boolean, Some("false"), Check::Any),
-        "Whether everybody may do everything to a resource that no rule is about.",
+        "Whether all users have full access to a resource that has no ACLs. If false, only super users can access it.",
     ),
     key(
         "authorizer.class.name",
         (Kind::String, Some(""), Check::With(authorizer)),
-        "With org.apache.kafka.metadata.authorizer.StandardAuthorizer, users may do only what rules allow; when empty, everything.",
+        "Set to org.apache.kafka.metadata.authorizer.StandardAuthorizer to enable authorization with ACLs. If empty, \
+         ACLs are not enforced and every request is allowed.",
     ),
     key(
         "connection.failed.authentication.delay.ms",
         (Kind::Int, Some("100"), Check::AtLeast(0)),
-        "How long a client waits to hear that its login has failed.",
+        "The time in milliseconds by which the broker delays its response to a failed SASL authentication.",
     ),
     key(
         "connections.max.reauth.ms",
         (Kind::Long, Some("0"), Check::AtLeast(0)),
-        "After how long a connection must log in again; with 0, only when its token expires.",
+        "The time in milliseconds after which a SASL connection must re-authenticate. With 0, re-authentication is \
+         required only when the connection's token expires.",
     ),
     key(
         "delegation.token.expiry.time.ms",
         (Kind::Long, Some("86400000"), Check::AtLeast(1)),
-        "How long a delegation token lives unless it is renewed.",
+        "The time in milliseconds after which a delegation token expires unless it is renewed.",
     ),
     key(
         "delegation.token.max.lifetime.ms",
         (Kind::Long, Some("604800000"), Check::AtLeast(1)),
-        "How long a delegation token lives at most.",
+        "The maximum lifetime of a delegation token in milliseconds, including all renewals.",
     ),
     key(
         "delegation.token.secret.key",
         (Kind::Password, None, Check::Any),
-        "What the secrets of delegation tokens are made from, the same on every node; without it there are no tokens.",
+        "The secret from which the HMACs of delegation tokens are derived. It must be the same on every node. If unset \
+         or empty, delegation tokens are disabled.",
     ),
     key(
         "sasl.enabled.mechanisms",
         (Kind::List, Some("SCRAM-SHA-512,SCRAM-SHA-256"), Check::OneOf(&Mechanism::NAMES)),
-        "How clients may log in on a listener with SASL.",
+        "The SASL mechanisms with which clients can authenticate on a SASL_PLAINTEXT or SASL_SSL listener.",
     ),
     key(
         "sasl.jaas.config",
         (Kind::Password, None, Check::With(jaas)),
-        "The username and password that nodes log in with at each other, where their listener has SASL.",
+        "The JAAS entry with the username and password for authentication between nodes, if the inter-broker listener \
+         uses SASL. Unlike in Kafka, it cannot define users (user_NAME options): create them with `highwater user \
+         create`.",
     ),
     key(
         "sasl.mechanism.inter.broker.protocol",
         (Kind::String, Some("SCRAM-SHA-512"), Check::OneOf(&["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])),
-        "How nodes log in at each other, where their listener has SASL.",
+        "The SASL mechanism for authentication between nodes, if the inter-broker listener uses SASL.",
     ),
     key(
         "sasl.oauthbearer.clock.skew.seconds",
         (Kind::Int, Some("30"), Check::AtLeast(0)),
-        "By how much the clock of a token's issuer may differ from the broker's.",
+        "The tolerated difference in seconds between the clock of the OAuth token issuer and the broker's clock.",
     ),
     key(
         "sasl.oauthbearer.expected.audience",
         (Kind::List, None, Check::Any),
-        "Whom a bearer token must be meant for: one of these. OAUTHBEARER needs it.",
+        "The accepted audiences: the aud claim of a bearer token (JWT) must contain one of them. Required for \
+         OAUTHBEARER.",
     ),
     key(
         "sasl.oauthbearer.expected.issuer",
         (Kind::String, None, Check::Any),
-        "Who must have issued a bearer token. OAUTHBEARER needs it.",
+        "The accepted issuer: the iss claim of a bearer token (JWT) must equal it. Required for OAUTHBEARER.",
     ),
     key(
         "sasl.oauthbearer.jwks.endpoint.refresh.ms",
         (Kind::Long, Some("300000"), Check::AtLeast(100)),
-        "How often the issuer's keys are read again.",
+        "The interval in milliseconds at which the broker reloads the issuer's signing keys (JWKS).",
     ),
     key(
         "sasl.oauthbearer.jwks.endpoint.url",
         (Kind::String, None, Check::Any),
-        "Where the issuer's keys are: a file: or https: URL, or http: on loopback. OAUTHBEARER needs it.",
+        "The location of the issuer's signing keys (JWKS): a file: or https: URL, or an http: URL on loopback. \
+         Required for OAUTHBEARER.",
     ),
     key(
         "sasl.oauthbearer.required.scope",
         (Kind::List, None, Check::Any),
-        "Highwater's own: the scopes that a bearer token must grant, all of them.",
+        "The OAuth scopes that a bearer token must grant. A token that lacks any of them fails authentication. \
+         Highwater's own key.",
     ),
     key(
         "sasl.oauthbearer.scope.claim.name",
         (Kind::String, Some("scope"), Check::Any),
-        "The claim of a bearer token that holds its scopes.",
+        "The name of the JWT claim that contains the scopes.",
     ),
     key(
         "sasl.oauthbearer.sub.claim.name",
         (Kind::String, Some("sub"), Check::Any),
-        "The claim of a bearer token that names the user.",
+        "The name of the JWT claim that contains the user name of the principal.",
     ),
     key(
         "sasl.server.callback.handler.class",
         (Kind::Class, None, Check::OneOf(VALIDATORS)),
-        "Kafka checks the signatures of bearer tokens only with this class; Highwater always does.",
+        "Kafka verifies the signatures of bearer tokens only if this key names its validator class. Highwater always \
+         verifies them.",
     )
     .internal(),
     key(
         "ssl.principal.mapping.rules",
         (Kind::String, Some("DEFAULT"), Check::With(|rules| MappingRules::parse(rules).map(drop))),
-        "How the subject of a client's certificate becomes the name of a user: DEFAULT or RULE:pattern/replacement/, the first that matches.",
+        "The rules that map the subject (distinguished name) of a client certificate to a principal name. Each rule is \
+         DEFAULT or RULE:pattern/replacement/, and the first match applies.",
     ),
     key(
         "super.users",
         (Kind::String, Some(""), Check::With(|text| super_users(text).map(drop))),
-        "The users whom no rule binds, with semicolons between them: User:alice;User:bob.",
+        "The principals that bypass all ACLs, separated by semicolons, as in User:alice;User:bob.",
     ),
 ];
 

@@ -9,7 +9,8 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("5000"),
         Check::AtLeast(1),
-        "The default of the groups' consumer.heartbeat.interval.ms.",
+        "The default for the group key consumer.heartbeat.interval.ms: the heartbeat interval in groups that use the \
+         consumer protocol (KIP-848).",
     )
     .read_only(),
     Key::new(
@@ -17,7 +18,7 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("15000"),
         Check::AtLeast(1),
-        "The longest consumer.heartbeat.interval.ms that a group may have.",
+        "The upper bound for the group key consumer.heartbeat.interval.ms.",
     )
     .read_only(),
     Key::new(
@@ -25,7 +26,7 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("60000"),
         Check::AtLeast(1),
-        "The longest consumer.session.timeout.ms that a group may have.",
+        "The upper bound for the group key consumer.session.timeout.ms.",
     )
     .read_only(),
     Key::new(
@@ -33,7 +34,7 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("2147483647"),
         Check::AtLeast(1),
-        "How many members a consumer group may have.",
+        "The maximum number of members of a group that uses the consumer protocol (KIP-848).",
     )
     .read_only(),
     Key::new(
@@ -41,7 +42,8 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::String,
         Some("bidirectional"),
         Check::OneOf(&["disabled", "upgrade", "downgrade", "bidirectional"]),
-        "Whether groups that have members may change from the classic to the consumer protocol, or back.",
+        "Whether a group with members can migrate online from the classic protocol to the consumer protocol (upgrade), \
+         back (downgrade), in both directions (bidirectional) or in neither (disabled).",
     )
     .read_only(),
     Key::new(
@@ -49,7 +51,7 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("5000"),
         Check::AtLeast(1),
-        "The shortest consumer.heartbeat.interval.ms that a group may have.",
+        "The lower bound for the group key consumer.heartbeat.interval.ms.",
     )
     .read_only(),
     Key::new(
@@ -57,7 +59,7 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("45000"),
         Check::AtLeast(1),
-        "The shortest consumer.session.timeout.ms that a group may have.",
+        "The lower bound for the group key consumer.session.timeout.ms.",
     )
     .read_only(),
     Key::new(
@@ -65,7 +67,8 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("45000"),
         Check::AtLeast(1),
-        "The default of the groups' consumer.session.timeout.ms.",
+        "The default for the group key consumer.session.timeout.ms: the session timeout in groups that use the \
+         consumer protocol (KIP-848).",
     )
     .read_only(),
     Key::new(
@@ -73,7 +76,8 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("0"),
         Check::AtLeast(0),
-        "How long the first rebalance of an empty group waits for more members. Kafka waits for 3000.",
+        "The time in milliseconds that the first rebalance of an empty classic group waits for more members to join. \
+         The wait is extended while new members arrive, up to the rebalance timeout. Kafka's default is 3000.",
     )
     .read_only(),
     Key::new(
@@ -81,7 +85,7 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("1800000"),
         Check::AtLeast(0),
-        "The longest session that a member of a classic group may ask for.",
+        "The maximum session timeout in milliseconds that a member of a classic group can request.",
     )
     .read_only(),
     Key::new(
@@ -89,7 +93,7 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("2147483647"),
         Check::AtLeast(1),
-        "How many members a classic group may have.",
+        "The maximum number of members of a classic group.",
     )
     .read_only(),
     Key::new(
@@ -97,7 +101,7 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("6000"),
         Check::AtLeast(0),
-        "The shortest session that a member of a classic group may ask for.",
+        "The minimum session timeout in milliseconds that a member of a classic group can request.",
     )
     .read_only(),
     Key::new(
@@ -105,7 +109,7 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("4096"),
         Check::AtLeast(0),
-        "How many bytes the note on a committed offset may have.",
+        "The maximum size in bytes of the metadata string of a committed offset.",
     )
     .read_only(),
     Key::new(
@@ -113,7 +117,8 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("5000"),
         Check::AtLeast(1),
-        "How long a group's coordinator waits for the replicas of what it has decided, before it lets clients try again.",
+        "The time in milliseconds that the group coordinator waits for a write, such as an offset commit, to be \
+         replicated. After this timeout the client receives a retriable error.",
     )
     .read_only(),
     Key::new(
@@ -121,7 +126,7 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Long,
         Some("600000"),
         Check::AtLeast(1),
-        "How often offsets that have expired are looked for.",
+        "The interval in milliseconds at which the group coordinator deletes expired offsets.",
     )
     .read_only(),
     Key::new(
@@ -129,7 +134,9 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("10080"),
         Check::AtLeast(1),
-        "How long offsets are kept after their group has lost its last member.",
+        "The time in minutes for which committed offsets are retained after their group becomes empty. For a consumer \
+         with manual assignment, and for a topic that the group no longer subscribes to, the time runs from the last \
+         commit.",
     )
     .read_only(),
     Key::new(
@@ -137,7 +144,8 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("16"),
         Check::AtLeast(1),
-        "How many partitions __consumer_offsets gets when it is made; groups are spread over them. Kafka makes 50.",
+        "The number of partitions with which __consumer_offsets is created. Groups are distributed over them by a hash \
+         of the group id. Kafka's default is 50.",
     )
     .read_only(),
     Key::new(
@@ -145,7 +153,8 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Short,
         Some("3"),
         Check::AtLeast(1),
-        "How many replicas __consumer_offsets has, or as many as there are brokers: when brokers come, it gets more.",
+        "The replication factor of __consumer_offsets. In a cluster with fewer brokers, the topic has one replica on \
+         each broker, and gains replicas automatically as brokers join.",
     )
     .read_only(),
     Key::new(
@@ -153,7 +162,7 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("104857600"),
         Check::AtLeast(1),
-        "The segment.bytes of __consumer_offsets when it is made.",
+        "The segment.bytes with which __consumer_offsets is created.",
     )
     .read_only(),
     Key::new(
@@ -161,7 +170,8 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("900000"),
         Check::AtLeast(1),
-        "The longest transaction.timeout.ms that a producer may ask for.",
+        "The maximum transaction.timeout.ms that a producer can request. A larger value fails with \
+         INVALID_TRANSACTION_TIMEOUT.",
     )
     .read_only(),
     Key::new(
@@ -169,7 +179,7 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("50"),
         Check::AtLeast(1),
-        "How many partitions __transaction_state has when it is made.",
+        "The number of partitions with which __transaction_state is created.",
     )
     .read_only(),
     Key::new(
@@ -177,7 +187,8 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Short,
         Some("3"),
         Check::AtLeast(1),
-        "How many replicas __transaction_state has, or as many as there are brokers: when brokers come, it gets more.",
+        "The replication factor of __transaction_state. In a cluster with fewer brokers, the topic has one replica on \
+         each broker, and gains replicas automatically as brokers join.",
     )
     .read_only(),
     Key::new(
@@ -185,7 +196,7 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("104857600"),
         Check::AtLeast(1),
-        "The segment.bytes of __transaction_state when it is made.",
+        "The segment.bytes with which __transaction_state is created.",
     )
     .read_only(),
     Key::new(
@@ -193,7 +204,8 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         Kind::Int,
         Some("604800000"),
         Check::AtLeast(1),
-        "After how long a transactional id without an open transaction is forgotten.",
+        "The time in milliseconds after which an inactive transactional id expires. An id with an open transaction \
+         does not expire.",
     )
     .read_only(),
 ];

@@ -25,19 +25,36 @@ pub const ENCRYPTION_KEYS: &[Key] = &[
         Kind::Password,
         None,
         Check::With(|text| MasterKeys::parse(text).map(drop)),
-        "Highwater's own: the keys that wrap the keys of encrypted topics, the same on every node: 32 bytes each, in base64 or \
-         hexadecimal, with commas between them, the newest first.",
+        "The master keys for encryption at rest, which wrap the data keys of encrypted topics. Each key is 32 bytes in \
+         base64 or hexadecimal. Separate keys with commas, newest first, and use the same keys on every node. Set only \
+         one of this key, encryption.master.keys.command and encryption.master.keys.file. Highwater's own key.",
     )
     .read_only(),
-    Key::new(COMMAND, Kind::Password, None, Check::Any, "Highwater's own: a command of the shell that prints them.")
-        .read_only(),
-    Key::new(FILE, Kind::String, None, Check::Any, "Highwater's own: a file that holds them.").read_only(),
+    Key::new(
+        COMMAND,
+        Kind::Password,
+        None,
+        Check::Any,
+        "A shell command that prints the master keys in the format of encryption.master.keys. The node runs it at \
+         startup. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        FILE,
+        Kind::String,
+        None,
+        Check::Any,
+        "The path of a file that contains the master keys in the format of encryption.master.keys. Highwater's own \
+         key.",
+    )
+    .read_only(),
     Key::new(
         DEFAULT,
         Kind::Boolean,
         Some("false"),
         Check::Any,
-        "Highwater's own: whether a topic whose creator does not say is made with encryption=on, the brokers' own topics too.",
+        "Whether a new topic gets encryption=on unless it is created with an explicit value. This includes internal \
+         topics, and requires a master key. Highwater's own key.",
     )
     .read_only(),
 ];

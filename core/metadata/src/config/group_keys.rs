@@ -12,7 +12,8 @@ pub const GROUP_KEYS: &[Key] = &[
         Kind::Int,
         Some("5000"),
         Check::AtLeast(1),
-        "How often a member of the consumer group is asked to send a heartbeat.",
+        "The heartbeat interval in milliseconds that the coordinator gives to the members of a group that uses the \
+         consumer protocol (KIP-848). It must be less than consumer.session.timeout.ms.",
     )
     .from(&[Synonym::same("group.consumer.heartbeat.interval.ms")]),
     Key::new(
@@ -20,7 +21,8 @@ pub const GROUP_KEYS: &[Key] = &[
         Kind::Int,
         Some("45000"),
         Check::AtLeast(1),
-        "How long nothing may be heard of a member of the consumer group before it is put out.",
+        "The time in milliseconds without a heartbeat after which a member is removed from a group that uses the \
+         consumer protocol (KIP-848).",
     )
     .from(&[Synonym::same("group.consumer.session.timeout.ms")]),
 ];

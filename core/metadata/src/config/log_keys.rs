@@ -11,14 +11,14 @@ pub const LOG_KEYS: &[Key] = &[
         Kind::Int,
         Some("-1"),
         Check::BetweenOr(1, 9, -1),
-        "The default of the topics' compression.gzip.level.",
+        "The default for the topic key compression.gzip.level.",
     ),
     Key::new(
         "compression.lz4.level",
         Kind::Int,
         Some("9"),
         Check::Between(1, 17),
-        "The default of the topics' compression.lz4.level.",
+        "The default for the topic key compression.lz4.level.",
     )
     .ignored(),
     Key::new(
@@ -26,21 +26,21 @@ pub const LOG_KEYS: &[Key] = &[
         Kind::String,
         Some("producer"),
         Check::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]),
-        "The default of the topics' compression.type.",
+        "The default for the topic key compression.type: the codec with which batches are stored.",
     ),
     Key::new(
         "compression.zstd.level",
         Kind::Int,
         Some("3"),
         Check::Between(-131_072, 22),
-        "The default of the topics' compression.zstd.level.",
+        "The default for the topic key compression.zstd.level.",
     ),
     Key::new(
         "internal.log.segment.bytes",
         Kind::Int,
         None,
         Check::AtLeast(0),
-        "As log.segment.bytes and before it, without its lower bound: for tests.",
+        "For tests: overrides log.segment.bytes, without its lower bound.",
     )
     .internal(),
     Key::new(
@@ -48,95 +48,104 @@ pub const LOG_KEYS: &[Key] = &[
         Kind::Long,
         Some("15000"),
         Check::AtLeast(0),
-        "How long a shard waits before it looks again for a log to compact, where it found none.",
+        "The time in milliseconds that the log cleaner of a shard waits when it finds no log to compact.",
     ),
     Key::new(
         "log.cleaner.dedupe.buffer.size",
         Kind::Long,
         Some("134217728"),
         Check::AtLeast(0),
-        "How much memory compaction may use, in all shards together, to remember the newest offset of each key. A log with \
-         more keys is compacted in several rounds.",
+        "The memory in bytes for the log cleaner's map from each key to its latest offset, divided among all shards. A \
+         log with more keys than fit is compacted in several passes.",
     ),
     Key::new(
         "log.cleaner.delete.retention.ms",
         Kind::Long,
         Some("86400000"),
         Check::AtLeast(0),
-        "The default of the topics' delete.retention.ms.",
+        "The default for the topic key delete.retention.ms: how long a compacted topic retains tombstones.",
     ),
     Key::new(
         "log.cleaner.io.buffer.size",
         Kind::Int,
         Some("524288"),
         Check::AtLeast(0),
-        "How many bytes one step of a compaction reads.",
+        "The number of bytes that the log cleaner reads in one step of a compaction.",
     ),
     Key::new(
         "log.cleaner.io.max.bytes.per.second",
         Kind::Double,
         Some("1.7976931348623157E308"),
         Check::With(positive),
-        "How many bytes compaction reads and writes in a second at most, in all shards together.",
+        "The maximum rate in bytes per second at which the log cleaner reads and writes, divided among all shards.",
     ),
     Key::new(
         "log.cleaner.max.compaction.lag.ms",
         Kind::Long,
         Some(MAX_LONG),
         Check::AtLeast(1),
-        "The default of the topics' max.compaction.lag.ms.",
+        "The default for the topic key max.compaction.lag.ms: the age at which a record is due for compaction.",
     ),
     Key::new(
         "log.cleaner.min.cleanable.ratio",
         Kind::Double,
         Some("0.5"),
         Check::Fraction,
-        "The default of the topics' min.cleanable.dirty.ratio.",
+        "The default for the topic key min.cleanable.dirty.ratio: the uncompacted fraction at which a log is \
+         compacted.",
     ),
     Key::new(
         "log.cleaner.min.compaction.lag.ms",
         Kind::Long,
         Some("0"),
         Check::AtLeast(0),
-        "The default of the topics' min.compaction.lag.ms.",
+        "The default for the topic key min.compaction.lag.ms: the minimum time that a record remains uncompacted.",
     ),
     Key::new(
         "log.cleanup.policy",
         Kind::List,
         Some("delete"),
         Check::OneOf(&["compact", "delete"]),
-        "The default of the topics' cleanup.policy.",
+        "The default for the topic key cleanup.policy: retention by time and size (delete), log compaction (compact), \
+         or both.",
     ),
     Key::new(
         "log.flush",
         Kind::String,
         Some("sync"),
         Check::OneOf(&["sync", "page-cache"]),
-        "Highwater's own: the default of the topics' flush.",
+        "The default for the topic key flush: whether a write is acknowledged after fsync (sync) or as soon as it is \
+         in the page cache (page-cache). Highwater's own key.",
     ),
     Key::new(
         "log.flush.interval.messages",
         Kind::Long,
         Some(MAX_LONG),
         Check::AtLeast(1),
-        "The default of the topics' flush.messages.",
+        "In Kafka, the default for the topic key flush.messages. Use log.flush to control fsync.",
     )
     .ignored(),
-    Key::new("log.flush.interval.ms", Kind::Long, None, Check::AtLeast(0), "The default of the topics' flush.ms.")
-        .ignored(),
+    Key::new(
+        "log.flush.interval.ms",
+        Kind::Long,
+        None,
+        Check::AtLeast(0),
+        "In Kafka, the default for the topic key flush.ms. Use log.flush to control fsync.",
+    )
+    .ignored(),
     Key::new(
         "log.index.interval.bytes",
         Kind::Int,
         Some("4096"),
         Check::AtLeast(0),
-        "The default of the topics' index.interval.bytes.",
+        "The default for the topic key index.interval.bytes: the spacing of entries in a segment's index.",
     ),
     Key::new(
         "log.index.size.max.bytes",
         Kind::Int,
         Some("10485760"),
         Check::AtLeast(4),
-        "The default of the topics' segment.index.bytes.",
+        "The default for the topic key segment.index.bytes.",
     )
     .ignored(),
     Key::new(
@@ -144,31 +153,40 @@ pub const LOG_KEYS: &[Key] = &[
         Kind::Long,
         Some("3600000"),
         Check::AtLeast(0),
-        "The default of the topics' message.timestamp.after.max.ms.",
+        "The default for the topic key message.timestamp.after.max.ms: how far a record's timestamp may be ahead of \
+         the broker's clock.",
     ),
     Key::new(
         "log.message.timestamp.before.max.ms",
         Kind::Long,
         Some(MAX_LONG),
         Check::AtLeast(0),
-        "The default of the topics' message.timestamp.before.max.ms.",
+        "The default for the topic key message.timestamp.before.max.ms: how far a record's timestamp may be behind the \
+         broker's clock.",
     ),
     Key::new(
         "log.message.timestamp.type",
         Kind::String,
         Some("CreateTime"),
         Check::OneOf(&["CreateTime", "LogAppendTime"]),
-        "The default of the topics' message.timestamp.type.",
+        "The default for the topic key message.timestamp.type: whether records carry the producer's timestamp or the \
+         broker's.",
     ),
-    Key::new("log.preallocate", Kind::Boolean, Some("false"), Check::Any, "The default of the topics' preallocate.")
+    Key::new("log.preallocate", Kind::Boolean, Some("false"), Check::Any, "The default for the topic key preallocate.")
         .ignored(),
-    Key::new("log.retention.bytes", Kind::Long, Some("-1"), Check::Any, "The default of the topics' retention.bytes."),
+    Key::new(
+        "log.retention.bytes",
+        Kind::Long,
+        Some("-1"),
+        Check::Any,
+        "The default for the topic key retention.bytes: the size limit of a partition. -1 means no limit.",
+    ),
     Key::new(
         "log.retention.check.interval.ms",
         Kind::Long,
         Some("300000"),
         Check::AtLeast(1),
-        "How often the broker looks for segments that are to be deleted.",
+        "The interval in milliseconds at which the broker checks for segments that retention deletes.",
     )
     .read_only(),
     Key::new(
@@ -176,7 +194,8 @@ pub const LOG_KEYS: &[Key] = &[
         Kind::Int,
         Some("168"),
         Check::AtLeast(-1),
-        "The default of the topics' retention.ms, in hours.",
+        "The default for the topic key retention.ms, in hours. It applies if neither log.retention.ms nor \
+         log.retention.minutes is set. -1 means no time limit.",
     )
     .read_only(),
     Key::new(
@@ -184,16 +203,23 @@ pub const LOG_KEYS: &[Key] = &[
         Kind::Int,
         None,
         Check::AtLeast(-1),
-        "The default of the topics' retention.ms, in minutes.",
+        "The default for the topic key retention.ms, in minutes. It applies if log.retention.ms is not set. -1 means \
+         no time limit.",
     )
     .read_only(),
-    Key::new("log.retention.ms", Kind::Long, None, Check::AtLeast(-1), "The default of the topics' retention.ms."),
+    Key::new(
+        "log.retention.ms",
+        Kind::Long,
+        None,
+        Check::AtLeast(-1),
+        "The default for the topic key retention.ms: the age at which a segment is deleted. -1 means no time limit.",
+    ),
     Key::new(
         "log.roll.hours",
         Kind::Int,
         Some("168"),
         Check::AtLeast(1),
-        "The default of the topics' segment.ms, in hours.",
+        "The default for the topic key segment.ms, in hours. It applies if log.roll.ms is not set.",
     )
     .read_only(),
     Key::new(
@@ -201,7 +227,7 @@ pub const LOG_KEYS: &[Key] = &[
         Kind::Int,
         Some("0"),
         Check::AtLeast(0),
-        "The default of the topics' segment.jitter.ms, in hours.",
+        "The default for the topic key segment.jitter.ms, in hours.",
     )
     .read_only()
     .ignored(),
@@ -210,23 +236,29 @@ pub const LOG_KEYS: &[Key] = &[
         Kind::Long,
         None,
         Check::AtLeast(0),
-        "The default of the topics' segment.jitter.ms.",
+        "The default for the topic key segment.jitter.ms.",
     )
     .ignored(),
-    Key::new("log.roll.ms", Kind::Long, None, Check::AtLeast(1), "The default of the topics' segment.ms."),
+    Key::new(
+        "log.roll.ms",
+        Kind::Long,
+        None,
+        Check::AtLeast(1),
+        "The default for the topic key segment.ms: the age at which the active segment is rolled.",
+    ),
     Key::new(
         "log.segment.bytes",
         Kind::Int,
         Some("1073741824"),
         Check::AtLeast(1024 * 1024),
-        "The default of the topics' segment.bytes.",
+        "The default for the topic key segment.bytes: the size at which the active segment is rolled.",
     ),
     Key::new(
         "log.segment.delete.delay.ms",
         Kind::Long,
         Some("60000"),
         Check::AtLeast(0),
-        "The default of the topics' file.delete.delay.ms.",
+        "The default for the topic key file.delete.delay.ms.",
     )
     .ignored(),
     Key::new(
@@ -234,8 +266,9 @@ pub const LOG_KEYS: &[Key] = &[
         Kind::Long,
         Some("33554432"),
         Check::BetweenOr(16 * 1024, limits::WAL_BYTES_MAX.cast_signed(), 0),
-        "Highwater's own: the size of the file, one for each core, in which one write makes small batches of any number of \
-         partitions durable. With 0 every partition's own file is synced.",
+        "The size in bytes of each shard's write-ahead log (WAL). One WAL write makes small appends to any number of \
+         partitions durable (group commit), instead of one fsync per partition. 0 disables the WAL, so that the \
+         segment of every partition is fsynced separately. Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -243,14 +276,16 @@ pub const LOG_KEYS: &[Key] = &[
         Kind::Int,
         Some("1048588"),
         Check::AtLeast(0),
-        "The default of the topics' max.message.bytes.",
+        "The default for the topic key max.message.bytes: the maximum size of a record batch. It must not exceed \
+         socket.request.max.bytes.",
     ),
     Key::new(
         "producer.id.expiration.ms",
         Kind::Int,
         Some("86400000"),
         Check::AtLeast(1),
-        "How long a partition remembers a producer that has fallen silent.",
+        "The time in milliseconds without a write after which a partition discards the state of an idempotent \
+         producer.",
     ),
 ];
 

@@ -13,8 +13,8 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::List,
         Some("delete"),
         Check::OneOf(&["compact", "delete"]),
-        "What becomes of old records: delete removes segments by age and size, compact keeps only the newest record of \
-         each key. Both may be named.",
+        "The retention policy: delete removes old segments by time and size, and compact enables log compaction, which \
+         retains the latest record of each key. Both can be listed.",
     )
     .from(&[Synonym::same("log.cleanup.policy")]),
     Key::new(
@@ -22,7 +22,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Int,
         Some("-1"),
         Check::BetweenOr(1, 9, -1),
-        "The level for compression.type=gzip; -1 is the codec's own default.",
+        "The compression level for compression.type=gzip. -1 selects the codec's default.",
     )
     .from(&[Synonym::same("compression.gzip.level")]),
     Key::new(
@@ -30,7 +30,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Int,
         Some("9"),
         Check::Between(1, 17),
-        "The level for compression.type=lz4. Highwater's codec has a single level.",
+        "In Kafka, the compression level for compression.type=lz4. Highwater's lz4 codec has a single level.",
     )
     .ignored()
     .from(&[Synonym::same("compression.lz4.level")]),
@@ -39,7 +39,8 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::String,
         Some("producer"),
         Check::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]),
-        "How batches are compressed on disk; producer leaves them as they arrive.",
+        "The compression codec with which batches are stored. The value producer keeps the codec that the producer \
+         used.",
     )
     .from(&[Synonym::same("compression.type")]),
     Key::new(
@@ -47,7 +48,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Int,
         Some("3"),
         Check::Between(-131_072, 22),
-        "The level for compression.type=zstd.",
+        "The compression level for compression.type=zstd.",
     )
     .from(&[Synonym::same("compression.zstd.level")]),
     Key::new(
@@ -55,7 +56,8 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Long,
         Some("86400000"),
         Check::AtLeast(0),
-        "How long a compacted topic keeps the marks of deleted keys, counted from the compaction that meets them first.",
+        "The time in milliseconds for which a compacted topic retains tombstones (delete markers), measured from the \
+         first compaction that processes them. A tombstone is retained longer while a replica has not yet fetched it.",
     )
     .from(&[Synonym::same("log.cleaner.delete.retention.ms")]),
     Key::new(
@@ -63,21 +65,24 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::String,
         Some("off"),
         Check::OneOf(&["off", "on"]),
-        "Highwater's own: whether the topic's records are encrypted on disk. It is said when the topic is made, and stays.",
+        "Whether the topic's records are encrypted on disk (encryption at rest). It is set when the topic is created \
+         and cannot be changed. Highwater's own key.",
     ),
     Key::new(
         KEY_VERSION,
         Kind::Int,
         Some("1"),
         Check::Between(1, 10_000),
-        "Highwater's own: raising it gives an encrypted topic a new data key for what is written from then on.",
+        "The version of an encrypted topic's data key. Increase it to rotate the key: records written from then on are \
+         encrypted with a new data key. Highwater's own key.",
     ),
     Key::new(
         "file.delete.delay.ms",
         Kind::Long,
         Some("60000"),
         Check::AtLeast(0),
-        "How long a removed segment's file stays. Highwater removes it at once: readers keep what they hold.",
+        "In Kafka, the delay before the file of a deleted segment is removed. Highwater removes the file immediately, \
+         and reads in progress still complete.",
     )
     .ignored()
     .from(&[Synonym::same("log.segment.delete.delay.ms")]),
@@ -86,8 +91,9 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::String,
         Some("sync"),
         Check::OneOf(&["sync", "page-cache"]),
-        "Highwater's own: when a record counts as written. sync waits until it is durable, so it survives losing power; \
-         page-cache, as Apache Kafka does it, only until the operating system has it.",
+        "The fsync policy: when a replica counts a record as written. With sync, the record must be on disk, by an \
+         fsync of its segment or a write to the WAL, so an acknowledged record survives power loss. With page-cache, \
+         as in Apache Kafka, it only has to be in the operating system's page cache. Highwater's own key.",
     )
     .from(&[Synonym::same("log.flush")]),
     Key::new(
@@ -95,7 +101,8 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Long,
         Some(MAX_LONG),
         Check::AtLeast(1),
-        "After how many records a log is synced under flush=page-cache. Under flush=sync each one is.",
+        "In Kafka, the number of records after which the log is fsynced. Use the topic key flush instead: with \
+         flush=sync, every record is on disk before it is acknowledged.",
     )
     .ignored()
     .from(&[Synonym::same("log.flush.interval.messages")]),
@@ -104,7 +111,8 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Long,
         Some(MAX_LONG),
         Check::AtLeast(0),
-        "After how much time a log is synced under flush=page-cache. Under flush=sync each record is.",
+        "In Kafka, the time in milliseconds after which the log is fsynced. Use the topic key flush instead: with \
+         flush=sync, every record is on disk before it is acknowledged.",
     )
     .ignored()
     .from(&[Synonym::same("log.flush.interval.ms")]),
@@ -113,14 +121,15 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::List,
         Some(""),
         Check::With(throttled_replicas),
-        "Replicas whose catching up is throttled on the follower's side: partition:broker pairs, or *.",
+        "The replicas to which follower.replication.throttled.rate applies while they are outside the ISR, for example \
+         during a reassignment: a list of partition:broker pairs, or * for all.",
     ),
     Key::new(
         "index.interval.bytes",
         Kind::Int,
         Some("4096"),
         Check::AtLeast(0),
-        "How many bytes of records lie between two entries of a segment's index.",
+        "The number of bytes of records between two entries in a segment's index.",
     )
     .from(&[Synonym::same("log.index.interval.bytes")]),
     Key::new(
@@ -128,7 +137,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Int,
         None,
         Check::AtLeast(0),
-        "As segment.bytes and before it, without its lower bound: for tests.",
+        "For tests: overrides segment.bytes, without its lower bound.",
     )
     .internal()
     .from(&[Synonym::same("internal.log.segment.bytes")]),
@@ -137,14 +146,15 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::List,
         Some(""),
         Check::With(throttled_replicas),
-        "Replicas whose catching up is throttled on the leader's side: partition:broker pairs, or *.",
+        "The replicas to which leader.replication.throttled.rate applies when they serve followers outside the ISR, \
+         for example during a reassignment: a list of partition:broker pairs, or * for all.",
     ),
     Key::new(
         "local.retention.bytes",
         Kind::Long,
         Some("-2"),
         Check::AtLeast(-2),
-        "Tiered storage: how much stays on the broker.",
+        "In Kafka's tiered storage, the size limit of the segments on the broker.",
     )
     .ignored(),
     Key::new(
@@ -152,7 +162,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Long,
         Some("-2"),
         Check::AtLeast(-2),
-        "Tiered storage: how long a segment stays on the broker.",
+        "In Kafka's tiered storage, the time for which a segment remains on the broker.",
     )
     .ignored(),
     Key::new(
@@ -160,7 +170,8 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Long,
         Some(MAX_LONG),
         Check::AtLeast(1),
-        "After how long a record is compacted even if there is little to compact; its segment is closed for that.",
+        "The age in milliseconds at which a record is due for compaction regardless of min.cleanable.dirty.ratio. The \
+         active segment is rolled if necessary.",
     )
     .from(&[Synonym::same("log.cleaner.max.compaction.lag.ms")]),
     Key::new(
@@ -168,7 +179,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Int,
         Some("1048588"),
         Check::AtLeast(0),
-        "The largest batch that the topic takes, compressed.",
+        "The maximum size of a record batch in bytes, after compression. A larger batch fails with MESSAGE_TOO_LARGE.",
     )
     .from(&[Synonym::same("message.max.bytes")]),
     Key::new(
@@ -176,7 +187,8 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Long,
         Some("3600000"),
         Check::AtLeast(0),
-        "How far a record's timestamp may lie ahead of the broker's clock.",
+        "The maximum time in milliseconds by which a record's timestamp may be ahead of the broker's clock. A batch \
+         that exceeds it is rejected. It applies only with message.timestamp.type=CreateTime.",
     )
     .from(&[Synonym::same("log.message.timestamp.after.max.ms")]),
     Key::new(
@@ -184,7 +196,8 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Long,
         Some(MAX_LONG),
         Check::AtLeast(0),
-        "How far a record's timestamp may lie behind the broker's clock.",
+        "The maximum time in milliseconds by which a record's timestamp may be behind the broker's clock. A batch that \
+         exceeds it is rejected. It applies only with message.timestamp.type=CreateTime.",
     )
     .from(&[Synonym::same("log.message.timestamp.before.max.ms")]),
     Key::new(
@@ -192,7 +205,8 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::String,
         Some("CreateTime"),
         Check::OneOf(&["CreateTime", "LogAppendTime"]),
-        "Whether a record keeps its producer's timestamp or gets the broker's.",
+        "Whether a record keeps the producer's timestamp (CreateTime) or gets the time at which the leader appends it \
+         (LogAppendTime).",
     )
     .from(&[Synonym::same("log.message.timestamp.type")]),
     Key::new(
@@ -200,7 +214,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Double,
         Some("0.5"),
         Check::Fraction,
-        "How much of a log must be uncompacted before compaction is worth its while.",
+        "The fraction of a log that must be uncompacted (dirty) before the log cleaner compacts it.",
     )
     .from(&[Synonym::same("log.cleaner.min.cleanable.ratio")]),
     Key::new(
@@ -208,7 +222,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Long,
         Some("0"),
         Check::AtLeast(0),
-        "How long a record stays uncompacted at least.",
+        "The minimum time in milliseconds for which a record remains uncompacted.",
     )
     .from(&[Synonym::same("log.cleaner.min.compaction.lag.ms")]),
     Key::new(
@@ -216,8 +230,9 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Int,
         Some("1"),
         Check::AtLeast(1),
-        "How many replicas must have a record before a producer with acks=all is answered. Where nobody sets it, two of \
-         three.",
+        "The minimum number of in-sync replicas (ISR). While the ISR is smaller, writes with acks=all are rejected and \
+         the high watermark does not advance. If it is set neither on the topic nor on the broker, it is 2 for a \
+         partition with three or more replicas, and 1 otherwise. A value above the replication factor is capped at it.",
     )
     .from(&[Synonym::same("min.insync.replicas")]),
     Key::new(
@@ -225,7 +240,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Boolean,
         Some("false"),
         Check::Any,
-        "Whether a new segment's file gets its whole size at once.",
+        "In Kafka, whether the file of a new segment is preallocated at its full size.",
     )
     .ignored()
     .from(&[Synonym::same("log.preallocate")]),
@@ -234,28 +249,29 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Boolean,
         Some("false"),
         Check::Only("false"),
-        "Tiered storage: stops copying to the remote tier. Highwater has no tiers.",
+        "In Kafka, stops uploads to remote storage. Highwater does not support tiered storage.",
     ),
     Key::new(
         "remote.log.delete.on.disable",
         Kind::Boolean,
         Some("false"),
         Check::Only("false"),
-        "Tiered storage: removes the remote tier's data when it is switched off. Highwater has no tiers.",
+        "In Kafka, deletes remote data when tiered storage is disabled. Highwater does not support tiered storage.",
     ),
     Key::new(
         "remote.storage.enable",
         Kind::Boolean,
         Some("false"),
         Check::Only("false"),
-        "Tiered storage. Highwater has no tiers.",
+        "In Kafka, enables tiered storage. Highwater does not support tiered storage.",
     ),
     Key::new(
         "retention.bytes",
         Kind::Long,
         Some("-1"),
         Check::Any,
-        "The size of a partition above which its oldest segments are deleted; -1 is no limit.",
+        "The size of a partition in bytes above which its oldest segments are deleted, if cleanup.policy includes \
+         delete. -1 means no size limit.",
     )
     .from(&[Synonym::same("log.retention.bytes")]),
     Key::new(
@@ -263,7 +279,8 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Long,
         Some("604800000"),
         Check::AtLeast(-1),
-        "The age of a segment's youngest record at which the segment is deleted; -1 is never.",
+        "The retention time in milliseconds, if cleanup.policy includes delete. A segment is deleted when its newest \
+         record is older than this. -1 means no time limit.",
     )
     .from(&[
         Synonym::same("log.retention.ms"),
@@ -275,7 +292,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Int,
         Some("1073741824"),
         Check::AtLeast(1024 * 1024),
-        "The size at which a segment is closed and the next one begun.",
+        "The size in bytes at which the active segment is closed and a new one is started (rolled).",
     )
     .from(&[Synonym::same("log.segment.bytes")]),
     Key::new(
@@ -283,7 +300,8 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Int,
         Some("10485760"),
         Check::AtLeast(4),
-        "The largest index of a segment. Highwater's indexes are not allocated ahead, so they need no limit.",
+        "In Kafka, the maximum size of a segment's index. Highwater does not preallocate indexes, so they need no \
+         limit.",
     )
     .ignored()
     .from(&[Synonym::same("log.index.size.max.bytes")]),
@@ -292,7 +310,8 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Long,
         Some("0"),
         Check::AtLeast(0),
-        "A random time taken off segment.ms, so that segments do not all roll at once.",
+        "In Kafka, the maximum random time that is subtracted from segment.ms, so that segments do not all roll at \
+         once.",
     )
     .ignored()
     .from(&[Synonym::same("log.roll.jitter.ms"), Synonym::scaled("log.roll.jitter.hours", HOUR_MS)]),
@@ -301,7 +320,7 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Long,
         Some("604800000"),
         Check::AtLeast(1),
-        "The age at which a segment is closed and the next one begun.",
+        "The age in milliseconds at which the active segment is closed and a new one is started (rolled).",
     )
     .from(&[Synonym::same("log.roll.ms"), Synonym::scaled("log.roll.hours", HOUR_MS)]),
     Key::new(
@@ -309,7 +328,8 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Boolean,
         Some("false"),
         Check::Any,
-        "Whether a replica that may lack acknowledged records may become leader when no other is left.",
+        "Whether a replica that may lack acknowledged records can be elected leader when no in-sync or eligible leader \
+         replica is available. This restores availability at the risk of data loss.",
     )
     .from(&[Synonym::same("unclean.leader.election.enable")]),
 ];

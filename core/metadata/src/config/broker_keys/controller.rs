@@ -8,7 +8,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Boolean,
         Some("true"),
         Check::Any,
-        "Whether preferred leaders that are in sync again get their leadership back by and by.",
+        "Whether the controller periodically returns leadership to the preferred replica of each partition, once that \
+         replica is back in the ISR. See leader.imbalance.check.interval.seconds.",
     )
     .read_only(),
     Key::new(
@@ -16,7 +17,7 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("500"),
         Check::AtLeast(1),
-        "How often a broker tells the controller that it lives.",
+        "The interval in milliseconds between a broker's heartbeats to the controller.",
     )
     .read_only(),
     Key::new(
@@ -24,7 +25,9 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("2000"),
         Check::AtLeast(1),
-        "After how long without a word from a broker others lead what it led.",
+        "The time in milliseconds without a heartbeat after which a broker is fenced and its partitions fail over to \
+         new leaders. If the broker's connection to the controller breaks, the timeout is shortened to 1.5 heartbeat \
+         intervals.",
     )
     .read_only(),
     Key::new(
@@ -32,8 +35,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::List,
         Some(""),
         Check::Any,
-        "The internal listeners of brokers of the cluster that an empty data directory is to join, as HOST:PORT. Without \
-         any, it founds a cluster of its own.",
+        "The inter-broker listeners of existing nodes, as HOST:PORT. A node with an empty data directory joins their \
+         cluster. If the list is empty, the node bootstraps a new cluster.",
     )
     .read_only(),
     Key::new(
@@ -41,8 +44,9 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("1000"),
         Check::AtLeast(100),
-        "After how long without word from the controller a voter wants to become it, twice that at most. A fifth of it is \
-         the time between two heartbeats.",
+        "The Raft election timeout in milliseconds. A voter that receives nothing from the active controller starts an \
+         election after a random time between this value and twice this value. The Raft heartbeat interval is a fifth \
+         of it.",
     )
     .read_only(),
     Key::new(
@@ -50,8 +54,10 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("2000"),
         Check::AtLeast(0),
-        "Highwater's own: how long a node with a cluster.id, an empty data directory and no bootstrap servers listens before it \
-         founds the cluster. If it belongs to that cluster and has lost its disk, others call it meanwhile, and it joins them.",
+        "The time in milliseconds that a node waits before it bootstraps a new cluster, if it has a cluster.id, an \
+         inter-broker listener, an empty data directory and no bootstrap servers. If the node has lost its disk and \
+         the cluster still exists, the other nodes contact it during this time and it rejoins them instead. \
+         Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -59,8 +65,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("3"),
         Check::With(voter_count),
-        "Highwater's own: how many nodes are to vote about the metadata, 1, 3 or 5. Nodes that join get a vote until there \
-         are so many, and never so that an even number votes.",
+        "The target number of voters in the metadata quorum: 1, 3 or 5. Nodes that join are promoted to voters until \
+         the target is reached, and only in steps that keep the number of voters odd. Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -68,8 +74,9 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("600000"),
         Check::AtLeast(100),
-        "Highwater's own: after how long without word from a voter its vote goes to another node. When it is back it follows, and \
-         votes again where there is room. A value below the election time-out counts as that.",
+        "The time in milliseconds without contact after which a voter of the metadata quorum is replaced by another \
+         node. The former voter returns as a non-voting member, and is promoted again when the quorum is short of \
+         voters. A value below controller.quorum.election.timeout.ms is raised to that timeout. Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -77,7 +84,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Long,
         Some("10"),
         Check::AtLeast(1),
-        "How often preferred leaders get their leadership back.",
+        "The interval in seconds at which the controller returns leadership to preferred replicas, if \
+         auto.leader.rebalance.enable is true.",
     )
     .read_only(),
 ];

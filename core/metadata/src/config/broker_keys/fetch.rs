@@ -13,8 +13,9 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("50"),
         Check::Between(1, 100),
-        "Highwater's own: how much of the time consumers may spend reading records that are not in memory, while the disk is busy \
-         with syncs for producers. Raise it if a consumer does not catch up; 100 holds nobody back.",
+        "The percentage of time that consumers may spend reading records that are not in the page cache, while the \
+         disk is busy with fsyncs for producers. Raise it if a lagging consumer does not catch up; 100 disables the \
+         throttle. Followers are exempt. Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -22,7 +23,7 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("57671680"),
         Check::AtLeast(1024),
-        "The most that one fetch is answered with, whatever the client asks for.",
+        "The maximum number of bytes of records in one fetch response, even if the client requests more.",
     )
     .read_only(),
     Key::new(
@@ -30,7 +31,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("1000"),
         Check::AtLeast(0),
-        "How many fetch sessions the broker remembers.",
+        "The maximum number of incremental fetch sessions that the broker caches. The slots are divided evenly among \
+         the shards.",
     )
     .read_only(),
     Key::new(
@@ -38,7 +40,9 @@ pub(super) const KEYS: &[Key] = &[
         Kind::String,
         None,
         Check::OneOf(&[LEADER_SELECTOR, RACK_AWARE_SELECTOR]),
-        "From whom consumers read that say where they stand: with RackAwareReplicaSelector, from a replica in their rack.",
+        "Selects the replica that a consumer fetches from. With RackAwareReplicaSelector, a consumer that sets \
+         client.rack fetches from a replica in its own rack (follower fetching). Otherwise consumers fetch from the \
+         leader.",
     )
     .read_only(),
 ];

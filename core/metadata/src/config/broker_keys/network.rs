@@ -9,7 +9,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::List,
         None,
         Check::Any,
-        "The addresses that clients are told, as NAME://HOST:PORT for each listener whose own address they cannot use.",
+        "The addresses that the broker advertises to clients, as NAME://HOST:PORT. Set it for each listener whose bind \
+         address clients cannot use, for example behind NAT or in a container.",
     )
     .read_only(),
     Key::new(
@@ -17,7 +18,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Long,
         Some("600000"),
         Check::Any,
-        "After how long a connection without requests is closed; a negative number is never.",
+        "The idle timeout in milliseconds: the broker closes a connection that sends no request for this long. A \
+         negative value disables the timeout.",
     )
     .read_only(),
     Key::new(
@@ -25,7 +27,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::List,
         None,
         Check::Any,
-        "The listener on which nodes of the cluster talk among themselves; stronger than inter.broker.listener.name.",
+        "The name of the listener for all traffic between nodes. It must name a single listener, and takes precedence \
+         over inter.broker.listener.name.",
     )
     .internal()
     .read_only(),
@@ -34,8 +37,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::String,
         None,
         Check::Any,
-        "Which of the listeners is for the cluster's other brokers; the one called INTERNAL if this is not set. A broker \
-         without one cannot be in a cluster with others.",
+        "The name of the listener for traffic between nodes, including replication. If unset, the listener named \
+         INTERNAL is used. A broker without such a listener can only run as a single node.",
     )
     .read_only(),
     Key::new(
@@ -43,7 +46,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::String,
         Some("PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL,INTERNAL:PLAINTEXT"),
         Check::Any,
-        "What is spoken on each listener, as NAME:PROTOCOL pairs: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.",
+        "The security protocol of each listener, as NAME:PROTOCOL pairs. The protocols are PLAINTEXT, SSL (TLS), \
+         SASL_PLAINTEXT (SASL authentication without encryption) and SASL_SSL (SASL authentication over TLS).",
     )
     .read_only(),
     Key::new(
@@ -51,7 +55,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::List,
         Some("PLAINTEXT://127.0.0.1:9092"),
         Check::Any,
-        "Where the broker listens, as NAME://HOST:PORT; an empty host is every address, port 0 any free one.",
+        "The addresses that the broker binds, as NAME://HOST:PORT. An empty host binds all interfaces, and port 0 \
+         selects any free port.",
     )
     .read_only(),
     Key::new(
@@ -59,7 +64,7 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some(MAX_INT),
         Check::AtLeast(0),
-        "How many connections the broker holds at once; more are closed as they come.",
+        "The maximum number of open connections to the broker. Further connections are closed immediately.",
     )
     .read_only(),
     Key::new(
@@ -67,7 +72,7 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some(MAX_INT),
         Check::AtLeast(0),
-        "How many connections the broker holds at once from one address.",
+        "The maximum number of open connections to the broker from one IP address.",
     )
     .read_only(),
     Key::new(
@@ -75,7 +80,9 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Long,
         Some("67108864"),
         Check::AtLeast(1024 * 1024),
-        "Highwater's own: how many bytes a shard accepts ahead of the disk; past them producers are not read.",
+        "The backpressure limit of each shard: the bytes of requests in progress, such as produce requests that wait \
+         for an fsync. Above the limit, the shard stops reading from a connection after its next request, until the \
+         total has fallen to half. Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -83,7 +90,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::String,
         Some("PLAINTEXT"),
         Check::OneOf(&SecurityProtocol::NAMES),
-        "What brokers speak among themselves. Their listener decides that; a stronger wish here that it does not meet is refused.",
+        "The security protocol between brokers. In Highwater the inter-broker listener determines the protocol. A \
+         value other than PLAINTEXT that differs from that listener's protocol is rejected.",
     )
     .internal()
     .read_only(),
@@ -92,7 +100,7 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("104857600"),
         Check::AtLeast(1),
-        "The largest request that is read.",
+        "The maximum size of a request in bytes. It must be at least message.max.bytes.",
     )
     .read_only(),
     Key::new(
@@ -100,9 +108,10 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Boolean,
         Some("false"),
         Check::Any,
-        "Whether whoever reaches the listener between nodes may be taken for a node. Without it, a new cluster refuses such a \
-         listener beyond loopback. With it, an SSL listener between nodes also takes and makes connections without TLS, so that a \
-         cluster can move to TLS node by node. Highwater's own key.",
+        "Whether the inter-broker listener may accept peers without authentication. If false, a new cluster does not \
+         start with a PLAINTEXT inter-broker listener that is reachable beyond loopback. If true, an SSL inter-broker \
+         listener also accepts and opens plaintext connections, so that a cluster can migrate to TLS in a rolling \
+         restart. Highwater's own key.",
     )
     .read_only(),
 ];

@@ -3,14 +3,21 @@
 use crate::config::key::{Check, Key, Kind};
 
 pub(super) const KEYS: &[Key] = &[
-    Key::new("broker.rack", Kind::String, None, Check::Any, "Where the broker stands: replicas spread over racks.")
-        .read_only(),
+    Key::new(
+        "broker.rack",
+        Kind::String,
+        None,
+        Check::Any,
+        "The rack or availability zone of the broker. The replicas of a partition are spread across racks.",
+    )
+    .read_only(),
     Key::new(
         "cluster.id",
         Kind::String,
         None,
         Check::With(cluster_id),
-        "Highwater's own: the cluster to found, or the only one that the data directory may belong to.",
+        "The cluster id: 22 characters of URL-safe base64. A new cluster is bootstrapped with this id, and a node does \
+         not start on a data directory of another cluster. Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -18,7 +25,7 @@ pub(super) const KEYS: &[Key] = &[
         Kind::List,
         Some("highwater-data"),
         Check::With(one_directory),
-        "The data directory. Highwater has one; log.dir is another name for it.",
+        "The data directory. Unlike Kafka, Highwater supports only one (no JBOD). log.dir is an alias.",
     )
     .read_only(),
     Key::new(
@@ -26,7 +33,7 @@ pub(super) const KEYS: &[Key] = &[
         Kind::String,
         Some("text"),
         Check::OneOf(&["json", "text"]),
-        "Highwater's own: whether the process writes its log for people or as JSON.",
+        "The format of the process's log output: plain text, or one JSON object per line. Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -34,7 +41,7 @@ pub(super) const KEYS: &[Key] = &[
         Kind::String,
         Some("info"),
         Check::OneOf(&["error", "warn", "info", "debug", "trace"]),
-        "Highwater's own: how much the process writes to its log.",
+        "The verbosity of the process's log output. Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -42,8 +49,9 @@ pub(super) const KEYS: &[Key] = &[
         Kind::String,
         Some("127.0.0.1:9404"),
         Check::With(metrics_listener),
-        "Highwater's own: the IP address and port at which /metrics, /ready and /health are served, to anybody who reaches it; \
-         empty for nowhere. If the default is taken, the broker runs without.",
+        "The IP address and port of the HTTP listener for /metrics (Prometheus), /ready and /health. It has no \
+         authentication. An empty value disables it. If the default address is in use, the broker starts without this \
+         listener. Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -51,7 +59,7 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("1"),
         Check::AtLeast(0),
-        "The broker's number, unique in its cluster; broker.id is another name for it.",
+        "The id of this node, unique within its cluster. broker.id is an alias.",
     )
     .read_only(),
     Key::new(
@@ -59,7 +67,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("0"),
         Check::Between(0, 1024),
-        "Highwater's own: over how many threads the partitions are spread; 0 is one for each core.",
+        "The number of shards: the threads over which partitions and connections are spread. 0 means one per CPU core. \
+         Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -67,8 +76,9 @@ pub(super) const KEYS: &[Key] = &[
         Kind::List,
         Some("broker,controller"),
         Check::OneOf(&["broker", "controller"]),
-        "What the node does. A controller may vote on the cluster's metadata, and decides if it leads the vote; a broker \
-         holds partitions and serves clients. A node keeps the part in the vote that it had when it joined.",
+        "The roles of the node. A broker stores partitions and serves clients. A controller can be a voter of the \
+         metadata quorum, whose leader is the active controller. Whether a node can be a voter is fixed when it joins \
+         the cluster.",
     )
     .read_only(),
     Key::new(
@@ -76,8 +86,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("1000"),
         Check::AtLeast(1),
-        "Highwater's own: a client's request that takes longer is logged, with where its time went. Fetches and rebalances, which \
-         wait on purpose, are not.",
+        "The latency in milliseconds above which a client request is logged as slow, with a breakdown of its time. \
+         Fetch, JoinGroup and SyncGroup requests wait by design and are not logged. Highwater's own key.",
     )
     .read_only(),
 ];

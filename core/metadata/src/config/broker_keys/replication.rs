@@ -8,29 +8,32 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Long,
         Some(MAX_LONG),
         Check::AtLeast(0),
-        "How many bytes a second the followers of throttled replicas may fetch, all of them on this broker together.",
+        "The maximum rate in bytes per second at which the throttled follower replicas on this broker fetch, in total. \
+         The topic key follower.replication.throttled.replicas selects the replicas.",
     ),
     Key::new(
         "leader.replication.throttled.rate",
         Kind::Long,
         Some(MAX_LONG),
         Check::AtLeast(0),
-        "How many bytes a second the leaders of throttled replicas may give to followers, all of them on this broker \
-         together.",
+        "The maximum rate in bytes per second at which the throttled leader replicas on this broker send records to \
+         followers, in total. The topic key leader.replication.throttled.replicas selects the replicas.",
     ),
     Key::new(
         "min.insync.replicas",
         Kind::Int,
         Some("1"),
         Check::AtLeast(1),
-        "The default of the topics' min.insync.replicas. Where nobody sets it, it is 2 for a partition with three replicas.",
+        "The default for the topic key min.insync.replicas: the minimum ISR size for writes with acks=all. If it is \
+         set neither here nor on the topic, it is 2 for a partition with three or more replicas, and 1 otherwise.",
     ),
     Key::new(
         "replica.fetch.backoff.ms",
         Kind::Int,
         Some("100"),
         Check::AtLeast(0),
-        "How long a follower leaves a partition or a leader alone that it could not fetch from.",
+        "The time in milliseconds that a follower waits before it retries a partition or a leader after a failed \
+         fetch.",
     )
     .read_only(),
     Key::new(
@@ -38,7 +41,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("1048576"),
         Check::AtLeast(0),
-        "How many bytes of one partition a follower asks for; a first batch that is larger comes all the same.",
+        "The maximum number of bytes that a follower requests per partition. A larger first batch is still returned, \
+         so that replication makes progress.",
     )
     .read_only(),
     Key::new(
@@ -46,7 +50,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("1"),
         Check::Any,
-        "How many bytes a leader waits for before it answers a follower.",
+        "The number of bytes that a leader waits for before it responds to a follower's fetch, for at most \
+         replica.fetch.wait.max.ms.",
     )
     .read_only(),
     Key::new(
@@ -54,7 +59,7 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("10485760"),
         Check::AtLeast(0),
-        "How many bytes a follower asks for in all.",
+        "The maximum number of bytes that a follower requests in one fetch, across all partitions.",
     )
     .read_only(),
     Key::new(
@@ -62,7 +67,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("500"),
         Check::Any,
-        "How long a leader waits at most before it answers a follower; less than replica.lag.time.max.ms.",
+        "The maximum time in milliseconds that a leader waits for new records before it responds to a follower's \
+         fetch. Keep it below replica.lag.time.max.ms.",
     )
     .read_only(),
     Key::new(
@@ -70,7 +76,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Long,
         Some("30000"),
         Check::AtLeast(1),
-        "After how long a follower that has not caught up leaves the ISR.",
+        "The time in milliseconds after which a follower that has not caught up with its leader is removed from the \
+         ISR.",
     )
     .read_only(),
     Key::new(
@@ -78,6 +85,7 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Boolean,
         Some("false"),
         Check::Any,
-        "The default of the topics' unclean.leader.election.enable.",
+        "The default for the topic key unclean.leader.election.enable: whether a replica that may lack acknowledged \
+         records can be elected leader, at the risk of data loss.",
     ),
 ];

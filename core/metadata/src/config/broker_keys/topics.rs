@@ -8,7 +8,7 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Boolean,
         Some("true"),
         Check::Any,
-        "Whether a topic comes into being when a client asks for its metadata.",
+        "Whether the broker creates a missing topic when a Metadata request names it and allows automatic creation.",
     )
     .read_only(),
     Key::new(
@@ -16,17 +16,24 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("-1"),
         Check::BetweenOr(1, 32767, -1),
-        "How many replicas a topic gets whose creator does not say; -1 is three, or as many as there are brokers.",
+        "The replication factor of a topic that is created without one. -1 means three replicas, or one on each broker \
+         in a smaller cluster.",
     )
     .read_only(),
-    Key::new("delete.topic.enable", Kind::Boolean, Some("true"), Check::Any, "Whether topics can be deleted.")
-        .read_only(),
+    Key::new(
+        "delete.topic.enable",
+        Kind::Boolean,
+        Some("true"),
+        Check::Any,
+        "Whether topics can be deleted. If false, DeleteTopics fails with TOPIC_DELETION_DISABLED.",
+    )
+    .read_only(),
     Key::new(
         "num.partitions",
         Kind::Int,
         Some("1"),
         Check::AtLeast(1),
-        "How many partitions a topic gets whose creator does not say.",
+        "The number of partitions of a topic that is created without a partition count.",
     )
     .read_only(),
 ];
