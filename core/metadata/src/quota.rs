@@ -86,23 +86,23 @@ impl Entity {
                 Self::USER => &mut user,
                 Self::CLIENT_ID => &mut client_id,
                 Self::ADDRESS => &mut address,
-                _ => return Err("quotas are for a user, a client-id or an ip"),
+                _ => return Err("the entity type must be user, client-id or ip"),
             };
             if name.is_some_and(|name| name.is_empty() || name.len() > USER_BYTES_MAX) {
-                return Err("a name is empty, or longer than 1024 bytes");
+                return Err("an entity name is empty or longer than 1024 bytes");
             }
             if part.replace(name.map_or(Whom::Default, |name| Whom::Named(Arc::<str>::from(name)))).is_some() {
-                return Err("a kind of name is there twice");
+                return Err("an entity type occurs twice");
             }
         }
         match (address, user.is_some() || client_id.is_some()) {
             (None, true) => Ok(Self::Client { user, client_id }),
-            (None, false) => Err("nobody is named"),
+            (None, false) => Err("the entity is empty"),
             (Some(_), true) => Err("an ip cannot be combined with a user or a client-id"),
             (Some(Whom::Default), false) => Ok(Self::Address(Whom::Default)),
             (Some(Whom::Named(text)), false) => match text.parse::<IpAddr>() {
                 Ok(address) => Ok(Self::Address(Whom::Named(address.to_canonical()))),
-                Err(_) => Err("an ip must be an IP address; names of hosts are not looked up"),
+                Err(_) => Err("an ip must be an IP address; host names are not resolved"),
             },
         }
     }

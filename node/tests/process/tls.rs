@@ -285,7 +285,7 @@ fn nodes_show_each_other_certificates_whatever_is_asked_of_clients() {
     };
     let unmet =
         refused(&pki.path("0"), &["--listen", "INTERNAL://127.0.0.1:0", "--set", "security.inter.broker.protocol=SSL"]);
-    assert!(unmet.stderr.contains("nodes talk by the listener INTERNAL, which speaks PLAINTEXT"), "{unmet:?}");
+    assert!(unmet.stderr.contains("the inter-broker listener INTERNAL uses PLAINTEXT"), "{unmet:?}");
     let broker = start(0, &[]);
     let _second = start(1, &[&format!("controller.quorum.bootstrap.servers=127.0.0.1:{}", ports[0])]);
     let fixture = Fixture { pki, broker };

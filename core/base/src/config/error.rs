@@ -73,7 +73,7 @@ impl std::fmt::Display for ConfigErrors {
         if let [error] = &self.0[..] {
             return error.fmt(f);
         }
-        write!(f, "{} settings are refused:", self.0.len())?;
+        write!(f, "{} settings are invalid:", self.0.len())?;
         self.0.iter().try_for_each(|error| write!(f, "\n  {error}"))
     }
 }

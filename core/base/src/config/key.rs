@@ -183,7 +183,7 @@ impl Key {
     /// The reason, as the end of a sentence that starts with the value.
     pub fn parse(&self, text: &str) -> Result<Value, String> {
         if text.len() > limits::CONFIG_VALUE_BYTES_MAX {
-            return Err(format!("must not have more than {} bytes", limits::CONFIG_VALUE_BYTES_MAX));
+            return Err(format!("must not be longer than {} bytes", limits::CONFIG_VALUE_BYTES_MAX));
         }
         let value = self.parse_kind(text.trim())?;
         self.check(&value, text.trim())?;
@@ -314,7 +314,7 @@ mod tests {
 
     #[test]
     fn a_value_that_no_response_could_carry_is_rejected() {
-        check(Kind::String, Check::Any, &"x".repeat(32768), Err("must not have more than 32767 bytes"));
+        check(Kind::String, Check::Any, &"x".repeat(32768), Err("must not be longer than 32767 bytes"));
         check(Kind::String, Check::Any, &"x".repeat(32767), Ok(Value::Text("x".repeat(32767))));
     }
 

@@ -199,7 +199,7 @@ fn store<F: Fn(&str) -> Option<Value>>(
     let location = format!("{prefix}.location");
     let password = text(read, &format!("{prefix}.password")).map(Secret::from);
     match (text(read, &location), inline(read, inline_key)) {
-        (Some(_), Some(_)) => Err(Refusal::contradiction(&location, inline_key, "set one of them only")),
+        (Some(_), Some(_)) => Err(Refusal::contradiction(&location, inline_key, "set only one of them")),
         (Some(path), None) => Ok(Some(Store::File { path, password })),
         (None, inline) => Ok(inline),
     }
@@ -247,7 +247,7 @@ mod tests {
         check("ssl.truststore.locaton=ca", "did you mean ssl.truststore.location?");
         check("ssl.enabled.protocols=TLSv1,TLSv1.1", "must name TLSv1.2 or TLSv1.3");
         check("ssl.keystore.key=pem", "a private key needs its certificate");
-        check("ssl.truststore.location=ca ssl.truststore.certificates=pem", "set one of them only");
+        check("ssl.truststore.location=ca ssl.truststore.certificates=pem", "set only one of them");
     }
 
     #[test]

@@ -111,7 +111,11 @@ impl LoginConfig {
         const KEY: &str = "sasl.enabled.mechanisms";
         let named = if listener.protocol.has_sasl() { read.list(KEY) } else { Vec::new() };
         if listener.protocol.has_sasl() && named.is_empty() {
-            return Err(Refusal::contradiction(KEY, "listeners", &format!("{} needs a mechanism", listener.name)));
+            return Err(Refusal::contradiction(
+                KEY,
+                "listeners",
+                &format!("listener {} needs a SASL mechanism", listener.name),
+            ));
         }
         let mechanisms: Vec<_> = named.iter().filter_map(|name| Mechanism::named(name)).collect();
         let rules = MappingRules::parse(&read.text("ssl.principal.mapping.rules"));
@@ -130,7 +134,7 @@ impl BearerConfig {
     fn read<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> Result<Self, Refusal> {
         const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
         let missing = |key: &str| {
-            Refusal::contradiction("sasl.enabled.mechanisms", key, "OAUTHBEARER needs a value for that key")
+            Refusal::contradiction("sasl.enabled.mechanisms", key, "OAUTHBEARER requires a value for the second key")
         };
         let text = |key: &str| read.maybe_text(key).filter(|text| !text.is_empty()).ok_or_else(|| missing(key));
         let keys_url = text("sasl.oauthbearer.jwks.endpoint.url")?;
@@ -156,7 +160,7 @@ fn read_inter_broker_credentials(settings: &Configs, listener: &Listener) -> Res
         listener_keys::overrides(settings, &listener.name, KEY).chain(settings.get(KEY).map(String::as_str));
     lines.find_map(|line| Login::of_options(mechanism, &jaas_options(line).ok()?)).ok_or_else(|| {
         let reason =
-            format!("nodes log in at each other on {}, and need a username and a password for that", listener.name);
+            format!("the inter-broker listener {} uses SASL, which requires a username and a password", listener.name);
         Refusal::contradiction("listener.security.protocol.map", KEY, &reason)
     })
 }

@@ -145,7 +145,9 @@ const fn key(
 /// Parses `super.users`.
 pub(super) fn super_users(text: &str) -> Result<Vec<Principal>, String> {
     let named = text.split(';').map(str::trim).filter(|name| !name.is_empty());
-    named.map(|name| Principal::parse(name).ok_or_else(|| format!("holds {name:?}, which is not User:NAME"))).collect()
+    named
+        .map(|name| Principal::parse(name).ok_or_else(|| format!("contains {name:?}, which is not User:NAME")))
+        .collect()
 }
 
 fn authorizer(text: &str) -> Result<(), String> {
@@ -154,7 +156,7 @@ fn authorizer(text: &str) -> Result<(), String> {
 
 fn jaas(text: &str) -> Result<(), String> {
     match jaas_options(text)?.keys().any(|option| option.starts_with("user_")) {
-        true => Err("lists users, which are kept in the metadata here: make them with `highwater user create`".into()),
+        true => Err("must not define users, which are stored in the metadata: use `highwater user create`".into()),
         false => Ok(()),
     }
 }

@@ -344,7 +344,7 @@ impl BrokerConfig {
             return Err(Refusal::contradiction(
                 "message.max.bytes",
                 "socket.request.max.bytes",
-                "a batch of that size would not fit into any request; lower the one or raise the other",
+                "a batch of that size would not fit into a request; lower the first or raise the second",
             ));
         }
         if topics.min_compaction_lag_ms > topics.max_compaction_lag_ms {
@@ -373,8 +373,7 @@ impl BrokerConfig {
         let requested = self.settings.get(KEY).and_then(|name| SecurityProtocol::named(name.trim()));
         match requested.filter(|requested| *requested != SecurityProtocol::Plaintext).zip(self.internal_listener()) {
             Some((requested, listener)) if requested != listener.protocol => {
-                let reason =
-                    format!("nodes talk by the listener {}, which speaks {}", listener.name, listener.protocol.name());
+                let reason = format!("the inter-broker listener {} uses {}", listener.name, listener.protocol.name());
                 Err(Refusal::contradiction(KEY, "listener.security.protocol.map", &reason))
             }
             _ => Ok(()),
@@ -390,16 +389,16 @@ impl BrokerConfig {
             return Err(invalid("process.roles", "", "must name a role: broker, controller or both".into()));
         }
         if self.internal_listener().is_none() {
-            return reject("listeners", "a node with one role needs a listener for the cluster's other nodes");
+            return reject("listeners", "a node with a single role needs an inter-broker listener");
         }
         if !self.is_broker && self.listeners.len() > 1 {
             return reject(
                 "listeners",
-                "a node that is no broker serves no clients: leave it the listener for other nodes",
+                "a controller-only node serves no clients: configure only the inter-broker listener",
             );
         }
         if !self.is_controller && self.controller_quorum_bootstrap_servers.is_empty() {
-            let reason = "a node that does not vote cannot found a cluster: say where one of the cluster's nodes is";
+            let reason = "a broker-only node cannot bootstrap a cluster: set the address of an existing node";
             return reject("controller.quorum.bootstrap.servers", reason);
         }
         Ok(())
@@ -598,7 +597,7 @@ mod tests {
         assert_rejected(
             &[("listeners", "PLAINTEXT://h", "--set")],
             "invalid value \"PLAINTEXT://h\" for listeners: \
-             it holds \"PLAINTEXT://h\", which is not NAME://HOST:PORT (set by --set)",
+             it contains \"PLAINTEXT://h\", which is not NAME://HOST:PORT (set by --set)",
         );
     }
 
@@ -606,7 +605,7 @@ mod tests {
     fn all_invalid_settings_are_reported_at_once() {
         assert_rejected(
             &[("zookeeper.connect", "h:1", "a file"), ("num.partitions", "0", "a file"), ("node.id", "1", "a file")],
-            "2 settings are refused:\n  unknown key zookeeper.connect (set by a file)\n  \
+            "2 settings are invalid:\n  unknown key zookeeper.connect (set by a file)\n  \
              invalid value \"0\" for num.partitions: it must be at least 1 (set by a file)",
         );
     }
@@ -662,9 +661,9 @@ mod tests {
         let bootstrap = ("controller.quorum.bootstrap.servers", "127.0.0.1:3");
         check(&[("process.roles", "controller"), ("listeners", internal)], None);
         check(&[("process.roles", "controller"), ("listeners", both)], Some("serves no clients"));
-        check(&[("process.roles", "controller")], Some("a listener for the cluster's other nodes"));
+        check(&[("process.roles", "controller")], Some("needs an inter-broker listener"));
         check(&[("process.roles", "broker"), ("listeners", both), bootstrap], None);
-        check(&[("process.roles", "broker"), ("listeners", both)], Some("cannot found a cluster"));
+        check(&[("process.roles", "broker"), ("listeners", both)], Some("cannot bootstrap a cluster"));
         check(&[("process.roles", "")], Some("must name a role"));
         check(&[("process.roles", "observer")], Some("process.roles"));
     }
@@ -679,7 +678,7 @@ mod tests {
         assert_rejected(
             &[("socket.request.max.bytes", "1000", "--set")],
             "message.max.bytes and socket.request.max.bytes contradict each other: a batch of that size would not fit \
-             into any request; lower the one or raise the other (set by --set)",
+             into a request; lower the first or raise the second (set by --set)",
         );
     }
 }

@@ -72,7 +72,7 @@ fn check_times(times: MemberTimes, heartbeat_interval: &str, session_timeout: &s
     if times.heartbeat_interval < times.session_timeout {
         return Ok(());
     }
-    let reason = "a session must not end before its next heartbeat is due";
+    let reason = "the heartbeat interval must be less than the session timeout";
     Err(Refusal::contradiction(heartbeat_interval, session_timeout, reason))
 }
 
@@ -139,7 +139,7 @@ mod tests {
             &[("consumer.heartbeat.interval.ms", "15000"), ("consumer.session.timeout.ms", "15000")],
             &[("group.consumer.min.session.timeout.ms", "1000")],
             "consumer.heartbeat.interval.ms and consumer.session.timeout.ms contradict each other: \
-             a session must not end before its next heartbeat is due",
+             the heartbeat interval must be less than the session timeout",
         );
     }
 }

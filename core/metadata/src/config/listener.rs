@@ -90,7 +90,7 @@ fn parse_advertised(elements: &[String]) -> Result<BTreeMap<String, Address>, St
     for element in elements {
         let address = parse_address(element)?;
         if is_wildcard(&address.host) {
-            return Err(format!("must not hold {element}: no client can connect to a wildcard address"));
+            return Err(format!("must not contain {element}: no client can connect to a wildcard address"));
         }
         if advertised.contains_key(&address.name) {
             return Err(format!("must not name {} twice", address.name));
@@ -102,7 +102,7 @@ fn parse_advertised(elements: &[String]) -> Result<BTreeMap<String, Address>, St
 
 /// Parses `NAME://HOST:PORT`; an IPv6 address is in brackets.
 fn parse_address(element: &str) -> Result<Address, String> {
-    let malformed = || format!("holds {element:?}, which is not NAME://HOST:PORT");
+    let malformed = || format!("contains {element:?}, which is not NAME://HOST:PORT");
     let (name, rest) = element.split_once("://").ok_or_else(malformed)?;
     let (host, port) = rest.rsplit_once(':').ok_or_else(malformed)?;
     let port = port.parse().map_err(|_| malformed())?;
@@ -126,8 +126,8 @@ fn parse_protocols(map: &str) -> Result<Protocols, String> {
     let mut protocols = BTreeMap::new();
     for pair in map.split(',').map(str::trim).filter(|pair| !pair.is_empty()) {
         let (name, protocol) =
-            pair.split_once(':').ok_or_else(|| format!("holds {pair:?}, which is not NAME:PROTOCOL"))?;
-        let unknown = || format!("holds {protocol:?}, which is none of {}", SecurityProtocol::NAMES.join(", "));
+            pair.split_once(':').ok_or_else(|| format!("contains {pair:?}, which is not NAME:PROTOCOL"))?;
+        let unknown = || format!("contains {protocol:?}, which is not one of {}", SecurityProtocol::NAMES.join(", "));
         let parsed = SecurityProtocol::named(protocol).ok_or_else(unknown)?;
         if protocols.insert(name.to_ascii_uppercase(), parsed).is_some() {
             return Err(format!("must not name {name} twice"));
@@ -169,9 +169,19 @@ mod tests {
         let check = |listeners, advertised, key, reason: &str| {
             assert_eq!(parse(listeners, advertised), Err((key, reason.to_owned())), "{listeners} {advertised}");
         };
-        check("localhost:9092", "", "listeners", "holds \"localhost:9092\", which is not NAME://HOST:PORT");
-        check("PLAINTEXT://::1:9092", "", "listeners", "holds \"PLAINTEXT://::1:9092\", which is not NAME://HOST:PORT");
-        check("PLAINTEXT://h:65536", "", "listeners", "holds \"PLAINTEXT://h:65536\", which is not NAME://HOST:PORT");
+        check("localhost:9092", "", "listeners", "contains \"localhost:9092\", which is not NAME://HOST:PORT");
+        check(
+            "PLAINTEXT://::1:9092",
+            "",
+            "listeners",
+            "contains \"PLAINTEXT://::1:9092\", which is not NAME://HOST:PORT",
+        );
+        check(
+            "PLAINTEXT://h:65536",
+            "",
+            "listeners",
+            "contains \"PLAINTEXT://h:65536\", which is not NAME://HOST:PORT",
+        );
         check("SSL://h:1", "", "listeners", "names SSL, which is not in listener.security.protocol.map");
         check("PLAINTEXT://h:1,OUTSIDE://h:1", "", "listeners", "must not name h:1 twice");
         check("", "", "listeners", "must name at least one address");
@@ -180,7 +190,7 @@ mod tests {
             "PLAINTEXT://h:1",
             "PLAINTEXT://0.0.0.0:1",
             "advertised.listeners",
-            "must not hold PLAINTEXT://0.0.0.0:1: no client can connect to a wildcard address",
+            "must not contain PLAINTEXT://0.0.0.0:1: no client can connect to a wildcard address",
         );
     }
 }

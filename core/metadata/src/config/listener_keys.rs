@@ -62,7 +62,7 @@ pub(super) fn reader<'a>(settings: &'a Configs, listener: &'a str) -> Reader<imp
 pub(super) fn check_names(settings: &Configs, listeners: &[Listener]) -> Result<(), Refusal> {
     let has_unknown_listener = |own: ListenerKey<'_>| !listeners.iter().any(|listener| own.is_of(&listener.name));
     match settings.keys().find(|name| ListenerKey::parse(name).is_some_and(has_unknown_listener)) {
-        Some(name) => Err(Refusal::contradiction(name, "listeners", "there is no listener of that name")),
+        Some(name) => Err(Refusal::contradiction(name, "listeners", "there is no listener with that name")),
         None => Ok(()),
     }
 }

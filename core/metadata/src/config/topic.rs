@@ -270,7 +270,7 @@ pub fn check_topic_configs(topic: &Configs, defaults: &TopicDefaults) -> Result<
         ));
     }
     if resolved.key_version.is_none() && topic.get(KEY_VERSION).is_some_and(|version| version.trim() != "1") {
-        return Err(Refusal::contradiction(KEY_VERSION, ENCRYPTION, "only an encrypted topic has keys"));
+        return Err(Refusal::contradiction(KEY_VERSION, ENCRYPTION, "only an encrypted topic has a key version"));
     }
     Ok(())
 }

@@ -104,7 +104,7 @@ pub enum Refusal {
     #[error("too many requests are in progress")]
     Busy,
     /// The decision would not fit into one batch.
-    #[error("the request changes too much at once")]
+    #[error("the request's changes do not fit into one batch")]
     TooLarge,
     /// The log's file system is full.
     #[error("the disk is full")]
@@ -113,7 +113,7 @@ pub enum Refusal {
     #[error("too few replicas are in sync")]
     TooFewReplicas,
     /// This broker has lost the leadership, or leads in a new term.
-    #[error("this broker no longer decides")]
+    #[error("this broker is no longer the leader")]
     Deposed,
     /// The broker is shutting down.
     #[error("the broker is shutting down")]
