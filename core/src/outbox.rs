@@ -226,7 +226,7 @@ pub enum CloseReason {
     #[error("malformed request: {0}")]
     Malformed(String),
     /// An API or version that is not served; the protocol has no response for that.
-    #[error("API key {key} version {version} is not served")]
+    #[error("API key {key} version {version} is not supported")]
     Unsupported {
         /// The request's API key.
         key: i16,
@@ -237,10 +237,10 @@ pub enum CloseReason {
     #[error("a produce request with acks=0 failed: {0}")]
     UnansweredError(String),
     /// Authentication failed.
-    #[error("it is kept out: {0}")]
+    #[error("not authenticated: {0}")]
     Login(AuthenticationFailure),
     /// Too many connections come from its address.
-    #[error("its address is beyond its connection_creation_rate")]
+    #[error("the client's address exceeded its connection_creation_rate")]
     TooManyConnections,
     /// The broker stops.
     #[error("the broker is shutting down")]

@@ -117,7 +117,9 @@ impl<P> Peers<P> {
         let mut events = self.events_of(arrivals);
         let is_gone = |peer: &Peer| matches!(peer, Peer::Broker(broker) if !brokers.contains_key(broker));
         for (_, waiting) in self.waiting.extract_if(.., |peer, _| is_gone(peer)) {
-            events.extend(waiting.into_iter().map(|(_, purpose)| lost(purpose, "there is no such broker any more")));
+            events.extend(
+                waiting.into_iter().map(|(_, purpose)| lost(purpose, "the broker is no longer in the cluster")),
+            );
         }
         events.extend(self.drive(now, out));
         events
@@ -137,7 +139,7 @@ impl<P> Peers<P> {
         }
         let waiting = self.waiting.entry(to).or_default();
         if waiting.len() >= PEER_REQUESTS_WAITING_MAX {
-            return vec![lost(purpose, "too many requests wait for the connection")];
+            return vec![lost(purpose, "too many requests are waiting for the connection")];
         }
         waiting.push_back((request, purpose));
         self.drive(now, out)
@@ -145,7 +147,7 @@ impl<P> Peers<P> {
 
     /// Abandons all requests to a broker that is no longer the right recipient.
     pub fn abandon(&mut self, now: Instant, broker: BrokerId, out: &mut Outbox) -> Vec<PeerEvent<P>> {
-        const REASON: &str = "somebody else is asked from now on";
+        const REASON: &str = "requests now go to another broker";
         let arrival = self.network.hang_up(now, broker, REASON, &mut self.effects);
         let mut events = self.events_of(arrival);
         let waiting = self.waiting.remove(&Peer::Broker(broker)).into_iter().flatten();
@@ -156,7 +158,7 @@ impl<P> Peers<P> {
 
     /// Closes every connection, because those nodes could not help. Others are tried first.
     pub fn look_elsewhere(&mut self, now: Instant, out: &mut Outbox) -> Vec<PeerEvent<P>> {
-        let arrivals = self.network.hang_up_everywhere(now, "somebody else may know more", &mut self.effects);
+        let arrivals = self.network.hang_up_everywhere(now, "trying another node", &mut self.effects);
         let mut events = self.events_of(arrivals);
         events.extend(self.drive(now, out));
         events
@@ -396,7 +398,7 @@ mod tests {
         net.connect(100);
         net.effects();
         let events = net.pass(Duration::from_secs(2));
-        assert_eq!(events, ["who: b:1: no answer to DescribeCluster within 2s", "broker 2 is gone"]);
+        assert_eq!(events, ["who: b:1: no response to DescribeCluster within 2s", "broker 2 is gone"]);
         assert_eq!(net.effects(), ["100 closes"]);
     }
 
@@ -432,7 +434,7 @@ mod tests {
         let mut net = Net::new();
         net.ask("who");
         let events = net.peers.set_brokers(net.now, &BTreeMap::new(), &mut net.out);
-        assert_eq!(shown(events), ["who: b:1: the broker has another address now"]);
+        assert_eq!(shown(events), ["who: b:1: the broker's address has changed"]);
         assert_eq!(net.ask("again"), ["again: the broker's address is not known"]);
     }
 }

@@ -13,7 +13,7 @@ use super::error_of;
 /// The reason why authentication failed. Not retriable.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum AuthenticationFailure {
-    #[error("the listener has no SASL: security.protocol should be PLAINTEXT or SSL")]
+    #[error("the listener does not use SASL: security.protocol should be PLAINTEXT or SSL")]
     NoSasl,
     #[error("the listener's mechanisms are {0}")]
     Mechanism(String),
@@ -21,7 +21,7 @@ pub(crate) enum AuthenticationFailure {
     Refused(String),
     #[error(transparent)]
     Broker(#[from] LoginError),
-    #[error("malformed answer: {0}")]
+    #[error("malformed response: {0}")]
     Malformed(#[from] DecodeError),
 }
 

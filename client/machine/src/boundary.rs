@@ -281,7 +281,7 @@ pub enum ProduceErrorReason {
         message: String,
     },
     /// `delivery_timeout` expired, or the retries were exhausted.
-    #[error("not acknowledged in time; last: {last}")]
+    #[error("not acknowledged in time; last error: {last}")]
     TimedOut {
         /// The last retriable error.
         last: String,
@@ -290,7 +290,7 @@ pub enum ProduceErrorReason {
     #[error("the producer's buffer is full")]
     BufferFull,
     /// The topic has no such partition.
-    #[error("the topic has {count} partitions, there is no partition {partition}")]
+    #[error("partition {partition} does not exist; the topic has {count} partitions")]
     NoSuchPartition {
         /// The requested partition.
         partition: PartitionIndex,
@@ -309,7 +309,7 @@ pub enum ConsumeError {
     #[error("{0}")]
     Refused(ErrorCode),
     /// The offset is out of range, and the policy is [`OutOfRange::Fail`](super::OutOfRange::Fail).
-    #[error("offset {0} is not in the log")]
+    #[error("offset {0} is out of range")]
     OutOfRange(Offset),
     /// The fetched records are corrupt.
     #[error("damaged records from offset {offset} on: {reason}")]

@@ -36,7 +36,7 @@ pub enum Target {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// Too many calls are pending.
-    #[error("{CLIENT_CALLS_MAX} calls are waiting already")]
+    #[error("{CLIENT_CALLS_MAX} calls are already pending")]
     TooMany,
     /// The broker and this client have no common version of the request.
     #[error(transparent)]
@@ -48,10 +48,10 @@ pub enum CallError {
     #[error("{0}")]
     NoTarget(ErrorCode),
     /// The call timed out before the request was sent.
-    #[error("no broker could be asked in time; {0}")]
+    #[error("no broker could be reached in time; {0}")]
     NotSent(String),
     /// The request was sent, and its outcome is unknown.
-    #[error("the request was sent but not answered: {0}")]
+    #[error("the request was sent but got no response: {0}")]
     Unanswered(String),
 }
 
@@ -131,7 +131,7 @@ impl Call {
         out: &mut Outbox,
     ) -> Result<(), CallError> {
         if self.deadline <= now {
-            let reason = network.last_failure().unwrap_or("the broker did not answer").to_owned();
+            let reason = network.last_failure().unwrap_or("the broker did not respond").to_owned();
             return Err(if self.request.is_some() {
                 CallError::NotSent(reason)
             } else {

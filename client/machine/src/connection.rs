@@ -41,21 +41,21 @@ pub(crate) struct ConnectionConfig {
 pub(crate) enum ConnectionError {
     #[error("no connection within {0:?}")]
     ConnectTimedOut(Duration),
-    #[error("no answer to {0} within {1:?}")]
+    #[error("no response to {0} within {1:?}")]
     RequestTimedOut(ApiKey, Duration),
-    #[error("malformed answer to {0}: {1}")]
+    #[error("malformed response to {0}: {1}")]
     Malformed(ApiKey, String),
-    #[error("an answer to nothing (correlation id {0})")]
+    #[error("unexpected response with correlation id {0}")]
     Unexpected(i32),
-    #[error("it refuses ApiVersions: {0}")]
+    #[error("the broker rejected ApiVersions: {0}")]
     Refused(ErrorCode),
-    #[error("cannot log in: {0}")]
+    #[error("cannot authenticate: {0}")]
     Login(#[from] AuthenticationFailure),
 }
 
 /// The broker and this client have no common version of a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the broker serves {api} in versions {served}, this client speaks {spoken}")]
+#[error("the broker supports {api} versions {served}, but this client supports {spoken}")]
 pub struct Unsupported {
     /// The request.
     pub api: ApiKey,

@@ -297,7 +297,7 @@ impl<P> Network<P> {
             let connection = self.node_mut(id).connection.as_ref().map(Connection::id);
             if let Some(connection) = connection {
                 out.effects.push(Effect::Close { connection });
-                lost.push(self.drop_connection(now, connection, "the broker has another address now", out));
+                lost.push(self.drop_connection(now, connection, "the broker's address has changed", out));
             }
             self.nodes.remove(&id);
         }

@@ -24,7 +24,7 @@ pub enum FrameError {
         len_max: u32,
     },
     /// The frame exceeds the limit for a connection that has not authenticated yet.
-    #[error("frame of {0} bytes is larger than the {LOGIN_REQUEST_BYTES_MAX} that are allowed before a login")]
+    #[error("frame of {0} bytes is larger than the {LOGIN_REQUEST_BYTES_MAX} allowed before authentication")]
     TooEarly(u32),
 }
 

@@ -51,7 +51,7 @@ fn rows(
             check_topic_name(name).map_err(|error| (error.code, error.message))?;
             let topic = image
                 .topic(name)
-                .ok_or_else(|| (ErrorCode::UnknownTopicOrPartition, format!("there is no topic {name:?}")))?;
+                .ok_or_else(|| (ErrorCode::UnknownTopicOrPartition, format!("topic {name:?} does not exist")))?;
             Ok(image.with_layers(|layers| topic_rows(&topic.configs, topic.isr_min(), layers, detail)))
         }
         BROKER_CONFIGS if name.is_empty() => Ok(all_brokers_rows(&image.dynamic_configs(None), detail)),
@@ -63,9 +63,9 @@ fn rows(
             Err((ErrorCode::InvalidRequest, format!("this is broker {here}; it cannot describe broker {name:?}")))
         }
         GROUP_CONFIGS if name.is_empty() => {
-            Err((ErrorCode::InvalidRequest, "a group's configuration needs the group's id".to_owned()))
+            Err((ErrorCode::InvalidRequest, "describing a group's configuration requires a group id".to_owned()))
         }
         GROUP_CONFIGS => Ok(image.with_layers(|layers| group_rows(&image.group_configs(name), layers, detail))),
-        other => Err((ErrorCode::InvalidRequest, format!("resources of type {other} have no configuration here"))),
+        other => Err((ErrorCode::InvalidRequest, format!("resource type {other} has no configuration on this broker"))),
     }
 }

@@ -118,8 +118,10 @@ fn metadata_topic(image: &Image, topic: &Topic) -> MetadataResponseTopic {
 pub(super) fn cluster(context: &Context<'_>, request: &DescribeClusterRequest) -> DescribeClusterResponse {
     let rejection = match request.endpoint_type {
         BROKERS => None,
-        CONTROLLERS => Some((ErrorCode::MismatchedEndpointType, "this listener is one of a broker, not a controller")),
-        _ => Some((ErrorCode::UnsupportedEndpointType, "the endpoint type is neither brokers nor controllers")),
+        CONTROLLERS => {
+            Some((ErrorCode::MismatchedEndpointType, "this is a broker listener, not a controller listener"))
+        }
+        _ => Some((ErrorCode::UnsupportedEndpointType, "the endpoint type must be brokers or controllers")),
     };
     if let Some((code, message)) = rejection {
         let error_message = Some(message.to_owned());

@@ -87,7 +87,7 @@ pub(super) fn coordinator_topic(config: &BrokerConfig, image: &Image, name: &str
 
 /// The topic whose leaders coordinate keys of a type, or why there is none.
 fn topic_of(context: &Context<'_>, key_type: i8) -> Result<&'static str, (ErrorCode, &'static str)> {
-    const OLD: &str = "transactions are served when every broker of the cluster is upgraded";
+    const OLD: &str = "transactions are unavailable until every broker of the cluster is upgraded";
     match key_type {
         FindCoordinatorRequest::GROUPS => Ok(OFFSETS_TOPIC),
         FindCoordinatorRequest::TRANSACTIONS if features::has_transactions(context.image) => Ok(TRANSACTIONS_TOPIC),

@@ -553,7 +553,7 @@ fn a_log_ahead_of_its_controller_stops_the_broker() {
     )));
     world.publish();
     let Some(Halt::Damaged(message)) = &world.halt else { panic!("{:?}", world.halt) };
-    assert!(message.contains("leader epoch 16777216, but the cluster has only come to epoch 1"), "{message}");
+    assert!(message.contains("leader epoch 16777216, but the cluster has only reached epoch 1"), "{message}");
 }
 
 #[test]

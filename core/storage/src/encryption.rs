@@ -59,16 +59,19 @@ pub enum DecryptError {
     #[error("a batch of an encrypted topic is not encrypted")]
     NotEncrypted,
     /// The metadata have no such key, or the batch is damaged.
-    #[error("the batch at offset {0} is encrypted with a data key that its topic does not have, version {1}")]
+    #[error("the batch at offset {0} is encrypted with data key version {1}, which its topic does not have")]
     UnknownKey(i64, KeyVersion),
     /// The authentication tag does not match.
-    #[error("the batch at offset {0} is not as it was encrypted")]
+    #[error("the encrypted batch at offset {0} failed its integrity check")]
     Changed(i64),
 }
 
 impl From<DecryptError> for io::Error {
     fn from(error: DecryptError) -> Self {
-        Self::new(io::ErrorKind::InvalidData, format!("{error}; `highwater log verify` with the master key finds it"))
+        Self::new(
+            io::ErrorKind::InvalidData,
+            format!("{error}; run `highwater log verify` with the master key to locate it"),
+        )
     }
 }
 

@@ -185,7 +185,7 @@ fn reading_begins_where_it_is_told_and_ends_when_it_is_told() {
     assert_eq!(fixture.lines(&["consume", "t", "--from", "@0", "-e"]), ["a", "b", "c"]);
     let after = format!("@{}", last["timestamp"].as_i64().unwrap() + 1);
     assert_eq!(fixture.lines(&["consume", "t", "--from", &after, "-e"]), [""; 0]);
-    assert_fails(&fixture.run(&["consume", "t", "--from", "9", "-e"]), NOT_FOUND, "offset 9 is not in the log");
+    assert_fails(&fixture.run(&["consume", "t", "--from", "9", "-e"]), NOT_FOUND, "offset 9 is out of range");
     assert_fails(&fixture.run(&["consume", "t", "-p", "7"]), NOT_FOUND, "topic t has no partition 7");
 }
 

@@ -51,10 +51,10 @@ pub enum MemberError {
     #[error("{0}")]
     Refused(ErrorCode),
     /// No coordinator was reachable in time.
-    #[error("its coordinator cannot be reached; last: {0}")]
+    #[error("the group coordinator cannot be reached; last error: {0}")]
     TimedOut(String),
     /// The client left, but its last commit failed, so other members will process those records again.
-    #[error("it has rebalanced before the last records were committed; others will read them again")]
+    #[error("the group rebalanced before the last offsets were committed; other members will read those records again")]
     NotCommitted,
     /// The coordinator or another member sent an invalid message.
     #[error("{0}")]
@@ -241,7 +241,7 @@ impl Member {
                     .is_ok_and(|version| connection.send(now, &request, version, Purpose::Member, out).is_ok());
                 match sent {
                     true => membership.asked = Some(Asked::Coordinator),
-                    false => self.fail(now, "the broker cannot be asked for coordinators"),
+                    false => self.fail(now, "the broker does not support FindCoordinator"),
                 }
             }
             return;

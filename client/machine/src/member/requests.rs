@@ -43,8 +43,10 @@ pub(super) fn find_coordinator(group: &str) -> AnyRequest {
 /// The group's coordinator.
 pub(super) fn coordinator(answer: &Answer) -> Result<BrokerId, Rejection> {
     let response = answer.decode::<FindCoordinatorRequest>()?;
-    let found =
-        response.coordinators.first().ok_or_else(|| Rejection::Senseless("no coordinator is named".to_owned()))?;
+    let found = response
+        .coordinators
+        .first()
+        .ok_or_else(|| Rejection::Senseless("the response names no coordinator".to_owned()))?;
     error_of(found.error_code).map_or(Ok(BrokerId(found.node_id)), |code| Err(code.into()))
 }
 
@@ -70,7 +72,7 @@ pub(super) fn assignment(answer: &Answer) -> Result<Vec<TopicPartition>, Rejecti
 pub(super) fn offsets(answer: &Answer, owned: &[TopicPartition]) -> Result<Vec<Option<Offset>>, Rejection> {
     let response = answer.decode::<OffsetFetchRequest>()?;
     let group = response.groups.into_iter().next();
-    let group = group.ok_or_else(|| Rejection::Senseless("nothing is said of the group's offsets".to_owned()))?;
+    let group = group.ok_or_else(|| Rejection::Senseless("the response omits the group's offsets".to_owned()))?;
     if let Some(code) = error_of(group.error_code) {
         return Err(code.into());
     }

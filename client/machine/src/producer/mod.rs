@@ -122,7 +122,7 @@ impl Producer {
     ) -> bool {
         let NewRecord { topic, partition, timestamp, key, value, headers } = record;
         if !is_topic_name(&topic) {
-            let message = format!("a topic's name has 1 to {TOPIC_NAME_BYTES_MAX} characters");
+            let message = format!("a topic name must have 1 to {TOPIC_NAME_BYTES_MAX} characters");
             let reason = ProduceErrorReason::Refused { code: ErrorCode::InvalidTopicException, message };
             fail(id, ProduceError { reason, maybe_written: false }, out);
             return false;
@@ -219,7 +219,7 @@ impl Producer {
         out: &mut Outbox,
     ) {
         let Ok(response) = answer.decode::<ProduceRequest>() else {
-            return self.on_lost(now, sent, "malformed answer to Produce", metadata, out);
+            return self.on_lost(now, sent, "malformed response to Produce", metadata, out);
         };
         out.completions.extend(request::parts(&response).map(Completion::Timed));
         for batch in sent {
@@ -233,7 +233,7 @@ impl Producer {
                     }
                 }
                 None => {
-                    self.on_lost(now, std::slice::from_ref(batch), "the answer leaves the partition out", metadata, out)
+                    self.on_lost(now, std::slice::from_ref(batch), "the response omits the partition", metadata, out)
                 }
             }
         }
@@ -328,7 +328,7 @@ impl Producer {
     }
 
     fn expire(&mut self, now: Instant, network: &Network<Purpose>, wake: &mut Wake, out: &mut Outbox) {
-        let last = network.last_failure().unwrap_or("no answer from the partition's leader");
+        let last = network.last_failure().unwrap_or("no response from the partition's leader");
         for topic in self.topics.values_mut() {
             for queue in &mut topic.partitions {
                 self.buffered_bytes -= queue.expire(now, &self.config, last, wake, out);

@@ -52,7 +52,7 @@ fn a_call_that_was_sent_is_never_repeated() {
     let lines = script.disconnected(0);
     assert_eq!(
         lines,
-        ["unreachable boot:9092 reset", "unanswered 1 the request was sent but not answered: boot:9092: reset"]
+        ["unreachable boot:9092 reset", "unanswered 1 the request was sent but got no response: boot:9092: reset"]
     );
     assert_eq!(script.advance(60_000), [""; 0]);
 }
@@ -64,7 +64,7 @@ fn a_call_that_nobody_can_be_asked_fails_with_what_went_wrong_last() {
     let mut script = Script::new(&config);
     script.call(1, Target::Broker(BrokerId(1)), describe_cluster());
     script.disconnected(0);
-    assert_eq!(script.advance(50), ["unanswered 1 no broker could be asked in time; boot:9092: reset"]);
+    assert_eq!(script.advance(50), ["unanswered 1 no broker could be reached in time; boot:9092: reset"]);
 }
 
 #[test]
@@ -86,6 +86,6 @@ fn a_broker_that_does_not_serve_the_request_is_named_with_its_versions() {
     script.connected(0);
     let mut versions = api_versions();
     versions.api_keys.retain(|api| api.api_key != ApiKey::DescribeCluster as i16);
-    let expected = "unanswered 1 the broker serves DescribeCluster in versions none, this client speaks 0 to 2";
+    let expected = "unanswered 1 the broker supports DescribeCluster versions none, but this client supports 0 to 2";
     assert_eq!(script.answer(0, versions), [expected]);
 }

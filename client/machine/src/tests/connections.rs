@@ -54,7 +54,7 @@ fn an_answer_to_nothing_ends_the_connection() {
     let lines = script.frame(0, Bytes::from_static(&[0, 0, 0, 99]));
     assert_eq!(lines[0], "close 0");
     assert!(
-        lines.iter().any(|line| line == "unreachable boot:9092 an answer to nothing (correlation id 99)"),
+        lines.iter().any(|line| line == "unreachable boot:9092 unexpected response with correlation id 99"),
         "{lines:?}"
     );
 }
@@ -65,7 +65,7 @@ fn a_request_without_an_answer_ends_its_connection_when_its_time_is_up() {
     assert_eq!(script.assign(0, Position::Earliest), ["send 0 ListOffsets v11 0@-2"]);
     let lines = script.advance(30_000);
     assert_eq!(lines[0], "close 0");
-    assert_eq!(lines[1], "unreachable boot:9092 no answer to ListOffsets within 30s");
+    assert_eq!(lines[1], "unreachable boot:9092 no response to ListOffsets within 30s");
 }
 
 #[test]

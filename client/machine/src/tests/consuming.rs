@@ -72,7 +72,7 @@ fn an_offset_out_of_range_follows_the_policy() {
     let mut script = Script::with_topic(&strict, 1);
     script.assign(0, Position::Offset(Offset(99)));
     let lines = script.answer(0, fetched(0, 0, Some(ErrorCode::OffsetOutOfRange), Bytes::new(), 5));
-    assert_eq!(lines, ["failed t-0 offset 99 is not in the log"]);
+    assert_eq!(lines, ["failed t-0 offset 99 is out of range"]);
 }
 
 #[test]

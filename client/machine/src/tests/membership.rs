@@ -206,5 +206,5 @@ fn leaving_after_a_rebalance_reports_the_lost_commit() {
     assert_eq!(script.step(Input::Command(Command::Leave)), ["send 0 OffsetCommit v9 0@9"]);
     script.fetch_nothing();
     let lines = script.answer(0, committed(Some(ErrorCode::IllegalGeneration)));
-    assert!(lines.len() == 1 && lines[0].contains("others will read them again"), "{lines:?}");
+    assert!(lines.len() == 1 && lines[0].contains("other members will read those records again"), "{lines:?}");
 }

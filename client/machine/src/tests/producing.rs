@@ -215,7 +215,7 @@ fn a_record_that_ran_out_of_time_after_an_attempt_may_have_been_written() {
     script.answer(0, producer_id(7));
     script.disconnected(0);
     let lines = script.advance(1_000);
-    assert_eq!(lines.last().unwrap(), "info 1 not acknowledged in time; last: boot:9092: reset");
+    assert_eq!(lines.last().unwrap(), "info 1 not acknowledged in time; last error: boot:9092: reset");
     script.connected(1);
     script.answer(1, api_versions());
     assert_eq!(script.produce(2, Some(0), "b"), ["send 1 Produce v13 0:b#1/0"], "the old sequences are in doubt");
@@ -229,7 +229,7 @@ fn a_record_that_was_never_sent_certainly_fails() {
     script.produce(1, None, "a");
     script.disconnected(0);
     let lines = script.advance(1_000);
-    assert_eq!(lines.last().unwrap(), "fail 1 not acknowledged in time; last: boot:9092: reset");
+    assert_eq!(lines.last().unwrap(), "fail 1 not acknowledged in time; last error: boot:9092: reset");
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn without_retries_a_lost_connection_leaves_the_outcome_open() {
     let mut script = Script::with_topic(&config, 1);
     script.produce(1, Some(0), "a");
     let lines = script.disconnected(0);
-    assert_eq!(lines.last().unwrap(), "info 1 not acknowledged in time; last: boot:9092: reset");
+    assert_eq!(lines.last().unwrap(), "info 1 not acknowledged in time; last error: boot:9092: reset");
 }
 
 #[test]
@@ -266,7 +266,7 @@ fn a_full_buffer_refuses_records() {
 fn a_partition_that_does_not_exist_is_refused_with_how_many_there_are() {
     let mut script = Script::with_topic(&plain(), 2);
     script.produce(1, Some(0), "a");
-    assert_eq!(script.produce(2, Some(2), "b"), ["fail 2 the topic has 2 partitions, there is no partition 2"]);
+    assert_eq!(script.produce(2, Some(2), "b"), ["fail 2 partition 2 does not exist; the topic has 2 partitions"]);
 }
 
 #[test]

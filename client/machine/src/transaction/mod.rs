@@ -57,7 +57,7 @@ pub enum TransactionError {
     #[error("the transaction was aborted: {0}")]
     Aborted(String),
     /// The client was fenced or has given up, and must be replaced. A requested commit may still have succeeded.
-    #[error("transactions cannot go on: {0}")]
+    #[error("the transactional producer has failed: {0}")]
     Failed(String),
 }
 
@@ -126,7 +126,12 @@ impl Transactions {
             (Phase::Failed(reason), _) => return refuse(reason, out),
             (Phase::Unstarted, TransactionStep::Start) => self.phase = Phase::Asking(Question::Init),
             (_, TransactionStep::Commit(_) | TransactionStep::Abort) if self.takes_records() => {}
-            _ => return refuse("a client starts once, and then ends one transaction after the other", out),
+            _ => {
+                return refuse(
+                    "invalid transaction step: start once, then commit or abort one transaction at a time",
+                    out,
+                );
+            }
         }
         self.step = Some((step, now + self.patience));
     }
@@ -154,7 +159,7 @@ impl Transactions {
     ) -> bool {
         match self.step {
             Some((_, deadline)) if deadline <= now => {
-                self.fail(format!("no answer in time; last: {}", self.last_failure), out)
+                self.fail(format!("no response in time; last error: {}", self.last_failure), out)
             }
             Some((_, deadline)) => wake.at(deadline),
             None => {}

@@ -14,7 +14,7 @@ use crate::controller::{ApiError, acl_filter};
 use crate::gateway::call::Context;
 
 /// The message that accompanies SECURITY_DISABLED.
-pub(in crate::gateway) const NO_AUTHORIZER: &str = "this broker has no authorizer: everybody may do everything";
+pub(in crate::gateway) const NO_AUTHORIZER: &str = "this broker has no authorizer: all operations are allowed";
 
 /// Handles DescribeAcls.
 pub(in crate::gateway) fn describe_acls(context: &Context<'_>, request: DescribeAclsRequest) -> DescribeAclsResponse {
@@ -70,12 +70,12 @@ pub(in crate::gateway) fn explain(context: &Context<'_>, request: &ExplainAccess
 fn verdict(context: &Context<'_>, request: &ExplainAccessRequest) -> Result<(bool, String), ApiError> {
     context.require(Operation::Describe, Resource::CLUSTER)?;
     let invalid = |message| ApiError::new(ErrorCode::InvalidRequest, message);
-    let principal = Principal::parse(&request.principal).ok_or_else(|| invalid("the principal is not User:NAME"))?;
-    let host: IpAddr = request.host.parse().map_err(|_| invalid("the host is no IP address"))?;
-    let kind =
-        ResourceType::from_code(request.resource_type).ok_or_else(|| invalid("there is no such kind of resource"))?;
+    let principal =
+        Principal::parse(&request.principal).ok_or_else(|| invalid("the principal must have the form User:NAME"))?;
+    let host: IpAddr = request.host.parse().map_err(|_| invalid("the host must be an IP address"))?;
+    let kind = ResourceType::from_code(request.resource_type).ok_or_else(|| invalid("unknown resource type"))?;
     let operation = Operation::from_code(request.operation).filter(|operation| *operation != Operation::All);
-    let operation = operation.ok_or_else(|| invalid("a request asks for one operation"))?;
+    let operation = operation.ok_or_else(|| invalid("the request must name exactly one operation"))?;
     let Some(authorizer) = context.image.authorizer() else { return Ok((true, NO_AUTHORIZER.to_owned())) };
     let verdict =
         authorizer.decide(&principal, host.to_canonical(), operation, Resource { kind, name: &request.resource_name });

@@ -57,6 +57,6 @@ fn check(components: &[ComponentData]) -> Result<(), ApiError> {
     if components.iter().all(is_whole) {
         Ok(())
     } else {
-        Err(invalid("a match by name needs a name, and no other has one"))
+        Err(invalid("an exact match requires a name, and other match types must not have one"))
     }
 }

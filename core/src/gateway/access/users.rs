@@ -43,7 +43,11 @@ fn credentials(access: &Access, user: &str) -> Result<Vec<CredentialInfo>, ApiEr
             iterations: credential.iterations.cast_signed(),
         })
         .collect();
-    if infos.is_empty() { Err(ApiError::new(ErrorCode::ResourceNotFound, "there is no such user")) } else { Ok(infos) }
+    if infos.is_empty() {
+        Err(ApiError::new(ErrorCode::ResourceNotFound, "the user does not exist"))
+    } else {
+        Ok(infos)
+    }
 }
 
 fn row(user: &str, credentials: Result<Vec<CredentialInfo>, ApiError>) -> DescribeUserScramCredentialsResult {

@@ -68,9 +68,11 @@ impl AuthenticationCall {
         let under_way = under_way.filter(|stage| matches!(stage, Stage::Exchanging(..)));
         let Some(Stage::Exchanging(method, exchange)) = under_way.map(|stage| std::mem::replace(stage, Stage::Judging))
         else {
-            return Err(
-                refused(ErrorCode::IllegalSaslState, "no SaslHandshake has begun a login on this connection").into()
-            );
+            return Err(refused(
+                ErrorCode::IllegalSaslState,
+                "SaslAuthenticate must be preceded by SaslHandshake on this connection",
+            )
+            .into());
         };
         let accounts = ListenerAccounts {
             config: context.config,

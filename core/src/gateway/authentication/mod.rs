@@ -72,28 +72,28 @@ struct Method {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthenticationFailure {
     /// The client sent another request before authenticating.
-    #[error("it asks for {0} before it has logged in: the listener needs SASL")]
+    #[error("the client sent {0} before authenticating; the listener requires SASL")]
     OutOfTurn(ApiKey),
     /// Authentication took too long, or too many requests.
-    #[error("it has not logged in within {} s and {LOGIN_REQUESTS_MAX} requests", LOGIN_WAIT_MAX.as_secs())]
+    #[error("the client did not authenticate within {} s and {LOGIN_REQUESTS_MAX} requests", LOGIN_WAIT_MAX.as_secs())]
     Unfinished,
     /// The client did not reauthenticate in time.
-    #[error("its session has expired")]
+    #[error("the SASL session has expired")]
     Expired,
     /// The requested mechanism is not available.
-    #[error("the mechanism {0:?} is not in sasl.enabled.mechanisms, or not the one that it has used before")]
+    #[error("the mechanism {0:?} is not in sasl.enabled.mechanisms, or differs from the one used before")]
     Mechanism(String),
     /// The credentials are invalid.
     #[error("{0}: {1}")]
     Unproven(Mechanism, highwater_security::sasl::Failure),
     /// The client reauthenticated as another principal.
-    #[error("it was {0}, and logs in again as {1}")]
+    #[error("the client authenticated as {0} and reauthenticated as {1}")]
     OtherPrincipal(Principal, Principal),
     /// The certificate maps to no principal.
-    #[error("ssl.principal.mapping.rules make no user's name of the certificate {0:?}")]
+    #[error("ssl.principal.mapping.rules map the certificate {0:?} to no user name")]
     Unmapped(String),
     /// The client presented a user's certificate on the inter-node listener.
-    #[error("{0} is not in super.users, as whoever uses the listener between nodes must be")]
+    #[error("{0} is not in super.users, which the inter-node listener requires")]
     NoNode(Principal),
 }
 

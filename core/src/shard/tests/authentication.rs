@@ -95,7 +95,7 @@ fn a_login_that_stops_halfway_or_goes_on_for_ever_is_given_up() {
     let mut world = unauthenticated(&[]);
     ask!(world, SaslHandshake, SaslHandshakeRequest { mechanism: SCRAM.to_string() }, 1);
     world.advance(LOGIN_WAIT_MAX);
-    assert!(world.closed().unwrap().contains("has not logged in"));
+    assert!(world.closed().unwrap().contains("did not authenticate"));
     world.connect(1, None);
     (0..=LOGIN_REQUESTS_MAX).for_each(|_| world.send(ApiVersionsRequest::default(), 0));
     assert_eq!((world.answers.len(), world.closed().is_some()), (LOGIN_REQUESTS_MAX.into(), true));
@@ -144,7 +144,7 @@ fn a_session_goes_on_only_if_the_same_user_logs_in_again() {
     world.log_in(&login(SCRAM, "alice", "secret")).unwrap();
     assert!(world.log_in(&login(SCRAM, "root", "secret")).is_none());
     world.advance(Duration::from_millis(100));
-    assert!(world.closed().unwrap().contains("it was User:alice, and logs in again as User:root"));
+    assert!(world.closed().unwrap().contains("authenticated as User:alice and reauthenticated as User:root"));
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn a_listener_without_sasl_has_no_login() {
 fn a_certificate_that_no_rule_maps_does_not_get_in() {
     let mut world = World::secured(&[]);
     world.connect(0, Some("O=root"));
-    assert!(world.closed().unwrap().contains("make no user's name of the certificate \"O=root\""));
+    assert!(world.closed().unwrap().contains("map the certificate \"O=root\" to no user name"));
 }
 
 #[test]

@@ -87,7 +87,10 @@ impl FileSlice {
     }
 
     fn no_batches(&self) -> io::Error {
-        let reason = format!("the encrypted batches from byte {} on are not as long as their segment says", self.pos);
+        let reason = format!(
+            "the encrypted batches from byte {} on do not have the length that their segment records",
+            self.pos
+        );
         io::Error::new(io::ErrorKind::InvalidData, reason)
     }
 }

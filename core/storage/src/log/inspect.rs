@@ -103,7 +103,7 @@ impl SegmentReader {
     /// The file is not called as segments are, or an I/O error.
     pub fn open(disk: &mut dyn Disk, path: &LogPath, keys: Option<PartitionKeys>) -> io::Result<Self> {
         let Kind::Log(base, _) = names::parse(path.name()) else {
-            let reason = format!("{path} is not a segment: those are called by 20 digits and `.log`");
+            let reason = format!("{path} is not a segment: a segment's name is 20 digits followed by `.log`");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         };
         let file = disk.open(path, OpenMode::Existing)?;
@@ -124,7 +124,8 @@ impl SegmentReader {
             Scanned::Bad(error) => return Ok(Found::Bad(self.finding(position, error.to_string()))),
         };
         if header.base_offset < self.next.0 {
-            let reason = format!("a batch at offset {} stands where offset {} is due", header.base_offset, self.next);
+            let reason =
+                format!("found a batch at offset {} where offset {} was expected", header.base_offset, self.next);
             return Ok(Found::Bad(self.finding(position, reason)));
         }
         // As in recovery: an index could not name it, and base offsets are outside the checksum.
@@ -232,7 +233,8 @@ impl Verified {
     /// A segment begins where the one before it ends.
     fn follow_on(&mut self, segment: &SegmentReader, synced: Offset) {
         if self.segments > 0 && self.findings.is_empty() && segment.next != self.end_offset {
-            let reason = format!("it does not begin at offset {}, where the segment before it ends", self.end_offset);
+            let reason =
+                format!("the segment does not begin at offset {}, where the previous one ends", self.end_offset);
             let torn = self.end_offset >= synced;
             self.findings.push(Finding { offset: self.end_offset, torn, ..segment.finding(0, reason) });
         }

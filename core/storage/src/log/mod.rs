@@ -126,8 +126,8 @@ pub struct Log {
 /// Why a leader cannot begin its epoch on a log: it has records of a later one.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{dir} has records of leader epoch {latest}, but the cluster has only come to epoch {epoch}: the log is damaged or \
-     another cluster's; {}", recovery::remedy(.dir)
+    "{dir} has records of leader epoch {latest}, but the cluster has only reached epoch {epoch}: the log is damaged \
+     or belongs to another cluster; {}", recovery::remedy(.dir)
 )]
 pub struct EpochAhead {
     /// The log's directory.

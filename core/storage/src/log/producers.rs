@@ -125,7 +125,7 @@ impl Producers {
             return state.admit_kind(header);
         }
         Err(AppendError::OutOfOrderSequence(format!(
-            "producer {id} in epoch {epoch} must go on with sequence number {expected}, the batch has {}",
+            "producer {id} in epoch {epoch} must continue with sequence number {expected}, the batch has {}",
             header.base_sequence
         )))
     }

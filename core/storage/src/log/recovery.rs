@@ -341,7 +341,7 @@ impl Opening {
         else {
             return Ok(());
         };
-        let reason = "compaction has rewritten it, but the log's checkpoint, which says so, is missing".to_owned();
+        let reason = "the segment was compacted, but the checkpoint that records this is missing".to_owned();
         Err(self.damaged(names::log(&self.dir, *base, *generation), 0, *base, reason))
     }
 
@@ -381,7 +381,8 @@ impl Opening {
             return Ok(segment);
         }
         let (size, next) = (mark.size, mark.next);
-        let reason = format!("offset {} is reached there, where {next} should be reached at byte {size}", segment.next);
+        let reason =
+            format!("the segment ends at offset {}, but should end at offset {next} and byte {size}", segment.next);
         Err(self.damaged(mark.path(&self.dir), segment.size, segment.next.min(next), reason))
     }
 
@@ -511,12 +512,12 @@ impl Opening {
     fn misplaced(&self, header: &BatchHeader, segment: &Segment) -> Option<String> {
         let base = header.base_offset;
         if Offset(base) < segment.next || header.last_offset_delta < 0 {
-            return Some(format!("a batch at offset {base} stands where offset {} is due", segment.next));
+            return Some(format!("found a batch at offset {base} where offset {} was expected", segment.next));
         }
         // An older epoch's batch after a newer one is left over from before a truncation.
         let epoch = header.partition_leader_epoch;
         if self.epochs.epoch_at(Offset(base)).is_some_and(|latest| epoch < latest.0) {
-            return Some(format!("the batch at offset {base} is of the old leader epoch {epoch}"));
+            return Some(format!("the batch at offset {base} has the stale leader epoch {epoch}"));
         }
         let fits = segment.relative(Offset(header.next_offset())).is_some() && u32::try_from(segment.size).is_ok();
         (!fits).then(|| format!("a batch at offset {base} is too far from its segment's start"))
@@ -593,8 +594,8 @@ pub(super) fn read_small<T>(
 /// What to do about a partition's log that cannot be used.
 pub fn remedy(dir: &LogPath) -> String {
     format!(
-        "restore {dir} from a copy, or move it away and start again: the partition is copied anew from its other replicas, and \
-         has lost its records only if there are none"
+        "restore {dir} from a backup, or move it away and restart: the partition is then replicated from its other \
+         replicas, and loses its records only if there are none"
     )
 }
 

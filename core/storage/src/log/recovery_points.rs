@@ -47,8 +47,8 @@ const MEMBER_NOTE: PartitionId = PartitionId { topic: TopicId(0), index: Partiti
 pub enum RecoveryPointsError {
     /// A journal is not what it was.
     #[error(
-        "{0} is not a journal of recovery points; move the whole directory {DIRECTORY} away: what this broker has is then \
-         compared with its other replicas before it counts"
+        "{0} is not a journal of recovery points; move the whole directory {DIRECTORY} away: this broker's logs are \
+         then compared with the other replicas before they are trusted"
     )]
     Damaged(LogPath),
     /// The disk failed.

@@ -160,7 +160,7 @@ impl EndedTransactions {
     pub fn admit(&self, header: &BatchHeader) -> Result<(), AppendError> {
         if header.is_transactional() && self.aborted.len() >= ABORTED_TRANSACTIONS_MAX {
             return Err(AppendError::InvalidTxnState(format!(
-                "the partition holds {ABORTED_TRANSACTIONS_MAX} aborted transactions; delete old records to go on"
+                "the partition holds {ABORTED_TRANSACTIONS_MAX} aborted transactions; delete old records to continue"
             )));
         }
         Ok(())

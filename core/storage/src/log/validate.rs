@@ -210,7 +210,7 @@ fn check_header(header: &BatchHeader, origin: Origin) -> Result<(), AppendError>
         )));
     }
     if header.is_transactional() && !header.has_producer_id() {
-        return Err(AppendError::InvalidTxnState("the batch is in a transaction and has no producer".to_owned()));
+        return Err(AppendError::InvalidTxnState("the batch is transactional but has no producer id".to_owned()));
     }
     Ok(())
 }
@@ -276,7 +276,7 @@ impl Faults {
     fn into_result(self) -> Result<(), AppendError> {
         let Some(first) = self.records.first() else { return Ok(()) };
         let message =
-            format!("{} records are rejected, the first, number {}: {}", self.count, first.index, first.message);
+            format!("{} records were rejected; the first is record {}: {}", self.count, first.index, first.message);
         let rejection = Rejection { message, records: self.records };
         Err(if self.any_timestamp {
             AppendError::InvalidTimestamp(rejection)

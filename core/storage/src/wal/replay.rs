@@ -167,8 +167,8 @@ fn restore_bytes(disk: &mut dyn Disk, file: FileId, position: u64, bytes: &[u8])
 
 fn damaged(write: u64) -> Halt {
     Halt::Damaged(format!(
-        "a file in {DIRECTORY} is damaged: its round {write} is missing; move the directories {DIRECTORY} and recovery-points \
-         away: what this broker has is then compared with its other replicas before it counts"
+        "a file in {DIRECTORY} is damaged: WAL write {write} is missing; move the directories {DIRECTORY} and \
+         recovery-points away: this broker's logs are then compared with the other replicas before they are trusted"
     ))
 }
 

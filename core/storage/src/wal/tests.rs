@@ -95,8 +95,8 @@ fn only_the_last_wal_write_may_be_torn() {
             restored
         };
         assert_eq!(restore_with_flip_in(2).unwrap(), b"ab");
-        assert!(restore_with_flip_in(1).unwrap_err().contains("damaged: its round 1 is missing; move"));
-        assert!(restore_with_flip_in(0).unwrap_err().contains("damaged: its round 0 is missing; move"));
+        assert!(restore_with_flip_in(1).unwrap_err().contains("damaged: WAL write 1 is missing; move"));
+        assert!(restore_with_flip_in(0).unwrap_err().contains("damaged: WAL write 0 is missing; move"));
     }
 }
 

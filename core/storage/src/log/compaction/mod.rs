@@ -234,7 +234,7 @@ impl Log {
                 rewriting.tools = Some((map, rules));
                 let output = rewriting.output.as_mut().expect("a group is rewritten into a segment");
                 if u32::try_from(output.size + bytes.len() as u64 + headers.len() as u64 * overhead).is_err() {
-                    let message = "a rewritten segment would be larger than its index can say";
+                    let message = "a compacted segment would be larger than its index can address";
                     return Err(io::Error::new(io::ErrorKind::InvalidData, message));
                 }
                 match self.encryptor.as_mut().filter(|_| !planted::is(Bug::CompactionUnsealed)) {

@@ -37,7 +37,7 @@ impl ProducerState {
     pub(super) fn admit_kind(&self, header: &BatchHeader) -> Result<(), AppendError> {
         if self.transaction_start.is_some() && !header.is_transactional() {
             return Err(AppendError::InvalidTxnState(format!(
-                "producer {} has an open transaction, and the batch is in none",
+                "producer {} has an open transaction, but the batch is not transactional",
                 header.producer_id
             )));
         }
@@ -91,11 +91,13 @@ impl Producers {
             ProducerTxnStatus::Unknown | ProducerTxnStatus::Idle => false,
         };
         if is_over {
-            return Err(AppendError::InvalidProducerEpoch(format!("producer {id} is past a marker of epoch {epoch}")));
+            return Err(AppendError::InvalidProducerEpoch(format!(
+                "a marker of epoch {epoch} is stale for producer {id}"
+            )));
         }
         match self.states.get(&id).and_then(|state| state.last_marker) {
             Some(last) if last.coordinator_epoch > end.marker.coordinator_epoch => Err(AppendError::CoordinatorFenced(
-                format!("producer {id} has a coordinator of epoch {}", last.coordinator_epoch),
+                format!("producer {id} has a newer coordinator, of epoch {}", last.coordinator_epoch),
             )),
             Some(_) | None => Ok(()),
         }

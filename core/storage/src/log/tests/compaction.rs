@@ -357,7 +357,7 @@ fn without_its_checkpoint_a_rewritten_log_is_refused() {
     drop(log);
     disk.remove(&dir().join(names::CHECKPOINT)).unwrap();
     let error = Log::open(&mut disk, dir(), compacted(), Offset(0), now(3000)).unwrap_err();
-    assert!(error.to_string().contains("the log's checkpoint, which says so, is missing"), "{error}");
+    assert!(error.to_string().contains("the checkpoint that records this is missing"), "{error}");
 }
 
 /// What happens to a compacted log.

@@ -81,7 +81,7 @@ fn batches_that_break_a_rule_are_refused_with_kafkas_error() {
         ),
         ("INVALID_RECORD: clients may not write control records", with_field(&good, 21, &0x20_i16.to_be_bytes())),
         (
-            "INVALID_TXN_STATE: the batch is in a transaction and has no producer",
+            "INVALID_TXN_STATE: the batch is transactional but has no producer id",
             with_field(&good, 21, &0x10_i16.to_be_bytes()),
         ),
         (
@@ -90,19 +90,19 @@ fn batches_that_break_a_rule_are_refused_with_kafkas_error() {
         ),
         ("UNSUPPORTED_COMPRESSION_TYPE: unknown compression type 5", with_field(&good, 21, &5_i16.to_be_bytes())),
         (
-            "INVALID_TIMESTAMP: 3 records are rejected, the first, number 0: its timestamp type is LogAppendTime, which a \
+            "INVALID_TIMESTAMP: 3 records were rejected; the first is record 0: its timestamp type is LogAppendTime, which a \
              producer cannot set",
             with_field(&good, 21, &8_i16.to_be_bytes()),
         ),
         (
-            "INVALID_TIMESTAMP: 1 records are rejected, the first, number 0: its timestamp 90000000 is not between \
+            "INVALID_TIMESTAMP: 1 records were rejected; the first is record 0: its timestamp 90000000 is not between \
              -9223372036844775807 and 13600000",
             batch(1, 90_000_000),
         ),
         ("INVALID_PRODUCER_EPOCH: the batch has producer id 0 and the epoch -1", produced(0, -1, 0, 1)),
         // Kafka checks the records first.
         (
-            "INVALID_TIMESTAMP: 1 records are rejected, the first, number 0: its timestamp 90000000 is not between \
+            "INVALID_TIMESTAMP: 1 records were rejected; the first is record 0: its timestamp 90000000 is not between \
              -9223372036844775807 and 13600000",
             with_field(&with_field(&batch(1, 90_000_000), 43, &7_i64.to_be_bytes()), 51, &[0xff, 0xff, 0, 0, 0, 0]),
         ),
@@ -148,7 +148,7 @@ fn topics_limit_size_keys_and_age() {
     );
     assert_eq!(
         refused(LogConfig { timestamp_before_max_ms: 1000, ..config() }, &records),
-        "INVALID_TIMESTAMP: 10 records are rejected, the first, number 0: its timestamp 5000000 is not between 9999000 \
+        "INVALID_TIMESTAMP: 10 records were rejected; the first is record 0: its timestamp 5000000 is not between 9999000 \
          and 13600000"
     );
     let mut keyless = BatchBuilder::new(Compression::Zstd);
@@ -159,7 +159,7 @@ fn topics_limit_size_keys_and_age() {
     let keyless = keyless.build();
     assert_eq!(
         refused(LogConfig { compact: true, ..config() }, &keyless),
-        "INVALID_RECORD: 1000 records are rejected, the first, number 1: a compacted topic cannot accept a record \
+        "INVALID_RECORD: 1000 records were rejected; the first is record 1: a compacted topic cannot accept a record \
          without a key"
     );
 }
@@ -291,15 +291,15 @@ fn idempotent_producers_are_held_to_their_sequence() {
 1/0 5+1, an unknown producer may start anywhere: appended at 0
 1/0 6+2, the next: appended at 1
 1/0 6+2, the same again: duplicate of 1
-1/0 6+1, half of it again: producer 1 in epoch 0 must go on with sequence number 8, the batch has 6
-1/0 9+1, a gap: producer 1 in epoch 0 must go on with sequence number 8, the batch has 9
+1/0 6+1, half of it again: producer 1 in epoch 0 must continue with sequence number 8, the batch has 6
+1/0 9+1, a gap: producer 1 in epoch 0 must continue with sequence number 8, the batch has 9
 1/0 8+1, the next: appended at 3
 1/0 9+1, the next: appended at 4
 1/0 10+1, the next: appended at 5
 1/0 11+1, the sixth: appended at 6
 1/0 6+2, the fifth last again: duplicate of 1
-1/0 5+1, the sixth last again: producer 1 in epoch 0 must go on with sequence number 12, the batch has 5
-1/1 12+1, a new epoch that does not start at 0: producer 1 in epoch 1 must go on with sequence number 0, the batch has 12
+1/0 5+1, the sixth last again: producer 1 in epoch 0 must continue with sequence number 12, the batch has 5
+1/1 12+1, a new epoch that does not start at 0: producer 1 in epoch 1 must continue with sequence number 0, the batch has 12
 1/1 0+1, a new epoch: appended at 7
 1/0 12+1, the old epoch: producer 1 has epoch 1, the batch has the older epoch 0
 1/0 11+1, the old epoch's last again: producer 1 has epoch 1, the batch has the older epoch 0

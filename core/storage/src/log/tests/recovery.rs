@@ -347,9 +347,9 @@ fn a_damaged_checkpoint_is_an_error_that_says_what_to_do() {
     let message = open(&mut disk, Offset(0)).unwrap_err().to_string();
     assert_eq!(
         message,
-        "t-0/checkpoint is damaged at byte 0, which is offset 0: its checksum is wrong; restore t-0 from a copy, or \
-         move it away and start again: the partition is copied anew from its other replicas, and has lost its records only \
-         if there are none"
+        "t-0/checkpoint is damaged at byte 0, which is offset 0: its checksum is wrong; restore t-0 from a backup, or \
+         move it away and restart: the partition is then replicated from its other replicas, and loses its records \
+         only if there are none"
     );
 }
 
@@ -483,9 +483,9 @@ fn a_leader_epoch_overwritten_anywhere_is_refused_or_opens_twice() {
     let (mut log, _) = open(&mut disk, Offset(0)).unwrap();
     assert_eq!(
         log.begin_epoch(LeaderEpoch(7)).unwrap_err().to_string(),
-        "t-0 has records of leader epoch 65536, but the cluster has only come to epoch 7: the log is damaged or another \
-         cluster's; restore t-0 from a copy, or move it away and start again: the partition is copied anew from its other \
-         replicas, and has lost its records only if there are none"
+        "t-0 has records of leader epoch 65536, but the cluster has only reached epoch 7: the log is damaged or \
+         belongs to another cluster; restore t-0 from a backup, or move it away and restart: the partition is then \
+         replicated from its other replicas, and loses its records only if there are none"
     );
 }
 
