@@ -79,7 +79,7 @@ impl Followers {
                 (_, index) => PartitionData {
                     partition_index: index,
                     error_code: ErrorCode::UnknownTopicOrPartition.code(),
-                    error_message: Some(format!("only {METADATA_TOPIC}-0 is kept by the quorum")),
+                    error_message: Some(format!("only {METADATA_TOPIC}-0 is replicated by the quorum")),
                     ..Default::default()
                 },
             };

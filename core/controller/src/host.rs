@@ -143,7 +143,7 @@ impl QuorumHost {
     /// An I/O error, or a full disk.
     pub fn bootstrap(&mut self, disk: &mut dyn Disk, now: Now, member: Member) -> Result<(), Halt> {
         let bootstrapped = self.quorum.bootstrap(disk, now, member, encode(&[]));
-        bootstrapped.map_err(|error| self.io("cannot found a quorum in", error))?;
+        bootstrapped.map_err(|error| self.io("cannot bootstrap a quorum in", error))?;
         self.catch_up(disk, now)
     }
 

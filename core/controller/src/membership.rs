@@ -40,7 +40,7 @@ pub fn decide_join(
     };
     if image.cluster_id().is_empty() {
         // The cluster is being bootstrapped.
-        return (refuse(ErrorCode::NotController, "there is no cluster yet".into()), Vec::new());
+        return (refuse(ErrorCode::NotController, "the cluster is not bootstrapped yet".into()), Vec::new());
     }
     if request.cluster_id != image.cluster_id() {
         let message = format!("this is cluster {}, not {}", image.cluster_id(), request.cluster_id);
@@ -49,7 +49,8 @@ pub fn decide_join(
     let founder = image.founder().map_or(0, |founder| founder.0 as i64);
     if request.founder_raft_id != 0 && request.founder_raft_id != founder {
         let message = format!(
-            "its metadata are those of another cluster with the id {}; move its data directory away, so that it joins this one",
+            "the node's metadata belongs to another cluster with the same id {}; move its data directory away \
+             to join this one",
             request.cluster_id
         );
         return (refuse(ErrorCode::InconsistentClusterId, message), Vec::new());
@@ -78,7 +79,8 @@ pub fn decide_join(
     let is_running = image.broker(broker).is_some_and(|it| !it.is_fenced && is_elsewhere(it.directory_id))
         || names_replaced && earlier.iter().any(|it| is_reachable(it.id()) && is_elsewhere(it.directory_id.bits()));
     if !earlier.is_empty() && is_running {
-        let message = format!("node.id {broker} is running already; give this node another one, or stop the other");
+        let message =
+            format!("node.id {broker} is in use by a running node; choose another node.id, or stop that node");
         return (refuse(ErrorCode::DuplicateBrokerRegistration, message), Vec::new());
     }
     if quorum.members().member(member.id()) == Some(&member) {

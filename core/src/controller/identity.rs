@@ -44,7 +44,7 @@ pub(super) enum IdentityError {
     Damaged(&'static str),
     #[error("the data directory has format {0}, which is newer than this version of Highwater; use a newer one")]
     Newer(u32),
-    #[error("the data directory is one of Apache Kafka; give Highwater a directory of its own")]
+    #[error("the data directory belongs to Apache Kafka; give Highwater a directory of its own")]
     Kafka,
     #[error("the data directory belongs to node.id {found}, not {wanted}; use its node.id or another directory")]
     OtherNode { found: BrokerId, wanted: BrokerId },
@@ -97,19 +97,19 @@ impl Identity {
         let text = std::str::from_utf8(bytes).map_err(|_| IdentityError::Damaged("it is not text"))?;
         let values: BTreeMap<&str, &str> = text.lines().filter_map(|line| line.split_once('=')).collect();
         let value = |key, missing| values.get(key).copied().ok_or(IdentityError::Damaged(missing));
-        let format = value("format", "it names no format")?.parse();
-        let format: u32 = format.map_err(|_| IdentityError::Damaged("its format is no number"))?;
+        let format = value("format", "format is missing")?.parse();
+        let format: u32 = format.map_err(|_| IdentityError::Damaged("format is not a number"))?;
         if format > FORMAT {
             return Err(IdentityError::Newer(format));
         }
-        let cluster_id = value("cluster.id", "it names no cluster.id")?.to_owned();
-        let node_id = value("node.id", "it names no node.id")?.parse();
-        let directory_id = value("directory.id", "it names no directory.id")?.parse::<Uuid>();
+        let cluster_id = value("cluster.id", "cluster.id is missing")?.to_owned();
+        let node_id = value("node.id", "node.id is missing")?.parse();
+        let directory_id = value("directory.id", "directory.id is missing")?.parse::<Uuid>();
         Ok(Self {
             format,
             cluster_id,
-            node_id: BrokerId(node_id.map_err(|_| IdentityError::Damaged("its node.id is no number"))?),
-            directory_id: directory_id.map_err(|_| IdentityError::Damaged("its directory.id is no id"))?.0,
+            node_id: BrokerId(node_id.map_err(|_| IdentityError::Damaged("node.id is not a number"))?),
+            directory_id: directory_id.map_err(|_| IdentityError::Damaged("directory.id is not a valid id"))?.0,
         })
     }
 }
@@ -170,14 +170,14 @@ mod tests {
         );
         check(
             Identity::parse(b"format=1\ncluster.id=c\nnode.id=x\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ\n").map(drop),
-            "highwater.meta is damaged: its node.id is no number; restore it, or move the data directory away to start \
+            "highwater.meta is damaged: node.id is not a number; restore it, or move the data directory away to start \
              with an empty one",
         );
         let mut disk = MemoryDisk::new();
         disk.replace(&LogPath::root().join(KAFKA_FILE), b"version=1\n").unwrap();
         check(
             Identity::read(&mut disk).map(drop),
-            "the data directory is one of Apache Kafka; give Highwater a directory of its own",
+            "the data directory belongs to Apache Kafka; give Highwater a directory of its own",
         );
     }
 }

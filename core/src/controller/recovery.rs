@@ -37,7 +37,7 @@ pub struct RecoveredQuorum {
 /// # Errors
 /// The directory is damaged, belongs to no member of a quorum, or cannot be written.
 pub fn recover_quorum(disk: &mut dyn Disk, now: Now) -> Result<RecoveredQuorum, Halt> {
-    let no_member = || Halt::Refused("its data directory has no part in a quorum".into());
+    let no_member = || Halt::Refused("the data directory does not belong to a quorum member".into());
     let identity = Identity::read(disk)?.ok_or_else(no_member)?;
     let points = RecoveryPoints::read(disk)?;
     let point = points.get(&METADATA_PARTITION).copied().unwrap_or(Offset(0));
@@ -58,7 +58,7 @@ pub fn recover_quorum(disk: &mut dyn Disk, now: Now) -> Result<RecoveredQuorum, 
 /// # Errors
 /// The directory is damaged, belongs to no node, or cannot be written.
 pub fn reset_quorum(disk: &mut dyn Disk) -> Result<Dirty, Halt> {
-    Identity::read(disk)?.ok_or_else(|| Halt::Refused("its data directory belongs to no node yet".into()))?;
+    Identity::read(disk)?.ok_or_else(|| Halt::Refused("the data directory has not been used by any node".into()))?;
     let mut points = RecoveryPoints::open(disk, ShardId::CONTROLLER)?;
     let failed = |error| Halt::Io { action: "cannot append to", path: "recovery-points".into(), error };
     points.record(disk, &[(METADATA_PARTITION, Offset(0))]).map_err(failed)?;

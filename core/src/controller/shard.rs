@@ -46,9 +46,9 @@ use crate::time::{Instant, Now, Reason};
 use crate::wal::Replayed;
 
 /// Why a node that has been part of a cluster does not bootstrap a new one.
-const MEMBERSHIP_LOST: &str = "its metadata log (cluster-metadata) is missing, and it is told of no other node; restore that \
-    directory from a copy, or set controller.quorum.bootstrap.servers to the internal listeners of the other nodes to join \
-    them anew";
+const MEMBERSHIP_LOST: &str = "the metadata log (cluster-metadata) is missing, and no other node is configured; \
+    restore that directory from a backup, or set controller.quorum.bootstrap.servers to the internal listeners of the \
+    other nodes to rejoin the cluster";
 
 /// The controller's shard. See the module documentation.
 pub struct ControllerShard {
@@ -628,13 +628,15 @@ fn load_or_create_identity(
     let image = host.machine().image();
     let (feature, level_max) = METADATA_FEATURE;
     if image.feature(feature) > Some(level_max) {
-        return Err(Halt::Damaged(format!("{METADATA_LOG} was written by a newer version of Highwater; use that one")));
+        return Err(Halt::Damaged(format!(
+            "{METADATA_LOG} was written by a newer version of Highwater; use that version"
+        )));
     }
     if let Some(identity) = found {
         return Ok(Identity { format: FORMAT, ..identity });
     }
     if config.cluster_id.is_none() && !config.controller_quorum_bootstrap_servers.is_empty() {
-        let reason = "set cluster.id to the id of the cluster that it is to join";
+        let reason = "cluster.id is not set; set it to the id of the cluster to join";
         return Err(Halt::Refused(reason.into()));
     }
     let drawn = draw_id(random);

@@ -97,7 +97,7 @@ fn a_token_lets_in_one_machine_and_forget_locks_it_out() {
     assert_eq!(key.permissions().mode() & 0o777, 0o600);
 
     machines.assert_refuses(3, &["--join", &token], "is used, expired or unknown");
-    machines.assert_logs_refusal(1, "its token was used already, by node 2");
+    machines.assert_logs_refusal(1, "the join token was already used by node 2");
     machines.start(2, &["--join", &token]);
     machines.assert_refuses(
         4,

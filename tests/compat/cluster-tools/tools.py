@@ -289,7 +289,7 @@ def farewell(tools):
     """A broker is forgotten once it has stopped."""
     tools.shows("stop it first", "ClusterTool", "unregister", "--id", "3", status=1)
     tools.comes_to_show("Broker 1 is no longer registered", "ClusterTool", "unregister", "--id", "1")
-    tools.shows("no broker 1 is registered", "ClusterTool", "unregister", "--id", "1", status=1)
+    tools.shows("broker 1 is not registered", "ClusterTool", "unregister", "--id", "1", status=1)
 
 
 STORIES = [quorum, topics, configurations, log_directories, moves, elections, drain, voters, recover, farewell]

@@ -28,7 +28,7 @@ pub(super) fn reject_create(request: &CreateAclsRequest, error: &ApiError) -> Cr
 /// Decides a DeleteAcls request. An ACL that matches several filters is listed under each of them.
 pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteAclsRequest) -> DeleteAclsResponse {
     if request.filters.len() > ACL_FILTERS_MAX {
-        return reject_delete(request, &invalid(format!("a request may have {ACL_FILTERS_MAX} filters")));
+        return reject_delete(request, &invalid(format!("a request may have at most {ACL_FILTERS_MAX} filters")));
     }
     let before = draft.image().access().acls().clone();
     let mut remaining = ACLS_MAX;
@@ -38,7 +38,7 @@ pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteAclsRequest) -> D
         let matching = matching.and_then(|matching| {
             remaining = remaining
                 .checked_sub(matching.len())
-                .ok_or_else(|| invalid("the filters match too many rules together"))?;
+                .ok_or_else(|| invalid("the filters match too many ACLs in total; split the request"))?;
             Ok(matching)
         });
         for acl in matching.iter().flatten() {
@@ -88,7 +88,7 @@ fn create(draft: &mut Draft, creation: &AclCreation) -> Result<(), ApiError> {
     acl.check().map_err(|error| invalid(error.to_string()))?;
     let acls = draft.image().access().acls();
     if !acls.contains(&acl) {
-        check_limit("rules", acls.count(), 1, ACLS_MAX)?;
+        check_limit("ACLs", acls.count(), 1, ACLS_MAX)?;
         draft.push(Record::Acl(AclRecord::new(&acl, true)));
     }
     Ok(())
@@ -96,7 +96,7 @@ fn create(draft: &mut Draft, creation: &AclCreation) -> Result<(), ApiError> {
 
 fn known<T>(code: i8, from_code: fn(i8) -> Option<T>) -> Result<T, ApiError> {
     from_code(code)
-        .ok_or_else(|| invalid(format!("the code {code} of a type, an operation or a permission means nothing here")))
+        .ok_or_else(|| invalid(format!("invalid resource type, pattern type, operation or permission: {code}")))
 }
 
 fn invalid(message: impl Into<String>) -> ApiError {

@@ -155,7 +155,7 @@ fn change_key(
             }
             configs.insert(name.clone(), value.join(","));
         }
-        unknown => return Err(invalid_request(format!("there is no operation {unknown}"))),
+        unknown => return Err(invalid_request(format!("unknown configuration operation {unknown}"))),
     }
     Ok(())
 }
@@ -176,7 +176,7 @@ fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs, seed:
         let topic = draft.image().topic_by_id(id).expect("it was found by its name");
         keys::next_key(draft.image(), topic, &after, seed)?.into_iter().for_each(|key| draft.push(key));
     }
-    let missing = || ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("there is no topic {name}"));
+    let missing = || ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("topic {name} does not exist"));
     let owner = owner.in_record().ok_or_else(missing)?;
     let removed = before.keys().filter(|key| !after.contains_key(*key)).map(|key| (key.clone(), None));
     let set = changed.into_iter().map(|(key, value)| (key, Some(value)));
@@ -240,7 +240,9 @@ impl Owner<'_> {
                 for (name, value) in changed {
                     let is_read_only = key_of(name).is_some_and(|key| key.update == Update::ReadOnly);
                     if is_read_only {
-                        return Err(invalid_request(format!("{name} can change only when the broker starts")));
+                        return Err(invalid_request(format!(
+                            "{name} cannot be updated dynamically; it is read at startup"
+                        )));
                     }
                     check_broker_value(name, value).map_err(|refusal| match refusal {
                         Refusal::InvalidValue { .. } => invalid_request(refusal.to_string()),
@@ -269,22 +271,23 @@ impl Owner<'_> {
 
 fn find_owner<'a>(image: &Image, resource_type: i8, name: &'a str) -> Result<Owner<'a>, ApiError> {
     match (resource_type, name) {
-        (TOPIC_RESOURCE, "") => Err(invalid_request("a topic's configuration needs the topic's name")),
+        (TOPIC_RESOURCE, "") => Err(invalid_request("a topic resource must have a name")),
         (TOPIC_RESOURCE, name) => match image.topic(name) {
             Some(topic) => Ok(Owner::Topic(topic.id)),
             None => Ok(Owner::MissingTopic),
         },
         (BROKER_RESOURCE, "") => Ok(Owner::Broker(None)),
         (BROKER_RESOURCE, id) => {
-            let id = id.parse().map(BrokerId).map_err(|_| invalid_request(format!("{id:?} is not a broker's id")))?;
+            let id =
+                id.parse().map(BrokerId).map_err(|_| invalid_request(format!("{id:?} is not a valid broker id")))?;
             match image.broker(id) {
                 Some(_) => Ok(Owner::Broker(Some(id))),
-                None => Err(invalid_request(format!("there is no broker {id}"))),
+                None => Err(invalid_request(format!("broker {id} is not registered"))),
             }
         }
-        (GROUP_RESOURCE, "") => Err(invalid_request("a group's configuration needs the group's id")),
+        (GROUP_RESOURCE, "") => Err(invalid_request("a group resource must have a group id")),
         (GROUP_RESOURCE, id) => Ok(Owner::Group(id)),
-        (other, _) => Err(invalid_request(format!("resources of type {other} have no configuration here"))),
+        (other, _) => Err(invalid_request(format!("resource type {other} is not supported"))),
     }
 }
 
@@ -295,7 +298,7 @@ fn list_key(owner: Owner<'_>, name: &str) -> Result<&'static Key, ApiError> {
         Owner::Group(_) => group_key(name),
     };
     key.filter(|key| key.kind == Kind::List).ok_or_else(|| {
-        ApiError::new(ErrorCode::InvalidConfig, format!("{name} is not a list, so nothing can be added or taken away"))
+        ApiError::new(ErrorCode::InvalidConfig, format!("{name} is not a list, so APPEND and SUBTRACT do not apply"))
     })
 }
 

@@ -119,7 +119,7 @@ pub(crate) fn check_unregister(image: &Image, id: BrokerId) -> Result<(), ApiErr
     match image.broker(id) {
         // The node is only a controller, or has never started.
         None if roster::knows(image, id) => Ok(()),
-        None => Err(ApiError::new(ErrorCode::BrokerIdNotRegistered, format!("no broker {id} is registered"))),
+        None => Err(ApiError::new(ErrorCode::BrokerIdNotRegistered, format!("broker {id} is not registered"))),
         Some(broker) if !broker.is_fenced => {
             Err(ApiError::new(ErrorCode::InvalidRequest, format!("broker {id} is running; stop it first")))
         }

@@ -21,7 +21,7 @@ use crate::error::ApiError;
 pub(super) fn decide_drain(draft: &mut Draft, request: &DrainBrokerRequest) -> DrainBrokerResponse {
     let DrainBrokerRequest { broker_id, is_drained } = *request;
     let Some(before) = draft.image().broker(BrokerId(broker_id)) else {
-        let message = format!("no broker {broker_id} is registered");
+        let message = format!("broker {broker_id} is not registered");
         return reject_drain(&ApiError::new(ErrorCode::BrokerIdNotRegistered, message));
     };
     if before.is_drained != is_drained {

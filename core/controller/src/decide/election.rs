@@ -25,10 +25,7 @@ pub(super) fn decide_elect(draft: &mut Draft, request: &ElectLeadersRequest) -> 
         PREFERRED => Election::Preferred,
         UNCLEAN => Election::Unclean,
         _ => {
-            return reject_elect(
-                request,
-                &ApiError::new(ErrorCode::InvalidRequest, "there is no such type of election"),
-            );
+            return reject_elect(request, &ApiError::new(ErrorCode::InvalidRequest, "unknown election type"));
         }
     };
     let wanted = request.topic_partitions.clone().unwrap_or_else(|| all(draft.image()));
@@ -77,7 +74,8 @@ fn all(image: &Image) -> Vec<TopicPartitions> {
 fn elect(draft: &mut Draft, name: &str, index: i32, election: Election) -> Result<(), ApiError> {
     let (image, index) = (draft.image(), PartitionIndex(index));
     let found = image.topic(name).and_then(|topic| Some((topic, topic.partition(index)?)));
-    let unknown = || ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("there is no partition {name}-{index}"));
+    let unknown =
+        || ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("partition {name}-{index} does not exist"));
     let (topic, before) = found.ok_or_else(unknown)?;
     let is_needed = match election {
         Election::Preferred => !has_preferred_leader(before),

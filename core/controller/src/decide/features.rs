@@ -17,7 +17,7 @@ pub(super) fn decide_update(draft: &mut Draft, request: &UpdateFeaturesRequest) 
     let mut results = Vec::new();
     for update in &request.feature_updates {
         if let Err(why) = check(draft.image(), update) {
-            let message = format!("{} cannot go to level {}: {why}", update.feature, update.max_version_level);
+            let message = format!("{} cannot be updated to level {}: {why}", update.feature, update.max_version_level);
             return reject_update(&ApiError::new(ErrorCode::InvalidUpdateVersion, message));
         }
         results.push(UpdatableFeatureResult { feature: update.feature.clone(), ..Default::default() });
@@ -77,7 +77,7 @@ pub(super) fn note_upgraded(draft: &mut Draft, id: BrokerId, knowledge: Capabili
 
 /// Rejects users, ACLs and quotas while some broker is too old to read their records.
 pub fn check_security(image: &Image) -> Result<(), ApiError> {
-    let message = "users, rules and quotas are served when every broker of the cluster is upgraded";
+    let message = "users, ACLs and quotas are unavailable until every broker of the cluster is upgraded";
     has_security(image).then_some(()).ok_or_else(|| ApiError::new(ErrorCode::UnsupportedVersion, message))
 }
 
@@ -85,21 +85,23 @@ pub fn check_security(image: &Image) -> Result<(), ApiError> {
 pub(super) fn check_limit(what: &str, count: usize, added: usize, max: usize) -> Result<(), ApiError> {
     let fits = added == 0 || count + added <= max;
     fits.then_some(())
-        .ok_or_else(|| ApiError::new(ErrorCode::PolicyViolation, format!("a cluster may have {max} {what}")))
+        .ok_or_else(|| ApiError::new(ErrorCode::PolicyViolation, format!("a cluster may have at most {max} {what}")))
 }
 
 fn check(image: &Image, update: &FeatureUpdateKey) -> Result<(), String> {
-    let feature = SUPPORTED.into_iter().find(|(name, _)| *name == update.feature).ok_or("there is no such feature")?;
+    let feature = SUPPORTED.into_iter().find(|(name, _)| *name == update.feature).ok_or("the feature is unknown")?;
     let may_go_down = match update.upgrade_type {
         1 => update.allow_downgrade,
         2 | 3 => true,
-        _ => return Err("the kind of change is unknown".into()),
+        _ => return Err("the upgrade type is unknown".into()),
     };
     match update.max_version_level {
         wanted if !feature.1.contains(&wanted) => {
-            Err(format!("it has the levels {} to {}", feature.1.start(), feature.1.end()))
+            Err(format!("the supported levels are {} to {}", feature.1.start(), feature.1.end()))
         }
-        wanted if wanted < level(image, &feature) && !may_go_down => Err("that is a downgrade".into()),
+        wanted if wanted < level(image, &feature) && !may_go_down => {
+            Err("the request does not allow a downgrade".into())
+        }
         1.. if feature.0 == TRANSACTION_VERSION && !has_transactions(image) => {
             Err("a broker runs an older version".into())
         }

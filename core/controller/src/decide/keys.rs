@@ -36,8 +36,10 @@ pub(super) fn next_key(image: &Image, topic: &Topic, after: &Configs, seed: &See
     match (topic.keys.as_ref().map(|keys| keys.newest()), image.topic_defaults().resolve(after).key_version) {
         (newest, wanted) if newest == wanted => Ok(None),
         (Some(newest), Some(wanted)) if wanted > newest => new_key(image, topic.id, wanted, seed).map(Some),
-        (Some(newest), Some(_)) => refuse(format!("{KEY_VERSION} is {newest}, and can only rise")),
-        _ => refuse(format!("{ENCRYPTION} stays what it was when the topic was made; copy the records to a new topic")),
+        (Some(newest), Some(_)) => refuse(format!("{KEY_VERSION} is {newest} and cannot be decreased")),
+        _ => {
+            refuse(format!("{ENCRYPTION} cannot be changed after a topic is created; copy the records to a new topic"))
+        }
     }
 }
 

@@ -66,7 +66,7 @@ fn added_count(topic: &Topic, wanted: i32) -> Result<usize, ApiError> {
     let count = topic.partition_count();
     let added = usize::try_from(wanted).ok().and_then(|wanted| wanted.checked_sub(count));
     added.filter(|added| *added > 0).ok_or_else(|| {
-        let message = format!("{} has {count} partitions already; {wanted} would not be more", topic.name);
+        let message = format!("{} already has {count} partitions; {wanted} would not be an increase", topic.name);
         ApiError::new(ErrorCode::InvalidPartitions, message)
     })
 }

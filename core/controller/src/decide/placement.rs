@@ -87,11 +87,14 @@ pub(super) fn place(
     let refuse = |message: String| Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message));
     let mut brokers: Vec<&Broker> = image.brokers().collect();
     if replication_factor > brokers.len() {
-        return refuse(format!("there are {} brokers, too few for {replication_factor} replicas", brokers.len()));
+        return refuse(format!(
+            "replication factor {replication_factor} exceeds the {} registered brokers",
+            brokers.len()
+        ));
     }
     brokers.retain(|broker| image.is_active(broker.id));
     if brokers.is_empty() {
-        return refuse("no broker is running that could lead".into());
+        return refuse("all brokers are fenced or shutting down".into());
     }
     let start = (start % brokers.len() as u128) as usize;
     brokers.rotate_left(start);
@@ -160,7 +163,7 @@ pub(super) fn check_new_assignment(image: &Image, brokers: &[i32]) -> Result<Vec
     if replicas.iter().any(|replica| image.is_active(*replica)) {
         return Ok(replicas);
     }
-    let message = "none of the brokers of the assignment is running";
+    let message = "all brokers of the assignment are fenced or shutting down";
     Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message))
 }
 

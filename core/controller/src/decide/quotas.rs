@@ -49,7 +49,7 @@ fn read(entity: &Entity, op: &OpData) -> Result<(QuotaKind, Option<f64>), ApiErr
     let Some(kind) = QuotaKind::named(&op.key).filter(fits) else {
         let names: Vec<_> = QuotaKind::ALL.into_iter().filter(fits).map(QuotaKind::name).collect();
         return Err(invalid(format!(
-            "{:?} is none of the quotas that such an entity has: {}",
+            "{:?} is not a quota of this entity type; valid quotas are: {}",
             op.key,
             names.join(", ")
         )));
@@ -57,7 +57,7 @@ fn read(entity: &Entity, op: &OpData) -> Result<(QuotaKind, Option<f64>), ApiErr
     let is_count = !matches!(kind, QuotaKind::RequestTime | QuotaKind::Mutations);
     match op.value {
         _ if op.remove => Ok((kind, None)),
-        rate if !rate.is_finite() || rate <= 0.0 => Err(invalid(format!("{} must be above 0", op.key))),
+        rate if !rate.is_finite() || rate <= 0.0 => Err(invalid(format!("{} must be greater than 0", op.key))),
         rate if is_count && rate.fract() != 0.0 => Err(invalid(format!("{} must be a whole number", op.key))),
         rate => Ok((kind, Some(rate))),
     }

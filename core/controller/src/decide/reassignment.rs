@@ -85,7 +85,8 @@ pub(super) fn list(image: &Image, request: &ListPartitionReassignmentsRequest) -
 fn alter(draft: &mut Draft, name: &str, wanted: &ReassignablePartition, may_resize: bool) -> Result<(), ApiError> {
     let (image, index) = (draft.image(), PartitionIndex(wanted.partition_index));
     let found = image.topic(name).and_then(|topic| Some((topic, topic.partition(index)?)));
-    let unknown = || ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("there is no partition {name}-{index}"));
+    let unknown =
+        || ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("partition {name}-{index} does not exist"));
     let (topic, partition) = found.ok_or_else(unknown)?;
     let target = match &wanted.replicas {
         None if !partition.is_reassigning() => return Err(ErrorCode::NoReassignmentInProgress.into()),
@@ -94,7 +95,7 @@ fn alter(draft: &mut Draft, name: &str, wanted: &ReassignablePartition, may_resi
         Some(replicas) => check_assignment(image, replicas)?,
     };
     if !may_resize && target.len() != partition.replicas_before().count() {
-        let message = "the number of replicas would change, which the request does not allow";
+        let message = "the reassignment would change the replication factor, which the request does not allow";
         return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message));
     }
     let after = towards(Transition::new(image, topic, partition), target)?.finish();
@@ -130,7 +131,7 @@ fn check_remaining(partition: &Partition, replicas: &[BrokerId]) -> Result<(), A
     if !refuses("a move that leaves too few in sync", !is_enough) {
         return Ok(());
     }
-    let message = "too few replicas would have everything without those that the earlier reassignment has added";
+    let message = "too few in-sync replicas would remain without those that the earlier reassignment added";
     Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message))
 }
 

@@ -77,13 +77,17 @@ fn without(roster: &Roster, node: BrokerId, now_ms: i64) -> Roster {
 
 fn invite(draft: &mut Draft, now_ms: i64, request: &InviteNodeRequest) -> Result<InviteNodeResponse, ApiError> {
     if request.secret_hash.len() != HASH_BYTES || !(1..=INVITATION_MS_MAX).contains(&request.valid_ms) {
-        return Err(invalid(format!("an invitation needs a hash, and lasts at most {INVITATION_MS_MAX} ms")));
+        return Err(invalid(format!(
+            "an invitation needs a secret hash and a validity of at most {INVITATION_MS_MAX} ms"
+        )));
     }
     let image = draft.image();
     let mut roster = image.roster().as_ref().clone();
     roster.invitations.retain(|invitation| invitation.end_ms > now_ms);
     if roster.invitations.len() >= INVITATIONS_MAX {
-        return Err(invalid(format!("{INVITATIONS_MAX} invitations are open already")));
+        return Err(invalid(format!(
+            "{INVITATIONS_MAX} join tokens are already outstanding; use one or let one expire"
+        )));
     }
     let node_id = if request.node_id < 0 { next_node_id(image, &roster)? } else { request.node_id };
     let (key, address) = join_contact(image, BrokerId(node_id))?;
@@ -106,7 +110,7 @@ fn invite(draft: &mut Draft, now_ms: i64, request: &InviteNodeRequest) -> Result
 fn next_node_id(image: &Image, roster: &Roster) -> Result<i32, ApiError> {
     let invited = roster.invitations.iter().map(|invitation| invitation.node_id);
     let highest = image.brokers().map(|broker| broker.id.0).chain(invited).fold(roster.node_id_max, i32::max);
-    highest.checked_add(1).ok_or_else(|| invalid("there is no higher node.id: name one".to_owned()))
+    highest.checked_add(1).ok_or_else(|| invalid("no higher node.id is available; specify one".to_owned()))
 }
 
 /// The node that `invited` should contact to join: this one, or else a running broker.
@@ -126,7 +130,7 @@ fn join_contact(image: &Image, invited: BrokerId) -> Result<(&NodeKey, Address),
                 "the cluster has no certificates of its own: start one node with --secure-nodes".to_owned(),
             );
         }
-        ApiError::new(ErrorCode::LeaderNotAvailable, "no other node that has a key of the cluster is running")
+        ApiError::new(ErrorCode::LeaderNotAvailable, "no other node of the cluster's roster is running")
     })
 }
 
@@ -136,11 +140,18 @@ fn check_admission(image: &Image, now_ms: i64, key: &NodeKey) -> Result<(), ApiE
         return Err(denied("the request is malformed".to_owned()));
     }
     if !features::has_security(image) {
-        return Err(ApiError::new(ErrorCode::UnsupportedVersion, "not every broker has a version that knows keys yet"));
+        return Err(ApiError::new(
+            ErrorCode::UnsupportedVersion,
+            "some brokers do not support node keys; upgrade them first",
+        ));
     }
     if key.secret_hash.is_empty() {
         let is_alone = roster.nodes.iter().all(|other| other.node_id == key.node_id);
-        return if is_alone { Ok(()) } else { Err(denied("other nodes have keys, and it has no token".to_owned())) };
+        return if is_alone {
+            Ok(())
+        } else {
+            Err(denied("a join token is required, because other nodes already have keys".to_owned()))
+        };
     }
     check_invitation(roster, now_ms, key)?;
     match roster.key_of(node) {
@@ -148,7 +159,7 @@ fn check_admission(image: &Image, now_ms: i64, key: &NodeKey) -> Result<(), ApiE
             Err(ApiError::new(ErrorCode::DuplicateBrokerRegistration, format!("node {node} is running; stop it first")))
         }
         None if roster.nodes.len() >= ROSTER_NODES_MAX => {
-            Err(denied(format!("the cluster has {ROSTER_NODES_MAX} nodes already")))
+            Err(denied(format!("the cluster already has the maximum of {ROSTER_NODES_MAX} nodes")))
         }
         Some(_) | None => Ok(()),
     }
@@ -156,13 +167,13 @@ fn check_admission(image: &Image, now_ms: i64, key: &NodeKey) -> Result<(), ApiE
 
 fn check_invitation(roster: &Roster, now_ms: i64, key: &NodeKey) -> Result<(), ApiError> {
     if let Some(user) = roster.nodes.iter().find(|other| other.secret_hash == key.secret_hash) {
-        return Err(denied(format!("its token was used already, by node {}", user.node_id)));
+        return Err(denied(format!("the join token was already used by node {}", user.node_id)));
     }
     match roster.invitations.iter().find(|invitation| invitation.secret_hash == key.secret_hash) {
-        None => Err(denied("its token is none that is open".to_owned())),
-        Some(invitation) if invitation.end_ms <= now_ms => Err(denied("its token has expired".to_owned())),
+        None => Err(denied("the join token is unknown or no longer valid".to_owned())),
+        Some(invitation) if invitation.end_ms <= now_ms => Err(denied("the join token has expired".to_owned())),
         Some(invitation) if invitation.node_id != key.node_id => {
-            Err(denied(format!("its token is for node {}", invitation.node_id)))
+            Err(denied(format!("the join token is for node {}", invitation.node_id)))
         }
         Some(_) => Ok(()),
     }
@@ -220,19 +231,22 @@ mod tests {
         let mut draft = bootstrapped();
         let invited = invite_with(&mut draft, 0, 7);
         assert_eq!((invited.node_id, invited.host.as_str(), invited.key_hash), (2, "first", hash(1)));
-        assert_eq!(admit(&mut draft, 1, (3, 2, Some(7))).unwrap_err(), "its token is for node 2");
+        assert_eq!(admit(&mut draft, 1, (3, 2, Some(7))).unwrap_err(), "the join token is for node 2");
         assert_eq!(admit(&mut draft, 1, (2, 2, Some(7))), Ok(2));
         assert_eq!(admit(&mut draft, i64::MAX, (2, 2, Some(7))), Ok(2));
-        assert_eq!(admit(&mut draft, 1, (2, 3, Some(7))).unwrap_err(), "its token was used already, by node 2");
+        assert_eq!(admit(&mut draft, 1, (2, 3, Some(7))).unwrap_err(), "the join token was already used by node 2");
     }
 
     #[test]
     fn nobody_is_admitted_without_an_open_invitation() {
         let mut draft = bootstrapped();
         invite_with(&mut draft, 0, 7);
-        assert_eq!(admit(&mut draft, 1, (2, 2, None)).unwrap_err(), "other nodes have keys, and it has no token");
-        assert_eq!(admit(&mut draft, 1, (2, 2, Some(8))).unwrap_err(), "its token is none that is open");
-        assert_eq!(admit(&mut draft, MINUTE_MS.into(), (2, 2, Some(7))).unwrap_err(), "its token has expired");
+        assert_eq!(
+            admit(&mut draft, 1, (2, 2, None)).unwrap_err(),
+            "a join token is required, because other nodes already have keys"
+        );
+        assert_eq!(admit(&mut draft, 1, (2, 2, Some(8))).unwrap_err(), "the join token is unknown or no longer valid");
+        assert_eq!(admit(&mut draft, MINUTE_MS.into(), (2, 2, Some(7))).unwrap_err(), "the join token has expired");
     }
 
     #[test]
@@ -242,7 +256,7 @@ mod tests {
         admit(&mut draft, 100, (2, 2, Some(7))).unwrap();
         revoke(&mut draft, 5, BrokerId(2));
         assert_eq!(draft.image().roster().version, 101);
-        assert_eq!(admit(&mut draft, 6, (2, 2, Some(7))).unwrap_err(), "its token is none that is open");
+        assert_eq!(admit(&mut draft, 6, (2, 2, Some(7))).unwrap_err(), "the join token is unknown or no longer valid");
         assert_eq!(invite_with(&mut draft, 6, 8).node_id, 3);
     }
 

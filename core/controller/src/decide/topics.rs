@@ -30,13 +30,13 @@ use crate::error::ApiError;
 pub fn check_topic_name(name: &str) -> Result<(), ApiError> {
     let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     let message = match name {
-        "" => "a topic's name must not be empty".to_owned(),
+        "" => "a topic name must not be empty".to_owned(),
         "." | ".." => format!("a topic must not be named {name:?}"),
         _ if name.len() > TOPIC_NAME_BYTES_MAX => {
-            format!("a topic's name must not be longer than {TOPIC_NAME_BYTES_MAX} bytes; this one has {}", name.len())
+            format!("a topic name must not be longer than {TOPIC_NAME_BYTES_MAX} bytes; this one has {}", name.len())
         }
         _ if !name.bytes().all(is_valid) => {
-            format!("{name:?} holds something other than letters of ASCII, digits, '.', '_' and '-'")
+            format!("{name:?} contains characters other than ASCII letters, digits, '.', '_' and '-'")
         }
         _ => return Ok(()),
     };
@@ -232,16 +232,16 @@ fn create_error(name: &str, error: &ApiError) -> CreatableTopicResult {
 
 fn check_new_name(image: &Image, name: &str) -> Result<(), ApiError> {
     if name == METADATA_TOPIC {
-        return Err(ApiError::new(ErrorCode::InvalidRequest, "the metadata log is no topic that clients create"));
+        return Err(ApiError::new(ErrorCode::InvalidRequest, "this topic name is reserved for the metadata log"));
     }
     if image.topic(name).is_some() {
-        return Err(ApiError::new(ErrorCode::TopicAlreadyExists, format!("there is a topic {name} already")));
+        return Err(ApiError::new(ErrorCode::TopicAlreadyExists, format!("topic {name} already exists")));
     }
     check_topic_name(name)?;
     match image.colliding_topic(name) {
         None => Ok(()),
         Some(other) => {
-            let message = format!("{name} differs from the topic {} in '.' and '_' only", other.name);
+            let message = format!("{name} collides with the topic {}: they differ only in '.' and '_'", other.name);
             Err(ApiError::new(ErrorCode::InvalidTopicException, message))
         }
     }
@@ -262,17 +262,20 @@ fn assign(image: &Image, topic: &CreatableTopic, entropy: u128) -> Result<Vec<Ve
     };
     let replication_factor = usize::try_from(replication_factor).ok().filter(|factor| *factor > 0);
     let replication_factor = replication_factor.ok_or_else(|| {
-        ApiError::new(ErrorCode::InvalidReplicationFactor, "there must be at least one replica, or -1 for the default")
+        ApiError::new(
+            ErrorCode::InvalidReplicationFactor,
+            "the replication factor must be positive, or -1 for the default",
+        )
     })?;
     let partitions = usize::try_from(partitions).ok().filter(|partitions| *partitions > 0).ok_or_else(|| {
-        ApiError::new(ErrorCode::InvalidPartitions, "there must be at least one partition, or -1 for the default")
+        ApiError::new(ErrorCode::InvalidPartitions, "the number of partitions must be positive, or -1 for the default")
     })?;
     place(image, partitions, replication_factor, entropy)
 }
 
 fn assign_manually(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, ApiError> {
     if (topic.num_partitions, topic.replication_factor) != (-1, -1) {
-        let message = "where replicas are assigned by hand, the numbers of partitions and replicas must be -1";
+        let message = "with a manual assignment, the number of partitions and the replication factor must be -1";
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
     let mut sorted: Vec<&CreatableReplicaAssignment> = topic.assignments.iter().collect();
@@ -296,7 +299,7 @@ fn checked_configs(image: &Image, topic: &CreatableTopic) -> Result<Configs, Api
     let mut configs = Configs::new();
     for config in &topic.configs {
         let Some(value) = &config.value else {
-            let message = format!("{} has no value; leave the key out for its default", config.name);
+            let message = format!("{} has no value; omit the key to use its default", config.name);
             return Err(ApiError::new(ErrorCode::InvalidConfig, message));
         };
         configs.insert(config.name.clone(), value.clone());
@@ -332,11 +335,11 @@ fn find_topic(image: &Image, wanted: &DeleteTopicState) -> Result<(TopicId, Stri
         (Some(_), id) if id != Uuid::ZERO => {
             return Err(ApiError::new(
                 ErrorCode::InvalidRequest,
-                "a topic is named by its name or its id, not by both",
+                "specify either a topic name or a topic id, not both",
             ));
         }
         (None, Uuid::ZERO) => {
-            return Err(ApiError::new(ErrorCode::InvalidRequest, "neither a topic's name nor its id was given"));
+            return Err(ApiError::new(ErrorCode::InvalidRequest, "neither a topic name nor a topic id was specified"));
         }
         (Some(name), _) => (image.topic(name), ErrorCode::UnknownTopicOrPartition),
         (None, id) => (image.topic_by_id(TopicId(id.0)), ErrorCode::UnknownTopicId),

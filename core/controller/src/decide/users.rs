@@ -72,7 +72,7 @@ fn upsert(access: &Access, upsertion: &ScramCredentialUpsertion) -> Result<Crede
     let hash = hash_of(name, *mechanism)?;
     let range = Credential::ITERATIONS;
     let Some(iterations) = u32::try_from(*iterations).ok().filter(|iterations| range.contains(iterations)) else {
-        return Err(unacceptable(format!("a credential has {} to {} iterations", range.start(), range.end())));
+        return Err(unacceptable(format!("a credential must have {} to {} iterations", range.start(), range.end())));
     };
     if salt.is_empty() || salt.len() > SALT_BYTES_MAX || salted_password.len() != hash.output_bytes() {
         let bytes = hash.output_bytes();
@@ -86,7 +86,7 @@ fn upsert(access: &Access, upsertion: &ScramCredentialUpsertion) -> Result<Crede
 
 fn hash_of(user: &str, mechanism: i8) -> Result<Hash, ApiError> {
     if user.is_empty() || user.len() > USER_BYTES_MAX {
-        return Err(unacceptable(format!("a user's name has 1 to {USER_BYTES_MAX} bytes")));
+        return Err(unacceptable(format!("a user name must have 1 to {USER_BYTES_MAX} bytes")));
     }
     Hash::from_code(mechanism).ok_or_else(|| ErrorCode::UnsupportedSaslMechanism.into())
 }

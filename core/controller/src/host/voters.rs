@@ -117,7 +117,7 @@ impl QuorumHost {
             None => invalid(format!("node {broker} is running; stop it first")),
             Some(Ok(())) => return Ok(false),
             Some(Err(MemberChangeError::LastVoter)) => {
-                invalid(format!("broker {broker} has the only vote of the cluster; give another one a vote first"))
+                invalid(format!("broker {broker} is the only voter; add another voter first"))
             }
             Some(Err(error)) => error.into(),
         };
@@ -163,7 +163,7 @@ impl QuorumHost {
     /// Times out the pending voter change, or retries its leadership transfer.
     pub(super) fn tick_voter_change(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         if let Some(change) = self.voter_change.take_if(|change| change.deadline <= now.mono) {
-            let message = "the voters could not be changed in time; whether they are yet to change is not known";
+            let message = "the voter change timed out; it may still take effect";
             self.released.push(change.response(Some(&ApiError::new(ErrorCode::RequestTimedOut, message))));
         }
         let own = self.quorum.id();
@@ -242,7 +242,7 @@ impl QuorumHost {
         let left = voters.len() - 1;
         if reachable <= left / 2 {
             let message = format!(
-                "Without voter {key} only {reachable} of {left} voters would answer, and nothing could be decided"
+                "Removing voter {key} would leave no majority: only {reachable} of {left} voters are reachable"
             );
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }

@@ -17,13 +17,13 @@ use super::wire::{Change, Entry, Message};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MessageError {
     /// The bytes cannot be decoded.
-    #[error("it is malformed: {0}")]
+    #[error("malformed message: {0}")]
     Malformed(String),
     /// Messages of this type are never sent over the network.
     #[error("messages of type {0} are not sent between members")]
     Kind(i32),
     /// The sender or the recipient is wrong.
-    #[error("it goes from {from} to {to}")]
+    #[error("wrong sender or recipient: from {from} to {to}")]
     Address {
         /// The sender named in the message.
         from: u64,
@@ -31,13 +31,13 @@ pub enum MessageError {
         to: u64,
     },
     /// The term is out of range.
-    #[error("its term {0} is impossible")]
+    #[error("term {0} is out of range")]
     Term(u64),
     /// It contradicts the log or itself.
     #[error("{0}")]
     Impossible(&'static str),
     /// Its snapshot cannot be used.
-    #[error("its snapshot cannot be used: {0}")]
+    #[error("invalid snapshot: {0}")]
     Snapshot(String),
 }
 
@@ -60,12 +60,14 @@ pub(super) fn check(
     let kind = kind_of(message.kind)?;
     match kind {
         MessageType::MsgAppend => check_append(node, message)?,
-        MessageType::MsgHeartbeat => require(message.commit <= last(node), "it commits what is not in the log")?,
+        MessageType::MsgHeartbeat => {
+            require(message.commit <= last(node), "the commit index is beyond the end of the log")?
+        }
         MessageType::MsgSnapshot => check_snapshot(message, is_usable)?,
         MessageType::MsgAppendResponse => check_append_response(node, message)?,
         MessageType::MsgTimeoutNow => check_timeout_now(node, message)?,
         MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
-            require(node.store().snapshot().is_some(), "who has no log does not vote")?;
+            require(node.store().snapshot().is_some(), "a node without a log cannot vote")?;
         }
         _ => {}
     }
@@ -91,10 +93,10 @@ fn kind_of(kind: i32) -> Result<MessageType, MessageError> {
 
 fn check_append(node: &RawNode<Store>, message: &Message) -> Result<(), MessageError> {
     let mut before = Position { index: message.index, term: message.log_term };
-    require(before.index > 0 && before.term > 0, "every log begins with a snapshot")?;
+    require(before.index > 0 && before.term > 0, "the previous index and term must not be 0")?;
     for entry in &message.entries {
-        require(before.index.checked_add(1) == Some(entry.index), "its entries do not follow one another")?;
-        require(entry.term >= before.term.max(1) && entry.term <= message.term, "its entries' terms are out of order")?;
+        require(before.index.checked_add(1) == Some(entry.index), "the entries are not contiguous")?;
+        require(entry.term >= before.term.max(1) && entry.term <= message.term, "the entries' terms are out of order")?;
         require(i64::try_from(entry.index).is_ok_and(|index| index < i64::MAX - 1), "an index is out of range")?;
         check_entry(entry)?;
         // A committed entry must never be replaced.
@@ -119,24 +121,27 @@ fn check_append_response(node: &RawNode<Store>, message: &Message) -> Result<(),
         return Ok(());
     }
     let last = last(node);
-    require(message.index <= last && message.reject_hint <= last, "it acknowledges what was never sent")?;
-    require(message.request_snapshot == 0, "nobody asks for snapshots")
+    require(
+        message.index <= last && message.reject_hint <= last,
+        "the acknowledged index is beyond the end of the log",
+    )?;
+    require(message.request_snapshot == 0, "snapshot requests are not supported")
 }
 
 fn check_snapshot(
     message: &Message,
     is_usable: impl FnOnce(u64, &[u8]) -> Result<(), String>,
 ) -> Result<(), MessageError> {
-    let snapshot = message.snapshot.clone().ok_or(MessageError::Impossible("it has no snapshot"))?;
+    let snapshot = message.snapshot.clone().ok_or(MessageError::Impossible("the snapshot is missing"))?;
     let snapshot = SavedSnapshot::from_wire(snapshot).map_err(MessageError::Impossible)?;
-    require(snapshot.position.term <= message.term, "its snapshot is of a later term")?;
+    require(snapshot.position.term <= message.term, "the snapshot's term is later than the message's")?;
     require(i64::try_from(snapshot.position.index).is_ok_and(|at| at < i64::MAX - 1), "an index is out of range")?;
     is_usable(snapshot.position.index, &snapshot.payload).map_err(MessageError::Snapshot)
 }
 
 fn check_timeout_now(node: &RawNode<Store>, message: &Message) -> Result<(), MessageError> {
-    require(node.raft.prs().get(message.from).is_some(), "it is not from a member")?;
-    require(node.raft.raft_log.persisted == last(node), "the log that it is about is not durable yet")
+    require(node.raft.prs().get(message.from).is_some(), "the sender is not a member")?;
+    require(node.raft.raft_log.persisted == last(node), "cannot take over leadership before the log is durable")
 }
 
 fn last(node: &RawNode<Store>) -> u64 {

@@ -48,7 +48,7 @@ pub(super) enum EntryError {
     Io(#[from] io::Error),
     #[error(transparent)]
     Batch(#[from] BatchError),
-    #[error("the batch at offset {0} is no entry of a quorum")]
+    #[error("the batch at offset {0} is not a Raft entry")]
     Foreign(i64),
     #[error("the record at offset {0}: it was written by a newer version of Highwater")]
     Newer(i64),

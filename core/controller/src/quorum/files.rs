@@ -130,15 +130,15 @@ impl SavedSnapshot {
 
     /// Parses a peer's snapshot, and validates everything that Raft relies on.
     pub fn from_wire(snapshot: Snapshot) -> Result<Self, &'static str> {
-        let metadata = snapshot.metadata.ok_or("a snapshot says where it stands")?;
-        let configuration = metadata.configuration.ok_or("a snapshot has a configuration")?;
+        let metadata = snapshot.metadata.ok_or("the snapshot has no index and term")?;
+        let configuration = metadata.configuration.ok_or("the snapshot has no configuration")?;
         let data = SnapshotData::decode(snapshot.data).map_err(|_| "a snapshot's data is malformed")?;
         let position = Position { index: metadata.index, term: metadata.term };
         if position.index == 0 || position.term == 0 || !configuration.is_sound() {
-            return Err("a snapshot's configuration is impossible");
+            return Err("the snapshot's configuration is invalid");
         }
         if !configuration.ids().all(|id| data.members.iter().any(|member| member.id() == id)) {
-            return Err("a snapshot knows who its members are");
+            return Err("the snapshot lacks the details of a member");
         }
         Ok(Self { position, configuration, members: data.members, payload: data.payload })
     }

@@ -74,19 +74,19 @@ pub enum MemberChangeError {
     #[error("another change of the quorum's members is in progress")]
     InProgress,
     /// The change would demote or remove the leader, which must transfer leadership first.
-    #[error("the leader would lose its vote, and gives the lead to another member first")]
+    #[error("the leader must transfer leadership before it stops being a voter")]
     Transferring,
     /// No voter would remain.
-    #[error("the quorum needs a voter")]
+    #[error("the quorum needs at least one voter")]
     LastVoter,
     /// The node is not a member, or has the wrong role.
-    #[error("member {0:?} is not in the state that the change is for")]
+    #[error("member {0:?} is unknown, or has the wrong role for this change")]
     Mismatch(RaftId),
     /// A learner that has acknowledged nothing cannot help to form a majority, and never could if it lost its id.
     #[error("member {0:?} has not caught up")]
     NotCaughtUp(RaftId),
     /// There are too many members.
-    #[error("a quorum has at most {QUORUM_MEMBERS_MAX} members")]
+    #[error("a quorum may have at most {QUORUM_MEMBERS_MAX} members")]
     TooMany,
     /// The log does not accept proposals at the moment.
     #[error("the log cannot be written now")]

@@ -198,7 +198,7 @@ pub enum ProposeError {
     #[error("this member does not lead the quorum")]
     NotLeader,
     /// Too much data is uncommitted.
-    #[error("too much waits to be committed")]
+    #[error("too much data is uncommitted")]
     Busy,
     /// The payload is larger than an entry may be.
     #[error("the payload is too large")]

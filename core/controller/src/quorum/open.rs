@@ -39,7 +39,7 @@ pub enum OpenQuorumError {
         reason: String,
     },
     /// The disk failed, or is full.
-    #[error("cannot start the quorum's log in {dir}: {error}")]
+    #[error("cannot open the metadata log in {dir}: {error}")]
     Io {
         /// The log's directory.
         dir: LogPath,
@@ -73,7 +73,7 @@ pub(super) fn open(
     };
     let snapshot = SavedSnapshot::read(disk, &dir).map_err(|error| file_error(files::SNAPSHOT, error))?;
     if snapshot.is_none() && recovery_point > Offset(0) && holds_records(disk, &dir).map_err(io)? {
-        let reason = "it is missing, although the log beside it was in use".to_owned();
+        let reason = "the file is missing, although the log beside it has records".to_owned();
         let file = dir.join(files::SNAPSHOT);
         return Err(OpenQuorumError::Damaged { dir, file, reason });
     }
@@ -102,8 +102,8 @@ pub(super) fn open(
 /// The advice for a corrupt metadata directory.
 fn remedy(dir: &LogPath) -> String {
     format!(
-        "restore {dir} from a copy; or, if other nodes have the metadata too, move it away and start this one again: it joins \
-         them anew, by controller.quorum.bootstrap.servers"
+        "restore {dir} from a backup; or, if other nodes have the metadata, move it away and restart this node: \
+         it rejoins the cluster through controller.quorum.bootstrap.servers"
     )
 }
 
@@ -176,7 +176,7 @@ fn resume(
     let counted_on = recovery_point.max(log.checkpointed());
     let commit = remembered.max(u64::try_from(counted_on.0).unwrap_or(0).saturating_sub(1));
     if commit > last.index {
-        return Err(damaged(format!("it ends at index {}, but was committed up to {commit}", last.index)));
+        return Err(damaged(format!("the log ends at index {}, but was committed up to {commit}", last.index)));
     }
     let mut journal = Journal::new(log, own.raft_id, remembered, position.index);
     if needs_truncation {

@@ -230,27 +230,31 @@ fn bad_topics_are_refused() {
         assert_eq!(harness.create_one(topic), (code, message.to_owned()), "{name}");
     };
     use ErrorCode::*;
-    check(topic("", 1, 1), InvalidTopicException, "a topic's name must not be empty");
+    check(topic("", 1, 1), InvalidTopicException, "a topic name must not be empty");
     check(topic("..", 1, 1), InvalidTopicException, "a topic must not be named \"..\"");
     check(
         topic("a/b", 1, 1),
         InvalidTopicException,
-        "\"a/b\" holds something other than letters of ASCII, digits, '.', '_' and '-'",
+        "\"a/b\" contains characters other than ASCII letters, digits, '.', '_' and '-'",
     );
     check(
         topic(&"x".repeat(250), 1, 1),
         InvalidTopicException,
-        "a topic's name must not be longer than 249 bytes; this one has 250",
+        "a topic name must not be longer than 249 bytes; this one has 250",
     );
-    check(topic("a_b", 1, 1), InvalidTopicException, "a_b differs from the topic a.b in '.' and '_' only");
-    check(topic("a.b", 1, 1), TopicAlreadyExists, "there is a topic a.b already");
-    check(topic("__cluster_metadata", 1, 1), InvalidRequest, "the metadata log is no topic that clients create");
-    check(topic("t", 0, 1), InvalidPartitions, "there must be at least one partition, or -1 for the default");
-    check(topic("t", -2, 1), InvalidPartitions, "there must be at least one partition, or -1 for the default");
+    check(
+        topic("a_b", 1, 1),
+        InvalidTopicException,
+        "a_b collides with the topic a.b: they differ only in '.' and '_'",
+    );
+    check(topic("a.b", 1, 1), TopicAlreadyExists, "topic a.b already exists");
+    check(topic("__cluster_metadata", 1, 1), InvalidRequest, "this topic name is reserved for the metadata log");
+    check(topic("t", 0, 1), InvalidPartitions, "the number of partitions must be positive, or -1 for the default");
+    check(topic("t", -2, 1), InvalidPartitions, "the number of partitions must be positive, or -1 for the default");
     check(topic("t", 10_001, 1), PolicyViolation, "the request creates too many partitions at once");
     check(topic("t", i32::MAX, 1), PolicyViolation, "the request creates too many partitions at once");
-    check(topic("t", 1, 0), InvalidReplicationFactor, "there must be at least one replica, or -1 for the default");
-    check(topic("t", 1, 3), InvalidReplicationFactor, "there are 1 brokers, too few for 3 replicas");
+    check(topic("t", 1, 0), InvalidReplicationFactor, "the replication factor must be positive, or -1 for the default");
+    check(topic("t", 1, 3), InvalidReplicationFactor, "replication factor 3 exceeds the 1 registered brokers");
 }
 
 #[test]
@@ -263,7 +267,7 @@ fn bad_assignments_are_refused() {
     check(
         CreatableTopic { num_partitions: 1, ..assigned("t", &[(0, &[1])]) },
         InvalidRequest,
-        "where replicas are assigned by hand, the numbers of partitions and replicas must be -1",
+        "with a manual assignment, the number of partitions and the replication factor must be -1",
     );
     let gap = "partitions must be numbered from 0 without a gap";
     check(assigned("t", &[(0, &[1]), (2, &[1])]), InvalidReplicaAssignment, gap);
@@ -288,7 +292,7 @@ fn bad_topic_configurations_are_refused() {
     };
     check(&[("retention.sm", Some("1"))], "unknown key retention.sm: did you mean retention.ms?");
     check(&[("segment.bytes", Some("14"))], "invalid value \"14\" for segment.bytes: it must be at least 1048576");
-    check(&[("retention.ms", None)], "retention.ms has no value; leave the key out for its default");
+    check(&[("retention.ms", None)], "retention.ms has no value; omit the key to use its default");
     check(
         &[("remote.storage.enable", Some("true"))],
         "invalid value \"true\" for remote.storage.enable: it is not supported: Highwater only has \"false\"",
@@ -403,8 +407,8 @@ fn partitions_are_added_but_never_taken_away() {
         assert_eq!(harness.add_partitions(name, count, assigned), (code, message.to_owned()));
     };
     use ErrorCode::*;
-    check("t", 2, Option::None, InvalidPartitions, "t has 2 partitions already; 2 would not be more");
-    check("t", -1, Option::None, InvalidPartitions, "t has 2 partitions already; -1 would not be more");
+    check("t", 2, Option::None, InvalidPartitions, "t already has 2 partitions; 2 would not be an increase");
+    check("t", -1, Option::None, InvalidPartitions, "t already has 2 partitions; -1 would not be an increase");
     check("t", i32::MAX, Option::None, PolicyViolation, "the request creates too many partitions at once");
     check("t", 4, Some(&[&[1]]), InvalidReplicaAssignment, "2 partitions are to be added, but 1 are assigned");
     check("t", 3, Some(&[&[9]]), InvalidReplicaAssignment, "the assignment names broker 9, which is not registered");
@@ -438,7 +442,7 @@ fn a_topics_configuration_changes_key_by_key() {
         "the request names flush.ms twice",
         "retention.ms=5",
     );
-    check(&[(9, "retention.ms", Some("1"))], InvalidRequest, "there is no operation 9", "retention.ms=5");
+    check(&[(9, "retention.ms", Some("1"))], InvalidRequest, "unknown configuration operation 9", "retention.ms=5");
     check(&[(DELETE, "retention.ms", Option::None), (DELETE, "nope", Option::None)], None, "", "");
     check(&[(APPEND, "cleanup.policy", Some("compact"))], None, "", "cleanup.policy=delete,compact");
     // As in Kafka, an existing element keeps its position.
@@ -447,7 +451,7 @@ fn a_topics_configuration_changes_key_by_key() {
     check(
         &[(APPEND, "retention.ms", Some("1"))],
         InvalidConfig,
-        "retention.ms is not a list, so nothing can be added or taken away",
+        "retention.ms is not a list, so APPEND and SUBTRACT do not apply",
         "cleanup.policy=compact",
     );
 }
@@ -471,11 +475,11 @@ fn resources_that_do_not_exist_are_refused() {
         assert_eq!(harness.change(kind, name, &[(SET, key, Some("1"))]), (code, message.to_owned()));
     };
     use ErrorCode::*;
-    check(TOPIC, "none", "retention.ms", UnknownTopicOrPartition, "there is no topic none");
-    check(TOPIC, "", "retention.ms", InvalidRequest, "a topic's configuration needs the topic's name");
-    check(BROKER, "x", "log.retention.ms", InvalidRequest, "\"x\" is not a broker's id");
-    check(BROKER, "7", "log.retention.ms", InvalidRequest, "there is no broker 7");
-    check(16, "m", "interval.ms", InvalidRequest, "resources of type 16 have no configuration here");
+    check(TOPIC, "none", "retention.ms", UnknownTopicOrPartition, "topic none does not exist");
+    check(TOPIC, "", "retention.ms", InvalidRequest, "a topic resource must have a name");
+    check(BROKER, "x", "log.retention.ms", InvalidRequest, "\"x\" is not a valid broker id");
+    check(BROKER, "7", "log.retention.ms", InvalidRequest, "broker 7 is not registered");
+    check(16, "m", "interval.ms", InvalidRequest, "resource type 16 is not supported");
     check(BROKER, "1", "no.such.key", InvalidConfig, "unknown key no.such.key");
     check(
         BROKER,
@@ -484,7 +488,13 @@ fn resources_that_do_not_exist_are_refused() {
         InvalidRequest,
         "invalid value \"1\" for log.flush: it must be one of sync, page-cache",
     );
-    check(BROKER, "1", "num.partitions", InvalidRequest, "num.partitions can change only when the broker starts");
+    check(
+        BROKER,
+        "1",
+        "num.partitions",
+        InvalidRequest,
+        "num.partitions cannot be updated dynamically; it is read at startup",
+    );
 }
 
 #[test]
@@ -524,14 +534,14 @@ fn a_groups_configuration_is_its_own_whether_it_exists_or_not() {
     };
     use ErrorCode::*;
     let session = "consumer.session.timeout.ms";
-    check("", (SET, session, Some("50000")), InvalidRequest, "a group's configuration needs the group's id");
+    check("", (SET, session, Some("50000")), InvalidRequest, "a group resource must have a group id");
     check("g", (SET, session, Option::None), InvalidRequest, "consumer.session.timeout.ms has no value");
     check("g", (SET, "share.isolation.level", Some("1")), InvalidConfig, "unknown key share.isolation.level");
     check(
         "g",
         (APPEND, session, Some("1")),
         InvalidConfig,
-        "consumer.session.timeout.ms is not a list, so nothing can be added or taken away",
+        "consumer.session.timeout.ms is not a list, so APPEND and SUBTRACT do not apply",
     );
     check(
         "g",

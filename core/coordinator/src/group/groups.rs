@@ -28,7 +28,7 @@ fn describe_one(known: &KnownGroups, version: i16, id: &str) -> DescribedGroup {
         DescribedGroup { group_id: id.to_owned(), group_state: "Dead".to_owned(), ..DescribedGroup::default() };
     if version >= MISSING_IS_AN_ERROR {
         missing.error_code = ErrorCode::GroupIdNotFound.code();
-        missing.error_message = Some(format!("there is no classic group {id}"));
+        missing.error_message = Some(format!("classic group {id} does not exist"));
     }
     missing
 }

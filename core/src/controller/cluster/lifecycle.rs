@@ -111,7 +111,9 @@ impl Lifecycle {
                     self.epoch = Some(response.broker_epoch);
                     self.next_at = now;
                 }
-                ErrorCode::InconsistentClusterId => return Err("it belongs to another cluster".into()),
+                ErrorCode::InconsistentClusterId => {
+                    return Err("the controller belongs to another cluster; check cluster.id".into());
+                }
                 // A duplicate may be this broker's previous incarnation, whose session has not expired yet.
                 _ => {}
             },

@@ -57,21 +57,21 @@ fn what_would_make_the_library_panic_is_refused() {
     let check = |expected: &str, to_leader: bool, change: &dyn Fn(&mut Message, u64)| {
         assert_eq!(refused(to_leader, change), expected);
     };
-    check("it commits what is not in the log", false, &|message, last| message.commit = last + 1);
-    check("its term 0 is impossible", false, &|message, _| message.term = 0);
-    check("its term 18446744073709551615 is impossible", false, &|message, _| message.term = u64::MAX);
+    check("the commit index is beyond the end of the log", false, &|message, last| message.commit = last + 1);
+    check("term 0 is out of range", false, &|message, _| message.term = 0);
+    check("term 18446744073709551615 is out of range", false, &|message, _| message.term = u64::MAX);
     check("messages of type 2 are not sent between members", false, &|message, _| message.kind = 2);
     check("messages of type 12 are not sent between members", true, &|message, _| message.kind = 12);
     check("messages of type -1 are not sent between members", true, &|message, _| message.kind = -1);
-    check("every log begins with a snapshot", false, &|message, last| {
+    check("the previous index and term must not be 0", false, &|message, last| {
         (message.kind, message.index) = (APPEND, last + 5);
         message.entries = vec![entry(last + 6, 1)];
     });
-    check("its entries do not follow one another", false, &|message, last| {
+    check("the entries are not contiguous", false, &|message, last| {
         (message.kind, message.index, message.log_term) = (APPEND, last, message.term);
         message.entries = vec![entry(last + 2, message.term)];
     });
-    check("its entries' terms are out of order", false, &|message, last| {
+    check("the entries' terms are out of order", false, &|message, last| {
         (message.kind, message.index, message.log_term) = (APPEND, last, message.term);
         message.entries = vec![entry(last + 1, message.term + 1)];
     });
@@ -79,16 +79,16 @@ fn what_would_make_the_library_panic_is_refused() {
         (message.kind, message.index, message.log_term) = (APPEND, last, message.term);
         message.entries = vec![Entry { kind: 3, ..entry(last + 1, message.term) }];
     });
-    check("it acknowledges what was never sent", true, &|message, last| {
+    check("the acknowledged index is beyond the end of the log", true, &|message, last| {
         (message.kind, message.index) = (APPEND_RESPONSE, last + 1);
     });
-    check("it has no snapshot", false, &|message, _| message.kind = SNAPSHOT);
+    check("the snapshot is missing", false, &|message, _| message.kind = SNAPSHOT);
 }
 
 #[test]
 fn a_message_for_or_from_somebody_else_is_refused() {
-    assert!(refused(false, |message, _| message.to += 1).starts_with("it goes from"));
-    assert!(refused(false, |message, _| message.from += 1).starts_with("it goes from"));
+    assert!(refused(false, |message, _| message.to += 1).starts_with("wrong sender or recipient: from"));
+    assert!(refused(false, |message, _| message.from += 1).starts_with("wrong sender or recipient: from"));
 }
 
 #[test]
@@ -111,9 +111,9 @@ fn impossible_snapshots_are_refused() {
         Configuration { learners_next: vec![2], ..sound.clone() },
         Configuration { auto_leave: true, ..sound.clone() },
     ] {
-        assert_eq!(with(impossible), "a snapshot's configuration is impossible");
+        assert_eq!(with(impossible), "the snapshot's configuration is invalid");
     }
-    assert_eq!(with(sound), "a snapshot knows who its members are");
+    assert_eq!(with(sound), "the snapshot lacks the details of a member");
 }
 
 proptest! {

@@ -80,7 +80,7 @@ fn who_loses_its_snapshot_loses_its_id_and_who_loses_it_after_use_does_not_start
     lost.remove(&LogPath::root().join("log").join("quorum-snapshot")).unwrap();
     assert!(!open(&mut lost.clone(), 0).unwrap().is_member(), "nothing was ever acknowledged");
     let error = open(&mut lost, 2).err().unwrap();
-    assert!(error.starts_with("log/quorum-snapshot is damaged: it is missing"), "{error}");
+    assert!(error.starts_with("log/quorum-snapshot is damaged: the file is missing"), "{error}");
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn a_log_that_lost_what_was_committed_is_damage() {
     let file = LogPath::root().join("log").join("00000000000000000000.log");
     disk.bytes_mut(&file).unwrap().pop();
     let error = open(&mut disk, 0).err().unwrap();
-    assert!(error.contains("it ends at index 2, but was committed up to 3"), "{error}");
+    assert!(error.contains("the log ends at index 2, but was committed up to 3"), "{error}");
 }
 
 /// Startup reads the whole metadata log, and must also verify the checksums before its checkpoint. Otherwise a flipped

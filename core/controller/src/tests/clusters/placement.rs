@@ -234,7 +234,7 @@ fn fenced_brokers_are_avoided_but_not_at_the_price_of_a_replica() {
     cluster.kill(&[1, 2]);
     let (code, message) = cluster.create_topic(wanted("none", 1, 1));
     assert_eq!(code, ErrorCode::InvalidReplicationFactor.code());
-    assert_eq!(message, "no broker is running that could lead");
+    assert_eq!(message, "all brokers are fenced or shutting down");
 }
 
 #[test]

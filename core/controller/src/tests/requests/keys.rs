@@ -65,9 +65,9 @@ fn a_topic_stays_as_it_was_made_whatever_is_altered() {
     assert_eq!(harness.create_one(topic("secret", 1, 1)), ok());
     assert_eq!(harness.create_one(configured("plain", &[("encryption", Some("off"))])), ok());
     for (topic, change, words) in [
-        ("secret", (SET, "encryption", Some("off")), "stays what it was"),
-        ("secret", (DELETE, "encryption", None), "stays what it was"),
-        ("plain", (SET, "encryption", Some("on")), "stays what it was"),
+        ("secret", (SET, "encryption", Some("off")), "cannot be changed"),
+        ("secret", (DELETE, "encryption", None), "cannot be changed"),
+        ("plain", (SET, "encryption", Some("on")), "cannot be changed"),
         ("plain", (SET, "encryption.key.version", Some("2")), "only an encrypted topic"),
     ] {
         assert_refused(harness.change(TOPIC, topic, &[change]), words);
@@ -82,8 +82,8 @@ fn a_new_data_key_leaves_the_old_ones_and_no_version_comes_twice() {
     let mut harness = Harness::with_keys(&[OLD], &[]);
     harness.create_encrypted("t");
     assert_eq!(harness.change(TOPIC, "t", &[(SET, "encryption.key.version", Some("7"))]), ok());
-    assert_refused(harness.change(TOPIC, "t", &[(SET, "encryption.key.version", Some("6"))]), "can only rise");
-    assert_refused(harness.change(TOPIC, "t", &[(DELETE, "encryption.key.version", None)]), "can only rise");
+    assert_refused(harness.change(TOPIC, "t", &[(SET, "encryption.key.version", Some("6"))]), "cannot be decreased");
+    assert_refused(harness.change(TOPIC, "t", &[(DELETE, "encryption.key.version", None)]), "cannot be decreased");
     let versions: Vec<_> = harness.keys("t").unwrap().iter().map(|(record, _)| record.version).collect();
     assert_eq!((versions, harness.image().data_key_count(), harness.image().keys_retired_at()), (vec![1, 7], 2, None));
     harness.delete(vec![by_name("t")]);

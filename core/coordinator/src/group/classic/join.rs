@@ -124,7 +124,7 @@ impl Classic<'_, '_> {
         }
         if group.members.contains_key(id) || group.pending_join.contains(id) {
             self.remove_member(id);
-            self.rebalance_after_removal("a member was refused because the group is full");
+            self.rebalance_after_removal("a member was rejected because the group is full");
         }
         Err(ErrorCode::GroupMaxSizeReached)
     }
@@ -162,21 +162,21 @@ impl Classic<'_, '_> {
         self.group.put(join.new_member(MemberId::clone(&id)));
         // A client that times out before its first generation rejoins with a new id, so this member must expire.
         self.draft.set_timer(&self.id, GroupTimer::Session(MemberId::clone(&id)), NEW_MEMBER_JOIN_TIMEOUT);
-        self.rebalance(&format!("{id} joins; its reason: {}", join.reason()));
+        self.rebalance(&format!("{id} joins; client reason: {}", join.reason()));
     }
 
     fn join_again(&mut self, join: &Join<'_>) -> Result<(), ErrorCode> {
         let id = join.request.member_id.as_str();
         let is_unchanged = self.group.member(id).is_some_and(|member| member.protocols == join.protocols());
         match self.group.state {
-            State::PreparingRebalance(_) => self.update_member(join, "joins again"),
+            State::PreparingRebalance(_) => self.update_member(join, "rejoins"),
             // The member may have missed its JoinGroup response.
             State::CompletingRebalance if is_unchanged => self.respond_with_generation(join),
-            State::CompletingRebalance => self.update_member(join, "joins with other metadata"),
+            State::CompletingRebalance => self.update_member(join, "rejoins with changed metadata"),
             // Topics may have changed, and only the leader watches for that.
-            State::Stable if self.group.is_leader(id) => self.update_member(join, "leads, and joins again"),
+            State::Stable if self.group.is_leader(id) => self.update_member(join, "rejoins as the leader"),
             State::Stable if is_unchanged => self.respond_with_generation(join),
-            State::Stable => self.update_member(join, "joins with other metadata"),
+            State::Stable => self.update_member(join, "rejoins with changed metadata"),
             State::Empty => return Err(ErrorCode::UnknownMemberId),
         }
         Ok(())
@@ -186,7 +186,7 @@ impl Classic<'_, '_> {
         let id = join.request.member_id.as_str();
         self.fail_superseded(id, ErrorCode::RebalanceInProgress);
         self.group.update(id, |member| join.fill(member));
-        self.rebalance(&format!("{id} {what}; its reason: {}", join.reason()));
+        self.rebalance(&format!("{id} {what}; client reason: {}", join.reason()));
     }
 
     fn respond_with_generation(&mut self, join: &Join<'_>) {
@@ -216,7 +216,7 @@ impl Classic<'_, '_> {
             }
             // The leader may be assigning partitions to the old member id.
             State::Stable | State::CompletingRebalance => {
-                self.rebalance(&format!("{id} takes over a static member; its reason: {}", join.reason()));
+                self.rebalance(&format!("{id} replaces a static member; client reason: {}", join.reason()));
             }
             State::PreparingRebalance(_) => self.maybe_complete_join(),
             State::Empty => unreachable!("an empty group has no static members"),

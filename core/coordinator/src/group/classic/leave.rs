@@ -40,7 +40,7 @@ impl Classic<'_, '_> {
             instance_id => MemberId::clone(&self.group.validate_member(id, instance_id)?.id),
         };
         self.remove_member(&id);
-        let reason = identity.reason.as_deref().filter(|reason| !reason.is_empty()).unwrap_or("it has left");
+        let reason = identity.reason.as_deref().filter(|reason| !reason.is_empty()).unwrap_or("left the group");
         self.draft.event(GroupEvent::MemberRemoved {
             group: GroupId::clone(&self.id),
             member: MemberId::clone(&id),
@@ -63,8 +63,8 @@ impl Classic<'_, '_> {
         }
         self.remove_member(id);
         let (group, member) = (GroupId::clone(&self.id), MemberId::clone(id));
-        self.draft.event(GroupEvent::MemberRemoved { group, member, reason: "nothing was heard of it".into() });
-        self.rebalance_after_removal(&format!("{id} is gone: nothing was heard of it"));
+        self.draft.event(GroupEvent::MemberRemoved { group, member, reason: "session timeout expired".into() });
+        self.rebalance_after_removal(&format!("{id} was removed: session timeout expired"));
     }
 
     /// Removes a member and fails its waiting requests. It may rejoin with a new id.

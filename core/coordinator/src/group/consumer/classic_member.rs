@@ -135,7 +135,7 @@ impl Consumer<'_, '_> {
             member_response(identity, found.map(drop))
         });
         let members = members.collect();
-        self.fence(leaving, "it has left");
+        self.fence(leaving, "left the group");
         self.draft.reply(origin, GroupResponse::LeaveGroup(LeaveGroupResponse { members, ..Default::default() }));
     }
 

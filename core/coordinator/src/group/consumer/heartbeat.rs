@@ -99,7 +99,7 @@ fn leave(
     if request.member_epoch == AWAY {
         consumer.leave_temporarily(&member);
     } else {
-        consumer.fence(vec![MemberId::clone(&member.id)], "it has left");
+        consumer.fence(vec![MemberId::clone(&member.id)], "left the group");
     }
     Ok(ConsumerGroupHeartbeatResponse {
         member_id: Some(member.id.to_string()),
@@ -230,7 +230,7 @@ impl Consumer<'_, '_> {
             self.remove_unused_regexes();
         }
         let has_changed = before.topics != updated.topics || before.regex != updated.regex;
-        let what = if is_new { "joins" } else { "subscribes to something else" };
+        let what = if is_new { "joins" } else { "changes its subscription" };
         Ok(has_changed.then(|| format!("{} {what}", updated.id)))
     }
 

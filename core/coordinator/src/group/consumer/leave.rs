@@ -12,10 +12,10 @@ use crate::group::{GroupId, MemberId};
 pub(in crate::group) fn decide_timeout(draft: &mut Draft<'_>, id: &GroupId, timer: &GroupTimer) {
     let Some(group) = draft.coordinator.group(id).and_then(|group| group.consumer.clone()) else { return };
     let (member, reason) = match timer {
-        GroupTimer::Session(member) => (member, "nothing was heard of it"),
-        GroupTimer::Revocation(member) => (member, "it has not given its partitions up in time"),
-        GroupTimer::ClassicJoin(member) => (member, "it has not joined again in time"),
-        GroupTimer::ClassicSync(member) => (member, "it has not fetched its assignment in time"),
+        GroupTimer::Session(member) => (member, "session timeout expired"),
+        GroupTimer::Revocation(member) => (member, "rebalance timeout expired before it revoked its partitions"),
+        GroupTimer::ClassicJoin(member) => (member, "rebalance timeout expired before it rejoined"),
+        GroupTimer::ClassicSync(member) => (member, "rebalance timeout expired before it fetched its assignment"),
         GroupTimer::Join | GroupTimer::Sync => return,
     };
     if group.member(member).is_ok() {
@@ -42,8 +42,8 @@ impl Consumer<'_, '_> {
             return;
         }
         let why = match &members[..] {
-            [member] => format!("{member} is gone: {reason}"),
-            members => format!("{} members are gone: {reason}", members.len()),
+            [member] => format!("{member} was removed: {reason}"),
+            members => format!("{} members were removed: {reason}", members.len()),
         };
         for member in members {
             self.remove(&member);

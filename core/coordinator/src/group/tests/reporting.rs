@@ -9,19 +9,19 @@ fn a_classic_group_reports_how_it_stands_and_why_it_rebalances() {
         > join a v=3
         a join: generation 1 as a, range led by a [a]
         > why admin
-        admin why: 0 s ago, because a joins; its reason: not provided
+        admin why: 0 s ago, because a joins; client reason: not provided
         > sync a assign=a:x
         a sync: \"x\"
         > events
-        g rebalances after 0: a joins; its reason: not provided
+        g rebalances after 0: a joins; client reason: not provided
         g is classic, Stable, 1, 1
         > wait 10
         > join b v=3
         > events
-        g rebalances after 1: b-00000000-0000-0000-0000-000000000004 joins; its reason: not provided
+        g rebalances after 1: b-00000000-0000-0000-0000-000000000004 joins; client reason: not provided
         g is classic, PreparingRebalance, 1, 2
         > why admin
-        admin why: 0 s ago, because b-00000000-0000-0000-0000-000000000004 joins; its reason: not provided
+        admin why: 0 s ago, because b-00000000-0000-0000-0000-000000000004 joins; client reason: not provided
         > join a v=3
         a join: generation 2 as a, range led by a [a,b]
         b join: generation 2 as b, range led by a []
@@ -79,15 +79,15 @@ fn a_consumer_group_reports_how_it_stands_and_why_it_rebalances() {
         > beat a topics=orders,new
         a beat: epoch 3 owns []
         > why admin
-        admin why: 0 s ago, because a subscribes to something else
+        admin why: 0 s ago, because a changes its subscription
         > bye b
         b bye: epoch -1
         > why admin
-        admin why: 0 s ago, because b is gone: it has left
+        admin why: 0 s ago, because b was removed: left the group
         > events
-        g rebalances after 3: a subscribes to something else
-        g loses b: it has left
-        g rebalances after 4: b is gone: it has left
+        g rebalances after 3: a changes its subscription
+        g loses b: left the group
+        g rebalances after 4: b was removed: left the group
         g is consumer, Assigning, 5, 1
         > fail-over
         > events
@@ -97,7 +97,7 @@ fn a_consumer_group_reports_how_it_stands_and_why_it_rebalances() {
         > bye a
         a bye: epoch -1
         > events
-        g loses a: it has left
+        g loses a: left the group
         g is consumer, Empty, 6, 0
         > delete admin
         admin delete: ok
