@@ -256,8 +256,10 @@ fn verdict(code: Option<i16>) -> Result<(), ErrorCode> {
 
 fn rejection(code: ErrorCode) -> ProduceRejection {
     let message = match code {
-        TRY_AGAIN => "the transaction's coordinator cannot tell now whether it has this partition",
-        ErrorCode::TransactionAbortable => "the partition is in no transaction of the producer's",
+        TRY_AGAIN => {
+            "the transaction coordinator cannot verify at the moment that this partition is in the transaction"
+        }
+        ErrorCode::TransactionAbortable => "the partition has not been added to the producer's transaction",
         _ => return code.into(),
     };
     ProduceRejection { message: Some(message.to_owned()), ..code.into() }
