@@ -142,7 +142,7 @@ def configurations(tools):
                   r"DYNAMIC_DEFAULT_BROKER_CONFIG:log.cleaner.backoff.ms=20000, DEFAULT_CONFIG:log.cleaner.backoff.ms=15000}",
                   "brokers", 2, "--describe")
     tools.configs("must be at least 1", "brokers", 2, "--alter", "--add-config", "producer.id.expiration.ms=0", status=1)
-    tools.configs("only when the broker starts", "brokers", 2, "--alter", "--add-config", "num.shards=2", status=1)
+    tools.configs("cannot be updated dynamically", "brokers", 2, "--alter", "--add-config", "num.shards=2", status=1)
     tools.configs("Completed updating", "brokers", None, "--alter", "--delete-config", "message.max.bytes")
 
 

@@ -18,7 +18,7 @@ with Nodes(sys.argv[1]) as nodes:
     for node in (2, 3):
         nodes.processes[node].send_signal(signal.SIGCONT)
     assert nodes.processes[1].wait(READY_S) != 0, "it goes on"
-    assert "it has founded a second cluster with the id" in nodes.said(1), nodes.said(1)[-2000:]
+    assert "it has bootstrapped a second cluster with the id" in nodes.said(1), nodes.said(1)[-2000:]
 
     # As the manual says: its directory is moved away, and its configuration names the others.
     shutil.move(f"{nodes.dir}/1", f"{nodes.dir}/aside")

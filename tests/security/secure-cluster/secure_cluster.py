@@ -134,7 +134,7 @@ def strangers_stay_out(machines, used):
     machines.await_refusal(4, "does not speak TLS")
     machines.kill(4)
     assert "is used, expired or unknown" in machines.run(4, *used).stderr
-    machines.await_refusal(4, "used already, by node 2")
+    machines.await_refusal(4, "already used by node 2")
     assert machines.broker_ids() == [1, 2, 3]
     print("a machine without a token, or with a used one, stays out")
 

@@ -596,9 +596,9 @@ fn handle_transport(now: Now, local: &mut Local<'_>, events: TransportEvents) ->
 fn second_bootstrap_message(cluster_id: &str, sender: &Sender) -> String {
     let address = sender.address.as_ref().map_or_else(|| "HOST:PORT".to_owned(), ToString::to_string);
     format!(
-        "it has founded a second cluster with the id {cluster_id}, of which it was a node before it lost its data: node {} \
-         still knows it. Move its data directory away, set controller.quorum.bootstrap.servers to {address}, and start it again: it \
-         joins the others and copies what they have. Records that it has taken alone are only in the old directory",
+        "it has bootstrapped a second cluster with the id {cluster_id}. It was a node of the original cluster before it lost its \
+         data, and node {} still knows it. Move its data directory away, set controller.quorum.bootstrap.servers to {address}, and \
+         start it again to rejoin and fetch its replicas. Records that it accepted alone exist only in the old directory",
         sender.broker
     )
 }
