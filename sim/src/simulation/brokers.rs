@@ -389,7 +389,7 @@ impl Simulation {
             GroupEvent::Committed { .. } => {}
             GroupEvent::MemberRemoved { group, member, reason } => {
                 self.outcome.branch("member removed");
-                let is_silent = **reason == *"session timeout expired";
+                let is_silent = **reason == *highwater_core::group::SESSION_EXPIRED;
                 self.oracle.member_removed(self.queue.now(), index, group, member, is_silent);
             }
             GroupEvent::Removed { group } => {

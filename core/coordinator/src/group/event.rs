@@ -62,3 +62,6 @@ pub struct Standing {
     /// How many members it has.
     pub members: usize,
 }
+
+/// The reason in [`GroupEvent::MemberRemoved`] for a member that sent no heartbeat in time.
+pub const SESSION_EXPIRED: &str = "session timeout expired";

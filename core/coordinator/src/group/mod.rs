@@ -31,7 +31,7 @@ mod timers;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use event::{GroupEvent, Standing};
+pub use event::{GroupEvent, SESSION_EXPIRED, Standing};
 use highwater_wire::Uuid;
 pub use known::KnownGroups;
 pub use machine::GroupCoordinator;

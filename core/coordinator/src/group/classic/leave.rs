@@ -6,6 +6,7 @@ use highwater_wire::ErrorCode;
 use highwater_wire::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
 
 use super::{Classic, State};
+use crate::group::SESSION_EXPIRED;
 use crate::group::event::GroupEvent;
 use crate::group::request::{GroupResponse, join_error, member_response, sync_error};
 use crate::group::timers::GroupTimer;
@@ -63,8 +64,8 @@ impl Classic<'_, '_> {
         }
         self.remove_member(id);
         let (group, member) = (GroupId::clone(&self.id), MemberId::clone(id));
-        self.draft.event(GroupEvent::MemberRemoved { group, member, reason: "session timeout expired".into() });
-        self.rebalance_after_removal(&format!("{id} was removed: session timeout expired"));
+        self.draft.event(GroupEvent::MemberRemoved { group, member, reason: SESSION_EXPIRED.into() });
+        self.rebalance_after_removal(&format!("{id} was removed: {SESSION_EXPIRED}"));
     }
 
     /// Removes a member and fails its waiting requests. It may rejoin with a new id.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::{Consumer, ConsumerMember, MemberState};
+use crate::group::SESSION_EXPIRED;
 use crate::group::draft::Draft;
 use crate::group::event::GroupEvent;
 use crate::group::timers::GroupTimer;
@@ -12,7 +13,7 @@ use crate::group::{GroupId, MemberId};
 pub(in crate::group) fn decide_timeout(draft: &mut Draft<'_>, id: &GroupId, timer: &GroupTimer) {
     let Some(group) = draft.coordinator.group(id).and_then(|group| group.consumer.clone()) else { return };
     let (member, reason) = match timer {
-        GroupTimer::Session(member) => (member, "session timeout expired"),
+        GroupTimer::Session(member) => (member, SESSION_EXPIRED),
         GroupTimer::Revocation(member) => (member, "rebalance timeout expired before it revoked its partitions"),
         GroupTimer::ClassicJoin(member) => (member, "rebalance timeout expired before it rejoined"),
         GroupTimer::ClassicSync(member) => (member, "rebalance timeout expired before it fetched its assignment"),
