@@ -29,16 +29,15 @@ fn the_tables_of_keys_are_what_can_be_configured() {
         ("Logs", LOG_KEYS),
         ("Coordinators of groups and transactions", COORDINATOR_KEYS),
         ("TLS", TLS_KEYS),
-        ("Logins and rights", ACCESS_KEYS),
+        ("Authentication and authorization", ACCESS_KEYS),
         ("Encryption on disk", ENCRYPTION_KEYS),
-        ("Kept without effect", IGNORED_KEYS),
+        ("Ignored Kafka keys", IGNORED_KEYS),
         ("Topics", TOPIC_KEYS),
         ("Groups", GROUP_KEYS),
     ] {
         let rows: String = keys.iter().filter(|key| !key.internal).map(key_row).collect();
-        let head = format!(
-            "## {heading}\n\n| key | default | values | while it runs | what it is for |\n|---|---|---|---|---|\n"
-        );
+        let head =
+            format!("## {heading}\n\n| Key | Default | Values | Dynamic | Description |\n|---|---|---|---|---|\n");
         check("configuration.md", &head, &rows);
     }
 }
