@@ -76,3 +76,9 @@ fn what_is_generated_is_valid() {
         assert_eq!(output.status.code(), Some(0), "seed {seed}: {}", text(&output.stdout));
     }
 }
+
+#[test]
+fn the_help_uses_no_retired_term() {
+    let texts = highwater_tests::words::check_help(env!("CARGO_BIN_EXE_jepsen"));
+    assert!(texts > 2, "the subcommands are found: {texts}");
+}

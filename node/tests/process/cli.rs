@@ -359,3 +359,9 @@ fn logs_are_dumped_and_verified_without_a_broker() {
     assert!(torn.stdout.contains(r#""damaged":false"#), "{torn:?}");
     assert_fails(&log_command("verify", Path::new("/nonexistent"), &[]), NOT_FOUND, "/nonexistent");
 }
+
+#[test]
+fn the_help_uses_no_retired_term() {
+    let texts = highwater_tests::words::check_help(env!("CARGO_BIN_EXE_highwater"));
+    assert!(texts > 40, "the subcommands are found: {texts}");
+}

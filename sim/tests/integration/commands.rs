@@ -45,3 +45,9 @@ fn the_demo_writes_a_case_whose_replay_fails() {
     assert_eq!(code, Some(1), "{text}");
     assert!(text.contains(".case violates "), "{text}");
 }
+
+#[test]
+fn the_help_uses_no_retired_term() {
+    let texts = highwater_tests::words::check_help(env!("CARGO_BIN_EXE_sim"));
+    assert!(texts > 5, "the subcommands are found: {texts}");
+}
