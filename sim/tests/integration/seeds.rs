@@ -1,4 +1,4 @@
-//! The simulator over a few hundred seeds, and over the regression seeds.
+//! The simulator over a few seeds, and over the regression seeds.
 
 use highwater_sim::options::Variation;
 use highwater_sim::report::Outcome;
@@ -12,9 +12,10 @@ fn plan(from: u64, seeds: u64) -> Plan {
     Plan { from, seeds, at_most: None, stop_at_failure: false, variation: Variation::default() }
 }
 
+/// The suite `sim-short` runs these and 280 more.
 #[test]
-fn three_hundred_seeds_hold() {
-    let plan = Plan { stop_at_failure: true, ..plan(10_000, 300) };
+fn twenty_seeds_hold() {
+    let plan = Plan { stop_at_failure: true, ..plan(10_000, 20) };
     run_many(&plan, |outcome, _| outcome.assert_holds(&plan.variation));
 }
 
