@@ -25,7 +25,8 @@ fn check(batch: &Bytes) {
     }
     assert!(read.len() == walked && read.iter().all(Result::is_ok), "walking and reading disagree");
     for codec in [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
-        let again = recompress(&mut Codecs::default(), batch, codec, None, DECOMPRESSED_BYTES_MAX, usize::MAX).expect("a good batch has every codec");
+        let again = recompress(&mut Codecs::default(), batch, codec, None, DECOMPRESSED_BYTES_MAX, usize::MAX)
+            .expect("a good batch has every codec");
         verify_crc(&again).expect("a new batch has its checksum");
         let twin: Vec<_> = records(&again.into(), DECOMPRESSED_BYTES_MAX).expect("a new batch is good").collect();
         assert_eq!(read, twin, "compressing again changes records");

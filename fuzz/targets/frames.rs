@@ -4,7 +4,7 @@
 #![no_main]
 
 use bytes::Bytes;
-use highwater_core::gateway::{FrameError, FrameReader};
+use highwater_base::frame::{FrameError, FrameReader};
 use highwater_wire::decode_request;
 use libfuzzer_sys::fuzz_target;
 

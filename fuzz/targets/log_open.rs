@@ -7,11 +7,11 @@ use std::sync::LazyLock;
 
 use arbitrary::Arbitrary;
 use bytes::Bytes;
-use highwater_core::disk::memory::MemoryDisk;
-use highwater_core::disk::{Disk, LogPath};
-use highwater_core::ids::{LeaderEpoch, Offset};
-use highwater_core::log::{CompactionLimits, CompactionProgress, Log, LogConfig};
-use highwater_core::time::{Now, WallMs};
+use highwater_base::ids::{LeaderEpoch, Offset};
+use highwater_base::time::{Now, WallMs};
+use highwater_storage::disk::memory::MemoryDisk;
+use highwater_storage::disk::{Disk, LogPath};
+use highwater_storage::log::{CompactionLimits, CompactionProgress, Log, LogConfig};
 use highwater_wire::records::{BatchBuilder, Batches, Codecs, Compression, Record, verify_crc};
 use libfuzzer_sys::fuzz_target;
 
@@ -36,7 +36,7 @@ struct Story {
     damages: Vec<Damage>,
 }
 
-const NOW: Now = Now { mono: highwater_core::time::Instant(0), wall: WallMs(1_700_000_000_000) };
+const NOW: Now = Now { mono: highwater_base::time::Instant(0), wall: WallMs(1_700_000_000_000) };
 
 fn directory() -> LogPath {
     LogPath::root().join("log")
@@ -115,7 +115,8 @@ fn compact(log: &mut Log, disk: &mut MemoryDisk, steps: u8) {
 /// Reads everything and expects whole batches of rising offsets.
 fn check(log: &Log, disk: &MemoryDisk) {
     log.check();
-    let found = log.read(disk, log.start_offset(), log.end_offset(), u64::MAX, true).expect("a disk in memory does not fail");
+    let found =
+        log.read(disk, log.start_offset(), log.end_offset(), u64::MAX, true).expect("a disk in memory does not fail");
     let mut bytes = Vec::new();
     for slice in &found.slices {
         let mut part = vec![0; usize::try_from(slice.len).expect("small")];
@@ -137,7 +138,8 @@ fuzz_target!(|story: Story| {
     let mut log = Log::create(&mut disk, directory(), config()).expect("an empty disk takes a log");
     let count = usize::from(story.batches) % BATCHES.len();
     for (batch, epoch) in BATCHES[..count].iter().zip(0..) {
-        log.append_as_leader(&mut disk, &mut Codecs::default(), LeaderEpoch(epoch / 8), batch, NOW).expect("a good batch is taken");
+        log.append_as_leader(&mut disk, &mut Codecs::default(), LeaderEpoch(epoch / 8), batch, NOW)
+            .expect("a good batch is taken");
     }
     let end = log.end_offset();
     if story.checkpoint {
@@ -159,9 +161,11 @@ fuzz_target!(|story: Story| {
     if log.begin_epoch(epoch).is_err() {
         return;
     }
-    log.append_as_leader(&mut disk, &mut Codecs::default(), epoch, &BATCHES[1], NOW).expect("an open log takes a record");
+    log.append_as_leader(&mut disk, &mut Codecs::default(), epoch, &BATCHES[1], NOW)
+        .expect("an open log takes a record");
     let (start, end) = (log.start_offset(), log.end_offset());
     drop(log);
-    let (log, _) = Log::open(&mut disk, directory(), config(), Offset(0), NOW).expect("what was opened once opens again");
+    let (log, _) =
+        Log::open(&mut disk, directory(), config(), Offset(0), NOW).expect("what was opened once opens again");
     assert_eq!((start, end), (log.start_offset(), log.end_offset()), "opening again finds the same");
 });
