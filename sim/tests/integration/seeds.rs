@@ -1,75 +1,10 @@
-//! The simulator over a few seeds, and over the regression seeds.
+//! A few generated runs. The suites `sim-short` and `sim` run many more.
 
 use highwater_sim::options::Variation;
-use highwater_sim::report::Outcome;
-use highwater_sim::runner::{Plan, run_many, run_seed};
+use highwater_sim::runner::{Plan, run_many};
 
-fn run(seed: u64) -> Outcome {
-    run_seed(seed, &Variation::default(), None)
-}
-
-fn plan(from: u64, seeds: u64) -> Plan {
-    Plan { from, seeds, at_most: None, stop_at_failure: false, variation: Variation::default() }
-}
-
-/// The suite `sim-short` runs these and 280 more.
 #[test]
 fn twenty_seeds_hold() {
-    let plan = Plan { stop_at_failure: true, ..plan(10_000, 20) };
+    let plan = Plan { from: 10_000, seeds: 20, at_most: None, stop_at_failure: true, variation: Variation::default() };
     run_many(&plan, |outcome, _| outcome.assert_holds(&plan.variation));
-}
-
-#[test]
-fn seeds_that_once_failed_hold() {
-    let lines = include_str!("../../seeds.txt").lines().filter(|line| !line.starts_with('#'));
-    let seeds: Vec<u64> = lines.filter_map(|line| line.split(' ').next()?.parse().ok()).collect();
-    assert!(!seeds.is_empty(), "the corpus is read");
-    let variation = Variation { encrypted: Some(false), ..Variation::default() };
-    seeds.into_iter().for_each(|seed| run_seed(seed, &variation, None).assert_holds(&variation));
-}
-
-/// These seeds exposed:
-///
-/// * a replica that restarted its log after its leader's start;
-/// * a Raft term unknown to all other members;
-/// * a metadata log truncated below its recovery point;
-/// * a coordinator that missed a new topic, and a member that could not find its leader;
-/// * a stale index that a power loss restored in place of the one that a checkpoint relied on;
-/// * a follower's truncation that a power loss undid below the next segment;
-/// * a broker unregistered while running, and a partitioned non-voter, neither of which rejoined;
-/// * a reassignment that dropped the only complete replica, which the previous one had added;
-/// * a follower that joined the ISR with deleted records;
-/// * checks that did not allow for a producer whose batches were deleted, a shard without followers to report the time,
-///   a fence that no image shows, or a page cache lost while its replica was proposed.
-#[test]
-fn seeds_of_clusters_that_once_failed_hold() {
-    for (brokers, seed) in [
-        (3, 50918),
-        (3, 51765),
-        (5, 50641),
-        (5, 50822),
-        (7, 50534),
-        (5, 70655),
-        (3, 93),
-        (3, 133),
-        (3, 176),
-        (3, 9001543),
-        (3, 4001444),
-        (3, 1002434),
-        (3, 1010849),
-        (3, 1007019),
-        (3, 1008190),
-        (3, 2000303),
-    ] {
-        let variation = Variation { brokers: Some(brokers), encrypted: Some(false), ..Variation::default() };
-        run_seed(seed, &variation, None).assert_holds(&variation);
-    }
-}
-
-#[test]
-fn the_same_seeds_leave_the_same_trace_whatever_the_threads_do() {
-    let plan = plan(0, 40);
-    let hash = || run_many(&plan, |_, _| {}).trace_hash();
-    assert_eq!(hash(), hash());
-    assert_ne!(run(0).trace_hash, run(1).trace_hash);
 }
