@@ -42,7 +42,7 @@ fn run(events: u64) -> Timeline {
     }
     timeline.violated(Violation {
         at: end,
-        property: "NoAckedRecordLost does not hold".to_owned(),
+        property: "NoAckedRecordLost is violated".to_owned(),
         meaning: "A record that was acknowledged is gone.".to_owned(),
         witness: format!("orders/0 offset 17: {HOSTILE} was acknowledged; the log is 0..17"),
         details: String::new(),

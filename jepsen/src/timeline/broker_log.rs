@@ -70,7 +70,7 @@ impl BrokerLog {
                 let role = subject.and_then(|subject| self.roles.remove(&subject));
                 end(timeline, role, at);
             }
-            "ISR changed" => _ = timeline.add(moment(Kind::IsrChange, format!("in sync: {}", take("isr")))),
+            "ISR changed" => _ = timeline.add(moment(Kind::IsrChange, format!("ISR: {}", take("isr")))),
             "log truncated to match the leader's" => {
                 let text = format!("log is truncated from {} to {}", take("from"), take("to"));
                 timeline.add(moment(Kind::Truncation, text));

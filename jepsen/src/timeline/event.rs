@@ -97,7 +97,7 @@ pub enum Outcome {
 pub struct Violation {
     /// When that was noticed.
     pub at: u64,
-    /// What is wrong, in a few words: `Idempotence does not hold`, or the name of an anomaly.
+    /// What is wrong, in a few words: `Idempotence is violated`, or the name of an anomaly.
     pub property: String,
     /// What the property guarantees, for a reader who does not know it.
     pub meaning: String,

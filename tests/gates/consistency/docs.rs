@@ -30,7 +30,7 @@ fn the_tables_of_keys_are_what_can_be_configured() {
         ("Coordinators of groups and transactions", COORDINATOR_KEYS),
         ("TLS", TLS_KEYS),
         ("Authentication and authorization", ACCESS_KEYS),
-        ("Encryption on disk", ENCRYPTION_KEYS),
+        ("Encryption at rest", ENCRYPTION_KEYS),
         ("Ignored Kafka keys", IGNORED_KEYS),
         ("Topics", TOPIC_KEYS),
         ("Groups", GROUP_KEYS),

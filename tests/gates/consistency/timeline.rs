@@ -61,7 +61,7 @@ fn who_leads_and_who_follows_is_drawn_as_the_log_tells_it() {
         Event::DiskSpaceAvailable,
     ];
     let told = page(&logged);
-    let texts = r#"["leads in epoch 7","controller in term 5","in sync: [1, 2]","follows broker 2 in epoch 8","log is truncated from 9 to 6","has no leader in epoch 8","disk has free space again"]"#;
+    let texts = r#"["leads in epoch 7","controller in term 5","ISR: [1, 2]","follows broker 2 in epoch 8","log is truncated from 9 to 6","has no leader in epoch 8","disk has free space again"]"#;
     assert!(told.starts_with(r#"["orders-3"]"#) && told.contains(texts), "{told}");
     assert!(told.contains(r#""lasting":[30,40,0,30,0,10,0]"#), "each lasts until something else holds: {told}");
 }
