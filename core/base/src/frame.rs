@@ -1,7 +1,7 @@
 //! Splits the bytes of a connection into length-prefixed frames.
 //!
 //! Invariants:
-//! * A length prefix alone allocates nothing. The buffer grows to at most [`GROWTH`] times the bytes received, so most
+//! * A length prefix alone allocates nothing. The buffer grows to at most `GROWTH` times the bytes received, so most
 //!   of a frame is read in place.
 //! * A connection that is between frames holds no buffer.
 

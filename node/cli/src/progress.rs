@@ -33,7 +33,7 @@ impl Progress {
         Self { visible, started: Instant::now(), shown_at: None }
     }
 
-    /// Shows a new state, at most once per [`INTERVAL`].
+    /// Shows a new state, at most once per `INTERVAL`.
     pub fn show(&mut self, state: impl FnOnce(Duration) -> String) {
         let now = Instant::now();
         if !self.visible || self.shown_at.is_some_and(|at| now - at < INTERVAL) || now - self.started < INTERVAL {

@@ -480,6 +480,7 @@ proptest! {
 /// Every planted bug of the controller is one that the random clusters find.
 #[cfg(planted)]
 #[test]
+#[allow(clippy::disallowed_macros, reason = "prints which planted bugs were found")]
 fn planted_bugs_are_found() {
     use highwater_base::planted::{Bug, plant};
     use proptest::test_runner::{Config, TestRunner};

@@ -13,7 +13,7 @@ use super::{BLOCK_BYTES, WalFile, directory};
 use crate::disk::SyncRequest;
 use crate::disk::{Disk, LogPath, OpenMode};
 
-/// See the [module](self).
+/// A WAL file that is still being filled with zeros, one piece with each sync that a WAL would have saved.
 #[derive(Debug)]
 pub struct PreallocatingWal {
     path: LogPath,

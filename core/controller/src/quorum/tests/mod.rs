@@ -48,6 +48,7 @@ mod planted_bugs {
     }
 
     #[test]
+    #[allow(clippy::disallowed_macros, reason = "prints which planted bugs were found")]
     fn every_bug_of_a_quorum_is_found() {
         std::panic::set_hook(Box::new(|_| {}));
         let bugs = [
