@@ -45,9 +45,8 @@ fn alerts() -> Value {
     let rule = |metric: &Metric| {
         let alert = metric.alert.as_ref()?;
         let expr = alert.condition.replace('$', metric.name);
-        Some(
-            json!({ "alert": alert.name, "expr": expr, "for": alert.lasting, "annotations": { "summary": metric.help } }),
-        )
+        let annotations = json!({ "summary": alert.summary });
+        Some(json!({ "alert": alert.name, "expr": expr, "for": alert.lasting, "annotations": annotations }))
     };
     json!({ "groups": [{ "name": "highwater", "rules": METRICS.iter().filter_map(rule).collect::<Vec<_>>() }] })
 }
@@ -89,6 +88,15 @@ fn panel((place, metric): (usize, &Metric)) -> Value {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn an_alert_says_what_is_wrong_and_covers_every_series_of_its_metric() {
+        let alerts = super::alerts();
+        for rule in alerts["groups"][0]["rules"].as_array().unwrap() {
+            assert!(rule["annotations"]["summary"].as_str().unwrap().contains("{{ $"), "no place or value: {rule}");
+            assert!(!rule["expr"].as_str().unwrap().contains("{of="), "one kind of sync only: {rule}");
+        }
+    }
+
     #[test]
     fn the_manual_has_every_metric() {
         let manual = include_str!("../../../docs/metrics.md");

@@ -47,6 +47,8 @@ pub struct Alert {
     pub condition: &'static str,
     /// How long the condition must hold.
     pub lasting: &'static str,
+    /// What the person who is paged reads: what is wrong, where, and what to do. A Prometheus template.
+    pub summary: &'static str,
 }
 
 /// What a scrape has found.
@@ -83,7 +85,13 @@ pub const METRICS: &[Metric] = &[
         "Batches rejected by the leader: invalid batch, too few in-sync replicas, or disk full.",
         |it, out| it.traffic(out, |traffic| traffic.refused),
     )
-    .alerts("BatchesRefused", "rate($[5m]) > 0", "10m"),
+    .alerts(
+        "BatchesRefused",
+        "rate($[5m]) > 0",
+        "10m",
+        "{{ $labels.instance }} rejects writes to topic {{ $labels.topic }}. Check its free disk space, the \
+         in-sync replicas and the producers' errors.",
+    ),
     counter("kafka_network_requestmetrics_requests_total", &["request"], "Requests completed.", |it, out| {
         let by_api = it.measures.requests.by_api.iter();
         by_api.for_each(|(api, times)| out.put(&[api.name()], times.counts.iter().sum::<u64>()));
@@ -118,7 +126,13 @@ pub const METRICS: &[Metric] = &[
             out.put_times(&["files"], &it.measures.syncs);
         },
     )
-    .alerts("DiskIsSlow", "histogram_quantile(0.99, rate($_bucket{of=\"round\"}[5m])) > 0.25", "10m"),
+    .alerts(
+        "DiskIsSlow",
+        "histogram_quantile(0.99, rate($_bucket[5m])) > 0.25",
+        "10m",
+        "The disk of {{ $labels.instance }} is slow: the p99 latency of its syncs ({{ $labels.of }}) is \
+         {{ $value | humanizeDuration }}. Check the device and what else uses it.",
+    ),
     gauge("highwater_connections", &[], "Open connections from clients and other brokers.", |it, out| {
         it.gauge(out, Gauge::Connections);
     }),
@@ -147,35 +161,64 @@ pub const METRICS: &[Metric] = &[
         "Under-replicated partitions that this broker leads: a replica is not in the ISR.",
         |it, out| it.gauge(out, Gauge::UnderReplicated),
     )
-    .alerts("ReplicasOutOfSync", "$ > 0", "10m"),
+    .alerts(
+        "ReplicasOutOfSync",
+        "$ > 0",
+        "10m",
+        "{{ $labels.instance }} leads {{ $value }} under-replicated partitions. Look for a broker that is down or \
+         lags behind.",
+    ),
     gauge(
         "kafka_server_replicamanager_underminisrpartitioncount",
         &[],
         "Partitions that this broker leads with too few in-sync replicas for acks=all.",
         |it, out| it.gauge(out, Gauge::UnderMinIsr),
     )
-    .alerts("PartitionsRefuseWrites", "$ > 0", "1m"),
+    .alerts(
+        "PartitionsRefuseWrites",
+        "$ > 0",
+        "1m",
+        "{{ $labels.instance }} leads {{ $value }} partitions that reject writes with acks=all: too few replicas \
+         are in sync. Restart the brokers that are down.",
+    ),
     gauge(
         "kafka_controller_kafkacontroller_activecontrollercount",
         &[],
         "1 on the active controller, 0 on other nodes.",
         |it, out| it.gauge(out, Gauge::ActiveController),
     )
-    .alerts("NotOneController", "sum by (job) ($) != 1", "1m"),
+    .alerts(
+        "NotOneController",
+        "sum by (job) ($) != 1",
+        "1m",
+        "{{ $labels.job }} has {{ $value }} active controllers instead of one. Check that a majority of the voters is \
+         up and connected.",
+    ),
     gauge(
         "kafka_controller_kafkacontroller_offlinepartitionscount",
         &[],
         "Partitions without a leader. Reported by the active controller; 0 on other nodes.",
         |it, out| it.of_cluster(out, |image| image.partitions().filter(|(.., row)| row.leader.is_none()).count()),
     )
-    .alerts("PartitionsWithoutLeader", "$ > 0", "1m"),
+    .alerts(
+        "PartitionsWithoutLeader",
+        "$ > 0",
+        "1m",
+        "{{ $value }} partitions have no leader and serve neither reads nor writes. Restart the brokers that hold \
+         their replicas.",
+    ),
     gauge(
         "kafka_controller_kafkacontroller_fencedbrokercount",
         &[],
         "Fenced brokers: down or not ready. Reported by the active controller; 0 on other nodes.",
         |it, out| it.of_cluster(out, |image| image.brokers().filter(|broker| broker.is_fenced).count()),
     )
-    .alerts("BrokersDown", "$ > 0", "5m"),
+    .alerts(
+        "BrokersDown",
+        "$ > 0",
+        "5m",
+        "{{ $value }} brokers are fenced. Restart them, or unregister those that are gone for good.",
+    ),
     gauge(
         "kafka_controller_kafkacontroller_globaltopiccount",
         &[],
@@ -224,7 +267,13 @@ pub const METRICS: &[Metric] = &[
                 .for_each(|((group, topic), (_, time))| it.of_topic(out, &[group], topic, time.as_secs_f64()));
         },
     )
-    .alerts("GroupFallsBehind", "$ > 600", "10m"),
+    .alerts(
+        "GroupFallsBehind",
+        "$ > 600",
+        "10m",
+        "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on topic {{ $labels.topic }}. Check that \
+         its consumers run and keep up.",
+    ),
     gauge(
         "highwater_group_partition_lag_records",
         GROUP_AND_PARTITION,
@@ -275,8 +324,14 @@ impl Metric {
         self.labels.contains(&"partition")
     }
 
-    const fn alerts(self, name: &'static str, condition: &'static str, lasting: &'static str) -> Self {
-        Self { alert: Some(Alert { name, condition, lasting }), ..self }
+    const fn alerts(
+        self,
+        name: &'static str,
+        condition: &'static str,
+        lasting: &'static str,
+        summary: &'static str,
+    ) -> Self {
+        Self { alert: Some(Alert { name, condition, lasting, summary }), ..self }
     }
 }
 
