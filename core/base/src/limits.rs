@@ -52,6 +52,9 @@ pub const CREATED_PARTITIONS_MAX: usize = 10_000;
 /// Requests to one other broker that wait for a connection.
 pub const PEER_REQUESTS_WAITING_MAX: usize = 1000;
 
+/// Requests in flight on one multiplexed connection between brokers: about one for each transaction that waits.
+pub const MULTIPLEXED_REQUESTS_MAX: usize = 10_000;
+
 /// Partitions that are reassigned from drained brokers at once.
 pub const MOVED_PARTITIONS_MAX: usize = 50;
 
