@@ -8,6 +8,9 @@ use crate::cli::Fixture;
 /// The directories get older every day.
 const KEEP_OFFSETS: &[&str] = &["--set", "offsets.retention.minutes=100000000"];
 
+/// The master key of those with encrypted topics.
+pub const KEY: &str = "encryption.master.keys=AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
+
 fn read(fixture: &Fixture, topic: &str, format: &str) -> Vec<String> {
     fixture.lines(&["consume", topic, "--from", "earliest", "--exit-at-end", "--format", &format!("{format}\n")])
 }
@@ -21,20 +24,29 @@ fn a_data_directory_of_format_1_opens_whole_and_goes_on() {
 /// Written in the same way with `encryption.new.topics=true`, by the first version that had that.
 #[test]
 fn one_of_encrypted_topics_does_too() {
-    let key = "encryption.master.keys=AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
-    opens_whole_and_goes_on("1-encrypted", &[KEEP_OFFSETS, &["--set", key]].concat());
+    opens_whole_and_goes_on("1-encrypted", &[KEEP_OFFSETS, &["--set", KEY]].concat());
 }
 
-/// Written by `make-written-ahead`: as after a loss of power, the segment has only the records that were synced in it.
+/// Written in both ways by 4bc98ba.
 #[test]
-fn one_of_format_2_gets_its_last_records_back_from_its_ring() {
-    let fixture = Fixture::over(copy_of("2-written-ahead"), &[]);
-    let orders: Vec<_> = (0..5).map(|offset| format!("{offset} order {offset}")).collect();
-    assert_eq!(read(&fixture, "orders", "%o %v"), orders);
-    assert_eq!(std::fs::read_dir(fixture.stop().path().join("write-ahead")).unwrap().count(), 0);
+fn data_directories_of_format_2_open_whole_and_go_on() {
+    opens_whole_and_goes_on("2", KEEP_OFFSETS);
+    opens_whole_and_goes_on("2-encrypted", &[KEEP_OFFSETS, &["--set", KEY]].concat());
 }
 
-fn copy_of(name: &str) -> tempfile::TempDir {
+/// Written by `make-written-ahead`, the encrypted one with 4bc98ba: as after a loss of power, the segment has only the
+/// records that were synced in it.
+#[test]
+fn one_of_format_2_gets_its_last_records_back_from_its_wal() {
+    for (name, flags) in [("2-written-ahead", &[][..]), ("2-encrypted-written-ahead", &["--set", KEY])] {
+        let fixture = Fixture::over(copy_of(name), flags);
+        let orders: Vec<_> = (0..5).map(|offset| format!("{offset} order {offset}")).collect();
+        assert_eq!(read(&fixture, "orders", "%o %v"), orders);
+        assert_eq!(std::fs::read_dir(fixture.stop().path().join("write-ahead")).unwrap().count(), 0);
+    }
+}
+
+pub fn copy_of(name: &str) -> tempfile::TempDir {
     let data = tempfile::tempdir().unwrap();
     let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/formats/{name}/."));
     assert!(Command::new("cp").arg("-R").arg(kept).arg(data.path()).status().unwrap().success());
