@@ -285,6 +285,10 @@ bugs! {
     AbortsForgotten = "aborts-forgotten",
     /// Compaction treats records of aborted transactions as committed.
     AbortedRecordsCompacted = "aborted-records-compacted",
+    /// Compaction discards a rewritten segment that has the size of the old one, although its contents differ.
+    EqualSizeUnchanged = "equal-size-unchanged",
+    /// A replica with an empty log keeps its producer state, although it resumes behind markers that are gone.
+    EmptyLogCountsAsNew = "empty-log-counts-as-new",
     /// A voter that has lost its disk rejoins as the same member.
     WipedVoterVotes = "wiped-voter-votes",
     /// Raft: a duplicate append truncates the entries after it.
