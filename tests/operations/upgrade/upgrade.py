@@ -1,0 +1,182 @@
+"""A rolling upgrade under load: `upgrade.py OLD NEW`. See `run`."""
+
+import base64
+import itertools
+import os
+import signal
+import sys
+import threading
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+from live import FINISH_S, READY_S
+from local_cluster import LocalCluster, has_ended
+
+BROKERS = 1, 2, 3
+PARTITIONS = 3
+TOPICS = {"plain": {}, "encrypted": {"encryption": "on"}, "transactional": {"encryption": "on"}}
+# Each stage lasts until every client has handled this many more records.
+STAGE_RECORDS = 100
+
+
+def wait_until(what, condition, seconds=FINISH_S):
+    end = time.monotonic() + seconds
+    while not condition():
+        assert time.monotonic() < end, f"timed out waiting until {what}"
+        time.sleep(0.1)
+
+
+class Load:
+    """Producers for each topic, and a consumer group that reads all of them."""
+
+    def __init__(self, bootstrap):
+        self.config = {"bootstrap.servers": bootstrap, "log_level": 0}
+        self.stop_writing, self.stop_reading = threading.Event(), threading.Event()
+        self.acknowledged = {topic: [] for topic in TOPICS}
+        self.consumed = set()
+        pool = ThreadPoolExecutor(4)
+        self.writers = [pool.submit(self.produce, "plain"), pool.submit(self.produce, "encrypted"),
+                        pool.submit(self.transact, "transactional")]
+        self.reader = pool.submit(self.consume)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.stop_writing.set()
+        self.stop_reading.set()
+
+    def numbers(self):
+        return itertools.takewhile(lambda _: not self.stop_writing.is_set(), itertools.count())
+
+    def produce(self, topic):
+        producer, errors = Producer({**self.config, "enable.idempotence": True}), []
+
+        def on_delivery(error, message):
+            if error:
+                errors.append(error)
+            else:
+                self.acknowledged[topic].append(message.value())
+
+        for number in self.numbers():
+            producer.produce(topic, b"%d" % number, partition=number % PARTITIONS, on_delivery=on_delivery)
+            producer.poll(0)
+            time.sleep(0.005)
+        assert producer.flush(FINISH_S) == 0 and not errors, f"{topic}: {errors[:3]}"
+
+    def transact(self, topic):
+        producer = Producer({**self.config, "transactional.id": "upgrade"})
+        producer.init_transactions(READY_S)
+        for number in self.numbers():
+            values = [b"%d.%d" % (number, partition) for partition in range(PARTITIONS)]
+            producer.begin_transaction()
+            for partition, value in enumerate(values):
+                producer.produce(topic, value, partition=partition)
+            producer.flush(FINISH_S)
+            if number % 3 == 0:
+                producer.abort_transaction(FINISH_S)
+            else:
+                producer.commit_transaction(FINISH_S)
+                self.acknowledged[topic] += values
+            time.sleep(0.02)
+
+    def consume(self):
+        consumer = Consumer({**self.config, "group.id": "upgrade", "auto.offset.reset": "earliest"})
+        consumer.subscribe(list(TOPICS))
+        while not self.stop_reading.is_set():
+            messages = consumer.consume(1000, 0.2)
+            self.consumed.update((each.topic(), each.value()) for each in messages if not each.error())
+        consumer.close()
+
+    def counts(self):
+        for client in [*self.writers, self.reader]:
+            if client.done():
+                client.result()
+        return [len(self.consumed), *map(len, self.acknowledged.values())]
+
+    def wait_for_progress(self):
+        before = self.counts()
+        wait_until("every client makes progress",
+                   lambda: all(now >= then + STAGE_RECORDS for now, then in zip(self.counts(), before, strict=True)))
+
+    def finish(self):
+        self.stop_writing.set()
+        for writer in self.writers:
+            writer.result()
+        expected = {(topic, value) for topic, values in self.acknowledged.items() for value in values}
+        wait_until("the group has read every record", lambda: self.consumed >= expected)
+        assert self.consumed == expected, f"the group read aborted records: {sorted(self.consumed - expected)[:5]}"
+
+
+def read_committed(bootstrap, topic):
+    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "check", "enable.partition.eof": True,
+                         "enable.auto.commit": False, "check.crcs": True, "log_level": 0})
+    consumer.assign([TopicPartition(topic, partition, 0) for partition in range(PARTITIONS)])
+    values, finished, end = [], set(), time.monotonic() + FINISH_S
+    while len(finished) < PARTITIONS:
+        assert time.monotonic() < end, f"timed out reading {topic}"
+        for message in consumer.consume(1000, 0.2):
+            if not message.error():
+                values.append(message.value())
+            elif message.error().code() == KafkaError._PARTITION_EOF:
+                finished.add(message.partition())
+            else:
+                raise KafkaException(message.error())
+    consumer.close()
+    return values
+
+
+def create_topic(admin, name, config):
+    admin.create_topics([NewTopic(name, PARTITIONS, len(BROKERS), config=config)])[name].result()
+
+
+def all_in_sync(admin):
+    partitions = [each for topic in admin.list_topics(timeout=READY_S).topics.values()
+                  for each in topic.partitions.values()]
+    return all(len(each.isrs) == len(each.replicas) for each in partitions)
+
+
+def check_records(cluster, load):
+    for topic, acknowledged in load.acknowledged.items():
+        found, expected = Counter(read_committed(cluster.bootstrap, topic)), Counter(acknowledged)
+        assert found == expected, f"{topic}: lost {expected - found}, unexpected {found - expected}"
+
+
+def main(old, new):
+    os.environ["HIGHWATER_ENCRYPTION_MASTER_KEYS"] = base64.b64encode(os.urandom(32)).decode()
+    with LocalCluster(old) as cluster:
+        admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
+        for topic, config in TOPICS.items():
+            create_topic(admin, topic, config)
+        cluster.binary = new
+        with Load(cluster.bootstrap) as load:
+            load.wait_for_progress()
+            # The controller goes second, so that both versions are active controller of a mixed cluster if possible.
+            controller = cluster.controller()
+            first, last = (broker for broker in BROKERS if broker != controller)
+            # SIGKILL leaves a WAL of the old version for the new one to replay.
+            for broker, stop in (first, signal.SIGKILL), (controller, signal.SIGTERM), (last, signal.SIGTERM):
+                pid = cluster.pid(broker)
+                cluster.signal(broker, stop)
+                wait_until(f"broker {broker} has stopped", lambda pid=pid: has_ended(pid))
+                cluster.start_only(broker)
+                assert os.path.samefile(f"/proc/{cluster.pid(broker)}/exe", new)
+                wait_until("all replicas are in sync", lambda: all_in_sync(admin))
+                create_topic(admin, f"after-{broker}", {"encryption": "on"})
+                load.wait_for_progress()
+                assert all(map(cluster.is_running, BROKERS)), "a broker has exited"
+                print(f"broker {broker} upgraded after {stop.name}; controller {cluster.controller()}", flush=True)
+            load.finish()
+        check_records(cluster, load)
+        cluster.kill(*BROKERS)
+        cluster.start()
+        wait_until("all replicas are in sync", lambda: all_in_sync(admin))
+        check_records(cluster, load)
+        print(f"upgrade: {len(load.consumed)} acknowledged records, none lost, duplicated or aborted")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
