@@ -126,6 +126,12 @@ pub const FLUSH_FILE_COST_BYTES: u64 = 8 * 1024;
 /// A WAL is created only while the free disk space is this multiple of its size.
 pub const WAL_FREE_SPACE_FACTOR: u64 = 8;
 
+/// Logs that a starting broker writes to between two syncs. Each needs a file descriptor until it is synced.
+pub const RECOVERY_PORTION_LOGS: usize = 128;
+
+/// Bytes of recovered batches that one call writes again.
+pub const REWRITE_CHUNK_BYTES: usize = 1024 * 1024;
+
 /// How long a Metadata response waits for the controller's decision on a suspected leader. That takes longest when the
 /// leader was also the controller: an election, and one and a half heartbeats.
 pub const SUSPECTED_LEADER_WAIT_MAX: Duration = Duration::from_secs(1);

@@ -53,6 +53,18 @@ bugs! {
     TornTailKept = "torn-tail-kept",
     /// Recovered records count as synced, although they may be in the page cache only.
     RecoveredCountsAsSynced = "recovered-counts-as-synced",
+    /// Recovery syncs the batches above the recovery point without writing them again.
+    RecoveredNotRewritten = "recovered-not-rewritten",
+    /// Startup does not notice that a WAL file is missing or truncated.
+    MissingWalIgnored = "missing-wal-ignored",
+    /// A replica that may have lost its last write is elected without a comparison with the others.
+    UnverifiedReplicaLeads = "unverified-replica-leads",
+    /// WAL replay writes to all segments before it syncs any, and so needs a file descriptor for each.
+    ReplayKeepsSegmentsOpen = "replay-keeps-segments-open",
+    /// No disk space is reserved for WAL replay.
+    ReplayWithoutBallast = "replay-without-ballast",
+    /// WAL writes stay needed until the WAL is half full, however long ago they were flushed.
+    FlushedWalWritesNeeded = "flushed-wal-writes-needed",
     /// A group coordinator serves requests before it has loaded its log.
     ServeBeforeLoaded = "serve-before-loaded",
     /// A group coordinator responds before its records are committed.
