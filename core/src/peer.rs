@@ -5,7 +5,7 @@
 //! gateway serves them like any other.
 //!
 //! Responses on one connection arrive in request order, so requests that wait for different things need separate
-//! [`Peers`].
+//! [`Peers`], or [multiplexed](Peers::multiplexed) ones.
 //!
 //! Invariants:
 //! * Every request is answered or lost, exactly once, in bounded time.
@@ -33,6 +33,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 /// The longest wait after failures: a broker that is back is found again within it.
 const RETRY_BACKOFF_MAX: Duration = Duration::from_millis(500);
+/// Ends the client id of a broker that accepts responses in any order. A broker that does not know it responds in
+/// request order, which the sender accepts too.
+pub(crate) const MULTIPLEXED_SUFFIX: &str = "-multiplexed";
 
 /// The recipient of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -88,8 +91,18 @@ pub struct PeersConfig {
 impl<P> Peers<P> {
     /// No connections yet.
     pub fn new(config: PeersConfig) -> Self {
+        Self::on(Network::new, config)
+    }
+
+    /// The same, but each response is sent as soon as it is ready, so a request that waits delays no other. The
+    /// recipient still begins the requests in order.
+    pub fn multiplexed(config: PeersConfig) -> Self {
+        Self::on(Network::multiplexed, PeersConfig { client_id: config.client_id + MULTIPLEXED_SUFFIX, ..config })
+    }
+
+    fn on(network: fn(NetworkConfig) -> Network<P>, config: PeersConfig) -> Self {
         Self {
-            network: Network::new(NetworkConfig {
+            network: network(NetworkConfig {
                 bootstrap: config.bootstrap,
                 login: config.login,
                 client_id: config.client_id.into(),
@@ -293,6 +306,10 @@ mod tests {
 
     impl Net {
         fn new() -> Self {
+            Self::of(Peers::new)
+        }
+
+        fn of(peers: fn(PeersConfig) -> Peers<&'static str>) -> Self {
             let config = PeersConfig {
                 login: None,
                 client_id: "broker-1".into(),
@@ -301,7 +318,7 @@ mod tests {
                 seed: 7,
                 first_connection: ConnectionId(100),
             };
-            let mut net = Self { peers: Peers::new(config), out: Outbox::default(), now: Instant::default() };
+            let mut net = Self { peers: peers(config), out: Outbox::default(), now: Instant::default() };
             let address = Address { host: "b".into(), port: 1 };
             assert_eq!(net.peers.set_brokers(net.now, &[(TWO, address)].into(), &mut net.out).len(), 0);
             net
@@ -373,6 +390,22 @@ mod tests {
         assert_eq!(net.hear(100, PeerInput::Frame(answer)), ["who: answered"]);
         assert_eq!(net.ask("again"), [""; 0]);
         assert_eq!(net.effects(), ["100 sends api 60"]);
+    }
+
+    #[test]
+    fn only_a_multiplexed_connection_takes_a_response_that_overtakes_others() {
+        let last = |mut net: Net, waiting: i32| {
+            (0..waiting).for_each(|_| drop(net.ask("slow")));
+            net.ask("fast");
+            net.connect(100);
+            net.now = net.now + Duration::from_secs(1);
+            let answer = frame(DescribeClusterResponse::default().into(), 2, waiting + 1);
+            let first = net.hear(100, PeerInput::Frame(answer)).remove(0);
+            (first, net.pass(Duration::from_secs(1)).into_iter().next())
+        };
+        let timed_out = "slow: b:1: no response to DescribeCluster within 2s".to_owned();
+        assert_eq!(last(Net::of(Peers::multiplexed), 500), ("fast: answered".to_owned(), Some(timed_out)));
+        assert_eq!(last(Net::new(), 1), ("slow: b:1: unexpected response with correlation id 2".to_owned(), None));
     }
 
     #[test]

@@ -2,8 +2,9 @@
 //!
 //! Invariants:
 //! * ApiVersions is sent first, then the SASL exchange, and only then any other request.
-//! * Responses arrive in request order; an unexpected correlation id closes the connection.
-//! * At most [`IN_FLIGHT_MAX`](highwater_base::limits::CLIENT_REQUESTS_IN_FLIGHT_MAX) requests are in flight.
+//! * Responses arrive in request order, unless the connection is multiplexed. An unexpected correlation id closes it.
+//! * At most [`CLIENT_REQUESTS_IN_FLIGHT_MAX`] requests are in flight, or [`MULTIPLEXED_REQUESTS_MAX`].
+//! * The requests in flight are ordered by correlation id and by deadline.
 //!
 //! Sources: KIP-35 and KIP-511 (ApiVersions and its fallback).
 
@@ -14,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_base::features::{TRANSACTION_VERSION, TRANSACTIONS_BUMP_EPOCHS};
 use highwater_base::ids::ConnectionId;
-use highwater_base::limits::CLIENT_REQUESTS_IN_FLIGHT_MAX;
+use highwater_base::limits::{CLIENT_REQUESTS_IN_FLIGHT_MAX, MULTIPLEXED_REQUESTS_MAX};
 use highwater_base::time::Instant;
 use highwater_security::sasl::{Login, Nonces};
 use highwater_wire::api_versions::ApiVersionsRequest;
@@ -34,6 +35,8 @@ pub(crate) struct ConnectionConfig {
     pub seed: u64,
     pub connect_timeout: Duration,
     pub request_timeout: Duration,
+    /// Whether responses may arrive in any order.
+    pub is_multiplexed: bool,
 }
 
 /// The reason why a connection must be closed.
@@ -122,7 +125,8 @@ impl<P> Connection<P> {
     }
 
     pub fn has_room(&self) -> bool {
-        self.is_ready() && self.in_flight.len() < CLIENT_REQUESTS_IN_FLIGHT_MAX
+        let max = if self.config.is_multiplexed { MULTIPLEXED_REQUESTS_MAX } else { CLIENT_REQUESTS_IN_FLIGHT_MAX };
+        self.is_ready() && self.in_flight.len() < max
     }
 
     pub fn load(&self) -> usize {
@@ -134,7 +138,7 @@ impl<P> Connection<P> {
         match self.state {
             State::Connecting { deadline } => Some(deadline),
             State::Negotiating | State::Authentication(_) | State::Ready => {
-                self.in_flight.iter().map(|request| request.deadline).min()
+                self.in_flight.front().map(|request| request.deadline)
             }
         }
     }
@@ -144,7 +148,7 @@ impl<P> Connection<P> {
         if let State::Connecting { deadline } = self.state {
             return (deadline <= now).then_some(ConnectionError::ConnectTimedOut(self.config.connect_timeout));
         }
-        let late = self.in_flight.iter().find(|request| request.deadline <= now)?;
+        let late = self.in_flight.front().filter(|request| request.deadline <= now)?;
         Some(ConnectionError::RequestTimedOut(late.api, self.config.request_timeout))
     }
 
@@ -171,10 +175,14 @@ impl<P> Connection<P> {
         out: &mut Outbox,
     ) -> Result<Option<(P, Answer)>, ConnectionError> {
         let correlation_id = frame.first_chunk().map_or(-1, |bytes| i32::from_be_bytes(*bytes));
-        let Some(request) = self.in_flight.pop_front_if(|request| request.correlation_id == correlation_id) else {
+        let position = self.position_of(correlation_id).filter(|at| *at == 0 || self.config.is_multiplexed);
+        let Some(request) = position.and_then(|at| self.in_flight.remove(at)) else {
             return Err(ConnectionError::Unexpected(correlation_id));
         };
-        self.on_progress(now);
+        // On a multiplexed connection the other requests did not wait for this one, so they get no more time.
+        if !self.config.is_multiplexed {
+            self.on_progress(now);
+        }
         let answer = Answer::new(request.api, request.version, frame);
         let Some(purpose) = request.purpose else {
             match std::mem::replace(&mut self.state, State::Negotiating) {
@@ -234,6 +242,12 @@ impl<P> Connection<P> {
     /// The purposes of the requests in flight, in the order of sending.
     pub fn into_lost(self) -> Vec<P> {
         self.in_flight.into_iter().filter_map(|request| request.purpose).collect()
+    }
+
+    fn position_of(&self, correlation_id: i32) -> Option<usize> {
+        let first = self.in_flight.front().filter(|_| correlation_id >= 0)?.correlation_id;
+        let age = |id: i32| id.wrapping_sub(first) & i32::MAX;
+        self.in_flight.binary_search_by_key(&age(correlation_id), |request| age(request.correlation_id)).ok()
     }
 
     fn transmit(&mut self, request: &AnyRequest, version: i16, out: &mut Outbox) -> Result<(), EncodeError> {

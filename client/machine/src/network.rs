@@ -144,6 +144,7 @@ impl<P> Network<P> {
                 seed: config.seed,
                 connect_timeout: config.connect_timeout,
                 request_timeout: config.request_timeout,
+                is_multiplexed: false,
             },
             backoff: Backoff::between(config.retry_backoff, config.retry_backoff_max, config.seed ^ 1),
             nodes: BTreeMap::new(),
@@ -154,6 +155,13 @@ impl<P> Network<P> {
         for (number, address) in config.bootstrap.into_iter().enumerate() {
             network.nodes.insert(NodeId::Bootstrap(number), Node::new(address));
         }
+        network
+    }
+
+    /// A network whose connections accept responses in any order, and have many requests in flight.
+    pub fn multiplexed(config: NetworkConfig) -> Self {
+        let mut network = Self::new(config);
+        network.connection_config.is_multiplexed = true;
         network
     }
 

@@ -17,6 +17,7 @@ use super::{AuthenticationFailure, Gateway, QuotaUse, Sender, api_versions, auth
 use crate::event::{AccessEvent, Event};
 use crate::ids::{ConnectionId, JobId, Ticket};
 use crate::outbox::{CloseReason, Outbox};
+use crate::peer::MULTIPLEXED_SUFFIX;
 use crate::time::{Instant, Now};
 
 impl Gateway {
@@ -97,13 +98,14 @@ impl Gateway {
             Ok(decoded) => decoded,
             Err(reason) => return self.close(id, reason, out),
         };
+        let listener = connection.listener;
         let caller = Caller {
             api,
             version: if matches!(request, Decoded::Request(_)) { version } else { 0 },
             correlation_id,
             request_bytes: frame.len(),
             connection: Some(id),
-            listener: connection.listener,
+            listener,
             client_id,
             peer: connection.peer,
             identity,
@@ -114,7 +116,8 @@ impl Gateway {
             read,
             parts: Cell::default(),
         };
-        let sender = Sender::Connection(id, connection.begin(frame.len(), out));
+        let begin = if is_multiplexed(&caller) { Connection::begin_multiplexed } else { Connection::begin };
+        let sender = Sender::Connection(id, begin(connection, frame.len(), out));
         self.bytes_in_progress += frame.len();
         if self.bytes_in_progress as u64 > self.config.queued_max_unsynced_bytes {
             connection.hold(true, out);
@@ -192,6 +195,11 @@ enum Decoded {
     Request(Box<AnyRequest>),
     /// ApiVersions in an unknown version. It still gets a response, so that the client can fall back.
     UnsupportedApiVersions,
+}
+
+/// Whether the caller is a broker that accepts responses in any order.
+fn is_multiplexed(caller: &Caller) -> bool {
+    caller.is_node() && caller.client_id.as_ref().is_some_and(|id| id.ends_with(MULTIPLEXED_SUFFIX))
 }
 
 fn decode(frame: &Bytes, principal: &Principal) -> Result<(RequestHeader, Decoded), CloseReason> {

@@ -1,4 +1,5 @@
-//! One client connection. Responses are sent in request order, whatever order they complete in.
+//! One client connection. Responses are sent in request order, whatever order they complete in. Only the
+//! responses to another broker's multiplexed requests are sent as soon as they are ready.
 //!
 //! Invariants, asserted by [`Connection::check`]:
 //! * The first slot of the queue is never ready: it would have been sent.
@@ -14,8 +15,13 @@ use crate::limits;
 use crate::outbox::{CloseReason, Flow, Outbox, Reply};
 
 /// A place in the order of a connection's responses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Slot(u64);
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Slot {
+    /// After the responses with lower numbers.
+    Ordered(u64),
+    /// Anywhere.
+    Multiplexed { request_bytes: usize },
+}
 
 /// A connection and its unanswered requests.
 #[derive(Debug)]
@@ -29,6 +35,8 @@ pub(super) struct Connection {
     pub(super) identity: Option<Identity>,
     first: u64,
     queue: VecDeque<Pending>,
+    /// The number of unanswered multiplexed requests, and their bytes.
+    multiplexed: (usize, usize),
     bytes_in_progress: usize,
     paused: bool,
     /// Not to be read until the gateway as a whole has less in progress.
@@ -61,6 +69,7 @@ impl Connection {
             identity: None,
             first: 0,
             queue: VecDeque::new(),
+            multiplexed: (0, 0),
             bytes_in_progress: 0,
             paused: false,
             held: false,
@@ -76,16 +85,24 @@ impl Connection {
 
     /// Whether a request is unanswered.
     pub(super) fn is_waiting(&self) -> bool {
-        !self.queue.is_empty()
+        !self.queue.is_empty() || self.multiplexed.0 > 0
     }
 
     /// Records a request of `bytes` bytes; pauses the connection when it has too much in progress.
     pub(super) fn begin(&mut self, bytes: usize, out: &mut Outbox) -> Slot {
-        let slot = Slot(self.first + self.queue.len() as u64);
+        let slot = Slot::Ordered(self.first + self.queue.len() as u64);
         self.queue.push_back(Pending { request_bytes: bytes, state: State::Waiting });
         self.bytes_in_progress += bytes;
         self.adjust_flow(out);
         slot
+    }
+
+    /// The same for a request whose response waits for no other.
+    pub(super) fn begin_multiplexed(&mut self, bytes: usize, out: &mut Outbox) -> Slot {
+        self.multiplexed = (self.multiplexed.0 + 1, self.multiplexed.1 + bytes);
+        self.bytes_in_progress += bytes;
+        self.adjust_flow(out);
+        Slot::Multiplexed { request_bytes: bytes }
     }
 
     /// Bytes of the unanswered requests.
@@ -107,10 +124,19 @@ impl Connection {
 
     /// Completes a request; `None` if the protocol has no response.
     pub(super) fn finish(&mut self, slot: Slot, reply: Option<Reply>, out: &mut Outbox) {
-        let index = slot.0.checked_sub(self.first).expect("a request is answered once");
-        let pending = self.queue.get_mut(index as usize).expect("slots are given out in order");
-        assert!(matches!(pending.state, State::Waiting), "a request is answered once");
-        pending.state = reply.map_or(State::Silent, State::Answered);
+        match slot {
+            Slot::Ordered(number) => {
+                let index = number.checked_sub(self.first).expect("a request is answered once");
+                let pending = self.queue.get_mut(index as usize).expect("slots are given out in order");
+                assert!(matches!(pending.state, State::Waiting), "a request is answered once");
+                pending.state = reply.map_or(State::Silent, State::Answered);
+            }
+            Slot::Multiplexed { request_bytes } => {
+                self.multiplexed = (self.multiplexed.0 - 1, self.multiplexed.1 - request_bytes);
+                self.bytes_in_progress -= request_bytes;
+                out.replies.extend(reply.map(|reply| (self.id, reply)));
+            }
+        }
         self.send_ready(out);
     }
 
@@ -146,7 +172,7 @@ impl Connection {
     }
 
     fn maybe_close(&self, out: &mut Outbox) {
-        if let Some(reason) = self.closing.as_ref().filter(|_| self.queue.is_empty()) {
+        if let Some(reason) = self.closing.as_ref().filter(|_| !self.is_waiting()) {
             out.flow.push((self.id, Flow::Close(reason.clone())));
         }
     }
@@ -154,6 +180,7 @@ impl Connection {
     /// Whether the connection has more in progress than a `part`-th of what it may.
     fn is_over(&self, part: usize) -> bool {
         self.queue.len() > limits::CONNECTION_REQUESTS_MAX / part
+            || self.multiplexed.0 > limits::MULTIPLEXED_REQUESTS_MAX / part
             || self.bytes_in_progress > limits::CONNECTION_REQUEST_BYTES_MAX / part
     }
 
@@ -163,7 +190,7 @@ impl Connection {
         assert!(first.is_none_or(|pending| matches!(pending.state, State::Waiting)), "ready answers are sent");
         assert!(self.paused || !(self.held || self.muted || self.is_over(1)), "a connection over its limit is paused");
         let bytes: usize = self.queue.iter().map(|pending| pending.request_bytes).sum();
-        assert_eq!(bytes, self.bytes_in_progress, "bytes in progress are those of the unanswered requests");
+        assert_eq!(bytes + self.multiplexed.1, self.bytes_in_progress, "bytes in progress are those of the requests");
     }
 }
 
@@ -217,6 +244,20 @@ mod tests {
         assert_eq!(out.flow, []);
         connection.finish(slots[limits::CONNECTION_REQUESTS_MAX / 2], None, &mut out);
         assert_eq!(out.flow, [(ConnectionId(1), Flow::Resume)]);
+        connection.check();
+    }
+
+    #[test]
+    fn multiplexed_requests_wait_for_no_other_and_have_a_limit_of_their_own() {
+        let mut out = Outbox::default();
+        let mut connection = Connection::new(ConnectionId(1), 0, Ipv4Addr::LOCALHOST.into());
+        connection.begin(1, &mut out);
+        (1..limits::MULTIPLEXED_REQUESTS_MAX).for_each(|_| _ = connection.begin_multiplexed(1, &mut out));
+        let last = connection.begin_multiplexed(1, &mut out);
+        connection.finish(last, reply("a"), &mut out);
+        assert_eq!((sent(&mut out).as_str(), &out.flow[..]), ("a", &[][..]));
+        (0..2).for_each(|_| _ = connection.begin_multiplexed(1, &mut out));
+        assert_eq!(out.flow, [(ConnectionId(1), Flow::Pause)]);
         connection.check();
     }
 

@@ -1,5 +1,8 @@
 //! Sends the [`TxnRpc`]s of a shard's partitions: to other brokers over connections, and to this broker through the
 //! shard's gateway.
+//!
+//! The connections are multiplexed: a request waits for replication or for markers, and must not delay the requests of
+//! unrelated transactions.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +24,7 @@ const CONNECTION_IDS: u64 = 1 << 32;
 pub(super) struct TxnRpcSender {
     own: BrokerId,
     /// One for verifications and one for markers. A verification may wait for markers, so they must not queue behind
-    /// it.
+    /// it at a broker that responds in request order.
     lanes: [Peers<TxnRpcPurpose>; 2],
     at_gateway: BTreeMap<Ticket, TxnRpcPurpose>,
     next_ticket: Ticket,
@@ -31,7 +34,7 @@ pub(super) struct TxnRpcSender {
 impl TxnRpcSender {
     pub(super) fn new(own: BrokerId, config: &PeersConfig) -> Self {
         let lane = |number| {
-            Peers::new(PeersConfig {
+            Peers::multiplexed(PeersConfig {
                 first_connection: ConnectionId(number * CONNECTION_IDS),
                 request_timeout: TRANSACTION_WRITE_WAIT_MAX * 2,
                 ..config.clone()

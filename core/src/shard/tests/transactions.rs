@@ -1,9 +1,10 @@
 //! Transactions from a client's requests to the markers.
 
 use highwater_wire::txn_offset_commit::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic};
+use highwater_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
 use highwater_wire::{
     ApiVersionsRequest, BrokerHeartbeatRequest, EndTxnRequest, ErrorCode, FindCoordinatorRequest,
-    InitProducerIdRequest, TxnOffsetCommitRequest,
+    InitProducerIdRequest, TxnOffsetCommitRequest, WriteTxnMarkersRequest,
 };
 
 use super::groups::{commit, fetched};
@@ -82,6 +83,32 @@ fn the_next_transaction_waits_for_the_markers_of_the_last_and_keeps_its_order() 
     world.send(write(1, 0), 12);
     assert_eq!(ask!(world, Produce, write(1, 1), 12).responses[0].partition_responses[0].base_offset, 3);
     assert_eq!(read_committed(&mut world), (2, 4, 0));
+}
+
+/// A request that waited for replication delayed those of all other transactions behind it.
+#[test]
+fn a_broker_that_multiplexes_gets_each_response_when_it_is_ready() {
+    let listeners = ("listeners", "PLAINTEXT://127.0.0.1:9092,INTERNAL://127.0.0.1:9093");
+    let marker = |partition_indexes| {
+        let topics = vec![WritableTxnMarkerTopic { name: "t".to_owned(), partition_indexes, ..Default::default() }];
+        AnyRequest::from(WriteTxnMarkersRequest { markers: vec![WritableTxnMarker { topics, ..Default::default() }] })
+    };
+    for (listener, client_id, overtakes) in
+        [(1, "broker-2-multiplexed", true), (1, "broker-2", false), (0, "broker-2-multiplexed", false)]
+    {
+        let mut world = World::with(MemoryDisk::new(), &[listeners]);
+        world.controller_decides(Request::Bootstrap { cluster_id: "test".to_owned(), founder: None });
+        world.start();
+        world.create_topic("t", 1);
+        world.connect(listener, None);
+        // The first waits for an fsync. The second names an unknown partition, and waits for nothing.
+        world.asked.push_back((1, ApiKey::WriteTxnMarkers, 2));
+        for index in 0..2 {
+            let frame = marker(vec![index]).encode_frame(2, index, Some(client_id)).unwrap().bytes;
+            world.handle(Input::Connection(CLIENT, ConnectionInput::Frame(frame.slice(4..), None)));
+        }
+        assert_eq!(world.answers.len(), usize::from(overtakes), "{client_id} on listener {listener}");
+    }
 }
 
 #[test]
