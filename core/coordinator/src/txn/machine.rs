@@ -53,9 +53,9 @@ impl TxnCoordinator {
         }
     }
 
-    /// The offsets of the decisions whose markers are missing, in order.
-    pub fn decisions(&self) -> impl Iterator<Item = Offset> {
-        self.prepared.keys().copied()
+    /// The offsets of the decisions whose markers are missing, in order, beginning at `from`.
+    pub fn decisions_from(&self, from: Offset) -> impl Iterator<Item = Offset> {
+        self.prepared.range(from..).map(|(offset, _)| *offset)
     }
 
     /// The transaction that was decided at an offset, and how, unless it is complete.

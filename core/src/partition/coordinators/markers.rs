@@ -8,7 +8,6 @@
 //! * No marker is sent before its decision is committed.
 //! * A delivery is scheduled, or has requests in flight.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -57,14 +56,15 @@ impl HostedCoordinators {
     pub(super) fn begin_deliveries(&mut self, id: PartitionId) {
         let Some(hosting) = self.transactions.by_partition.get(&id).filter(|hosting| hosting.is_live()) else { return };
         let (machine, committed) = (hosting.hosted.machine(), hosting.hosted.committed());
-        for decision in
-            machine.decisions().take_while(|decision| *decision < committed || planted::is(Bug::MarkersBeforeDecision))
-        {
-            if let Entry::Vacant(place) = self.deliveries.all.entry((id, decision)) {
-                let (state, _) = machine.decided_at(decision).expect("it was listed");
-                place.insert(Delivery { remaining: state.partitions.clone(), pending: 0, backoff: BACKOFF });
-                self.deliveries.due.insert((Instant(0), (id, decision)));
-            }
+        // Deliveries begin in log order, so those that wait for a leader are not visited again.
+        let newest = self.deliveries.all.range((id, Offset(0))..=(id, Offset(i64::MAX))).next_back();
+        let from = newest.map_or(Offset(0), |((_, decision), _)| Offset(decision.0 + 1));
+        let may_begin = |decision: &Offset| *decision < committed || planted::is(Bug::MarkersBeforeDecision);
+        for decision in machine.decisions_from(from).take_while(may_begin) {
+            let (state, _) = machine.decided_at(decision).expect("it was listed");
+            let delivery = Delivery { remaining: state.partitions.clone(), pending: 0, backoff: BACKOFF };
+            self.deliveries.all.insert((id, decision), delivery);
+            self.deliveries.due.insert((Instant(0), (id, decision)));
         }
     }
 

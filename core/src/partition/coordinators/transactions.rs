@@ -7,7 +7,7 @@
 //! * If it changes nothing, a leadership check must prove that. Otherwise a deposed coordinator could mistake the
 //!   EndTxn of a transaction that it does not know for a retry of the last one that it knows, and acknowledge it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,9 +26,15 @@ use crate::replicated::{Origin, StateMachine};
 use crate::time::{Instant, Now, Reason};
 use crate::txn::{KnownTransactions, TransactionalId, TxnCall, TxnCoordinator, TxnReply, TxnRequest, TxnResponse};
 
-/// The calls that wait for markers, the oldest first.
+/// The calls that wait for markers.
 #[derive(Default)]
-pub(super) struct EarlyCalls(VecDeque<EarlyCall>);
+pub(super) struct EarlyCalls {
+    /// By number, so the oldest is first.
+    calls: BTreeMap<u64, EarlyCall>,
+    /// The numbers, by the decisions that they wait for.
+    by_decision: BTreeSet<(PartitionId, Offset, u64)>,
+    next: u64,
+}
 
 /// A call that arrived before the markers of its producer's previous transaction were written.
 pub(in crate::partition) struct EarlyCall {
@@ -55,12 +61,12 @@ impl HostedCoordinators {
             return false;
         }
         let decision = self.live_txn(partition).and_then(|machine| machine.decision_of(&id));
-        let may_wait = self.early.0.len() < UNCOMMITTED_DECISIONS_MAX && !self.is_stopping;
+        let may_wait = self.early.calls.len() < UNCOMMITTED_DECISIONS_MAX && !self.is_stopping;
         let is_read_only = matches!(call, TxnCall::Look);
         let incoming = (origin, TxnRequest::Call(origin, id, call));
         match decision {
             _ if is_read_only => self.handle_call::<TxnCoordinator>(now, partition, incoming, false, host, out),
-            Some(decision) if may_wait => self.early.0.push_back(EarlyCall {
+            Some(decision) if may_wait => self.early.push(EarlyCall {
                 partition,
                 decision,
                 deadline: now.mono + TRANSACTION_END_WAIT_MAX,
@@ -73,12 +79,16 @@ impl HostedCoordinators {
 
     /// Takes the calls that waited for the markers of a decision.
     pub(super) fn take_early_calls(&mut self, partition: PartitionId, decision: Offset) -> VecDeque<EarlyCall> {
-        self.early.take(|call| (call.partition, call.decision) == (partition, decision))
+        let EarlyCalls { calls, by_decision, .. } = &mut self.early;
+        let waiting = by_decision.extract_if((partition, decision, 0)..=(partition, decision, u64::MAX), |_| true);
+        waiting.map(|(.., number)| calls.remove(&number).expect("the index lists only waiting calls")).collect()
     }
 
     /// Takes the oldest call if its wait for markers has timed out.
     pub(in crate::partition) fn take_overdue_call(&mut self, now: Instant) -> Option<EarlyCall> {
-        self.early.0.pop_front_if(|call| call.deadline <= now)
+        let (number, call) = self.early.calls.first_entry().filter(|first| first.get().deadline <= now)?.remove_entry();
+        self.early.by_decision.remove(&(call.partition, call.decision, number));
+        Some(call)
     }
 
     /// Handles a call that no longer waits for markers. Returns whether it started a leadership check.
@@ -130,20 +140,21 @@ impl HostedCoordinators {
 
 impl EarlyCalls {
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
-        self.0.front().map(|call| (call.deadline, "a call that waits for markers"))
+        self.calls.first_key_value().map(|(_, call)| (call.deadline, "a call that waits for markers"))
     }
 
     /// Fails the calls of coordinators that end with NOT_COORDINATOR.
     pub(super) fn reject(&mut self, ends: impl Fn(PartitionId) -> bool, out: &mut Outbox) {
-        for call in self.take(|call| ends(call.partition)) {
+        self.by_decision.retain(|(partition, ..)| !ends(*partition));
+        for (_, call) in self.calls.extract_if(.., |_, call| ends(call.partition)) {
             respond::<TxnCoordinator>(call.incoming.0, Err(ErrorCode::NotCoordinator), out);
         }
     }
 
-    fn take(&mut self, matches: impl Fn(&EarlyCall) -> bool) -> VecDeque<EarlyCall> {
-        let (taken, left) = self.0.drain(..).partition(matches);
-        self.0 = left;
-        taken
+    fn push(&mut self, call: EarlyCall) {
+        self.by_decision.insert((call.partition, call.decision, self.next));
+        self.calls.insert(self.next, call);
+        self.next += 1;
     }
 }
 
