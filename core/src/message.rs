@@ -37,6 +37,8 @@ pub enum ShardMessage {
     QuotaUsed(crate::gateway::QuotaUse),
     /// The sender suspects this broker: its connection to it, as a follower, broke.
     Suspected(BrokerId),
+    /// Whether other brokers have taken over from this one, while its hung disk keeps it from applying that change.
+    ImageStale(bool),
     /// Asks the controller to decide something.
     ControllerRequest {
         /// Returned with the response.

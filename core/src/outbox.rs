@@ -242,6 +242,9 @@ pub enum CloseReason {
     /// Too many connections come from its address.
     #[error("the client's address exceeded its connection_creation_rate")]
     TooManyConnections,
+    /// Other brokers have taken over, and this one cannot name them.
+    #[error("the disk does not respond, and other brokers have taken over")]
+    DiskHung,
     /// The broker stops.
     #[error("the broker is shutting down")]
     Stopping,

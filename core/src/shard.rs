@@ -126,6 +126,7 @@ impl Shard {
             },
             ShardMessage::QuotaUsed(used) => self.gateway.handle_quota_use(now, used),
             ShardMessage::Suspected(broker) => self.gateway.handle_suspected_broker(now, broker),
+            ShardMessage::ImageStale(is_stale) => self.gateway.handle_stale_image(now, is_stale, out),
             ShardMessage::Image(image) => self.adopt(now, image, out),
             ShardMessage::NotController { ticket } => self.gateway.handle_not_controller(now, ticket, out),
             ShardMessage::QuorumResponse { ticket, response } => {
@@ -143,7 +144,7 @@ impl Shard {
     fn adopt(&mut self, now: Now, image: Arc<Image>, out: &mut Outbox) {
         self.update_addresses(now, &image, out);
         if let Some(before) = self.partitions.adopted() {
-            self.txn_rpc_sender.abandon_fenced(now.mono, before, &image, out);
+            self.txn_rpc_sender.abandon_replaced(now.mono, before, &image, out);
         }
         self.partitions.adopt(now, &image, out);
         let offset = image.offset();

@@ -78,6 +78,8 @@ pub struct ControllerShard {
     events: Vec<Event>,
     /// The roster version last reported to the driver.
     roster_reported: i64,
+    /// The value of the last [`ShardMessage::ImageStale`].
+    is_image_stale: bool,
     /// When the node bootstraps its cluster, unless an existing member contacts it first.
     pending_bootstrap: Option<(Instant, Identity)>,
 }
@@ -209,6 +211,7 @@ impl ControllerShard {
             is_silent: has_lost_log,
             events,
             roster_reported: 0,
+            is_image_stale: false,
             pending_bootstrap: None,
         };
         shard.bootstrap_or_check(now, found, &identity)?;
@@ -344,6 +347,7 @@ impl ControllerShard {
                 Ok(())
             }
             ShardMessage::Image(_)
+            | ShardMessage::ImageStale(_)
             | ShardMessage::QuotaUsed(_)
             | ShardMessage::Suspected(_)
             | ShardMessage::ControllerResponse { .. }
@@ -506,6 +510,10 @@ impl ControllerShard {
         if let Some(image) = newest.filter(|image| self.adoption.announce(image.offset())) {
             let images = self.adoption.shards().map(|shard| (shard, ShardMessage::Image(Arc::clone(&image))));
             out.shards.extend(images);
+        }
+        let is_stale = self.cluster.is_stale(self.host.view());
+        if std::mem::replace(&mut self.is_image_stale, is_stale) != is_stale {
+            out.shards.extend(self.adoption.shards().map(|shard| (shard, ShardMessage::ImageStale(is_stale))));
         }
         for (origin, response) in self.host.take_released() {
             if origin.shard == ShardId::CONTROLLER {

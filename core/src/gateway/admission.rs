@@ -99,6 +99,10 @@ impl Gateway {
             Err(reason) => return self.close(id, reason, out),
         };
         let listener = connection.listener;
+        if matches!(&request, Decoded::Request(request) if self.must_redirect(listener, version, request)) {
+            return self.disconnect(now, &[id].into(), out);
+        }
+        let connection = self.connections.get_mut(&id).expect(IS_THERE);
         let caller = Caller {
             api,
             version: if matches!(request, Decoded::Request(_)) { version } else { 0 },

@@ -31,6 +31,7 @@ mod offsets;
 mod produce;
 mod producer_ids;
 mod repeated;
+mod stale_image;
 mod suspected_brokers;
 mod throttle;
 mod timing;
@@ -74,6 +75,8 @@ pub struct Gateway {
     image: Arc<Image>,
     /// Whether the image is a committed one. Until then only other brokers are served.
     is_adopted: bool,
+    /// Whether other brokers have taken over from this one, and the image cannot show it.
+    is_image_stale: bool,
     connections: BTreeMap<ConnectionId, Connection>,
     calls: BTreeMap<CallId, Box<Call>>,
     next_call: CallId,
@@ -119,6 +122,7 @@ impl Gateway {
             shards,
             image: Arc::new(Image::new(Arc::clone(&config))),
             is_adopted: false,
+            is_image_stale: false,
             config,
             connections: BTreeMap::new(),
             calls: BTreeMap::new(),
@@ -173,7 +177,7 @@ impl Gateway {
             ConnectionInput::Frame(frame, since) => {
                 self.handle_frame(now, id, &frame, now.mono - since.unwrap_or(now.mono), out)
             }
-            ConnectionInput::Closed => self.handle_closed(now, id, out),
+            ConnectionInput::Closed => self.handle_closed(now, &[id].into(), out),
         }
     }
 
@@ -295,15 +299,18 @@ impl Gateway {
     }
 
     /// A client that went away wants no responses.
-    fn handle_closed(&mut self, now: Now, id: ConnectionId, out: &mut Outbox) {
-        let connection = self.connections.remove(&id);
-        self.held.remove(&id);
-        self.authenticator.close(id);
-        self.throttle.muted.clear(id);
-        self.free(connection.map_or(0, |connection| connection.bytes_in_progress()), out);
+    fn handle_closed(&mut self, now: Now, ids: &BTreeSet<ConnectionId>, out: &mut Outbox) {
+        let mut bytes = 0;
+        for &id in ids {
+            bytes += self.connections.remove(&id).map_or(0, |connection| connection.bytes_in_progress());
+            self.held.remove(&id);
+            self.authenticator.close(id);
+            self.throttle.muted.clear(id);
+        }
+        self.free(bytes, out);
         let calls = self
             .calls
-            .extract_if(.., |_, call| matches!(call.sender, Sender::Connection(from, _) if from == id))
+            .extract_if(.., |_, call| matches!(call.sender, Sender::Connection(from, _) if ids.contains(&from)))
             .collect::<Vec<_>>();
         for (call_id, call) in calls {
             if let Some(deadline) = call.deadline {

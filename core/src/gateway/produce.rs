@@ -22,7 +22,7 @@ use crate::limits;
 use crate::log::RecordError;
 use crate::measure::Parts;
 use crate::message::{Acks, InTransaction, PartitionRequest, ProduceOutcome, ProduceRejection, Produced};
-use crate::metadata::Topic;
+use crate::metadata::{Image, Topic};
 use crate::outbox::CloseReason;
 use crate::time::Instant;
 
@@ -93,6 +93,12 @@ impl ProduceCall {
         call
     }
 
+    /// The existing partitions that it writes to.
+    pub(super) fn partitions(&self, image: &Image) -> impl Iterator<Item = PartitionId> {
+        let named = self.named.iter();
+        named.flat_map(move |(topic, indexes)| indexes.iter().filter_map(move |at| topic.partition(image, *at).ok()))
+    }
+
     /// Takes the outcomes of one shard.
     pub(super) fn place(&mut self, ticket: Ticket, outcomes: Vec<ProduceOutcome>) {
         self.gather.place(ticket, outcomes);
@@ -138,6 +144,14 @@ impl ProduceCall {
         let parts_us = told.map(|took| i32::try_from(took.as_micros()).unwrap_or(i32::MAX)).collect();
         ProduceResponse { responses, node_endpoints: node_endpoints.collect(), parts_us, ..Default::default() }.into()
     }
+}
+
+/// The existing partitions that a request writes to.
+pub(super) fn partitions(request: &ProduceRequest, version: i16, image: &Image) -> impl Iterator<Item = PartitionId> {
+    request.topic_data.iter().flat_map(move |topic| {
+        let reference = TopicRef::new(version >= TOPIC_ID_VERSION, topic.name.clone(), topic.topic_id);
+        topic.partition_data.iter().filter_map(move |data| reference.partition(image, data.index).ok())
+    })
 }
 
 /// The latency breakdown of a request that ends now; `None` if it wrote nothing.

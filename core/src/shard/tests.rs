@@ -45,6 +45,7 @@ mod new_leaders;
 mod quotas;
 mod random_requests;
 mod secured;
+mod stale_image;
 mod tokens;
 mod transactions;
 mod wal;

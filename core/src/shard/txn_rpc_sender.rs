@@ -74,11 +74,12 @@ impl TxnRpcSender {
         self.events.extend(self.lanes.iter_mut().flat_map(step));
     }
 
-    /// Fails the requests to brokers that were fenced between two images, so that their successors are tried without
-    /// waiting for a timeout.
-    pub(super) fn abandon_fenced(&mut self, now: Instant, before: &Image, after: &Image, out: &mut Outbox) {
-        for broker in after.brokers().filter(|broker| broker.is_fenced && before.is_unfenced(broker.id)) {
-            self.each(|lane| lane.abandon(now, broker.id, out));
+    /// Fails the requests to brokers that were fenced or handed over their partitions between two images, so that their
+    /// successors are tried without waiting for a timeout.
+    pub(super) fn abandon_replaced(&mut self, now: Instant, before: &Image, after: &Image, out: &mut Outbox) {
+        let standing = |image: &Image, id| (image.is_unfenced(id), image.is_active(id));
+        for id in after.brokers().map(|broker| broker.id).filter(|id| standing(after, *id) < standing(before, *id)) {
+            self.each(|lane| lane.abandon(now, id, out));
         }
     }
 

@@ -30,6 +30,8 @@ pub struct Lifecycle {
     session: Duration,
     /// Whether the disk is hung.
     is_disk_hung: bool,
+    /// Whether the controller has confirmed since then that all other brokers know the new leaders.
+    is_replaced: bool,
     /// The broker epoch of this incarnation, once it is registered.
     epoch: Option<i64>,
     /// The last epoch of this incarnation that the controller rejected as stale.
@@ -62,6 +64,7 @@ impl Lifecycle {
             interval: config.broker_heartbeat_interval,
             session: config.broker_session_timeout,
             is_disk_hung: false,
+            is_replaced: false,
             epoch: None,
             stale_epoch: None,
             is_waiting: false,
@@ -122,6 +125,7 @@ impl Lifecycle {
                 _ if response.should_shut_down && matches!(self.leaving, Leaving::Until(_)) => {
                     self.leaving = Leaving::Gone
                 }
+                _ if response.should_shut_down => self.is_replaced = self.is_disk_hung,
                 _ => {}
             },
             response => unreachable!("nothing else was asked: {response:?}"),
@@ -158,7 +162,7 @@ impl Lifecycle {
         let was_hung = std::mem::replace(&mut self.is_disk_hung, wait >= self.session);
         let has_changed = was_hung != self.is_disk_hung;
         if has_changed {
-            self.next_at = now;
+            (self.next_at, self.is_replaced) = (now, false);
         }
         has_changed
     }
@@ -166,6 +170,14 @@ impl Lifecycle {
     /// Whether the disk is hung.
     pub fn is_disk_hung(&self) -> bool {
         self.is_disk_hung
+    }
+
+    /// Whether other brokers have taken over because of the hung disk, and `image` does not show it. Applying that
+    /// change needs an fsync of the metadata log.
+    pub fn is_stale(&self, image: &Image) -> bool {
+        let own = BrokerId(self.registration.broker_id);
+        let is_alternative = |id| id != own && image.is_active(id);
+        self.is_replaced && image.is_active(own) && image.brokers().any(|broker| is_alternative(broker.id))
     }
 
     /// Whether this broker's partitions should get other leaders where possible.
@@ -222,7 +234,7 @@ mod tests {
 
     use super::*;
     use crate::ids::Offset;
-    use crate::metadata::record::{BrokerRecord, Id, Record};
+    use crate::metadata::record::{BrokerChangeRecord, BrokerRecord, Id, Record};
 
     #[test]
     fn who_waits_for_its_disk_for_a_whole_session_asks_others_to_take_over() {
@@ -251,6 +263,18 @@ mod tests {
         assert!(wants_others(session, true));
         assert!(wants_others(session * 2, false));
         assert!(!wants_others(Duration::ZERO, true));
+
+        let confirmed = BrokerHeartbeatResponse { should_shut_down: true, ..Default::default() };
+        lifecycle.note_disk_wait(Instant(0), session);
+        assert!(!lifecycle.is_stale(&image), "no other broker may have taken over yet");
+        lifecycle.handle_response(Instant(0), &ControllerResponse::BrokerHeartbeat(confirmed)).unwrap();
+        assert!(lifecycle.is_stale(&image));
+        let mut applied = image.clone();
+        let change = BrokerChangeRecord { broker_id: 1, is_stopping: Some(true), ..Default::default() };
+        applied.apply(Offset(3), &Record::BrokerChange(change));
+        assert!(!lifecycle.is_stale(&applied));
+        lifecycle.note_disk_wait(Instant(0), Duration::ZERO);
+        assert!(!lifecycle.is_stale(&image));
     }
 
     #[test]

@@ -34,6 +34,7 @@ use crate::config::BrokerConfig;
 use crate::disk::reserve::DiskWithReserve;
 use crate::event::Event;
 use crate::ids::{BrokerId, ConnectionId, Offset, RaftId, ShardId};
+use crate::metadata::Image;
 use crate::outbox::{Halt, Outbox, PeerInput};
 use crate::peer::{Peer, PeersConfig};
 use crate::planted::{self, Bug};
@@ -417,6 +418,11 @@ impl Cluster {
             return local.host.transfer(local.disk, now);
         }
         Ok(())
+    }
+
+    /// Whether other brokers have taken over because of a hung disk, and `image` does not show it.
+    pub fn is_stale(&self, image: &Image) -> bool {
+        self.lifecycle.is_stale(image)
     }
 
     /// The responses of a remote controller, for shards of this broker.

@@ -8,7 +8,7 @@ use super::*;
 use crate::ids::{BrokerId, Ticket};
 
 /// A broker with a topic `far` that another broker leads.
-fn world() -> World {
+pub(super) fn world() -> World {
     let mut world = World::new();
     let config = Arc::clone(world.controller.image().broker_config());
     let mut other = Registration { broker: BrokerId(2), ..Registration::new(&config, Incarnation(2), 2) };
