@@ -70,6 +70,9 @@ pub const PRODUCER_IDS_PER_BLOCK: i64 = 1000;
 /// Bytes of the batch that holds one decision of the controller.
 pub const METADATA_BATCH_BYTES_MAX: u32 = 64 * 1024 * 1024;
 
+/// Changes of topics and partitions that a metadata image remembers, for the comparison with an earlier image.
+pub const IMAGE_JOURNAL_ENTRIES_MAX: usize = 16 * 1024;
+
 /// Decisions of one machine that may wait for their commit.
 pub const UNCOMMITTED_DECISIONS_MAX: usize = 10_000;
 
@@ -264,7 +267,7 @@ pub const SALT_BYTES_MAX: usize = 256;
 /// ACLs in the cluster.
 pub const ACLS_MAX: usize = 100_000;
 
-/// Filters in one DeleteAcls request: each scans all ACLs.
+/// Filters in one DeleteAcls request: one without a name and a principal scans all ACLs.
 pub const ACL_FILTERS_MAX: usize = 1000;
 
 /// Delegation tokens. To renew one, the controller computes the secrets of all.
