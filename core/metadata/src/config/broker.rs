@@ -17,8 +17,9 @@ use super::error::{ConfigError, ConfigErrors, Refusal, nearest};
 use super::group::check_group_defaults;
 use super::key::{Key, Value};
 use super::layers::{Layers, effective};
-use super::listener::{Listener, parse_listeners};
+use super::listener::Listener;
 use super::listener_keys::{self, ListenerKey};
+use super::quorum::{self, ListedNode};
 use super::reader::{Reader, known};
 use super::topic::TopicDefaults;
 use super::topic_keys::topic_key;
@@ -70,7 +71,10 @@ pub struct BrokerConfig {
     pub is_broker: bool,
     /// Whether `process.roles` has `controller`: the node can be a voter.
     pub is_controller: bool,
-    /// `controller.quorum.bootstrap.servers`, without this node itself.
+    /// `controller.quorum.voters` by id, or else `controller.quorum.bootstrap.servers`: the nodes that form a new
+    /// cluster.
+    pub controller_quorum_nodes: Vec<ListedNode>,
+    /// The addresses in both of those keys, without this node itself.
     pub controller_quorum_bootstrap_servers: Vec<Address>,
     /// The name of the inter-broker listener: `controller.listener.names`, or else `inter.broker.listener.name`.
     pub inter_broker_listener_name: String,
@@ -235,12 +239,11 @@ impl BrokerConfig {
             effective(key, &layers.broker_settings(key))
         });
         check_group_defaults(&read)?;
-        let listeners = listeners(&read)?;
-        let inter_broker_listener_name = inter_broker_listener_name(&read)?;
-        let is_internal = |listener: &&Listener| listener.name.eq_ignore_ascii_case(&inter_broker_listener_name);
-        let mut bootstrap_servers = bootstrap_servers(&read)?;
-        bootstrap_servers.retain(|server| !listeners.iter().filter(is_internal).any(|own| own.is_at(server)));
+        let mut listeners = quorum::read_listeners(&read, &settings)?;
         listener_keys::check_names(&settings, &listeners)?;
+        quorum::drop_spare_listeners(&read, &mut listeners)?;
+        let inter_broker_listener_name = quorum::read_listener_name(&read);
+        let (controller_quorum_nodes, controller_quorum_bootstrap_servers) = quorum::read_nodes(&read)?;
         let mut tls = BTreeMap::new();
         for listener in listeners.iter().filter(|listener| listener.protocol.is_encrypted()) {
             tls.insert(listener.name.clone(), TlsConfig::read(&listener_keys::reader(&settings, &listener.name))?);
@@ -255,7 +258,8 @@ impl BrokerConfig {
             is_controller: read.list("process.roles").iter().any(|role| role == "controller"),
             cluster_id: read.maybe_text("cluster.id"),
             listeners,
-            controller_quorum_bootstrap_servers: bootstrap_servers,
+            controller_quorum_nodes,
+            controller_quorum_bootstrap_servers,
             inter_broker_listener_name,
             allows_unauthenticated_nodes: read.boolean("unsafe.allow.unauthenticated.nodes"),
             log_dir: read.list("log.dirs").concat(),
@@ -313,7 +317,8 @@ impl BrokerConfig {
                 == Some(RACK_AWARE_SELECTOR),
             settings: Configs::new(),
         };
-        let config = Self { settings: redact_secrets(settings), ..config };
+        let mut config = Self { settings: redact_secrets(settings), ..config };
+        config.complete_quorum()?;
         config.validate()?;
         Ok(config)
     }
@@ -336,7 +341,6 @@ impl BrokerConfig {
     }
 
     fn validate(&self) -> Result<(), Refusal> {
-        self.validate_roles()?;
         self.validate_inter_broker_protocol()?;
         let defaults = self.topic_defaults();
         let topics = defaults.config();
@@ -378,30 +382,6 @@ impl BrokerConfig {
             }
             _ => Ok(()),
         }
-    }
-
-    fn validate_roles(&self) -> Result<(), Refusal> {
-        let reject = |key, reason| Err(Refusal::contradiction("process.roles", key, reason));
-        if self.is_broker && self.is_controller {
-            return Ok(());
-        }
-        if !self.is_broker && !self.is_controller {
-            return Err(invalid("process.roles", "", "must name a role: broker, controller or both".into()));
-        }
-        if self.internal_listener().is_none() {
-            return reject("listeners", "a node with a single role needs an inter-broker listener");
-        }
-        if !self.is_broker && self.listeners.len() > 1 {
-            return reject(
-                "listeners",
-                "a controller-only node serves no clients: configure only the inter-broker listener",
-            );
-        }
-        if !self.is_controller && self.controller_quorum_bootstrap_servers.is_empty() {
-            let reason = "a broker-only node cannot bootstrap a cluster: set the address of an existing node";
-            return reject("controller.quorum.bootstrap.servers", reason);
-        }
-        Ok(())
     }
 }
 
@@ -458,44 +438,6 @@ fn redact_secrets(mut settings: Configs) -> Configs {
 fn nearest_broker_key(name: &str) -> Option<String> {
     let synonym = topic_key(name).and_then(|key| key.synonyms.first()).map(|synonym| synonym.key);
     synonym.or_else(|| nearest(name, supported_keys().map(|key| key.name))).map(str::to_owned)
-}
-
-fn listeners<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> Result<Vec<Listener>, Refusal> {
-    let (listeners, advertised) = (read.list("listeners"), read.list("advertised.listeners"));
-    let protocols = read.text("listener.security.protocol.map");
-    parse_listeners(&listeners, &advertised, &protocols).map_err(|(key, reason)| {
-        let value = match key {
-            "listeners" => listeners.join(","),
-            "advertised.listeners" => advertised.join(","),
-            _ => protocols,
-        };
-        invalid(key, &value, reason)
-    })
-}
-
-/// The name of the inter-broker listener. Kafka has separate listeners for controllers and brokers, and its sample
-/// configuration lets brokers share the client listener. Highwater uses one listener for both, and clients must not
-/// reach it.
-fn inter_broker_listener_name<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> Result<String, Refusal> {
-    const KEY: &str = "controller.listener.names";
-    let of_controllers = read.list(KEY);
-    match &of_controllers[..] {
-        [] => Ok(read.maybe_text("inter.broker.listener.name").unwrap_or_else(|| "INTERNAL".to_owned())),
-        [name] => Ok(name.clone()),
-        _ => Err(invalid(KEY, &of_controllers.join(","), "must name a single listener".into())),
-    }
-}
-
-fn bootstrap_servers<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> Result<Vec<Address>, Refusal> {
-    const KEY: &str = "controller.quorum.bootstrap.servers";
-    let address = |server: &String| {
-        let (host, port) = server.rsplit_once(':')?;
-        let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-        Some(Address { host: host.to_owned(), port: port.parse().ok().filter(|port| *port > 0)? })
-    };
-    let servers = read.list(KEY);
-    let malformed = |server: &String| invalid(KEY, server, "is not HOST:PORT".into());
-    servers.iter().map(|server| address(server).ok_or_else(|| malformed(server))).collect()
 }
 
 fn groups<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> GroupConfig {

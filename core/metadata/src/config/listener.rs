@@ -136,7 +136,7 @@ fn parse_protocols(map: &str) -> Result<Protocols, String> {
     Ok(protocols)
 }
 
-fn is_wildcard(host: &str) -> bool {
+pub(super) fn is_wildcard(host: &str) -> bool {
     matches!(host, "" | "0.0.0.0" | "::")
 }
 

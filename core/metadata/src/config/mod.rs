@@ -28,6 +28,7 @@ mod listener;
 mod listener_keys;
 mod log_keys;
 mod machines;
+mod quorum;
 mod topic;
 mod topic_keys;
 
@@ -52,6 +53,7 @@ pub use machines::{
     CleanerConfig, ConsumerGroupConfig, CoordinatorTopicConfig, FetcherConfig, GroupConfig, MemberTimes,
     MigrationPolicy, TransactionConfig,
 };
+pub use quorum::ListedNode;
 pub use topic::{
     CleanupPolicy, CompressionType, Flush, ThrottledReplicas, TopicConfig, TopicDefaults, check_topic_configs,
     check_topic_value,

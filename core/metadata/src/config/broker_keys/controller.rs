@@ -35,8 +35,10 @@ pub(super) const KEYS: &[Key] = &[
         Kind::List,
         Some(""),
         Check::Any,
-        "The inter-broker listeners of existing nodes, as HOST:PORT. A node with an empty data directory joins their \
-         cluster. If the list is empty, the node bootstraps a new cluster.",
+        "The inter-broker listeners of the cluster's nodes, as HOST:PORT. A node with an empty data directory joins \
+         their cluster, and a node that has lost contact looks for the others there. If all listed nodes are new and \
+         have the same list, the first of them bootstraps a cluster. Without this key and controller.quorum.voters, a \
+         new node bootstraps a cluster alone.",
     )
     .read_only(),
     Key::new(
@@ -54,9 +56,9 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("2000"),
         Check::AtLeast(0),
-        "The time in milliseconds that a node waits before it bootstraps a new cluster, if it has a cluster.id, an \
-         inter-broker listener, an empty data directory and no bootstrap servers. If the node has lost its disk and \
-         the cluster still exists, the other nodes contact it during this time and it rejoins them instead. \
+        "The time in milliseconds that a node with an empty data directory waits before it bootstraps a new cluster, \
+         if it has an inter-broker listener and either a cluster.id or a list of nodes. If the node has lost its disk \
+         and the cluster still exists, the other nodes contact it during this time and it rejoins them instead. \
          Highwater's own key.",
     )
     .read_only(),
@@ -66,7 +68,8 @@ pub(super) const KEYS: &[Key] = &[
         Some("3"),
         Check::With(voter_count),
         "The target number of voters in the metadata quorum: 1, 3 or 5. Nodes that join are promoted to voters until \
-         the target is reached, and only in steps that keep the number of voters odd. Highwater's own key.",
+         the target is reached, and only in steps that keep the number of voters odd. The default is 5 if \
+         controller.quorum.voters lists five nodes or more. Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -77,6 +80,16 @@ pub(super) const KEYS: &[Key] = &[
         "The time in milliseconds without contact after which a voter of the metadata quorum is replaced by another \
          node. The former voter returns as a non-voting member, and is promoted again when the quorum is short of \
          voters. A value below controller.quorum.election.timeout.ms is raised to that timeout. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "controller.quorum.voters",
+        Kind::List,
+        Some(""),
+        Check::Any,
+        "The controllers that form a new cluster, as ID@HOST:PORT. It is used like \
+         controller.quorum.bootstrap.servers, and the lowest id bootstraps the cluster. Unlike in Kafka, it does not \
+         fix the voters: see controller.quorum.voter.count.",
     )
     .read_only(),
     Key::new(

@@ -27,8 +27,9 @@ pub(super) const KEYS: &[Key] = &[
         Kind::List,
         None,
         Check::Any,
-        "The name of the listener for all traffic between nodes. It must name a single listener, and takes precedence \
-         over inter.broker.listener.name.",
+        "The first name is that of the listener for all traffic between nodes, and takes precedence over \
+         inter.broker.listener.name. Listeners with the other names are not opened. A broker-only node that lacks the \
+         listener opens it on a free port.",
     )
     .internal()
     .read_only(),

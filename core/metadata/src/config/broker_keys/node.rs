@@ -59,7 +59,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("1"),
         Check::AtLeast(0),
-        "The id of this node, unique within its cluster. broker.id is an alias.",
+        "The id of this node, unique within its cluster. If it is not set and controller.quorum.voters is, a \
+         controller takes the id of the voter whose address is its own. broker.id is an alias.",
     )
     .read_only(),
     Key::new(
