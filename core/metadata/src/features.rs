@@ -23,11 +23,13 @@ pub enum CapabilityLevel {
     Transactions = 1,
     /// Users, ACLs and quotas: an older broker stops when it reads their records.
     Security = 2,
+    /// The requests, fields and formats that were added after `Security`, which an older broker cannot read.
+    Hardening = 3,
 }
 
 impl CapabilityLevel {
     /// The level of this version.
-    pub const OWN: Self = Self::Security;
+    pub const OWN: Self = Self::Hardening;
 
     /// Its number on the wire and in the metadata.
     pub fn code(self) -> i8 {
@@ -39,7 +41,8 @@ impl CapabilityLevel {
         match code {
             ..=0 => Self::Basics,
             1 => Self::Transactions,
-            2.. => Self::OWN,
+            2 => Self::Security,
+            3.. => Self::OWN,
         }
     }
 }
@@ -52,6 +55,11 @@ pub fn has_transactions(image: &Image) -> bool {
 /// Whether the metadata may contain users, ACLs and quotas.
 pub fn has_security(image: &Image) -> bool {
     image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Security)
+}
+
+/// Whether every broker supports [`CapabilityLevel::Hardening`].
+pub fn has_hardening(image: &Image) -> bool {
+    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Hardening)
 }
 
 /// The cluster's level of a feature: the highest that all brokers support, unless an operator has set one.
