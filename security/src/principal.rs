@@ -10,6 +10,9 @@ pub enum Principal {
     Node,
     /// A user, by name.
     User(Arc<str>),
+    /// The user that the cluster was bootstrapped with, authenticated by a credential that the cluster has issued to
+    /// it. A certificate or a bearer token with the same name is a [`Self::User`].
+    Administrator(Arc<str>),
 }
 
 impl Principal {
@@ -35,7 +38,7 @@ impl Principal {
     pub fn name(&self) -> Option<&Arc<str>> {
         match self {
             Self::Node => None,
-            Self::User(name) => Some(name),
+            Self::User(name) | Self::Administrator(name) => Some(name),
         }
     }
 }
@@ -44,7 +47,7 @@ impl fmt::Display for Principal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Node => f.write_str("a node of the cluster"),
-            Self::User(name) => write!(f, "{}:{name}", Self::USER_TYPE),
+            Self::User(name) | Self::Administrator(name) => write!(f, "{}:{name}", Self::USER_TYPE),
         }
     }
 }

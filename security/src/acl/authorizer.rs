@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use super::{Acl, AclSet, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
 use crate::Principal;
@@ -21,7 +22,7 @@ pub struct Policy {
 pub struct Authorizer<'a> {
     /// The broker's settings.
     pub policy: &'a Policy,
-    /// The user that the cluster was bootstrapped with, who is also a super user.
+    /// The user that the cluster was bootstrapped with, who is a super user as a [`Principal::Administrator`].
     pub administrator: Option<&'a str>,
     /// The ACLs.
     pub acls: &'a AclSet,
@@ -88,8 +89,10 @@ impl<'a> Authorizer<'a> {
     }
 
     fn bound_user<'b>(&self, who: &'b Principal) -> Option<&'b str> {
-        let name: &str = who.name()?;
-        (self.administrator != Some(name) && !self.policy.super_users.contains(who)).then_some(name)
+        let name = who.name()?;
+        let is_administrator = matches!(who, Principal::Administrator(_)) && self.administrator == Some(&**name);
+        let is_listed = self.policy.super_users.contains(&Principal::User(Arc::clone(name)));
+        (!is_administrator && !is_listed).then_some(name)
     }
 }
 
@@ -195,9 +198,12 @@ mod tests {
     fn super_users_the_administrator_and_nodes_are_exempt_from_acls() {
         let policy = Policy { super_users: [Principal::user("root")].into(), ..Policy::default() };
         let authorizer = Authorizer { policy: &policy, administrator: Some("admin"), acls: &acls(&["Deny * All *"]) };
-        for who in [Principal::user("root"), Principal::user("admin"), Principal::Node] {
+        for who in [Principal::user("root"), Principal::Administrator("admin".into()), Principal::Node] {
             assert_eq!(authorizer.decide(&who, HERE, Operation::Read, Resource::topic("t")), Verdict::SuperUser);
         }
+        assert!(!authorizer.is_super_user(&Principal::user("admin")), "the name alone is no privilege");
+        let after_its_deletion = Authorizer { administrator: None, ..authorizer };
+        assert!(!after_its_deletion.is_super_user(&Principal::Administrator("admin".into())));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use highwater_security::Principal;
 use highwater_security::acl::{Operation, Resource, ResourceType};
-use highwater_security::sasl::token_hmac;
+use highwater_security::sasl::{Identity, token_hmac};
 use highwater_wire::create_delegation_token::TokenPrincipal;
 use highwater_wire::describe_delegation_token::DescribedDelegationToken;
 use highwater_wire::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse, ErrorCode};
@@ -14,11 +14,16 @@ use crate::metadata::record::Token;
 ///
 /// # Errors
 /// The caller is unauthenticated, or authenticated with a token, with which it could obtain new tokens indefinitely.
+/// Or it only has the first administrator's name: tokens name their users, so it could create and read privileged ones.
 pub(in crate::gateway) fn token_requester<'a>(context: &Context<'a>) -> Result<&'a str, ErrorCode> {
-    let identity = &context.caller.identity;
-    let name =
-        identity.principal.name().filter(|_| !identity.has_token && identity.principal != Principal::anonymous());
-    name.map(|name| &**name).ok_or(ErrorCode::DelegationTokenRequestNotAllowed)
+    let Identity { principal, has_token, .. } = &context.caller.identity;
+    let name = principal.name().map(|name| &**name);
+    let is_namesake = context
+        .image
+        .authorizer()
+        .is_some_and(|authorizer| name == authorizer.administrator && !authorizer.is_super_user(principal));
+    name.filter(|_| !has_token && !is_namesake && *principal != Principal::anonymous())
+        .ok_or(ErrorCode::DelegationTokenRequestNotAllowed)
 }
 
 /// Handles DescribeDelegationToken.

@@ -20,6 +20,16 @@ pub(super) struct ListenerAccounts<'a> {
     pub now: WallMs,
 }
 
+impl ListenerAccounts<'_> {
+    /// The principal of a user who proves a secret that is in the metadata.
+    fn principal(&self, name: &str) -> Principal {
+        match self.image.access().administrator() == Some(name) {
+            true => Principal::Administrator(name.into()),
+            false => Principal::user(name),
+        }
+    }
+}
+
 impl Accounts for ListenerAccounts<'_> {
     fn user(&self, name: &str, hash: Hash) -> Option<Account> {
         if self.config.is_internal(self.listener) {
@@ -30,18 +40,17 @@ impl Accounts for ListenerAccounts<'_> {
             });
         }
         let credential = self.image.access().credential(name, hash)?;
-        Some(Account { identity: Identity::of(Principal::user(name)), proof: Proof::Credential(credential.clone()) })
+        Some(Account { identity: Identity::of(self.principal(name)), proof: Proof::Credential(credential.clone()) })
     }
 
     fn token(&self, id: &str) -> Option<Account> {
         let tokens = self.config.access.tokens.as_ref().filter(|_| !self.config.is_internal(self.listener))?;
         let token = self.image.access().token(id).filter(|token| self.now.0 < token.expires_ms)?;
+        // Only the administrator can pass its privilege on. See `token_requester` for who may ask in its name.
+        let is_own = token.requester == token.owner;
+        let principal = if is_own { self.principal(&token.owner) } else { Principal::user(&token.owner) };
         Some(Account {
-            identity: Identity {
-                principal: Principal::user(&token.owner),
-                has_token: true,
-                expires_ms: Some(token.expires_ms),
-            },
+            identity: Identity { principal, has_token: true, expires_ms: Some(token.expires_ms) },
             proof: Proof::Password(token_password(&token_hmac(&tokens.secret_key, id))),
         })
     }

@@ -1,6 +1,6 @@
 //! Authentication.
 
-use highwater_security::sasl::Mechanism;
+use highwater_security::sasl::{Hash, Mechanism};
 use highwater_wire::{ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
 
 use super::secured::{SCRAM, login};
@@ -25,6 +25,20 @@ fn a_connection_acts_as_the_user_that_it_has_logged_in_as() {
         assert_eq!(world.log_in(&login(mechanism, user, "secret")).unwrap().session_lifetime_ms, 0);
         assert_eq!((world.visible_topics().len(), &world.flow[..]), (topics, &[Flow::Authenticated][..]));
     }
+}
+
+#[test]
+fn the_administrator_s_privilege_comes_with_its_password_and_not_with_its_name() {
+    let mut world = unauthenticated(&[]);
+    world.add_administrator();
+    world.set_password("admin", &[Hash::Sha256], "changed");
+    for mechanism in [SCRAM, Mechanism::Plain] {
+        world.connect(1, None);
+        world.log_in(&login(mechanism, "admin", "changed")).unwrap();
+        assert_eq!(world.visible_topics(), ["t"]);
+    }
+    world.be("admin");
+    assert_eq!(world.visible_topics(), [""; 0]);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! Listener 0 is `SSL`, where a client is who its certificate says; listener 1 has SASL. `root` is a super user.
 
 use highwater_security::acl::{Operation, Permission, Resource};
-use highwater_security::sasl::{Hash, Login, Mechanism};
+use highwater_security::sasl::{Credential, Hash, Login, Mechanism};
 use highwater_wire::alter_user_scram_credentials::ScramCredentialUpsertion;
 use highwater_wire::create_acls::AclCreation;
 use highwater_wire::{
@@ -14,6 +14,7 @@ use highwater_wire::{
 use super::*;
 use crate::config::AUTHORIZER;
 use crate::event::AccessEvent;
+use crate::metadata::record::CredentialRecord;
 
 pub const SCRAM: Mechanism = Mechanism::Scram(Hash::Sha256);
 
@@ -71,15 +72,29 @@ impl World {
 
     /// Gives a user the password `secret`.
     pub(super) fn add_user(&mut self, name: &str) {
-        let upsertions = vec![ScramCredentialUpsertion {
+        self.set_password(name, &[Hash::Sha256], "secret");
+    }
+
+    /// Makes `admin`, with the password `secret`, the user that the cluster was bootstrapped with.
+    pub(super) fn add_administrator(&mut self) {
+        let credential = Credential::of_password(Hash::Sha256, &"secret".into(), b"salt".to_vec());
+        let record = crate::metadata::record::Record::Credential(CredentialRecord::new("admin", &credential, true));
+        self.controller.apply(Offset(self.next_offset), &record);
+        self.next_offset += 1;
+        self.publish();
+    }
+
+    /// Sets some of a user's credentials in one request.
+    pub(super) fn set_password(&mut self, name: &str, hashes: &[Hash], password: &str) {
+        let upsertions = hashes.iter().map(|hash| ScramCredentialUpsertion {
             name: name.to_owned(),
-            mechanism: Hash::Sha256.code(),
+            mechanism: hash.code(),
             iterations: 4096,
             salt: "salt".into(),
-            salted_password: Hash::Sha256.salted(b"secret", b"salt", 4096).into(),
-        }];
+            salted_password: hash.salted(password.as_bytes(), b"salt", 4096).into(),
+        });
         self.be("root");
-        let request = AlterUserScramCredentialsRequest { upsertions, ..Default::default() };
+        let request = AlterUserScramCredentialsRequest { upsertions: upsertions.collect(), ..Default::default() };
         assert_eq!(ask!(self, AlterUserScramCredentials, request, 0).results[0].error_code, 0);
     }
 

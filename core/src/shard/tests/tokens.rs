@@ -1,6 +1,6 @@
 //! Delegation tokens.
 
-use highwater_security::acl::{Operation, Resource};
+use highwater_security::acl::{Operation, Resource, ResourceType};
 use highwater_security::sasl::Login;
 use highwater_wire::create_delegation_token::TokenPrincipal;
 use highwater_wire::{
@@ -8,7 +8,7 @@ use highwater_wire::{
     ExpireDelegationTokenRequest, RenewDelegationTokenRequest,
 };
 
-use super::secured::SCRAM;
+use super::secured::{SCRAM, login};
 use super::*;
 
 /// A token of `alice`, who may read `t`. It lives for a second unless `bob` or she renews it, and for three at most.
@@ -75,4 +75,28 @@ fn only_those_who_have_to_do_with_a_token_see_and_end_it() {
         assert_eq!(ask!(world, ExpireDelegationToken, end.clone(), 2).error_code, code.code());
     }
     assert!(!lets_in(&mut world, &token));
+}
+
+#[test]
+fn only_the_administrator_s_own_tokens_have_its_privilege() {
+    let mut world = World::secured(&[]);
+    world.add_administrator();
+    world.connect(1, None);
+    world.log_in(&login(SCRAM, "admin", "secret")).unwrap();
+    let own = ask!(world, CreateDelegationToken, CreateDelegationTokenRequest::default(), 3);
+    assert!(lets_in(&mut world, &own));
+    assert_eq!(world.visible_topics(), ["t"]);
+
+    world.allow(&[(Operation::CreateTokens, Resource { kind: ResourceType::User, name: "*" })]);
+    let (owner_principal_type, owner_principal_name) = (Some("User".into()), Some("admin".into()));
+    let request = CreateDelegationTokenRequest { owner_principal_type, owner_principal_name, ..Default::default() };
+    let by_alice = ask!(world, CreateDelegationToken, request, 3);
+    assert!(lets_in(&mut world, &by_alice));
+    assert_eq!(world.visible_topics(), [""; 0]);
+
+    world.be("admin");
+    let created = ask!(world, CreateDelegationToken, CreateDelegationTokenRequest::default(), 3);
+    let described = ask!(world, DescribeDelegationToken, DescribeDelegationTokenRequest { owners: None }, 3);
+    let denied = ErrorCode::DelegationTokenRequestNotAllowed.code();
+    assert_eq!((created.error_code, described.error_code, described.tokens.len()), (denied, denied, 0));
 }
