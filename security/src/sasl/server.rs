@@ -16,6 +16,9 @@ pub trait Accounts {
     /// The account of a user who authenticates with a password.
     fn user(&self, name: &str, hash: Hash) -> Option<Account>;
 
+    /// Which of a user's credentials PLAIN verifies, if the user has both: the one that was set last.
+    fn newest_hash(&self, name: &str) -> Hash;
+
     /// The account of a delegation token that has not expired.
     fn token(&self, id: &str) -> Option<Account>;
 
@@ -164,7 +167,7 @@ fn plain(text: &str, accounts: &impl Accounts) -> Result<Step, Failure> {
         return Err(Failure::Malformed);
     };
     check_user(user, Some(acting_as).filter(|name| !name.is_empty()))?;
-    let account = Hash::ALL.into_iter().find_map(|hash| accounts.user(user, hash));
+    let account = [accounts.newest_hash(user)].into_iter().chain(Hash::ALL).find_map(|hash| accounts.user(user, hash));
     let (user, password, salt) = (user.to_owned(), Secret::from(password), accounts.salt(user, Hash::Sha256));
     Ok(slow(move || {
         let Some(Account { identity, proof }) = account else {

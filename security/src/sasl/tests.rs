@@ -22,6 +22,10 @@ impl Accounts for Known {
         (name == USER).then(|| Account { identity: Identity::of(Principal::user(name)), proof })
     }
 
+    fn newest_hash(&self, _: &str) -> Hash {
+        Hash::Sha256
+    }
+
     fn token(&self, id: &str) -> Option<Account> {
         let identity = Identity { principal: Principal::user("owner"), has_token: true, expires_ms: Some(7) };
         (id == "id").then(|| Account { identity, proof: Proof::Password(token_password(b"hmac")) })

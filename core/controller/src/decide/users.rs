@@ -35,7 +35,7 @@ pub(super) fn decide_alter(
         by_user.entry(name.0).or_default().push(if twice.contains(&name) { Err(again()) } else { change });
     }
     let results = by_user.into_iter().map(|(user, changes)| {
-        let records = changes.into_iter().collect::<Result<Vec<_>, _>>();
+        let records = changes.into_iter().collect::<Result<Vec<_>, _>>().map(mark_superseding);
         let pushed =
             records.map(|records| records.into_iter().for_each(|record| draft.push(Record::Credential(record))));
         outcome(user, pushed.err().as_ref())
@@ -82,6 +82,15 @@ fn upsert(access: &Access, upsertion: &ScramCredentialUpsertion) -> Result<Crede
     }
     let credential = Credential::of_salted(hash, salted_password, salt.to_vec(), iterations);
     Ok(CredentialRecord::new(name, &credential, access.administrator() == Some(name)))
+}
+
+/// Marks a SHA-512 credential that one user's changes set alone, so that PLAIN follows it.
+fn mark_superseding(mut records: Vec<CredentialRecord>) -> Vec<CredentialRecord> {
+    let mut set = records.iter_mut().filter(|record| record.keys.is_some());
+    if let (Some(only), None) = (set.next(), set.next()) {
+        only.supersedes_sha256 = only.mechanism == i32::from(Hash::Sha512.code());
+    }
+    records
 }
 
 fn hash_of(user: &str, mechanism: i8) -> Result<Hash, ApiError> {

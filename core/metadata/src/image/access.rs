@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use highwater_security::acl::AclSet;
 use highwater_security::sasl::{Credential, Hash};
-use rpds::RedBlackTreeMapSync as Map;
+use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 
 use crate::quota::{Entity, QuotaKind};
 use crate::record::{AclRecord, CredentialRecord, QuotaRecord, Record, Token, TokenRecord};
@@ -15,6 +15,8 @@ const KNOWN: &str = "decoding rejects codes that this version does not know";
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Access {
     credentials: Map<(Arc<str>, Hash), Credential>,
+    /// The users whose SHA-512 credential is newer than their SHA-256 one.
+    newer_in_sha512: Set<Arc<str>>,
     administrator: Option<Arc<str>>,
     acls: AclSet,
     tokens: Map<Arc<str>, Token>,
@@ -25,6 +27,11 @@ impl Access {
     /// A user's credential for one mechanism.
     pub fn credential(&self, user: &str, hash: Hash) -> Option<&Credential> {
         self.credentials.get(&(user.into(), hash))
+    }
+
+    /// The mechanism of the credential that a user has set last; SHA-256 if both were set together.
+    pub fn newest_hash(&self, user: &str) -> Hash {
+        if self.newer_in_sha512.contains(user) { Hash::Sha512 } else { Hash::Sha256 }
     }
 
     /// All credentials, by user.
@@ -75,7 +82,10 @@ impl Access {
     /// The records that rebuild this state from an empty one.
     pub fn to_records(&self) -> impl Iterator<Item = Record> {
         let credentials = self.credentials().map(|(user, credential)| {
-            Record::Credential(CredentialRecord::new(user, credential, self.administrator() == Some(user)))
+            Record::Credential(CredentialRecord {
+                supersedes_sha256: credential.hash == Hash::Sha512 && self.newer_in_sha512.contains(user),
+                ..CredentialRecord::new(user, credential, self.administrator() == Some(user))
+            })
         });
         let acls = self.acls.iter().map(|acl| Record::Acl(AclRecord::new(acl, true)));
         let tokens = self
@@ -88,6 +98,11 @@ impl Access {
 
     pub(super) fn apply_credential(&mut self, record: &CredentialRecord) {
         let ((hash, credential), user) = (record.read().expect(KNOWN), Arc::<str>::from(record.user.as_str()));
+        match (hash, &credential) {
+            (Hash::Sha512, Some(_)) if record.supersedes_sha256 => self.newer_in_sha512.insert_mut(Arc::clone(&user)),
+            (Hash::Sha256, Some(_)) | (Hash::Sha512, None) => drop(self.newer_in_sha512.remove_mut(&user)),
+            (Hash::Sha512, Some(_)) | (Hash::Sha256, None) => {}
+        }
         put(&mut self.credentials, (Arc::clone(&user), hash), credential);
         if record.is_administrator {
             self.administrator = Some(user);
@@ -113,5 +128,24 @@ fn put<K: Ord, V>(map: &mut Map<K, V>, key: K, value: Option<V>) {
     match value {
         Some(value) => map.insert_mut(key, value),
         None => drop(map.remove_mut(&key)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_keeps_which_credential_is_the_newer() {
+        let (mut access, mut restored) = (Access::default(), Access::default());
+        for hash in Hash::ALL {
+            let record = CredentialRecord::new("bob", &Credential::of_salted(hash, b"p", b"s".to_vec(), 4096), false);
+            access.apply_credential(&CredentialRecord { supersedes_sha256: hash == Hash::Sha512, ..record });
+        }
+        for record in access.to_records() {
+            let Record::Credential(record) = record else { panic!("{record:?}") };
+            restored.apply_credential(&record);
+        }
+        assert_eq!((restored.newest_hash("bob"), &restored), (Hash::Sha512, &access));
     }
 }

@@ -23,6 +23,10 @@ pub struct CredentialRecord {
     /// Whether this user was created with the cluster. Such a user is a super user as long as it has a password.
     #[prost(bool, tag = "4")]
     pub is_administrator: bool,
+    /// Whether this SHA-512 credential was set without the SHA-256 one, whose password is then out of date. Older
+    /// versions ignore the field.
+    #[prost(bool, tag = "5")]
+    pub supersedes_sha256: bool,
 }
 
 /// The stored form of a [`Credential`].
@@ -44,7 +48,7 @@ impl CredentialRecord {
     pub fn new(user: &str, credential: &Credential, is_administrator: bool) -> Self {
         let Credential { hash, salt, iterations, stored_key, server_key } = credential.clone();
         let keys = Some(CredentialKeys { salt, iterations, stored_key, server_key });
-        Self { user: user.to_owned(), mechanism: hash.code().into(), keys, is_administrator }
+        Self { user: user.to_owned(), mechanism: hash.code().into(), keys, is_administrator, supersedes_sha256: false }
     }
 
     /// The record that deletes a credential.

@@ -43,6 +43,10 @@ impl Accounts for ListenerAccounts<'_> {
         Some(Account { identity: Identity::of(self.principal(name)), proof: Proof::Credential(credential.clone()) })
     }
 
+    fn newest_hash(&self, name: &str) -> Hash {
+        self.image.access().newest_hash(name)
+    }
+
     fn token(&self, id: &str) -> Option<Account> {
         let tokens = self.config.access.tokens.as_ref().filter(|_| !self.config.is_internal(self.listener))?;
         let token = self.image.access().token(id).filter(|token| self.now.0 < token.expires_ms)?;

@@ -41,6 +41,23 @@ fn the_administrator_s_privilege_comes_with_its_password_and_not_with_its_name()
     assert_eq!(world.visible_topics(), [""; 0]);
 }
 
+/// `kafka-configs` changes one credential at a time, and the other keeps the old password.
+#[test]
+fn plain_takes_only_the_password_that_was_set_last() {
+    let mut world = unauthenticated(&[]);
+    let mut old = "secret";
+    let (sha256, sha512) = (Hash::Sha256, Hash::Sha512);
+    for (hashes, new) in [(&[sha512][..], "a"), (&[sha256], "b"), (&[sha512], "c"), (&[sha512, sha256], "d")] {
+        world.set_password("alice", hashes, new);
+        let accepted = [old, new].map(|password| {
+            world.connect(1, None);
+            world.log_in(&login(Mechanism::Plain, "alice", password)).is_some()
+        });
+        assert_eq!(accepted, [false, true], "{hashes:?}");
+        old = new;
+    }
+}
+
 #[test]
 fn no_api_but_those_of_the_login_is_answered_before_it() {
     let mut world = unauthenticated(&[]);
