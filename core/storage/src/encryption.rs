@@ -6,21 +6,27 @@
 //! ```text
 //! header      61   as the producer's, but for length, checksum, and the codec, which is 7
 //! records      n   encrypted, except for a marker's, which recovery reads and which hold no user data
-//! tag         16   of AES-256-GCM, over the producer's header, the records, and all that follows
-//! serial      16   the upper 14 bytes choose the cipher, with partition and data key; the lower 2 are the nonce
+//! checksum     4   the producer's, encrypted
+//! codec        1   the producer's, encrypted: some producers compress only what gets shorter by it
+//! tag         16   of AES-256-GCM, over all else but the header's checksum
+//! serial      15   the upper 13 bytes choose the cipher, with partition and data key; the lower 12 are the nonce
 //! version      4   of the topic's data key
-//! checksum     4   the producer's
-//! codec        1   the producer's
-//! count        4   batches in the segment up to here, so that two reads tell how long any run of them is once decrypted
+//! layout       1   0x82
+//! count        4   batches in the segment up to here, so that two reads tell how long a run of them is once decrypted
 //! ```
 //!
+//! Batches in the [first layout](first_layout) are read, but not written.
+//!
 //! Invariants:
-//! * No serial is used twice: each [`Encryptor`] counts up from 128 random bits. Offsets would not do, because truncation
-//!   and compaction put different bytes at the same offset.
+//! * Nothing that is computed from the bytes of keys, values or headers is stored unencrypted, except for their length.
+//! * No serial is used twice: each [`Encryptor`] counts up from 120 random bits. Offsets would not do, because
+//!   truncation and compaction put different bytes at the same offset.
 //! * A batch decrypts only at the offset and in the partition for which it was encrypted.
 //!
 //! Deliberately absent: proof that no batch is missing. An attacker with write access to the disk can remove batches or
 //! restore older ones.
+
+mod first_layout;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -32,7 +38,13 @@ use highwater_security::encryption::{Cipher, DataKey, TAG_LEN};
 use highwater_wire::records::{BatchHeader, Marker, crc32c};
 
 /// The bytes that encryption adds to a batch.
-pub const OVERHEAD: usize = TAG_LEN + Trailer::LEN;
+pub const OVERHEAD: usize = HIDDEN_LEN + TAG_LEN + Trailer::LEN;
+
+/// Bytes of the producer's checksum and codec.
+const HIDDEN_LEN: usize = 4 + 1;
+
+/// Marks this layout. The first one has the codec in its place, which is less than 7.
+const LAYOUT: u8 = 0x82;
 
 /// Bytes of the count at the end of an encrypted batch.
 pub(crate) const COUNT_LEN: usize = 4;
@@ -95,19 +107,48 @@ impl Encryptor {
 
     /// Encrypts a batch into `out` as the `count`th of its segment. Returns its stored header.
     pub fn encrypt(&mut self, header: &BatchHeader, records: &[u8], count: u32, out: &mut Vec<u8>) -> BatchHeader {
-        self.serial = self.serial.wrapping_add(1);
         let (&version, _) = self.keys().keys.last_key_value().expect("an encrypted topic has a key");
-        let codec = (header.attributes & ENCRYPTED).to_be_bytes()[1];
-        let trailer = Trailer { serial: self.serial, version, crc: header.crc, codec, count };
-        out.reserve(header.size_in_bytes() + OVERHEAD);
+        self.encrypt_with(version, header, records, count, out)
+    }
+
+    /// Decrypts a stored batch, and encrypts it anew into `out`: in the current layout, with the same length, count and
+    /// data key.
+    ///
+    /// # Errors
+    /// The batch fails authentication.
+    pub fn reencrypt(
+        &mut self,
+        stored: &[u8],
+        decryptor: &mut Decryptor,
+        out: &mut Vec<u8>,
+    ) -> Result<(), DecryptError> {
+        let (header, batch) = decryptor.decrypt(stored)?;
+        let (_, Trailer { version, count, .. }) = take_apart(stored).ok_or(DecryptError::NotEncrypted)?;
+        self.encrypt_with(version, &header, &batch[BatchHeader::LEN..], count, out);
+        Ok(())
+    }
+
+    fn encrypt_with(
+        &mut self,
+        version: KeyVersion,
+        header: &BatchHeader,
+        records: &[u8],
+        count: u32,
+        out: &mut Vec<u8>,
+    ) -> BatchHeader {
+        self.serial = self.serial.wrapping_add(1) & Trailer::SERIAL_MAX;
+        let trailer = Trailer { serial: self.serial, version, count };
+        let mut stored = stored_header(header);
+        out.reserve(stored.size_in_bytes());
         let at = out.len();
         out.put_bytes(0, BatchHeader::LEN);
         out.put_slice(records);
-        let (public, secret) = trailer.divide(header, &mut out[at + BatchHeader::LEN..]);
-        let tag = self.ciphers.of(&trailer).expect("it is the newest").seal(trailer.nonce(), &public, secret);
+        out.put_u32(header.crc);
+        out.put_u8((header.attributes & ENCRYPTED).to_be_bytes()[1]);
+        let (public, secret) = trailer.divide(&stored, &mut out[at + BatchHeader::LEN..]);
+        let tag = self.ciphers.of(&trailer).expect("the topic has that key").seal(trailer.nonce(), &public, secret);
         out.put_slice(&tag);
         trailer.write(out);
-        let mut stored = stored_header(header);
         stored.crc = crc32c(&[&stored.to_bytes()[BatchHeader::CHECKSUMMED_FROM..], &out[at + BatchHeader::LEN..]]);
         out[at..][..BatchHeader::LEN].copy_from_slice(&stored.to_bytes());
         stored
@@ -153,15 +194,26 @@ impl Decryptor {
     }
 
     fn decrypt_in_place(&mut self, batch: &mut [u8]) -> Result<BatchHeader, DecryptError> {
-        let (header, tag, trailer) = take_apart(batch).ok_or(DecryptError::NotEncrypted)?;
-        let cipher = self.0.of(&trailer).ok_or(DecryptError::UnknownKey(header.base_offset, trailer.version))?;
-        let (public, secret) = trailer.divide(&header, &mut batch[BatchHeader::LEN..header.size_in_bytes()]);
-        if !cipher.open(trailer.nonce(), &public, secret, tag) {
-            return Err(DecryptError::Changed(header.base_offset));
-        }
+        let (stored, trailer) = take_apart(batch).ok_or(DecryptError::NotEncrypted)?;
+        let cipher = self.0.of(&trailer).ok_or(DecryptError::UnknownKey(stored.base_offset, trailer.version))?;
+        let open = if has_plaintext_checksum(batch) { first_layout::open } else { open };
+        let header = open(cipher, &stored, &trailer, &mut batch[BatchHeader::LEN..]);
+        let header = header.ok_or(DecryptError::Changed(stored.base_offset))?;
         batch[..BatchHeader::LEN].copy_from_slice(&header.to_bytes());
         Ok(header)
     }
+}
+
+/// Decrypts what follows a stored header in place. Returns the producer's header, unless authentication fails.
+fn open(cipher: &Cipher, stored: &BatchHeader, trailer: &Trailer, body: &mut [u8]) -> Option<BatchHeader> {
+    let (body, end) = body.split_at_mut(body.len() - Trailer::LEN);
+    let (body, tag) = body.split_last_chunk_mut()?;
+    let (public, secret) = trailer.divide(stored, body);
+    if !(public.ends_with(end) && cipher.open(trailer.nonce(), &public, secret, *tag)) {
+        return None;
+    }
+    let [crc @ .., codec] = *secret.last_chunk::<HIDDEN_LEN>()?;
+    Some(producers_header(stored, u32::from_be_bytes(crc), codec))
 }
 
 /// Whether a stored batch is encrypted.
@@ -169,9 +221,14 @@ pub fn is_encrypted_batch(header: &BatchHeader) -> bool {
     header.attributes & ENCRYPTED == ENCRYPTED
 }
 
+/// Whether a stored batch is encrypted in the first layout, which does not hide the checksum of its plaintext.
+pub fn has_plaintext_checksum(stored: &[u8]) -> bool {
+    whole_header(stored).is_some() && i16::from(stored[stored.len() - COUNT_LEN - 1]) < ENCRYPTED
+}
+
 /// The version of the key that a stored batch is encrypted with, if any.
 pub fn key_version(stored: &[u8]) -> Option<KeyVersion> {
-    take_apart(stored).map(|(_, _, trailer)| trailer.version)
+    take_apart(stored).map(|(_, trailer)| trailer.version)
 }
 
 /// The transaction marker in a stored batch, encrypted or not; `None` for a data batch.
@@ -179,7 +236,8 @@ pub fn marker_of(header: &BatchHeader, stored: &[u8]) -> Option<Marker> {
     if !(header.is_control() && is_encrypted_batch(header)) {
         return Marker::of(header, stored);
     }
-    let (header, ..) = take_apart(stored)?;
+    // A marker is never compressed, and reading it takes no checksum.
+    let header = producers_header(&whole_header(stored)?, 0, 0);
     Marker::of(&header, &[&header.to_bytes(), &stored[BatchHeader::LEN..header.size_in_bytes()]].concat())
 }
 
@@ -189,41 +247,52 @@ fn stored_header(header: &BatchHeader) -> BatchHeader {
     BatchHeader { batch_length, attributes: header.attributes | ENCRYPTED, ..*header }
 }
 
-/// Splits an encrypted batch into the producer's header, the tag and the trailer.
-fn take_apart(stored: &[u8]) -> Option<(BatchHeader, [u8; TAG_LEN], Trailer)> {
-    let is_whole = |header: &BatchHeader| is_encrypted_batch(header) && header.size_in_bytes() == stored.len();
-    let header = BatchHeader::parse(stored).ok().filter(is_whole)?;
-    let (rest, trailer) = stored[BatchHeader::LEN..].split_last_chunk()?;
-    let (tag, trailer) = (*rest.last_chunk()?, Trailer::read(trailer));
-    let (batch_length, attributes) =
-        (header.batch_length - OVERHEAD as i32, header.attributes & !ENCRYPTED | i16::from(trailer.codec));
-    Some((BatchHeader { batch_length, attributes, crc: trailer.crc, ..header }, tag, trailer))
+/// The header of a batch before encryption.
+fn producers_header(stored: &BatchHeader, crc: u32, codec: u8) -> BatchHeader {
+    let (batch_length, attributes) = (stored.batch_length - OVERHEAD as i32, stored.attributes & !ENCRYPTED);
+    BatchHeader { batch_length, attributes: attributes | i16::from(codec), crc, ..*stored }
+}
+
+/// The header, if these bytes are exactly one encrypted batch.
+fn whole_header(stored: &[u8]) -> Option<BatchHeader> {
+    let header = BatchHeader::parse(stored).ok().filter(is_encrypted_batch)?;
+    (header.size_in_bytes() == stored.len() && stored.len() >= BatchHeader::LEN + OVERHEAD).then_some(header)
+}
+
+/// The stored header and the trailer of an encrypted batch in either layout.
+fn take_apart(stored: &[u8]) -> Option<(BatchHeader, Trailer)> {
+    let header = whole_header(stored)?;
+    let trailer = match has_plaintext_checksum(stored) {
+        true => first_layout::trailer(stored.last_chunk()?),
+        false => Trailer::read(stored.last_chunk()?),
+    };
+    Some((header, trailer))
 }
 
 /// What follows the tag.
 struct Trailer {
     serial: u128,
     version: KeyVersion,
-    crc: u32,
-    codec: u8,
     count: u32,
 }
 
 impl Trailer {
-    const LEN: usize = 16 + 4 + 4 + 1 + COUNT_LEN;
+    const SERIAL_LEN: usize = 15;
+    const SERIAL_MAX: u128 = u128::MAX >> u8::BITS;
+    const LEN: usize = Self::SERIAL_LEN + 4 + 1 + COUNT_LEN;
 
     fn write(&self, out: &mut Vec<u8>) {
-        out.put_u128(self.serial);
+        out.put_slice(&self.serial.to_be_bytes()[1..]);
         out.put_u32(self.version.0);
-        out.put_u32(self.crc);
-        out.put_u8(self.codec);
+        out.put_u8(LAYOUT);
         out.put_u32(self.count);
     }
 
     fn read(bytes: &[u8; Self::LEN]) -> Self {
-        let mut bytes = &bytes[..];
-        let (serial, version) = (bytes.get_u128(), KeyVersion(bytes.get_u32()));
-        Self { serial, version, crc: bytes.get_u32(), codec: bytes.get_u8(), count: bytes.get_u32() }
+        let (mut bytes, mut serial) = (&bytes[..], [0; size_of::<u128>()]);
+        bytes.copy_to_slice(&mut serial[1..]);
+        let (version, _layout) = (KeyVersion(bytes.get_u32()), bytes.get_u8());
+        Self { serial: u128::from_be_bytes(serial), version, count: bytes.get_u32() }
     }
 
     /// The part of the serial that the batches of one cipher share. Few do, so that AES-GCM stays far from its limits.
@@ -235,13 +304,14 @@ impl Trailer {
         *self.serial.to_be_bytes().last_chunk().expect("a serial is longer than a nonce")
     }
 
-    /// Splits a batch into the bytes that are only authenticated and those that are also encrypted.
-    fn divide<'a>(&self, header: &BatchHeader, records: &'a mut [u8]) -> (Vec<u8>, &'a mut [u8]) {
-        let (readable, secret) = records.split_at_mut(if header.is_control() { records.len() } else { 0 });
-        let mut public = Vec::with_capacity(BatchHeader::LEN + Self::LEN + readable.len());
-        public.put_slice(&header.to_bytes());
-        self.write(&mut public);
+    /// Splits a batch into the bytes that are only authenticated, which end with the trailer, and those that are also
+    /// encrypted. `body` is what lies between header and tag.
+    fn divide<'a>(&self, stored: &BatchHeader, body: &'a mut [u8]) -> (Vec<u8>, &'a mut [u8]) {
+        let (readable, secret) = body.split_at_mut(if stored.is_control() { body.len() - HIDDEN_LEN } else { 0 });
+        let mut public = Vec::with_capacity(BatchHeader::LEN + readable.len() + Self::LEN);
+        public.put_slice(&BatchHeader { crc: 0, ..*stored }.to_bytes());
         public.put_slice(readable);
+        self.write(&mut public);
         (public, secret)
     }
 }
@@ -273,6 +343,7 @@ pub(crate) mod tests {
     use highwater_security::encryption::Seed;
     use highwater_wire::records::{BatchBuilder, Compression, ControlType, Record, verify_crc};
 
+    pub(crate) use super::first_layout::tests::in_first_layout;
     use super::*;
 
     /// The keys of a partition whose topic has these versions.
@@ -307,11 +378,31 @@ pub(crate) mod tests {
         }
     }
 
+    /// With the checksum of the plaintext, a thief could test guesses of a short value until one fits.
+    #[test]
+    fn a_stored_batch_does_not_contain_the_checksum_of_its_plaintext() {
+        let batch = batch(Compression::None);
+        let crc = BatchHeader::parse(&batch).unwrap().crc.to_be_bytes();
+        let stored = encrypted(&mut Encryptor::new(keys(0, &[1]), 0), &batch);
+        assert!(!stored.windows(4).any(|window| window == crc) && !has_plaintext_checksum(&stored));
+    }
+
+    /// Each varying byte outside the header and the cipher would be a place for a leak.
+    #[test]
+    fn what_follows_the_tag_depends_neither_on_the_records_nor_on_their_codec() {
+        let [plain, compressed] = [Compression::None, Compression::Zstd]
+            .map(|codec| encrypted(&mut Encryptor::new(keys(0, &[1]), 0), &batch(codec)));
+        assert_eq!(plain.last_chunk::<{ Trailer::LEN }>(), compressed.last_chunk());
+    }
+
     #[test]
     fn every_changed_bit_is_noticed_by_the_tag_or_by_the_checksum_that_it_is() {
         let marker = Marker { control: ControlType::Commit, coordinator_epoch: 3 }.to_batch(7, 0, 0);
-        for batch in [batch(Compression::None), marker] {
-            let stored = encrypted(&mut Encryptor::new(keys(0, &[1]), 0), &batch);
+        let in_both_layouts = |batch: Bytes| {
+            let current = encrypted(&mut Encryptor::new(keys(0, &[1]), 0), &batch);
+            [(in_first_layout(&batch, 1, 1), batch.clone()), (current, batch)]
+        };
+        for (stored, batch) in [batch(Compression::None), marker].into_iter().flat_map(in_both_layouts) {
             for bit in 0..8 * stored.len() {
                 let mut changed = stored.clone();
                 changed[bit / 8] ^= 1 << (bit % 8);
@@ -344,7 +435,9 @@ pub(crate) mod tests {
     #[test]
     fn a_marker_is_read_without_a_key() {
         let marker = Marker { control: ControlType::Abort, coordinator_epoch: 3 };
-        let stored = encrypted(&mut Encryptor::new(keys(0, &[1]), 0), &marker.to_batch(7, 0, 0));
-        assert_eq!(marker_of(&BatchHeader::parse(&stored).unwrap(), &stored), Some(marker));
+        let batch = marker.to_batch(7, 0, 0);
+        for stored in [encrypted(&mut Encryptor::new(keys(0, &[1]), 0), &batch), in_first_layout(&batch, 1, 1)] {
+            assert_eq!(marker_of(&BatchHeader::parse(&stored).unwrap(), &stored), Some(marker));
+        }
     }
 }

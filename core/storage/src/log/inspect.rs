@@ -54,6 +54,8 @@ pub struct FoundBatch {
     pub stored_len: u64,
     /// With which key it is encrypted there, if it is.
     pub key_version: Option<KeyVersion>,
+    /// Whether it is encrypted in the layout that does not hide the checksum of its plaintext.
+    pub needs_reencryption: bool,
     /// Its header.
     pub header: BatchHeader,
     /// The whole batch, decrypted if the reader has the keys.
@@ -88,6 +90,8 @@ pub struct Verified {
     pub records: u64,
     /// How many of the batches are encrypted.
     pub encrypted: u64,
+    /// How many of those need re-encryption.
+    pub to_reencrypt: u64,
     /// The bytes of all.
     pub bytes: u64,
     /// The offset after the last one.
@@ -144,6 +148,7 @@ impl SegmentReader {
     fn look_into(&mut self, position: u64, header: BatchHeader) -> Result<FoundBatch, String> {
         let stored = self.scanner.batch(&header);
         let (stored_len, key_version) = (stored.len() as u64, encryption::key_version(stored));
+        let needs_reencryption = encryption::has_plaintext_checksum(stored);
         let (header, bytes) = match &mut self.decryptor {
             Some(decryptor) => decryptor.decrypt(stored).map_err(|error| error.to_string())?,
             None => (header, Bytes::copy_from_slice(stored)),
@@ -151,7 +156,7 @@ impl SegmentReader {
         if key_version.is_none() || self.decryptor.is_some() {
             walk(&mut self.codecs, &bytes, DECOMPRESSED_BATCH_BYTES_MAX, |_| {}).map_err(|error| error.to_string())?;
         }
-        Ok(FoundBatch { position, stored_len, key_version, header, bytes })
+        Ok(FoundBatch { position, stored_len, key_version, needs_reencryption, header, bytes })
     }
 
     /// Closes the file.
@@ -226,6 +231,7 @@ impl Verified {
         self.batches += 1;
         self.records += u64::try_from(batch.header.record_count).unwrap_or(0);
         self.encrypted += u64::from(batch.key_version.is_some());
+        self.to_reencrypt += u64::from(batch.needs_reencryption);
         self.bytes += batch.stored_len;
         self.end_offset = Offset(batch.header.next_offset());
     }

@@ -33,6 +33,7 @@ mod producers;
 mod read;
 mod recovery;
 mod recovery_points;
+pub mod reencryption;
 mod retention;
 mod scan;
 mod search;
