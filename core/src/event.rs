@@ -233,6 +233,16 @@ pub enum Event {
         /// How much that was.
         bytes: u64,
     },
+    /// The page cache was lost while a WAL was in use. Damage to its last writes would look like a torn write.
+    WalEndUnverified {
+        /// Whether an incomplete write was discarded.
+        is_torn: bool,
+    },
+    /// A WAL is damaged. Its intact part is replayed, and the data directory is not trusted.
+    WalDamaged {
+        /// What is wrong.
+        reason: String,
+    },
     /// A directory was removed, because its partition was reassigned or deleted while this broker was down.
     OldDirectoryRemoved {
         /// Its path in the data directory.

@@ -134,6 +134,12 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
         }
         Event::WalReady => debug!(log, "WAL enabled for small batches"),
         Event::Restored { bytes } => info!(log, "records restored from the WAL"; "bytes" => *bytes),
+        Event::WalEndUnverified { is_torn } => {
+            warn!(log, "the page cache was lost, and damage to the last WAL writes cannot be told from a torn write: \
+                 replicas are compared with the others before they lead, and a partition without another replica \
+                 continues with what is intact"; "torn_write_discarded" => *is_torn);
+        }
+        Event::WalDamaged { reason } => warn!(log, "the WAL is damaged: replaying its intact part"; "reason" => reason),
         Event::OldDirectoryRemoved { path } => {
             info!(log, "directory removed: its partition was reassigned or deleted"; "path" => path);
         }

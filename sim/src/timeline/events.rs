@@ -67,6 +67,8 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
         CoreEvent::SlowRequest { api, took, .. } => note(format!("responds to {} after {took:?}", api.name()), None),
         CoreEvent::WalReady => note("starts using the WAL".to_owned(), None),
         CoreEvent::Restored { bytes } => note(format!("restores {bytes} bytes from the WAL"), None),
+        CoreEvent::WalEndUnverified { .. } => note("cannot verify the end of its WAL".to_owned(), None),
+        CoreEvent::WalDamaged { reason } => note(format!("replays a damaged WAL: {reason}"), None),
         CoreEvent::OldDirectoryRemoved { path } => {
             note(format!("removes {path}, which is no longer assigned to it"), None)
         }
