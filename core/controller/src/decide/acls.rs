@@ -33,8 +33,7 @@ pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteAclsRequest) -> D
     let before = draft.image().access().acls().clone();
     let mut remaining = ACLS_MAX;
     let filter_results = request.filters.iter().map(|filter| {
-        let matching =
-            acl_filter(filter).map(|filter| before.iter().filter(|acl| filter.matches(acl)).collect::<Vec<_>>());
+        let matching = acl_filter(filter).map(|filter| before.matching(&filter));
         let matching = matching.and_then(|matching| {
             remaining = remaining
                 .checked_sub(matching.len())

@@ -37,7 +37,7 @@ fn matching(context: &Context<'_>, request: DescribeAclsRequest) -> Result<Vec<D
         permission_type: request.permission_type,
     };
     let filter = acl_filter(&filter)?;
-    let found: Vec<&Acl> = authorizer.acls.iter().filter(|acl| filter.matches(acl)).collect();
+    let found = authorizer.acls.matching(&filter);
     let same_resource =
         |a: &&Acl, b: &&Acl| (a.resource_type, a.pattern_type, &a.name) == (b.resource_type, b.pattern_type, &b.name);
     let describe = |acl: &&Acl| AclDescription {
