@@ -1,16 +1,21 @@
 //! Locks the data directory for one process.
 //!
 //! The lock is an `flock`, so it is released however the process ends. The file only records the owner's pid.
+//!
+//! Nothing is written to a directory that this version must not use, and only the lock file before every check of a
+//! start has passed: Kafka does not start with a foreign subdirectory in its data directory.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use highwater_core::controller::META_FILE;
+use highwater_core::config::BrokerConfig;
+use highwater_core::controller::{KAFKA_FILE, META_FILE, check_directory};
 use highwater_core::ids::BrokerId;
+use highwater_core::outbox::Halt;
 
-use crate::disk::SCRATCH_DIRECTORY;
+use crate::disk::{DirectoryDisk, FileIds, SCRATCH_DIRECTORY, complete_moves};
 
 const LOCK_FILE: &str = ".lock";
 
@@ -42,23 +47,66 @@ pub enum DataDirError {
         /// The other process, if it can be identified.
         owner: String,
     },
+    /// It belongs to Kafka, to another node or to a newer version, or its identity is damaged.
+    #[error("{}: {halt}", path.display())]
+    Unusable {
+        /// The directory.
+        path: PathBuf,
+        /// Why.
+        halt: Halt,
+    },
+    /// It would be created inside a data directory of Kafka.
+    #[error("data directory {} would lie inside one of Apache Kafka; choose another with --data", .0.display())]
+    InsideKafka(PathBuf),
 }
 
 impl DataDir {
-    /// Creates the directory if needed, locks it, and removes an earlier process's scratch files.
+    /// [`Self::lock`] and [`Self::prepare`] in one step.
     ///
     /// # Errors
-    /// Another process holds the lock, or a system call fails.
+    /// Those of either.
     pub fn open(path: &Path) -> Result<Self, DataDirError> {
+        let directory = Self::lock(path)?;
+        directory.prepare()?;
+        Ok(directory)
+    }
+
+    /// Creates the directory if needed, and locks it.
+    ///
+    /// # Errors
+    /// This version must not use it, another process holds the lock, or a system call fails.
+    pub fn lock(path: &Path) -> Result<Self, DataDirError> {
         let failed = |action| move |error| DataDirError::Io { path: path.to_owned(), action, error };
+        if path.is_dir() {
+            check(path, None)?;
+        } else if is_inside_kafka(&std::path::absolute(path).map_err(failed("resolve its path"))?) {
+            return Err(DataDirError::InsideKafka(path.to_owned()));
+        }
         fs::create_dir_all(path).map_err(failed("create it"))?;
         let path = path.canonicalize().map_err(failed("resolve its path"))?;
         let lock = lock(&path)?;
-        let scratch = path.join(SCRATCH_DIRECTORY);
+        Ok(Self { path, _lock: lock })
+    }
+
+    /// Checks that the directory is new, or belongs to the configured node and cluster.
+    ///
+    /// # Errors
+    /// It belongs to another.
+    pub fn check_owner(&self, config: &BrokerConfig) -> Result<(), DataDirError> {
+        check(&self.path, Some(config))
+    }
+
+    /// Makes the directory ready for writing: finishes or removes what an earlier process left in the scratch directory.
+    ///
+    /// # Errors
+    /// A system call fails.
+    pub fn prepare(&self) -> Result<(), DataDirError> {
+        let failed = |action| move |error| DataDirError::Io { path: self.path.clone(), action, error };
+        let scratch = self.path.join(SCRATCH_DIRECTORY);
         // Keep the directory itself: on a full disk it could not be created again.
         fs::create_dir_all(&scratch).map_err(failed("write to it"))?;
-        clear(&scratch).map_err(failed("clear its scratch files"))?;
-        Ok(Self { path, _lock: lock })
+        complete_moves(&self.path).map_err(failed("complete an interrupted rename"))?;
+        clear(&scratch).map_err(failed("clear its scratch files"))
     }
 
     /// The directory's absolute path.
@@ -72,6 +120,16 @@ impl DataDir {
         let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key));
         Some((value("cluster.id=")?.to_owned(), BrokerId(value("node.id=")?.parse().ok()?)))
     }
+}
+
+fn check(path: &Path, node: Option<&BrokerConfig>) -> Result<(), DataDirError> {
+    let mut disk = DirectoryDisk::new(path.to_owned(), FileIds::default());
+    check_directory(&mut disk, node).map_err(|halt| DataDirError::Unusable { path: path.to_owned(), halt })
+}
+
+/// Whether creating a directory would add an entry to a data directory of Kafka.
+fn is_inside_kafka(path: &Path) -> bool {
+    path.ancestors().find(|ancestor| ancestor.exists()).is_some_and(|parent| parent.join(KAFKA_FILE).exists())
 }
 
 fn clear(scratch: &Path) -> io::Result<()> {

@@ -12,9 +12,10 @@
 //! * Only a [`Syncer`], an [`Overwriter`] and the thread of `removal` block on the device. The exceptions are a read
 //!   that misses the page cache, which `cache` makes rare; a removal while descriptors are scarce; and a large
 //!   truncation, which frees its blocks synchronously. If more than `TRUNCATED_KEPT_BYTES_MAX` is truncated from a
-//!   pinned file, the file is replaced by a copy.
+//!   pinned file, the file is replaced by a copy. A rename that `moves` has to emulate blocks too.
 
 mod cache;
+mod moves;
 mod names;
 mod open_file;
 mod overwriter;
@@ -38,8 +39,10 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use highwater_core::Disk;
 use highwater_core::disk::{DirEntry, LogPath, OpenMode, Pin, Space};
 use highwater_core::ids::FileId;
+use rustix::io::Errno;
 
 pub use self::cache::{is_cached, prefetch, read_ahead_range};
+pub(crate) use self::moves::complete_all as complete_moves;
 use self::names::Names;
 pub use self::open_file::{Descriptors, OpenFile, Source};
 pub use self::overwriter::Overwriter;
@@ -498,7 +501,7 @@ impl Disk for DirectoryDisk {
                 self.keep_open(from)?;
                 self.keep_open(to)?;
             }
-            fs::rename(self.absolute(from), self.absolute(to))?;
+            moves::rename(&self.root, from, to, || self.ids.draw())?;
             waiting.note_rename(from, to);
         }
         if from != to {
@@ -558,7 +561,15 @@ impl Disk for DirectoryDisk {
 fn begin_writeback(file: &File) -> io::Result<()> {
     // SAFETY: the call takes a descriptor, which is open for as long as `file` lives, and no memory.
     let result = unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
-    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+    match (result != 0).then(io::Error::last_os_error) {
+        Some(error) if !Errno::from_io_error(&error).is_some_and(is_unsupported) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Whether a call that is only an optimization failed because the kernel, a sandbox or the file system lacks it.
+pub fn is_unsupported(errno: Errno) -> bool {
+    matches!(errno, Errno::NOSYS | Errno::OPNOTSUPP | Errno::INVAL | Errno::PERM | Errno::ACCESS)
 }
 
 fn inode_of(metadata: &fs::Metadata) -> Inode {
@@ -591,7 +602,7 @@ fn write_all_at(file: &File, mut pos: u64, parts: &[&[u8]]) -> io::Result<u64> {
                     pos += written as u64;
                     IoSlice::advance_slices(&mut rest, written);
                 }
-                Err(rustix::io::Errno::INTR) => {}
+                Err(Errno::INTR) => {}
                 Err(errno) => return Err(errno.into()),
             }
         }

@@ -26,6 +26,8 @@ pub mod disk;
 pub mod disk_watch;
 pub mod events;
 pub mod exposure;
+#[cfg(not(madsim))]
+pub mod fatal;
 pub mod host;
 pub mod limits;
 #[cfg(not(madsim))]

@@ -1,19 +1,55 @@
 //! The process's log on standard error, as text or JSON.
 //!
-//! A dedicated thread writes it. Lines that it cannot keep up with are dropped and counted, so that a full pipe never
-//! blocks a broker.
+//! The log never stops or blocks a broker. A dedicated thread writes it; lines that the thread cannot keep up with, or
+//! cannot write, are dropped, and their number is logged when writing works again.
 
+use std::cell::Cell;
 use std::io;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
 
 use highwater_core::config::{LogFormat, LogLevel};
-use slog::{Drain, Level, LevelFilter, Logger};
+use slog::{Drain, Level, LevelFilter, Logger, Never, OwnedKVList, Record};
 use slog_async::{Async, AsyncGuard, OverflowStrategy};
 
 /// Lines that may wait to be written.
 const LINES_MAX: usize = 4096;
 
-/// A logger, and the guard that writes out what is queued when it is dropped.
-pub fn logger(format: LogFormat, level: LogLevel) -> (Logger, AsyncGuard) {
+/// How long an ending process waits for its last lines to be written. The reader of a pipe may have stalled.
+const FLUSH_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// Writes out the queued lines when it is dropped.
+pub struct FlushGuard {
+    begin: mpsc::Sender<()>,
+    flushed: mpsc::Receiver<()>,
+}
+
+impl FlushGuard {
+    /// The thread that waits is created now, because the process may be ending for lack of threads.
+    fn new(guard: AsyncGuard) -> io::Result<Self> {
+        let ((begin, begun), (done, flushed)) = (mpsc::channel(), mpsc::channel());
+        thread::Builder::new().name("log-flush".to_owned()).spawn(move || {
+            let _ = begun.recv();
+            drop(guard);
+            done.send(())
+        })?;
+        Ok(Self { begin, flushed })
+    }
+}
+
+impl Drop for FlushGuard {
+    fn drop(&mut self) {
+        let _ = self.begin.send(());
+        let _ = self.flushed.recv_timeout(FLUSH_TIME_MAX);
+    }
+}
+
+/// A logger, and its guard.
+///
+/// # Errors
+/// A thread cannot be spawned.
+pub fn logger(format: LogFormat, level: LogLevel) -> io::Result<(Logger, FlushGuard)> {
     let level = match level {
         LogLevel::Error => Level::Error,
         LogLevel::Warn => Level::Warning,
@@ -24,19 +60,73 @@ pub fn logger(format: LogFormat, level: LogLevel) -> (Logger, AsyncGuard) {
     let (drain, guard) = match format {
         LogFormat::Text => {
             let terminal = slog_term::TermDecorator::new().stderr().build();
-            let format = slog_term::FullFormat::new(terminal).use_utc_timestamp().use_original_order();
-            asynchronous(format.build().fuse())
+            asynchronous(slog_term::FullFormat::new(terminal).use_utc_timestamp().use_original_order().build())
         }
-        LogFormat::Json => asynchronous(slog_json::Json::default(io::stderr()).fuse()),
+        LogFormat::Json => asynchronous(slog_json::Json::default(io::stderr())),
     };
-    (Logger::root(LevelFilter::new(drain, level).fuse(), slog::o!()), guard)
+    Ok((Logger::root(LevelFilter::new(drain, level).ignore_res(), slog::o!()), FlushGuard::new(guard)?))
 }
 
-fn asynchronous<D>(drain: D) -> (slog::Fuse<Async>, AsyncGuard)
-where
-    D: Drain<Ok = (), Err = slog::Never> + Send + 'static,
-{
-    let (drain, guard) =
-        Async::new(drain).chan_size(LINES_MAX).overflow_strategy(OverflowStrategy::DropAndReport).build_with_guard();
-    (drain.fuse(), guard)
+fn asynchronous(drain: impl Drain + Send + 'static) -> (Async, AsyncGuard) {
+    let lossy = Lossy { drain, lost: Cell::new(0) };
+    Async::new(lossy).chan_size(LINES_MAX).overflow_strategy(OverflowStrategy::DropAndReport).build_with_guard()
+}
+
+/// Counts the lines that a drain fails to write.
+struct Lossy<D> {
+    drain: D,
+    lost: Cell<u64>,
+}
+
+impl<D: Drain> Drain for Lossy<D> {
+    type Ok = ();
+    type Err = Never;
+
+    fn log(&self, record: &Record<'_>, values: &OwnedKVList) -> Result<(), Never> {
+        if self.drain.log(record, values).is_err() {
+            self.lost.set(self.lost.get() + 1);
+        } else if self.lost.get() > 0 {
+            let (lost, none) = (self.lost.get(), OwnedKVList::from(slog::o!()));
+            let message = format_args!("{lost} lines of this log could not be written");
+            if self.drain.log(&slog::record!(Level::Warning, "", &message, slog::b!()), &none).is_ok() {
+                self.lost.set(0);
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    /// Fails to write errors.
+    #[derive(Default)]
+    struct Picky(RefCell<Vec<String>>);
+
+    impl Drain for Picky {
+        type Ok = ();
+        type Err = ();
+
+        fn log(&self, record: &Record<'_>, _: &OwnedKVList) -> Result<(), ()> {
+            if record.level() == Level::Error {
+                return Err(());
+            }
+            self.0.borrow_mut().push(record.msg().to_string());
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn lost_lines_are_reported_once_when_writing_works_again() {
+        let lossy = Lossy { drain: Picky::default(), lost: Cell::new(0) };
+        for level in [Level::Error, Level::Error, Level::Info, Level::Info] {
+            let place = slog::record_static!(Level::Info, "");
+            let place = slog::RecordStatic { level, ..place };
+            lossy.log(&Record::new(&place, &format_args!("line"), slog::b!()), &slog::o!().into()).unwrap();
+        }
+        assert_eq!(*lossy.drain.0.borrow(), ["line", "2 lines of this log could not be written", "line"]);
+    }
 }

@@ -1,6 +1,8 @@
 //! `highwater serve`: from flags to a running broker, and from its end to an exit code.
 
+use std::fmt::Display;
 use std::fs;
+use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::Arc;
 use std::thread;
@@ -19,7 +21,7 @@ use crate::administrator;
 use crate::args::ServeArgs;
 use crate::broker::{self, Setup};
 use crate::config;
-use crate::data_dir::DataDir;
+use crate::data_dir::{DataDir, DataDirError};
 use crate::disk::DataDirectory;
 use crate::exit::Exit;
 use crate::exposure;
@@ -35,12 +37,12 @@ use crate::tls::cluster::{self, Files, Token};
 pub fn run(args: &ServeArgs) -> Exit {
     let config = match config::load(args, std::env::vars_os()) {
         Ok(config) => config,
-        Err(refused) => {
-            eprintln!("highwater: {refused}");
-            return Exit::Usage;
-        }
+        Err(refused) => return fail_without_log(refused, Exit::Usage),
     };
-    let (log, _flushed_when_dropped) = logging::logger(config.log_format, config.log_level);
+    let (log, _flushed_when_dropped) = match logging::logger(config.log_format, config.log_level) {
+        Ok(logger) => logger,
+        Err(error) => return fail_without_log(format!("{error}; {}", host::EXHAUSTION_REMEDY), Exit::Failed),
+    };
     let ignored_keys: Vec<_> = config.ignored_keys().collect();
     if !ignored_keys.is_empty() {
         info!(log, "these Kafka configuration keys are accepted but have no effect: {}", ignored_keys.join(", "));
@@ -49,9 +51,18 @@ pub fn run(args: &ServeArgs) -> Exit {
         Ok((setup, _locked)) => start(setup),
         Err(reason) => {
             slog::crit!(log, "cannot start: {}", reason);
-            Exit::Failed
+            match reason.downcast_ref() {
+                Some(DataDirError::Unusable { halt: Halt::Damaged(_), .. }) => Exit::Damaged,
+                _ => Exit::Failed,
+            }
         }
     }
+}
+
+/// Unlike `eprintln!`, this does not panic if standard error cannot be written.
+fn fail_without_log(reason: impl Display, exit: Exit) -> Exit {
+    let _ = writeln!(io::stderr(), "highwater: {reason}");
+    exit
 }
 
 /// Takes what a broker needs from the machine: its directory, its addresses, its certificates, enough descriptors.
@@ -66,12 +77,16 @@ fn prepare(
     for key in config.encryption.master_keys.iter() {
         info!(log, "master key loaded"; "master_key" => %key.id());
     }
-    let directory = DataDir::open(Path::new(&config.log_dir))?;
+    let directory = DataDir::lock(Path::new(&config.log_dir))?;
     exposure::narrow(&mut config, log);
     let bound = listeners::bind(&mut config.listeners)?;
     exposure::check(&config, &directory, &bound, log)?;
     let metrics = metrics::bind(&config, log)?;
-    let tls = open_tls(&config, &directory, args.token()?, log)?;
+    let token = args.token()?;
+    exposure::check_token(&config, &directory, token.as_ref())?;
+    directory.check_owner(&config)?;
+    directory.prepare()?;
+    let tls = open_tls(&config, &directory, token, log)?;
     let authority = Files::of(directory.path()).authority_certificate()?;
     administrator::prepare(&mut config, directory.path(), authority.as_deref(), log)
         .map_err(|error| format!("cannot write {} into the data directory: {error}", administrator::FILE))?;
@@ -102,7 +117,6 @@ fn open_tls(
     log: &Logger,
 ) -> Result<Tls, Box<dyn std::error::Error>> {
     let files = Files::of(directory.path());
-    exposure::check_token(config, directory, token.as_ref())?;
     if let Some((token, internal)) = token.zip(config.internal_listener()) {
         host::block_on(cluster::join(&token, &files, &config.tls[&internal.name], log))??;
     }

@@ -9,8 +9,10 @@ use std::io;
 
 use highwater_wire::Uuid;
 
+use crate::config::BrokerConfig;
 use crate::disk::{Disk, LogPath, OpenMode, read_file};
 use crate::ids::BrokerId;
+use crate::outbox::Halt;
 
 /// The data directory format that this version writes. Format 2 is format 1 plus `write-ahead/`, so an upgrade changes
 /// only the number. It locks out older versions, which would open logs without replaying the WAL.
@@ -23,7 +25,7 @@ pub const META_FILE: &str = "highwater.meta";
 const ABANDONED_FILE: &str = "given-up";
 
 /// A file of Apache Kafka's data directories.
-const KAFKA_FILE: &str = "meta.properties";
+pub const KAFKA_FILE: &str = "meta.properties";
 
 /// The maximum size of the file.
 const BYTES_MAX: u64 = 4096;
@@ -111,6 +113,18 @@ impl Identity {
             node_id: BrokerId(node_id.map_err(|_| IdentityError::Damaged("node.id is not a number"))?),
             directory_id: directory_id.map_err(|_| IdentityError::Damaged("directory.id is not a valid id"))?.0,
         })
+    }
+}
+
+/// Checks, without writing, that this version can use a data directory, and that it is new or belongs to `node`. A
+/// driver calls this before it writes files of its own.
+///
+/// # Errors
+/// The halt with which the controller's shard would refuse the directory.
+pub fn check_directory(disk: &mut dyn Disk, node: Option<&BrokerConfig>) -> Result<(), Halt> {
+    match Identity::read(disk)?.zip(node) {
+        Some((identity, node)) => Ok(identity.check(node.node_id, node.cluster_id.as_deref())?),
+        None => Ok(()),
     }
 }
 

@@ -18,7 +18,7 @@ use highwater_core::log::Dirty;
 use highwater_core::outbox::Halt;
 use serde::Serialize;
 
-use crate::data_dir::DataDir;
+use crate::data_dir::{DataDir, DataDirError};
 use crate::disk::{DirectoryDisk, FileIds};
 
 /// Inspect the metadata quorum, change its voters, or recover it.
@@ -117,7 +117,10 @@ fn open(data: &Path) -> Result<(DataDir, DirectoryDisk), CliError> {
     if !data.is_dir() {
         return Err(CliError::NotFound(format!("there is no data directory {}", data.display())));
     }
-    let directory = DataDir::open(data).map_err(|error| CliError::Failed(error.to_string()))?;
+    let directory = DataDir::open(data).map_err(|error| match error {
+        DataDirError::Unusable { halt, .. } => rejected(data, halt),
+        error => CliError::Failed(error.to_string()),
+    })?;
     let files = DirectoryDisk::new(directory.path().to_owned(), FileIds::default());
     Ok((directory, files))
 }

@@ -11,7 +11,7 @@ use std::os::unix::fs::FileExt as _;
 use highwater_core::disk::FileSlice;
 use rustix::io::{Errno, ReadWriteFlags};
 
-use super::{OpenFile, Source};
+use super::{OpenFile, Source, is_unsupported};
 
 /// Maximum read-ahead after a slice.
 const READ_AHEAD_BYTES_MAX: u64 = 8 * 1024 * 1024;
@@ -56,8 +56,8 @@ fn is_byte_cached(file: &File, pos: u64) -> io::Result<bool> {
     match rustix::io::preadv2(file, &mut [IoSliceMut::new(&mut byte)], pos, ReadWriteFlags::NOWAIT) {
         Ok(_) => Ok(true),
         Err(Errno::AGAIN) => Ok(false),
-        // The file system does not support the check, so read directly.
-        Err(Errno::OPNOTSUPP) => Ok(true),
+        // Without the check, the slice is read directly.
+        Err(errno) if is_unsupported(errno) => Ok(true),
         Err(errno) => Err(errno.into()),
     }
 }

@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use highwater_core::disk::LogPath;
 use highwater_core::outbox::Overwrite;
 use highwater_core::wal::BLOCK_BYTES;
+use rustix::io::Errno;
 
-use super::absolute;
 use super::waits::Waiter;
+use super::{absolute, is_unsupported};
 
 const BLOCK: usize = BLOCK_BYTES as usize;
 
@@ -40,7 +41,15 @@ impl Overwriter {
             Some(open) if open.0 == write.path => open,
             other => other.insert((write.path.clone(), open_direct(&absolute(&self.root, &write.path))?)),
         };
-        file.write_all_at(aligned(&mut self.blocks, &write.bytes), write.position)
+        let blocks = aligned(&mut self.blocks, &write.bytes);
+        match file.write_all_at(blocks, write.position) {
+            // Some file systems accept `O_DIRECT` and then reject the write, as do devices with larger blocks.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
+                *file = open_synchronous(&absolute(&self.root, &write.path), 0)?;
+                file.write_all_at(blocks, write.position)
+            }
+            written => written,
+        }
     }
 }
 
@@ -58,15 +67,18 @@ fn aligned<'a>(buffer: &'a mut Vec<u8>, bytes: &[u8]) -> &'a [u8] {
 /// Opens a file so that every write is durable when it returns; without the page cache, where the file system can do
 /// that.
 fn open_direct(path: &Path) -> io::Result<File> {
-    let open = |flags| File::options().write(true).custom_flags(libc::O_DSYNC | flags).open(path);
-    let file = match open(libc::O_DIRECT) {
-        Err(error) if error.kind() == io::ErrorKind::InvalidInput => open(0),
+    let file = match open_synchronous(path, libc::O_DIRECT) {
+        Err(error) if Errno::from_io_error(&error).is_some_and(is_unsupported) => open_synchronous(path, 0),
         opened => opened,
     }?;
     // The zeros that the file was filled with would occupy the page cache, and each write would have to invalidate
     // some.
     let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
     Ok(file)
+}
+
+fn open_synchronous(path: &Path, flags: libc::c_int) -> io::Result<File> {
+    File::options().write(true).custom_flags(libc::O_DSYNC | flags).open(path)
 }
 
 #[cfg(test)]

@@ -8,4 +8,4 @@ pub use highwater_environment::signals::Signals;
 
 pub use self::open_sockets::OpenSockets;
 pub use self::socket::{Handed, Reserved, Socket, listen};
-pub use self::threads::{block_on, start_thread, start_worker};
+pub use self::threads::{EXHAUSTION_REMEDY, block_on, start_thread, start_worker};

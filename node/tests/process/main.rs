@@ -10,6 +10,7 @@ mod cluster;
 mod crash;
 mod descriptors;
 mod encryption;
+mod environment;
 mod formats;
 mod metrics;
 mod own_certificates;

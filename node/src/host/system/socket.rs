@@ -1,7 +1,9 @@
 //! Sockets: the only place that reads, writes and sends files by descriptor.
 
+use std::fs::File;
 use std::io::{self, IoSlice};
 use std::net::{TcpListener as StdListener, TcpStream as StdStream};
+use std::os::unix::fs::FileExt as _;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -14,7 +16,7 @@ use tokio::io::{AsyncRead as _, Interest, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::open_sockets::Listed;
-use crate::disk::{OpenFile, Source};
+use crate::disk::{OpenFile, Source, is_unsupported};
 use crate::host::SendError;
 
 /// A bound listener that is not accepting yet.
@@ -29,6 +31,8 @@ const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// Unacknowledged probes that end the connection.
 const KEEPALIVE_PROBES: u32 = 6;
+/// Bytes that one call copies where `sendfile` is not available.
+const COPY_BYTES_MAX: usize = 64 * 1024;
 
 /// Begins to accept on an address.
 ///
@@ -43,16 +47,16 @@ pub fn listen(reserved: Reserved) -> io::Result<TcpListener> {
 pub struct Socket(Listed<TcpStream>);
 
 impl Socket {
-    /// Takes over a non-blocking socket, and enables `TCP_NODELAY` and keepalive.
+    /// Takes over a non-blocking socket, and enables `TCP_NODELAY` and keepalive where the kernel has them.
     ///
     /// # Errors
-    /// An option cannot be set, or the socket cannot be registered with the runtime.
+    /// The socket cannot be registered with the runtime.
     pub fn new(socket: Handed) -> io::Result<Self> {
-        sockopt::set_tcp_nodelay(&*socket, true)?;
-        sockopt::set_socket_keepalive(&*socket, true)?;
-        sockopt::set_tcp_keepidle(&*socket, KEEPALIVE_IDLE)?;
-        sockopt::set_tcp_keepintvl(&*socket, KEEPALIVE_INTERVAL)?;
-        sockopt::set_tcp_keepcnt(&*socket, KEEPALIVE_PROBES)?;
+        let _ = sockopt::set_tcp_nodelay(&*socket, true);
+        let _ = sockopt::set_socket_keepalive(&*socket, true);
+        let _ = sockopt::set_tcp_keepidle(&*socket, KEEPALIVE_IDLE);
+        let _ = sockopt::set_tcp_keepintvl(&*socket, KEEPALIVE_INTERVAL);
+        let _ = sockopt::set_tcp_keepcnt(&*socket, KEEPALIVE_PROBES);
         socket.try_map(TcpStream::from_std).map(Self)
     }
 
@@ -92,10 +96,7 @@ impl Socket {
     pub fn poll_send_file(&self, cx: &mut Context<'_>, slice: &FileSlice) -> Poll<Result<usize, SendError>> {
         let len = usize::try_from(slice.len).expect("one call's bytes fit");
         let sent = OpenFile::of(&slice.bytes).with_source(slice.pos, len, |source| match source {
-            Source::File(file, len) => self.poll_send(cx, |socket| {
-                let mut pos = slice.pos;
-                Ok(rustix::fs::sendfile(socket, file, Some(&mut pos), len)?)
-            }),
+            Source::File(file, len) => self.poll_send(cx, |socket| send_file(socket, file, slice.pos, len)),
             Source::Memory(bytes) => self.poll_write(cx, &[IoSlice::new(bytes)], false),
         });
         let sent = ready!(sent.map_err(SendError::File)?);
@@ -121,5 +122,17 @@ impl Socket {
                 other => return Poll::Ready(other),
             }
         }
+    }
+}
+
+/// Sends some of the `len` bytes at `pos`, through a buffer if the kernel or the file system lacks `sendfile`.
+fn send_file(socket: &TcpStream, file: &File, pos: u64, len: usize) -> io::Result<usize> {
+    match rustix::fs::sendfile(socket, file, Some(&mut { pos }), len) {
+        Err(errno) if is_unsupported(errno) => {
+            let mut bytes = vec![0; len.min(COPY_BYTES_MAX)];
+            let read = file.read_at(&mut bytes, pos)?;
+            Ok(rustix::net::send(socket, &bytes[..read], SendFlags::NOSIGNAL)?)
+        }
+        sent => Ok(sent?),
     }
 }
