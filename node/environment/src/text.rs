@@ -1,4 +1,4 @@
-//! Reads text files as editors save them: with a byte-order mark, in UTF-16, with CRLF line endings.
+//! Reads text files as editors save them: with a byte-order mark, in UTF-16, with CRLF or CR line endings.
 //!
 //! A file with a byte-order mark is decoded accordingly. Any other file must be UTF-8, since a code page could only be
 //! guessed; the error names the line and the remedy.
@@ -57,10 +57,10 @@ fn decode(bytes: &[u8]) -> Result<String, TextError> {
     }
     let bytes = bytes.strip_prefix(UTF8_MARK).unwrap_or(bytes);
     match std::str::from_utf8(bytes) {
-        Ok(text) => Ok(text.to_owned()),
+        Ok(text) => Ok(with_line_feeds(text)),
         Err(error) => {
-            let before = bytes[..error.valid_up_to()].iter().filter(|byte| **byte == b'\n').count();
-            Err(TextError::OtherEncoding { line: before + 1 })
+            let before = with_line_feeds(&String::from_utf8_lossy(&bytes[..error.valid_up_to()]));
+            Err(TextError::OtherEncoding { line: before.matches('\n').count() + 1 })
         }
     }
 }
@@ -69,7 +69,12 @@ fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextEr
     let (pairs, rest) = bytes.as_chunks::<2>();
     let units: Vec<u16> = pairs.iter().map(|pair| unit(*pair)).collect();
     let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
-    text.ok_or(TextError::BrokenUtf16)
+    text.as_deref().map(with_line_feeds).ok_or(TextError::BrokenUtf16)
+}
+
+/// Ends every line with LF alone. A lone CR ends a line for Java, but not for `str::lines` or TOML.
+fn with_line_feeds(text: &str) -> String {
+    text.replace("\r\n", "\n").replace('\r', "\n")
 }
 
 #[cfg(test)]
@@ -81,9 +86,15 @@ mod tests {
         let units = |text: &str, bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
         let text = "\u{feff}größe = 1\r\n";
         for bytes in [text.as_bytes().to_vec(), units(text, u16::to_le_bytes), units(text, u16::to_be_bytes)] {
-            assert_eq!(decode(&bytes).unwrap(), "größe = 1\r\n");
+            assert_eq!(decode(&bytes).unwrap(), "größe = 1\n");
         }
         assert_eq!(decode(b"plain").unwrap(), "plain");
+    }
+
+    #[test]
+    fn every_kind_of_line_end_becomes_a_line_feed() {
+        assert_eq!(decode(b"# a\rb=1\r\nc=2\n\r").unwrap(), "# a\nb=1\nc=2\n\n");
+        assert!(decode(b"a\rb\r\xF6").unwrap_err().to_string().starts_with("line 3 "));
     }
 
     #[test]
