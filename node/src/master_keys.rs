@@ -25,6 +25,10 @@ pub fn load(source: &KeySource) -> Result<MasterKeys, String> {
     match source {
         KeySource::File(path) => {
             let text = text::read(Path::new(path), BYTES_MAX).map_err(|error| match error {
+                TextError::Io(_) if MasterKeys::parse(path).is_ok() => {
+                    "encryption.master.keys.file must be a path; the key itself belongs in encryption.master.keys"
+                        .into()
+                }
                 TextError::Io(error) => format!("cannot read master keys from {path}: {error}"),
                 TextError::OtherEncoding { .. } | TextError::BrokenUtf16 => {
                     format!("{path} is not UTF-8 or UTF-16 text; encode a key of 32 raw bytes with `base64`")
@@ -81,6 +85,11 @@ mod tests {
             assert_eq!(load(&KeySource::File(file.path().display().to_string())), expected);
         }
         assert_eq!(load(&KeySource::Command(format!("echo {KEY}").into())), expected);
+    }
+
+    #[test]
+    fn a_key_in_the_place_of_its_path_is_not_repeated_in_the_error() {
+        assert!(!load(&KeySource::File(KEY.to_owned())).unwrap_err().contains(KEY));
     }
 
     #[test]

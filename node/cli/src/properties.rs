@@ -6,6 +6,7 @@ use std::ffi::OsString;
 use std::fmt;
 use std::path::Path;
 
+use highwater_base::config::secrets::misplaced_secret;
 use highwater_base::config::{Configs, TlsConfig};
 use highwater_client::Connector;
 use highwater_client_machine::{Address, ClientConfig, Login};
@@ -72,6 +73,12 @@ impl ClientProperties {
     }
 
     fn from_properties(properties: &Configs) -> Result<Self, String> {
+        // Errors quote the values of these keys.
+        for key in ["bootstrap.servers", "ssl.key.location"] {
+            if let Some(reason) = properties.get(key).and_then(|value| misplaced_secret(value)) {
+                return Err(format!("{key} {reason}"));
+            }
+        }
         let tls = TlsConfig::of_client(properties).map_err(|error| error.to_string())?;
         let connector = tls.as_ref().map(Connector::tls).transpose().map_err(|error| error.to_string())?;
         Ok(Self {
@@ -133,6 +140,19 @@ mod tests {
         for same in ["serve --config /", "--config /", "topic create t --config retention.ms", "produce -- --config /"]
         {
             check(same, same);
+        }
+    }
+
+    #[test]
+    fn a_mistake_in_the_file_shows_no_secret() {
+        for text in [
+            "bootstrap.servers=a:1\\\nsasl.password=hunter2",
+            "security.protocol=SSL\\\nssl.key.password=hunter2",
+            "security.protocol=SSL\nssl.key.passwordhunter2",
+            "security.protocol=SSL\nssl.keystore.location=-----BEGIN PRIVATE KEY-----hunter2",
+        ] {
+            let error = ClientProperties::from_properties(&properties::parse(text).into_iter().collect()).unwrap_err();
+            assert!(!error.contains("hunter2"), "{error}");
         }
     }
 

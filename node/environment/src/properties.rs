@@ -4,23 +4,28 @@
 
 /// The keys and values of a file, in its order.
 pub fn parse(text: &str) -> Vec<(String, String)> {
+    parse_numbered(text).into_iter().map(|(_, key, value)| (key, value)).collect()
+}
+
+/// The same, each with the number of the line on which it begins.
+pub fn parse_numbered(text: &str) -> Vec<(usize, String, String)> {
     let mut pairs = Vec::new();
-    let mut lines = text.lines().map(str::trim_start);
-    while let Some(line) = lines.next() {
+    let mut lines = (1..).zip(text.lines().map(str::trim_start));
+    while let Some((number, line)) = lines.next() {
         if line.is_empty() || line.starts_with(['#', '!']) {
             continue;
         }
         let mut whole = line.to_owned();
         while is_continued(&whole) {
             whole.pop();
-            let Some(next) = lines.next() else { break };
+            let Some((_, next)) = lines.next() else { break };
             whole.push_str(next);
         }
         let end = key_end(&whole);
         let (key, rest) = whole.split_at(end);
         let rest = rest.trim_start();
         let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim();
-        pairs.push((unescape(key), unescape(value)));
+        pairs.push((number, unescape(key), unescape(value)));
     }
     pairs
 }

@@ -1,7 +1,10 @@
 //! A broker's configuration file: TOML, or a Kafka broker's `server.properties` as it is.
+//!
+//! An error names a line by its number and never quotes it, because any line may hold a secret.
 
 use std::path::Path;
 
+use highwater_core::config::key_of;
 use highwater_environment::{properties, text};
 
 use super::{LoadError, Pair};
@@ -15,13 +18,23 @@ pub(super) fn pairs(path: &Path) -> Result<Vec<Pair>, LoadError> {
         text::read(path, FILE_BYTES_MAX).map_err(|error| LoadError::Unreadable { path: path.to_owned(), error })?;
     let source = path.display().to_string();
     if is_properties(path, &text) {
-        let pair = |(key, value)| Pair { key, value, source: source.clone() };
-        return Ok(properties::parse(&text).into_iter().map(pair).collect());
+        let pair = |(line, key, value): (usize, String, String)| match is_setting(&key, &value) {
+            true => Ok(Pair { key, value, source: source.clone() }),
+            false => Err(LoadError::NotASetting { path: path.to_owned(), line }),
+        };
+        return properties::parse_numbered(&text).into_iter().map(pair).collect();
     }
-    let table = parse_toml(&text).map_err(|error| LoadError::Malformed { path: path.to_owned(), error })?;
+    let table =
+        parse_toml(&text).map_err(|(line, reason)| LoadError::Malformed { path: path.to_owned(), line, reason })?;
     let mut pairs = Vec::new();
     flatten(path, "", table, &mut pairs)?;
     Ok(pairs)
+}
+
+/// Whether a line of a properties file is meant as a setting. Any text is a key in that format, even a password or a
+/// piece of a private key that has slipped onto a line of its own.
+fn is_setting(key: &str, value: &str) -> bool {
+    key_of(key).is_some() || key.contains('.') && is_key(key) && !value.is_empty()
 }
 
 /// Whether a file is in Kafka's format: its name says so, or it says nothing and the first setting has a value that
@@ -45,9 +58,17 @@ fn bare_text(line: &str) -> Option<&str> {
 
 /// Parses TOML in which one key may be a prefix of another, like Kafka's `max.connections` and
 /// `max.connections.per.ip`. In TOML a dot creates a table, which cannot also have a value; if parsing fails, each
-/// dotted name is treated as one key.
-fn parse_toml(text: &str) -> Result<toml::Table, toml::de::Error> {
-    text.parse().or_else(|_| with_whole_names(text).parse())
+/// dotted name is treated as one key. An error is a line number and a reason.
+fn parse_toml(text: &str) -> Result<toml::Table, (usize, String)> {
+    text.parse().or_else(|_| {
+        let text = with_whole_names(text);
+        text.parse().map_err(|error: toml::de::Error| {
+            let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+            // Of the values, the parser quotes only numbers that are too large.
+            let reason = error.message().replace(|letter: char| letter.is_ascii_digit(), "#");
+            (before.matches('\n').count() + 1, reason)
+        })
+    })
 }
 
 /// Writes each `b = 1` below `[a]` as `"a.b" = 1`, on the same line as before.
@@ -131,6 +152,22 @@ mod tests {
             "log.flush = \"page-cache\"\n[log.flush]\ninterval.ms = 1\n",
             &[("log.flush", "page-cache"), ("log.flush.interval.ms", "1")],
         );
+    }
+
+    #[test]
+    fn a_mistake_is_named_by_its_line_and_shows_no_secret() {
+        for (name, text, line) in [
+            ("a.toml", "ssl.keystore.password = hunter2\n", 1),
+            ("a.toml", "node.id = 1\rdelegation.token.secret.key = \"hunter2\\q\"\r", 2),
+            ("a.toml", "ssl.key.password = 12345678901234567890123\n", 1),
+            ("a.properties", "ssl.keystore.key=-----BEGIN PRIVATE KEY-----\nhunter2\n-----END PRIVATE KEY-----\n", 2),
+            ("a.properties", "# a comment\nssl.key.password=\nhunter2.com\n", 3),
+            ("a.properties", "sasl.jaas.config=a.Module required\n  password=\"hunter2\";\n", 2),
+        ] {
+            let error = read(name, text).unwrap_err();
+            assert!(error.contains(&format!("line {line}")), "{error}");
+            assert!(!error.contains("hunter2") && !error.contains("1234567890"), "{error}");
+        }
     }
 
     #[test]

@@ -34,12 +34,26 @@ pub enum LoadError {
         error: TextError,
     },
     /// The file is not TOML.
-    #[error("the configuration file {} is not valid TOML: {error}", path.display())]
+    #[error("the configuration file {} is not valid TOML: line {line}: {reason}", path.display())]
     Malformed {
         /// The file.
         path: PathBuf,
-        /// Where and why.
-        error: toml::de::Error,
+        /// The line's number.
+        line: usize,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// A line of a properties file does not set a key.
+    #[error(
+        "line {line} of the configuration file {} is not a setting. If it continues the line before, end that line \
+         with a backslash",
+        path.display()
+    )]
+    NotASetting {
+        /// The file.
+        path: PathBuf,
+        /// The line's number.
+        line: usize,
     },
     /// The file gives a key something that is not a value.
     #[error("{key} in the configuration file {} has an unsupported value: a {kind}", path.display())]
@@ -111,7 +125,9 @@ fn unquoted(value: &str) -> &str {
 fn flag_pairs(args: &ServeArgs, protocol: &str) -> Result<Vec<Pair>, LoadError> {
     let mut pairs = Vec::new();
     for set in &args.set {
-        let (key, value) = set.split_once('=').ok_or_else(|| LoadError::NotAPair(set.clone()))?;
+        let (key, value) = set
+            .split_once('=')
+            .ok_or_else(|| LoadError::NotAPair(set.split([' ', ':']).next().unwrap_or_default().to_owned()))?;
         pairs.push(Pair { key: key.trim().to_owned(), value: value.trim().to_owned(), source: "--set".to_owned() });
     }
     if let Some(data) = &args.data {

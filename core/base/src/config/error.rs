@@ -1,10 +1,14 @@
 //! Configuration errors, worded for the person who wrote the configuration.
 
+use highwater_security::HIDDEN;
+
+use super::secrets::{misplaced_secret, shown_name};
+
 /// Why a key and value of a topic, group or broker is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// There is no such key.
-    #[error("unknown key {key}{}", did_you_mean(nearest.as_deref()))]
+    #[error("unknown key {}{}", shown_name(key), did_you_mean(nearest.as_deref()))]
     UnknownKey {
         /// As it was written.
         key: String,
@@ -12,7 +16,7 @@ pub enum Refusal {
         nearest: Option<String>,
     },
     /// The value is invalid for the key.
-    #[error("invalid value {value:?} for {key}: it {reason}")]
+    #[error("{}", invalid_value(key, value, reason))]
     InvalidValue {
         /// Which key.
         key: String,
@@ -46,6 +50,12 @@ impl Refusal {
     pub fn contradiction(first: &str, second: &str, reason: &str) -> Self {
         Self::Contradiction { first: first.to_owned(), second: second.to_owned(), reason: reason.to_owned() }
     }
+}
+
+/// The reason may quote parts of the value, so it is replaced as well.
+fn invalid_value(key: &str, value: &str, reason: &str) -> String {
+    let (value, reason) = misplaced_secret(value).map_or((value, reason), |reason| (HIDDEN, reason));
+    format!("invalid value {value:?} for {key}: it {reason}")
 }
 
 fn did_you_mean(nearest: Option<&str>) -> String {

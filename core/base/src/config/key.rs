@@ -2,6 +2,7 @@
 
 use super::amount::not_a_number;
 use super::error::{Refusal, nearest};
+use super::secrets::misplaced_secret;
 use crate::limits;
 
 /// The largest `int`, as a default.
@@ -184,6 +185,10 @@ impl Key {
     pub fn parse(&self, text: &str) -> Result<Value, String> {
         if text.len() > limits::CONFIG_VALUE_BYTES_MAX {
             return Err(format!("must not be longer than {} bytes", limits::CONFIG_VALUE_BYTES_MAX));
+        }
+        // Other values appear in the log and in responses.
+        if let Some(reason) = misplaced_secret(text).filter(|_| !self.is_sensitive()) {
+            return Err(reason.to_owned());
         }
         let value = self.parse_kind(text.trim())?;
         self.check(&value, text.trim())?;

@@ -7,6 +7,7 @@ pub mod error;
 pub mod key;
 mod protocol;
 pub mod reader;
+pub mod secrets;
 mod tls;
 mod tls_keys;
 
