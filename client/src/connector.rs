@@ -2,18 +2,19 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_base::config::TlsConfig;
 use highwater_client_machine::Address;
-use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, Side};
 use tokio::io::BufReader;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use crate::tls::{self, Current, TlsError};
+use crate::tls::{self, Current, RevocationCheck, Revocations, TlsError};
 
 /// Connect timeout for each address of a host.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,6 +33,7 @@ pub type TlsStream = tokio_rustls::client::TlsStream<BufReader<TcpStream>>;
 pub struct Connector {
     tls: Option<Current<ClientConfig>>,
     falls_back: bool,
+    revocations: Option<Arc<dyn Revocations>>,
 }
 
 /// An open connection.
@@ -71,13 +73,24 @@ impl Connector {
 
     /// A connector that uses the latest value of `tls` for each connection.
     pub fn with(tls: Current<ClientConfig>) -> Self {
-        Self { tls: Some(tls), falls_back: false }
+        Self { tls: Some(tls), falls_back: false, revocations: None }
     }
 
     /// Falls back to plaintext if the peer does not support TLS. An attacker who can reset a connection can force this
     /// downgrade.
     pub fn or_unencrypted(self) -> Self {
         Self { falls_back: true, ..self }
+    }
+
+    /// Makes a [`Link`](crate::Link) close itself once its server is revoked.
+    pub fn with_revocations(self, revocations: Arc<dyn Revocations>) -> Self {
+        Self { revocations: Some(revocations), ..self }
+    }
+
+    /// The revocation check for the server of a connection that has just been opened.
+    pub(crate) fn revocation_check(&self, stream: &Stream) -> Option<RevocationCheck> {
+        let Stream::Tls(stream) = stream else { return None };
+        Some(RevocationCheck::new(self.revocations.clone()?, stream.get_ref().1.peer_certificates()?, Side::Server))
     }
 
     /// Connects. The TLS handshake has no timeout: the caller must set one.

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::connector::{Connector, LinkError, Stream};
 use crate::halves::{self, SendQueue};
+use crate::tls::RevocationCheck;
 
 /// How long to keep reading after a write fails, to receive a TLS alert.
 const ALERT_WAIT: Duration = Duration::from_millis(100);
@@ -31,6 +32,9 @@ const PIECE_BYTES: usize = 256 * 1024;
 
 /// Minimum interval between two [`Event::Progress`].
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+
+/// How often a link checks whether its server was revoked.
+const REVOCATION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The reason given when the peer closes a connection cleanly.
 pub const HUNG_UP: &str = "the broker closed the connection";
@@ -65,8 +69,16 @@ impl Link {
         // The machine keeps few requests in flight, so the queue needs no bound of its own.
         let (frames, outgoing) = mpsc::unbounded_channel();
         let task = tokio::spawn(async move {
-            let ended = async { run(connection, connector.connect(&address).await?, outgoing, &events).await }.await;
-            let event = last_event(ended);
+            let ended = async {
+                let stream = connector.connect(&address).await?;
+                let check = connector.revocation_check(&stream);
+                tokio::select! {
+                    biased;
+                    revoked = wait_for_revocation(check) => Err(revoked),
+                    ended = run(connection, stream, outgoing, &events) => ended,
+                }
+            };
+            let event = last_event(ended.await);
             // The receiver is gone once the session is dropped.
             let _ = events.send((connection, event)).await;
         });
@@ -95,6 +107,14 @@ fn last_event(ended: Result<(), LinkError>) -> Event {
         Ok(()) | Err(LinkError::Network(_)) => Event::Closed(HUNG_UP.to_owned()),
         Err(error @ (LinkError::Tls(_) | LinkError::NoTls | LinkError::OnlyTls)) => Event::Refused(error.to_string()),
     }
+}
+
+async fn wait_for_revocation(check: Option<RevocationCheck>) -> LinkError {
+    let Some(check) = check else { return std::future::pending().await };
+    while !check.is_revoked() {
+        sleep(REVOCATION_INTERVAL).await;
+    }
+    LinkError::Tls("the peer's certificate or node key was revoked".to_owned())
 }
 
 async fn run(

@@ -50,6 +50,11 @@ impl Summary {
         })
     }
 
+    /// The start of validity, formatted for display.
+    pub fn valid_from(&self) -> String {
+        date(self.not_before)
+    }
+
     /// The end of validity, formatted for display.
     pub fn valid_until(&self) -> String {
         date(self.not_after)

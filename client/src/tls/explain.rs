@@ -53,6 +53,7 @@ pub(super) fn explain_certificate(error: &CertificateError) -> String {
         CertificateError::UnknownIssuer => {
             "the peer's certificate is not signed by a trusted CA (ssl.truststore.location)".to_owned()
         }
+        CertificateError::Revoked => "the peer's certificate is revoked by a CRL in the truststore".to_owned(),
         CertificateError::BadSignature => "the peer's certificate has an invalid signature".to_owned(),
         CertificateError::Expired => "the peer's certificate has expired".to_owned(),
         CertificateError::ExpiredContext { not_after, .. } => {

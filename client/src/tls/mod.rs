@@ -4,13 +4,17 @@
 //! * Only TLS 1.2 and 1.3 are supported, with forward secrecy and authenticated ciphers: rustls has nothing else.
 //! * No error contains a password or key material.
 //!
-//! Deliberately absent: session resumption (every connection is verified against the current truststore), certificate
-//! revocation lists (Kafka has no configuration key for them).
+//! Deliberately absent: session resumption (every connection is verified against the current truststore), OCSP, and
+//! downloading CRLs.
 
 mod certificate;
+mod ec_key;
 mod explain;
+mod jks;
+mod revocation;
 mod store;
 mod trust;
+mod verifier;
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -25,8 +29,10 @@ use rustls::{CipherSuite, ClientConfig, ServerConfig, SupportedCipherSuite, Supp
 
 pub use self::certificate::Summary;
 pub use self::explain::{error_in, explain};
+pub use self::revocation::{RevocationCheck, Revocations, VerifiedPeer};
 pub use self::store::{Contents, StoreError, certified_key};
-use self::trust::Trust;
+pub use self::trust::Trust;
+pub use self::verifier::{TrustPolicy, Verifier};
 
 /// Why the `ssl.*` keys do not give a valid configuration.
 #[derive(Debug, thiserror::Error)]
@@ -129,8 +135,7 @@ pub fn server_config(
 /// # Errors
 /// The truststore is invalid.
 pub fn server_verifier(config: &TlsConfig) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
-    let trust = config.truststore.as_ref().map_or_else(Trust::of_system, Trust::of_store)?;
-    Ok(Arc::new(trust.servers(config.checks_names)))
+    Ok(Verifier::new(Arc::new(Trust::of(config)?)))
 }
 
 /// The client certificate verifier for `config`.
@@ -138,12 +143,28 @@ pub fn server_verifier(config: &TlsConfig) -> Result<Arc<dyn ServerCertVerifier>
 /// # Errors
 /// The truststore is missing or invalid.
 pub fn client_verifier(config: &TlsConfig) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
-    if config.client_auth == ClientAuth::None {
-        return Ok(Arc::new(rustls::server::NoClientAuth));
+    Ok(client_verifier_with(client_trust(config)?))
+}
+
+/// The verifier for the result of [`client_trust`].
+pub fn client_verifier_with(trust: Option<Arc<Trust>>) -> Arc<dyn ClientCertVerifier> {
+    match trust {
+        Some(trust) => Verifier::new(trust),
+        None => Arc::new(rustls::server::NoClientAuth),
     }
-    // Java would fall back to the public CAs, which issue certificates to anyone.
-    let trust = Trust::of_store(config.truststore.as_ref().ok_or(TlsError::NoTruststore)?)?;
-    Ok(Arc::new(trust.clients(config.client_auth == ClientAuth::Required)))
+}
+
+/// The policy for client certificates; `None` if `config` requests none.
+///
+/// # Errors
+/// The truststore is missing or invalid.
+pub fn client_trust(config: &TlsConfig) -> Result<Option<Arc<Trust>>, TlsError> {
+    match (config.client_auth, &config.truststore) {
+        (ClientAuth::None, _) => Ok(None),
+        // Java would fall back to the public CAs, which issue certificates to anyone.
+        (_, None) => Err(TlsError::NoTruststore),
+        (_, Some(_)) => Ok(Some(Arc::new(Trust::of(config)?))),
+    }
 }
 
 /// The cryptography provider: `ring`.

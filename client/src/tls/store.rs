@@ -1,24 +1,26 @@
-//! Keystores and truststores in PEM or PKCS#12. The format is detected from the contents.
+//! Keystores and truststores in PEM, PKCS#12 or JKS. The format is detected from the contents.
 
 use std::fs::File;
 use std::io::{self, Read as _};
+use std::sync::Arc;
 
 use highwater_base::config::{Keystore, Store};
 use highwater_security::Secret;
 use p12_keystore::Pkcs12Archive;
+use pem::Pem;
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer};
-use rustls::sign::CertifiedKey;
+use rustls::sign::{CertifiedKey, SigningKey};
 
-use super::TlsError;
 use super::certificate::Summary;
+use super::jks::{self, Jks};
+use super::{TlsError, ec_key};
 
 /// Maximum size of a store. A system CA bundle is about a quarter of a megabyte.
 const STORE_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
 const PEM_BEGIN: &[u8] = b"-----BEGIN ";
-/// Magic numbers of Java's legacy formats, JKS and JCEKS.
-const JAVA_MARKS: [[u8; 4]; 2] = [[0xFE, 0xED, 0xFE, 0xED], [0xCE; 4]];
+const JCEKS_MAGIC: [u8; 4] = [0xCE; 4];
 const DER_SEQUENCE: u8 = 0x30;
 
 /// What is wrong with a store, as the end of a sentence that begins with its name.
@@ -27,19 +29,19 @@ pub enum StoreError {
     /// The file cannot be read, or is too large.
     #[error("cannot be read: {0}")]
     Io(#[from] io::Error),
-    /// It is in Java's old format.
+    /// It is in Java's JCEKS format.
     #[error(
-        "is in the unsupported JKS format; convert it: keytool -importkeystore -srckeystore {0} -destkeystore \
+        "is in the unsupported JCEKS format; convert it: keytool -importkeystore -srckeystore {0} -destkeystore \
          {0}.p12 -deststoretype PKCS12"
     )]
     Jks(String),
     /// The format is unknown.
-    #[error("is neither PEM nor PKCS12")]
+    #[error("is neither PEM nor PKCS12 nor JKS")]
     Unknown,
     /// A PEM block is unterminated or is not base64.
     #[error("has a truncated or corrupt PEM block")]
     BrokenPem,
-    /// The MAC check of a PKCS#12 file fails.
+    /// The integrity check of a PKCS#12 or JKS file fails.
     #[error("cannot be opened with the configured password (ssl.keystore.password, ssl.truststore.password)")]
     WrongStorePassword,
     /// The file starts as PKCS#12 but is malformed.
@@ -83,6 +85,20 @@ pub struct Contents {
     pub keys: Vec<PrivateKeyDer<'static>>,
 }
 
+/// What a truststore holds. Its private keys are ignored.
+pub(super) struct Trusted {
+    pub certificates: Vec<CertificateDer<'static>>,
+    /// Certificate revocation lists, in DER.
+    pub crls: Vec<Vec<u8>>,
+}
+
+/// A store in its own format.
+enum Parsed {
+    Pem(Vec<Pem>),
+    Pkcs12(Contents),
+    Jks(Jks),
+}
+
 /// The first key of a keystore, with its certificate and those of its issuers.
 ///
 /// # Errors
@@ -105,7 +121,7 @@ impl Contents {
     /// # Errors
     /// It is damaged.
     pub fn of_pem(pem: &[u8]) -> Result<Self, StoreError> {
-        parse_pem(pem, None)
+        Self::of_blocks(&parse_pem(pem)?, None)
     }
 
     /// The first key, with its certificate in front of the others.
@@ -114,7 +130,7 @@ impl Contents {
     /// One of them is missing or cannot be used, or they do not belong together.
     pub fn certified_key(self) -> Result<CertifiedKey, StoreError> {
         let key = self.keys.first().ok_or(StoreError::NoKey)?;
-        let key = rustls::crypto::ring::sign::any_supported_type(key).map_err(|_| StoreError::UnusableKey)?;
+        let key = signing_key(key, &self.certificates).ok_or(StoreError::UnusableKey)?;
         let public_key = key.public_key().ok_or(StoreError::UnusableKey)?;
         let mut chain = self.certificates;
         let is_own = |it: &CertificateDer<'_>| Summary::of(it).is_some_and(|it| it.public_key == *public_key);
@@ -124,13 +140,78 @@ impl Contents {
         Ok(CertifiedKey::new(chain, key))
     }
 
-    pub(super) fn read(store: &Store, key_password: Option<&Secret>) -> Result<Self, TlsError> {
-        let contents = match store {
-            Store::File { path, password } => read_file(path, password.as_ref(), key_password),
-            // Environment variables often contain a literal `\n` in place of a newline.
-            Store::Inline { pem, .. } => parse_pem(pem.expose().replace("\\n", "\n").as_bytes(), key_password),
-        };
+    fn read(store: &Store, key_password: Option<&Secret>) -> Result<Self, TlsError> {
+        let contents = Parsed::read(store).and_then(|parsed| match parsed {
+            Parsed::Pem(blocks) => Self::of_blocks(&blocks, key_password),
+            Parsed::Pkcs12(contents) => Ok(contents),
+            Parsed::Jks(jks) => Self::of_jks(jks, key_password.or(password_of(store))),
+        });
         contents.map_err(|error| error.of(store))
+    }
+
+    fn of_blocks(blocks: &[Pem], key_password: Option<&Secret>) -> Result<Self, StoreError> {
+        let mut contents = Self::default();
+        for block in blocks {
+            if block.headers().get("DEK-Info").is_some() {
+                return Err(StoreError::OldEncryption);
+            }
+            let der = block.contents().to_vec();
+            match block.tag() {
+                "CERTIFICATE" => contents.certificates.push(der.into()),
+                "PRIVATE KEY" => contents.keys.push(PrivatePkcs8KeyDer::from(der).into()),
+                "RSA PRIVATE KEY" => contents.keys.push(PrivatePkcs1KeyDer::from(der).into()),
+                "EC PRIVATE KEY" => contents.keys.push(PrivateSec1KeyDer::from(der).into()),
+                "ENCRYPTED PRIVATE KEY" => contents.keys.push(decrypt(&der, key_password)?),
+                _ => {}
+            }
+        }
+        Ok(contents)
+    }
+
+    fn of_jks(jks: Jks, key_password: Option<&Secret>) -> Result<Self, StoreError> {
+        let entry = jks.keys.into_iter().next().ok_or(StoreError::NoKey)?;
+        let key = entry.decrypt(key_password.ok_or(StoreError::NoKeyPassword)?)?;
+        Ok(Self { certificates: entry.chain, keys: vec![key.into()] })
+    }
+}
+
+impl Trusted {
+    pub fn read(store: &Store) -> Result<Self, TlsError> {
+        Ok(match Parsed::read(store).map_err(|error| error.of(store))? {
+            Parsed::Pem(blocks) => {
+                let tagged = |tag| blocks.iter().filter(move |it| it.tag() == tag).map(|it| it.contents().to_vec());
+                Self {
+                    certificates: tagged("CERTIFICATE").map(Into::into).collect(),
+                    crls: tagged("X509 CRL").collect(),
+                }
+            }
+            Parsed::Pkcs12(contents) => Self { certificates: contents.certificates, crls: Vec::new() },
+            Parsed::Jks(Jks { mut trusted, keys }) => {
+                // Java trusts the certificate of a key entry, but not its issuers.
+                trusted.extend(keys.into_iter().filter_map(|entry| entry.chain.into_iter().next()));
+                Self { certificates: trusted, crls: Vec::new() }
+            }
+        })
+    }
+}
+
+impl Parsed {
+    fn read(store: &Store) -> Result<Self, StoreError> {
+        let (path, password) = match store {
+            Store::File { path, password } => (path, password.as_ref()),
+            // Environment variables often contain a literal `\n` in place of a newline.
+            Store::Inline { pem, .. } => return parse_pem(pem.expose().replace("\\n", "\n").as_bytes()).map(Self::Pem),
+        };
+        let bytes = read_file(path)?;
+        if bytes.starts_with(&jks::MAGIC) {
+            Jks::parse(&bytes, password).map(Self::Jks)
+        } else if bytes.starts_with(&JCEKS_MAGIC) {
+            Err(StoreError::Jks(path.clone()))
+        } else if pem_blocks(&bytes) == 0 && bytes.first() == Some(&DER_SEQUENCE) {
+            parse_pkcs12(&bytes, password.map_or("", Secret::expose)).map(Self::Pkcs12)
+        } else {
+            parse_pem(&bytes).map(Self::Pem)
+        }
     }
 }
 
@@ -140,48 +221,38 @@ impl StoreError {
     }
 }
 
-fn read_file(path: &str, password: Option<&Secret>, key_password: Option<&Secret>) -> Result<Contents, StoreError> {
+fn signing_key(key: &PrivateKeyDer<'_>, certificates: &[CertificateDer<'_>]) -> Option<Arc<dyn SigningKey>> {
+    let load = |key: &PrivateKeyDer<'_>| rustls::crypto::ring::sign::any_supported_type(key).ok();
+    load(key).or_else(|| certificates.iter().find_map(|certificate| load(&ec_key::with_point_of(key, certificate)?)))
+}
+
+fn password_of(store: &Store) -> Option<&Secret> {
+    match store {
+        Store::File { password, .. } => password.as_ref(),
+        Store::Inline { .. } => None,
+    }
+}
+
+fn read_file(path: &str) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(STORE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > STORE_BYTES_MAX {
-        return Err(io::Error::other(format!("the file is larger than {STORE_BYTES_MAX} bytes")).into());
+        return Err(io::Error::other(format!("the file is larger than {STORE_BYTES_MAX} bytes")));
     }
-    if JAVA_MARKS.iter().any(|mark| bytes.starts_with(mark)) {
-        return Err(StoreError::Jks(path.to_owned()));
-    }
-    if pem_blocks(&bytes) == 0 && bytes.first() == Some(&DER_SEQUENCE) {
-        return parse_pkcs12(&bytes, password.map_or("", Secret::expose));
-    }
-    parse_pem(&bytes, key_password)
+    Ok(bytes)
 }
 
 fn pem_blocks(bytes: &[u8]) -> usize {
     bytes.windows(PEM_BEGIN.len()).filter(|window| *window == PEM_BEGIN).count()
 }
 
-fn parse_pem(bytes: &[u8], key_password: Option<&Secret>) -> Result<Contents, StoreError> {
+fn parse_pem(bytes: &[u8]) -> Result<Vec<Pem>, StoreError> {
     let begun = pem_blocks(bytes);
     if begun == 0 {
         return Err(StoreError::Unknown);
     }
     // The library skips an unterminated block, and its errors quote the input, which may be a key.
-    let blocks = pem::parse_many(bytes).ok().filter(|blocks| blocks.len() == begun).ok_or(StoreError::BrokenPem)?;
-    let mut contents = Contents::default();
-    for block in blocks {
-        if block.headers().get("DEK-Info").is_some() {
-            return Err(StoreError::OldEncryption);
-        }
-        let der = block.contents().to_vec();
-        match block.tag() {
-            "CERTIFICATE" => contents.certificates.push(der.into()),
-            "PRIVATE KEY" => contents.keys.push(PrivatePkcs8KeyDer::from(der).into()),
-            "RSA PRIVATE KEY" => contents.keys.push(PrivatePkcs1KeyDer::from(der).into()),
-            "EC PRIVATE KEY" => contents.keys.push(PrivateSec1KeyDer::from(der).into()),
-            "ENCRYPTED PRIVATE KEY" => contents.keys.push(decrypt(&der, key_password)?),
-            _ => {}
-        }
-    }
-    Ok(contents)
+    pem::parse_many(bytes).ok().filter(|blocks| blocks.len() == begun).ok_or(StoreError::BrokenPem)
 }
 
 fn decrypt(der: &[u8], password: Option<&Secret>) -> Result<PrivateKeyDer<'static>, StoreError> {
@@ -203,4 +274,50 @@ fn parse_pkcs12(bytes: &[u8], password: &str) -> Result<Contents, StoreError> {
         certificates: archive.certs.iter().map(|bag| bag.cert.as_der().to_vec().into()).collect(),
         keys: archive.keys.iter().map(|bag| PrivatePkcs8KeyDer::from(bag.key.as_der().to_vec()).into()).collect(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn store(name: &str, password: Option<&str>) -> Store {
+        let path = format!("{}/tests/keytool/{name}", env!("CARGO_MANIFEST_DIR"));
+        Store::File { path, password: password.map(Secret::from) }
+    }
+
+    fn subjects(certificates: &[CertificateDer<'_>]) -> Vec<String> {
+        certificates.iter().map(|der| Summary::of(der).unwrap().subject).collect()
+    }
+
+    fn open(name: &str, password: &str, key_password: Option<&str>) -> Result<Vec<String>, String> {
+        let key_password = key_password.map(Secret::from);
+        let keystore = Keystore { chain: store(name, Some(password)), key: None, key_password };
+        certified_key(&keystore).map(|key| subjects(&key.cert)).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn the_ec_keys_of_keytool_load_from_pkcs12_and_jks() {
+        assert_eq!(open("p384.p12", "secret12", None).unwrap(), ["CN=p384"]);
+        assert_eq!(open("p256.jks", "secret12", Some("other123")).unwrap(), ["CN=p256"]);
+        assert!(open("p256.jks", "secret12", None).unwrap_err().ends_with("decrypted with ssl.key.password"));
+        assert!(open("p256.jks", "wrong", Some("other123")).unwrap_err().contains("with the configured password"));
+    }
+
+    #[test]
+    fn a_jks_truststore_needs_no_password() {
+        let trusted = Trusted::read(&store("p256.jks", None)).unwrap();
+        assert_eq!(subjects(&trusted.certificates), ["CN=p384", "CN=p256"]);
+    }
+
+    #[test]
+    fn a_damaged_jks_file_is_rejected_without_a_panic() {
+        let (whole, password) = (read_file(store("p256.jks", None).name()).unwrap(), Secret::from("secret12"));
+        for at in 0..whole.len() {
+            assert!(Jks::parse(&whole[..at], None).is_err());
+            let mut flipped = whole.clone();
+            flipped[at] ^= 0x80;
+            assert!(Jks::parse(&flipped, Some(&password)).is_err());
+            let _ = Jks::parse(&flipped, None).and_then(|jks| Contents::of_jks(jks, Some(&password)));
+        }
+    }
 }
