@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use highwater_client::tls::{self, Summary};
+use highwater_client::tls::{self, RevocationCheck, Summary};
+use rustls::Side;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 
@@ -16,7 +17,7 @@ use super::stream::{Stream, TlsStream};
 use super::wire::Wire;
 use crate::host::Socket;
 use crate::tls::ListenerTls;
-use crate::tls::cluster::{JoinHandler, NodeChain, Peer};
+use crate::tls::cluster::{JoinHandler, Peer};
 
 /// Encrypted bytes that may wait for the socket: as many as one file read returns.
 const UNSENT_BYTES_MAX: usize = 256 * 1024;
@@ -49,8 +50,8 @@ pub struct Established {
     pub first: BytesMut,
     /// The subject of the peer's verified certificate.
     pub certificate: Option<String>,
-    /// The peer's certificate chain, if it authenticated with a node key.
-    pub node_chain: Option<NodeChain>,
+    /// Present if the peer has presented a certificate.
+    pub revocation: Option<RevocationCheck>,
 }
 
 /// Why a handshake failed.
@@ -73,7 +74,7 @@ pub enum HandshakeError {
 impl Established {
     /// A connection without TLS, of which `first` was read already.
     pub fn plain(socket: Socket, first: BytesMut) -> Self {
-        Self { stream: Stream::Plain(socket), first, certificate: None, node_chain: None }
+        Self { stream: Stream::Plain(socket), first, certificate: None, revocation: None }
     }
 }
 
@@ -99,13 +100,15 @@ pub async fn accept_tls(socket: Socket, listener: &ListenerTls) -> Result<Handsh
 /// A node that authenticates with its node key has no principal, so the core is given no certificate.
 fn identify(stream: Box<TlsStream>, listener: &ListenerTls) -> Result<HandshakeOutcome, HandshakeError> {
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-    let (certificate, node_chain) = match listener
+    let revocation =
+        (!chain.is_empty()).then(|| RevocationCheck::new(Arc::clone(&listener.revocations), chain, Side::Client));
+    let certificate = match listener
         .join_handler
         .as_ref()
         .map(|join_handler| (join_handler, join_handler.verifier.identify(chain)))
     {
-        None => (subject(&stream)?, None),
-        Some((_, Some(Peer::Node(node_chain)))) => (None, Some(node_chain)),
+        None => subject(&stream)?,
+        Some((_, Some(Peer::Node))) => None,
         Some((join_handler, Some(Peer::Applicant(public_key)))) => {
             return Ok(HandshakeOutcome::Applicant { stream, public_key, join_handler: Arc::clone(join_handler) });
         }
@@ -117,7 +120,7 @@ fn identify(stream: Box<TlsStream>, listener: &ListenerTls) -> Result<HandshakeO
         stream: Stream::Tls(stream),
         first: BytesMut::new(),
         certificate,
-        node_chain,
+        revocation,
     }))
 }
 

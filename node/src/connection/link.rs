@@ -4,12 +4,12 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::task::Waker;
 
+use highwater_client::tls::RevocationCheck;
 use highwater_core::outbox::{CloseReason, Flow, Reply};
 use tokio::time::Instant;
 
 use super::backlog::Backlog;
 use super::writer::Writer;
-use crate::tls::cluster::NodeChain;
 
 /// One connection, as its shard's loop sees it.
 #[derive(Debug)]
@@ -24,8 +24,8 @@ pub struct Link {
     /// When the large frame in progress reserved its memory.
     pub(super) large_frame_since: Cell<Option<Instant>>,
     task: RefCell<Option<Waker>>,
-    /// The certificate chain of a peer that authenticated with a node key.
-    node_chain: Option<NodeChain>,
+    /// Present if the peer has presented a certificate.
+    revocation: Option<RevocationCheck>,
 }
 
 /// Why the broker closes a connection.
@@ -40,14 +40,14 @@ pub enum Closing {
     /// Other connections are waiting for the memory that its unfinished request holds.
     #[error("a large request is arriving too slowly while other requests wait for memory")]
     Slow,
-    /// The peer's node key was removed from the roster.
-    #[error("the node was unregistered")]
+    /// The peer's node key was removed from the roster, or the truststore has revoked its certificate.
+    #[error("the peer's certificate or node key was revoked")]
     Revoked,
 }
 
 impl Link {
     /// A connection on which nothing has happened yet.
-    pub fn new(is_authenticated: bool, node_chain: Option<NodeChain>, backlog: Rc<Backlog>) -> Self {
+    pub fn new(is_authenticated: bool, revocation: Option<RevocationCheck>, backlog: Rc<Backlog>) -> Self {
         Self {
             writer: RefCell::new(Writer::new(backlog)),
             paused: Cell::new(false),
@@ -56,7 +56,7 @@ impl Link {
             active_at: Cell::new(Instant::now()),
             large_frame_since: Cell::new(None),
             task: RefCell::new(None),
-            node_chain,
+            revocation,
         }
     }
 
@@ -93,9 +93,9 @@ impl Link {
         }
     }
 
-    /// Closes the connection if the peer's node key was revoked.
+    /// Closes the connection if the peer was revoked.
     pub fn close_if_revoked(&self) {
-        if self.node_chain.as_ref().is_some_and(|node_chain| !node_chain.is_valid()) {
+        if self.revocation.as_ref().is_some_and(RevocationCheck::is_revoked) {
             self.close_now(Closing::Revoked);
         }
     }

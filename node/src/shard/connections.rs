@@ -123,9 +123,9 @@ impl Connections {
         }
     }
 
-    fn serve(&self, arrival: Arrival, Established { stream, first, certificate, node_chain }: Established) {
+    fn serve(&self, arrival: Arrival, Established { stream, first, certificate, revocation }: Established) {
         let Arrival { id, listener, peer, permit, log } = arrival;
-        let link = Rc::new(Link::new(!self.config.has_sasl[listener], node_chain, Rc::clone(&self.backlog)));
+        let link = Rc::new(Link::new(!self.config.has_sasl[listener], revocation, Rc::clone(&self.backlog)));
         self.open.links.borrow_mut().insert(id, Rc::clone(&link));
         self.frames.push(id, ConnectionInput::Opened { listener, peer, certificate });
         let connection = Connection {

@@ -2,10 +2,12 @@
 //!
 //! Invariants:
 //! * A connection keeps the certificates that it was opened with. New certificates apply to new connections.
-//! * A listener never replaces working certificates with ones that fail to load.
+//! * A listener never replaces working certificates with ones that fail to load, or that its peers would reject.
+//! * The open connections of a revoked peer are closed, in both directions.
 //! * On an inter-node `SSL` listener, both sides present a certificate.
 
 pub mod cluster;
+mod fitness;
 mod source;
 mod watch;
 
@@ -14,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client::Connector;
-use highwater_client::tls::{Current, TlsError};
+use highwater_client::tls::{Current, Revocations, TlsError};
 use highwater_core::client::Address;
 use highwater_core::config::{BrokerConfig, Listener};
 use highwater_core::metadata::Roster;
@@ -38,6 +40,8 @@ pub struct Tls {
 pub struct ListenerTls {
     /// The configuration for new connections.
     pub config: Current<ServerConfig>,
+    /// What closes the open connections of revoked peers.
+    pub revocations: Arc<dyn Revocations>,
     /// How long its handshake may take.
     pub handshake_timeout: Duration,
     /// Whether plaintext connections are accepted too, while a cluster migrates to TLS.
@@ -114,20 +118,22 @@ impl Tls {
         watch: &mut Watch,
     ) -> Result<ListenerTls, LoadError> {
         let internal = broker.internal_listener().filter(|listener| listener.name == name);
-        let (config, client, join_handler) = match internal.filter(|_| broker.has_own_certificates()) {
+        let (config, revocations, client, join_handler) = match internal.filter(|_| broker.has_own_certificates()) {
             Some(listener) => {
                 Authority::maybe_create(files)?;
                 let verifier = NodeVerifier::open(files, broker.node_id)?;
                 let server = Current::new(verifier.server_config(&broker.tls[name])?);
                 let client = Connector::with(Current::new(verifier.client_config(&broker.tls[name])?));
+                let revocations = Arc::clone(&verifier) as Arc<dyn Revocations>;
+                let client = client.with_revocations(Arc::clone(&revocations));
                 watch.keep_roster(Arc::clone(&verifier), files.clone());
                 let join_handler =
                     JoinHandler::new(verifier, broker.node_id, files.clone(), from_here(listener), client.clone());
-                (server, Some(client), Some(Arc::new(join_handler)))
+                (server, revocations, Some(client), Some(Arc::new(join_handler)))
             }
             None => {
                 let source = Source::open(broker, name, files, watch.log())?;
-                let opened = (source.server(), source.connector(), None);
+                let opened = (source.server(), source.revocations(), source.connector(), None);
                 watch.keep(source);
                 opened
             }
@@ -136,7 +142,8 @@ impl Tls {
         if let Some(client) = client {
             self.connector = if takes_plaintext { client.or_unencrypted() } else { client };
         }
-        Ok(ListenerTls { config, handshake_timeout: broker.tls[name].handshake_timeout, takes_plaintext, join_handler })
+        let handshake_timeout = broker.tls[name].handshake_timeout;
+        Ok(ListenerTls { config, revocations, handshake_timeout, takes_plaintext, join_handler })
     }
 }
 

@@ -3,17 +3,20 @@
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use highwater_client::Connector;
-use highwater_client::tls::{self, Current, Summary};
+use highwater_client::tls::{self, Current, Revocations, Summary, Trust, VerifiedPeer, Verifier};
 use highwater_core::config::{BrokerConfig, ClientAuth, Keystore, TlsConfig};
-use rustls::pki_types::{ServerName, UnixTime};
-use rustls::{ClientConfig, ServerConfig};
+use rustls::pki_types::ServerName;
+use rustls::sign::CertifiedKey;
+use rustls::{ClientConfig, ServerConfig, Side};
 use slog::{Logger, error, info, warn};
 
 use super::LoadError;
 use super::cluster::{Authority, Files};
+use super::fitness::{Requirements, now};
 
 /// Expiry warnings start in the last tenth of a certificate's lifetime, but at most this many seconds before its end.
 const WARNING_SECONDS_MAX: i64 = 14 * 24 * 3600;
@@ -28,7 +31,11 @@ pub(super) struct Source {
     spec: TlsSpec,
     server: Current<ServerConfig>,
     client: Option<Current<ClientConfig>>,
+    trusts: Arc<CurrentTrusts>,
+    own: CertifiedKey,
     shown: Summary,
+    /// When the certificate in the keystore becomes valid, if it is not in use for that reason.
+    valid_at: Option<i64>,
     /// The files as they were before they were last read.
     read: Vec<Option<Stamp>>,
     /// The files as they were at the last look.
@@ -45,6 +52,7 @@ struct TlsSpec {
     config: TlsConfig,
     origin: Origin,
     is_internal: bool,
+    advertised_host: String,
 }
 
 /// Where a listener's certificate comes from.
@@ -54,11 +62,19 @@ enum Origin {
     Authority { files: Files, subject: String, hosts: Vec<String> },
 }
 
-struct Loaded {
-    server: ServerConfig,
-    client: Option<ClientConfig>,
-    shown: Summary,
+/// The policies for a listener's peers.
+#[derive(Debug)]
+struct Trusts {
+    /// Counts the reloads.
+    version: u64,
+    /// `None` if no client certificates are requested.
+    clients: Option<Arc<Trust>>,
+    /// For connections to other nodes, if this is the inter-node listener.
+    servers: Option<Arc<Trust>>,
 }
+
+#[derive(Debug)]
+struct CurrentTrusts(Current<Trusts>);
 
 /// What changes when a file is written, or another takes its place: its inode, its length, and the time of its last
 /// change.
@@ -68,12 +84,16 @@ impl Source {
     pub fn open(broker: &BrokerConfig, name: &str, files: &Files, log: &Logger) -> Result<Self, LoadError> {
         let spec = TlsSpec::new(broker, name, files)?;
         let read = spec.stamps();
-        let Loaded { server, client, shown } = spec.load()?;
+        let (own, trusts) = (spec.load_key()?, spec.load_trusts(0)?);
+        let (server, client) = spec.configs(&own, &trusts)?;
         Ok(Self {
             spec,
             server: Current::new(server),
             client: client.map(Current::new),
-            shown,
+            trusts: Arc::new(CurrentTrusts(Current::new(trusts))),
+            shown: summary(&own),
+            own,
+            valid_at: None,
             seen: read.clone(),
             read,
             warned_at: None,
@@ -89,7 +109,12 @@ impl Source {
 
     /// The connector for other nodes, if this is the inter-node listener.
     pub fn connector(&self) -> Option<Connector> {
-        self.client.clone().map(Connector::with)
+        self.client.clone().map(|client| Connector::with(client).with_revocations(self.revocations()))
+    }
+
+    /// What closes the open connections of revoked peers.
+    pub fn revocations(&self) -> Arc<dyn Revocations> {
+        Arc::clone(&self.trusts) as _
     }
 
     /// Reloads files that have changed and were stable since the previous poll: a half-written file may load without
@@ -98,6 +123,8 @@ impl Source {
         let stamps = self.spec.stamps();
         if stamps == self.seen && stamps != self.read {
             self.read.clone_from(&stamps);
+            self.reload();
+        } else if stamps == self.read && self.valid_at.is_some_and(|at| at <= now()) {
             self.reload();
         }
         self.seen = stamps;
@@ -117,38 +144,83 @@ impl Source {
         }
     }
 
+    /// The truststore is applied even if the keystore is not, so that a pending renewal delays no revocation.
     fn reload(&mut self) {
         const KEPT: &str = "cannot use the new certificates; keeping the old ones";
-        let Loaded { server, client, shown } = match self.spec.load() {
-            Ok(loaded) => loaded,
+        self.valid_at = None;
+        let trusts = match self.spec.load_trusts(self.trusts.version() + 1) {
+            Ok(trusts) => trusts,
             Err(reason) => return error!(self.log, "{}", KEPT; "reason" => %reason),
         };
-        if shown.not_after < now() && self.shown.not_after >= now() {
-            return error!(self.log, "{}", KEPT;
-                "reason" => format!("the new certificate expired on {}", shown.valid_until()));
-        }
+        let renewed = self.renewed_key(&trusts);
+        let (server, client) = match self.spec.configs(renewed.as_ref().unwrap_or(&self.own), &trusts) {
+            Ok(configs) => configs,
+            Err(reason) => return error!(self.log, "{}", KEPT; "reason" => %reason),
+        };
         self.server.replace(server);
         if let Some((current, client)) = self.client.as_ref().zip(client) {
             current.replace(client);
         }
+        self.trusts.0.replace(trusts);
+        match renewed {
+            Ok(own) => (self.shown, self.own, self.warned_at) = (summary(&own), own, None),
+            Err(reason) => return error!(self.log, "{}", KEPT; "reason" => reason),
+        }
+        let shown = &self.shown;
         info!(self.log, "new certificates are in use"; "subject" => &shown.subject, "until" => shown.valid_until());
-        (self.shown, self.warned_at) = (shown, None);
+    }
+
+    /// The key to present from now on, or the reason to keep the old one.
+    fn renewed_key(&mut self, trusts: &Trusts) -> Result<CertifiedKey, String> {
+        let new = self.spec.load_key().map_err(|error| error.to_string())?;
+        let requirements = Requirements {
+            host: &self.spec.advertised_host,
+            as_server: trusts.servers.as_deref(),
+            as_client: trusts.clients.as_deref().filter(|_| self.spec.is_internal),
+        };
+        let Some(unfit) = requirements.regression(&self.own.cert, &new.cert) else { return Ok(new) };
+        self.valid_at = Some(summary(&new).not_before).filter(|at| *at >= now());
+        Err(format!("the new certificate {unfit}"))
     }
 
     fn maybe_warn(&mut self) {
         let Summary { subject, not_before, not_after, .. } = &self.shown;
         let left = not_after - now();
         let is_near = left < WARNING_SECONDS_MAX.min((not_after - not_before) / 10);
-        if !is_near || self.warned_at.is_some_and(|at| at.elapsed() < WARNING_INTERVAL) {
+        let is_early = *not_before > now();
+        if !(is_near || is_early) || self.warned_at.is_some_and(|at| at.elapsed() < WARNING_INTERVAL) {
             return;
         }
         self.warned_at = Some(Instant::now());
         let until = self.shown.valid_until();
-        if left < 0 {
+        if is_early {
+            let from = self.shown.valid_from();
+            error!(self.log, "the listener's certificate is not valid yet"; "subject" => subject, "from" => from);
+        } else if left < 0 {
             error!(self.log, "the listener's certificate has expired"; "subject" => subject, "until" => until);
         } else {
             warn!(self.log, "the listener's certificate expires soon"; "subject" => subject, "until" => until);
         }
+    }
+}
+
+impl Revocations for CurrentTrusts {
+    fn version(&self) -> u64 {
+        self.0.read().version
+    }
+
+    /// A client is revoked only by a CRL: it may not reload its certificate before the old CA is removed. A node does.
+    fn is_revoked(&self, peer: &VerifiedPeer) -> bool {
+        let trusts = self.0.read();
+        let trust = match peer.side {
+            Side::Client => &trusts.clients,
+            Side::Server => &trusts.servers,
+        };
+        let is_node = trusts.servers.is_some();
+        trust.as_ref().is_some_and(|trust| match is_node {
+            true => trust.verify_chain(&peer.chain, peer.side, peer.verified_at).is_err(),
+            false => trust.revokes(&peer.chain),
+        })
     }
 }
 
@@ -170,21 +242,30 @@ impl TlsSpec {
                 Origin::Authority { files: files.clone(), subject, hosts: hosts(broker, name) }
             }
         };
-        Ok(Self { config, origin, is_internal })
+        let listener = broker.listeners.iter().find(|listener| listener.name == name);
+        let advertised_host = listener.map(|listener| listener.advertised_host.clone()).unwrap_or_default();
+        Ok(Self { config, origin, is_internal, advertised_host })
     }
 
-    fn load(&self) -> Result<Loaded, LoadError> {
-        let config = &self.config;
-        let own = match &self.origin {
+    fn load_key(&self) -> Result<CertifiedKey, LoadError> {
+        Ok(match &self.origin {
             Origin::Keystore(keystore) => tls::certified_key(keystore)?,
             Origin::Authority { files, subject, hosts } => {
-                Authority::read(files)?.issue(subject, hosts.clone(), config.certificate_lifetime)?
+                Authority::read(files)?.issue(subject, hosts.clone(), self.config.certificate_lifetime)?
             }
-        };
-        let shown = Summary::of(&own.cert[0]).expect("a key's certificate was found by its summary");
-        let server = tls::server_config(config, own.clone(), tls::client_verifier(config)?)?;
-        let client = || tls::client_config_with(config, Some(own), tls::server_verifier(config)?);
-        Ok(Loaded { server, client: self.is_internal.then(client).transpose()?, shown })
+        })
+    }
+
+    fn load_trusts(&self, version: u64) -> Result<Trusts, LoadError> {
+        let clients = tls::client_trust(&self.config)?;
+        let servers = self.is_internal.then(|| Trust::of(&self.config).map(Arc::new)).transpose()?;
+        Ok(Trusts { version, clients, servers })
+    }
+
+    fn configs(&self, own: &CertifiedKey, trusts: &Trusts) -> Result<(ServerConfig, Option<ClientConfig>), LoadError> {
+        let server = tls::server_config(&self.config, own.clone(), tls::client_verifier_with(trusts.clients.clone()))?;
+        let client = |trust: Arc<Trust>| tls::client_config_with(&self.config, Some(own.clone()), Verifier::new(trust));
+        Ok((server, trusts.servers.clone().map(client).transpose()?))
     }
 
     fn stamps(&self) -> Vec<Option<Stamp>> {
@@ -208,7 +289,6 @@ fn hosts(broker: &BrokerConfig, name: &str) -> Vec<String> {
     named.chain(machine).filter(is_name).map(str::to_owned).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// Seconds since 1970.
-fn now() -> i64 {
-    i64::try_from(UnixTime::now().as_secs()).unwrap_or(i64::MAX)
+fn summary(own: &CertifiedKey) -> Summary {
+    Summary::of(&own.cert[0]).expect("a key's certificate was found by its summary")
 }

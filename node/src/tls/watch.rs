@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
 
+use highwater_client::tls::Revocations as _;
 use slog::{Logger, error};
 
 use super::cluster::{Files, NodeVerifier};

@@ -3,7 +3,10 @@
 use std::fs;
 use std::path::PathBuf;
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType, IsCa, KeyIdMethod,
+    KeyPair, RevokedCertParams, date_time_ymd,
+};
 
 /// An authority with a directory for its files.
 pub struct Pki {
@@ -47,6 +50,28 @@ impl Pki {
     pub fn sign(&self, params: &CertificateParams) -> Pair {
         let key = KeyPair::generate().unwrap();
         Pair { certificate: params.signed_by(&key, &self.authority).unwrap().pem(), key: key.serialize_pem() }
+    }
+
+    /// A certificate for this machine that [`revoke`](Self::revoke) can name.
+    pub fn issue_numbered(&self, name: &str, serial: u64) -> Pair {
+        let mut params = params(name, &["localhost", "127.0.0.1"]);
+        params.serial_number = Some(serial.into());
+        self.sign(&params)
+    }
+
+    /// Adds a CRL for one certificate to its truststore.
+    pub fn revoke(&self, serial: u64) {
+        let (serial_number, revocation_time) = (serial.into(), date_time_ymd(2001, 2, 3));
+        let revoked = RevokedCertParams { serial_number, revocation_time, reason_code: None, invalidity_date: None };
+        let crl = CertificateRevocationListParams {
+            this_update: revocation_time,
+            next_update: date_time_ymd(2002, 2, 3),
+            crl_number: 1_u64.into(),
+            issuing_distribution_point: None,
+            revoked_certs: vec![revoked],
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        self.write("authority.pem", self.authority.pem() + &crl.signed_by(&self.authority).unwrap().pem().unwrap());
     }
 
     /// Writes a file of its directory and returns the path.

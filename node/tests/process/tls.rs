@@ -4,8 +4,9 @@
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
+use std::time::UNIX_EPOCH;
 
-use rcgen::{BasicConstraints, IsCa, KeyPair};
+use rcgen::{BasicConstraints, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa, KeyPair, date_time_ymd};
 
 use crate::broker::{Broker, free_port, highwater, refused};
 use crate::cli::{Done, finish};
@@ -141,6 +142,57 @@ fn a_certificate_that_is_in_the_truststore_itself_is_believed() {
 }
 
 #[test]
+fn a_listed_certificate_that_is_no_ca_signs_for_nobody() {
+    let (pki, key) = (Pki::new("authority"), KeyPair::generate().unwrap());
+    let own_key = key.serialize_pem();
+    let listed = CertifiedIssuer::self_signed(params("app", &["127.0.0.1"]), key).unwrap();
+    let other_key = KeyPair::generate().unwrap();
+    let other = params("operator", &["127.0.0.1"]).signed_by(&other_key, &listed).unwrap();
+    let (own, other) = (own_key + &listed.pem(), other_key.serialize_pem() + &other.pem());
+    let trust = format!("ssl.truststore.location={}", pki.write("listed.pem", listed.pem()));
+    let fixture = Fixture::with_keystore(pki, &own, &[&trust, "ssl.client.auth=required"]);
+    let showing =
+        |pem: &str| fixture.status(&format!("{trust}\nssl.keystore.location={}", fixture.pki.write("client.pem", pem)));
+    assert_ok(&showing(&own));
+    assert_fails(&showing(&other), "does not trust the certificate");
+    fixture.pki.write("keystore", &other);
+    fixture.broker.wait_for_log("new certificates are in use");
+    assert_fails(&showing(&own), "not signed by a trusted CA");
+}
+
+#[test]
+fn a_crl_ends_the_connections_of_a_client_even_while_the_keystore_is_broken() {
+    let fixture = Fixture::new(&["ssl.client.auth=required"]);
+    let [alice, bob] = [("alice", 1), ("bob", 2)].map(|(name, serial)| {
+        format!("ssl.keystore.location={}", fixture.pki.write(name, fixture.pki.issue_numbered(name, serial).pem()))
+    });
+    assert_ok(&finish(fixture.command(&alice, &["topic", "create", "t"]), ""));
+    assert_ok(&finish(fixture.command(&alice, &["produce", "t"]), "before\n"));
+    let mut reader = fixture.command(&bob, &["consume", "t", "--from", "earliest", "--count", "2"]);
+    let mut reader = reader.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let mut read = BufReader::new(reader.stdout.take().unwrap()).lines();
+    assert_eq!(read.next().unwrap().unwrap(), "before");
+    fixture.pki.write("keystore", "");
+    fixture.pki.revoke(2);
+    assert!(fixture.broker.wait_for_log("connection closed")["reason"].to_string().contains("was revoked"));
+    reader.kill().unwrap();
+    reader.wait().unwrap();
+    assert_fails(&fixture.status(&bob), "does not trust the certificate");
+    assert_ok(&fixture.status(&alice));
+}
+
+#[test]
+fn a_certificate_that_is_not_valid_yet_is_used_once_it_is() {
+    let fixture = Fixture::new(&[]);
+    let mut early = params("renewed", &["127.0.0.1"]);
+    let elapsed = UNIX_EPOCH.elapsed().unwrap() + std::time::Duration::from_secs(3);
+    early.not_before = date_time_ymd(1970, 1, 1) + elapsed;
+    fixture.pki.write("keystore", fixture.pki.sign(&early).pem());
+    assert_eq!(fixture.broker.wait_for_log("new certificates are in use")["subject"], "CN=renewed");
+    assert_ok(&fixture.status(""));
+}
+
+#[test]
 fn a_client_of_the_wrong_protocol_gets_a_hint() {
     let fixture = Fixture::new(&[]);
     assert_fails(&fixture.status("security.protocol=PLAINTEXT"), "it speaks TLS: set security.protocol");
@@ -200,6 +252,12 @@ fn new_certificates_count_for_new_connections_and_bad_ones_for_none() {
     check_kept(&new.pem()[..new.pem().len() - 100], "truncated or corrupt");
     check_kept(&(other.issue("broker").key + &new.certificate), "has no certificate for the private key");
     check_kept(&other.issue_expired("broker").pem(), "the new certificate expired");
+    let (mut early, mut for_clients) = (params("broker", &["127.0.0.1"]), params("broker", &["127.0.0.1"]));
+    early.not_before = date_time_ymd(3001, 2, 3);
+    check_kept(&other.sign(&early).pem(), "is not valid before Feb  3 00:00:00 3001");
+    for_clients.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+    check_kept(&other.sign(&for_clients).pem(), "lacks the extended key usage serverAuth");
+    check_kept(&other.sign(&params("broker", &["b.example"])).pem(), "not valid for the advertised host 127.0.0.1");
 
     fixture.pki.write("keystore", new.pem());
     fixture.broker.wait_for_log("new certificates are in use");
@@ -252,7 +310,8 @@ fn a_keystore_that_is_of_no_use_keeps_the_broker_from_starting() {
         assert!(ended.code == Some(1) && ended.stderr.contains(expected), "{ended:?} does not say {expected:?}");
     };
     let own = pki.issue("broker");
-    check(b"\xFE\xED\xFE\xED\0\0\0\x02", &[], "convert it: keytool -importkeystore");
+    check(b"\xFE\xED\xFE\xED\0\0\0\x02", &[], "the JKS file is truncated or corrupt");
+    check(b"\xCE\xCE\xCE\xCE\0\0\0\x02", &[], "convert it: keytool -importkeystore");
     check(b"", &[], "is neither PEM nor PKCS12");
     check(b"\x30\x82\xff\xff", &[], "cannot be read as PKCS12");
     check(own.certificate.as_bytes(), &[], "holds no private key");
@@ -269,9 +328,10 @@ fn a_keystore_that_is_of_no_use_keeps_the_broker_from_starting() {
 fn nodes_show_each_other_certificates_whatever_is_asked_of_clients() {
     let (pki, ports) = (Pki::new("authority"), [free_port(), free_port()]);
     let start = |node: usize, more: &[&str]| {
+        let keystore = pki.issue_numbered("node", node as u64 + 1).pem();
         let settings = [
             format!("node.id={node}"),
-            format!("listener.name.internal.ssl.keystore.location={}", pki.write("node", pki.issue("node").pem())),
+            format!("listener.name.internal.ssl.keystore.location={}", pki.write(&format!("node{node}"), keystore)),
             format!("listener.name.internal.ssl.truststore.location={}", pki.truststore()),
             "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,INTERNAL:SSL".to_owned(),
             "cluster.id=highwaterExample00000w".to_owned(),
@@ -287,7 +347,7 @@ fn nodes_show_each_other_certificates_whatever_is_asked_of_clients() {
         refused(&pki.path("0"), &["--listen", "INTERNAL://127.0.0.1:0", "--set", "security.inter.broker.protocol=SSL"]);
     assert!(unmet.stderr.contains("the inter-broker listener INTERNAL uses PLAINTEXT"), "{unmet:?}");
     let broker = start(0, &[]);
-    let _second = start(1, &[&format!("controller.quorum.bootstrap.servers=127.0.0.1:{}", ports[0])]);
+    let second = start(1, &[&format!("controller.quorum.bootstrap.servers=127.0.0.1:{}", ports[0])]);
     let fixture = Fixture { pki, broker };
     let run = |args: &[&str], input| finish(fixture.command("security.protocol=PLAINTEXT", args), input);
     assert_ok(&run(&["topic", "create", "t", "--replication-factor", "2", "-c", "min.insync.replicas=2"], ""));
@@ -296,4 +356,12 @@ fn nodes_show_each_other_certificates_whatever_is_asked_of_clients() {
         &fixture.status(&format!("bootstrap.servers=127.0.0.1:{}", ports[0])),
         "requires a client certificate",
     );
+
+    fixture.pki.write("node1", Pki::new("other").issue("node").pem());
+    let kept = second.wait_for_log("cannot use the new certificates")["reason"].to_string();
+    assert!(kept.contains("would be rejected by nodes with this truststore"), "{kept}");
+
+    // The first node ends its own connections to the second, which keeps running.
+    fixture.pki.revoke(2);
+    while !fixture.broker.wait_for_log("cannot connect to the node at")["reason"].to_string().contains("was revoked") {}
 }

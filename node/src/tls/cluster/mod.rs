@@ -37,7 +37,7 @@ pub use self::admission::{JoinHandler, NotAdmitted};
 pub use self::authority::Authority;
 pub use self::files::Files;
 pub use self::join::{JoinError, join};
-pub use self::verifier::{NodeChain, NodeVerifier, Peer};
+pub use self::verifier::{NodeVerifier, Peer};
 
 /// SHA-256 of a public key or a secret.
 type Hash = [u8; 32];

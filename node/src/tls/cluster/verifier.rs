@@ -5,18 +5,12 @@
 
 use std::sync::Arc;
 
-use highwater_client::tls::{self, Current, Summary, TlsError};
+use highwater_client::tls::{self, Current, Revocations, Summary, TlsError, TrustPolicy, VerifiedPeer, Verifier};
 use highwater_core::config::TlsConfig;
 use highwater_core::ids::BrokerId;
 use highwater_core::metadata;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, OtherError, PeerIncompatible,
-    ServerConfig, SignatureScheme,
-};
+use rustls::{CertificateError, ClientConfig, Error, OtherError, ServerConfig};
 
 use super::files::ROSTER;
 use super::identity::{APPLICANT, Identity};
@@ -28,23 +22,15 @@ use super::{Files, Hash, ManagedCertError, hash};
 pub struct NodeVerifier {
     pub(super) identity: Identity,
     roster: Current<Roster>,
-    algorithms: WebPkiSupportedAlgorithms,
 }
 
 /// The peer of a completed handshake.
 #[derive(Debug)]
 pub enum Peer {
     /// A node of the cluster.
-    Node(NodeChain),
+    Node,
     /// A node that wants to join, with the public key that it has proven.
     Applicant(Vec<u8>),
-}
-
-/// A node's certificate chain, kept so that it can be checked against later rosters.
-#[derive(Debug)]
-pub struct NodeChain {
-    verifier: Arc<NodeVerifier>,
-    chain: Vec<CertificateDer<'static>>,
 }
 
 impl NodeVerifier {
@@ -63,8 +49,7 @@ impl NodeVerifier {
     }
 
     pub(super) fn new(identity: Identity, roster: Roster) -> Arc<Self> {
-        let algorithms = tls::cryptography().signature_verification_algorithms;
-        Arc::new(Self { identity, roster: Current::new(roster), algorithms })
+        Arc::new(Self { identity, roster: Current::new(roster) })
     }
 
     /// The TLS configuration of the inter-node listener.
@@ -72,7 +57,7 @@ impl NodeVerifier {
     /// # Errors
     /// No cipher suite is enabled.
     pub fn server_config(self: &Arc<Self>, config: &TlsConfig) -> Result<ServerConfig, TlsError> {
-        tls::server_config(&newest_only(config), self.identity.shown().clone(), Arc::clone(self) as _)
+        tls::server_config(&newest_only(config), self.identity.shown().clone(), Verifier::new(Arc::clone(self)))
     }
 
     /// The TLS configuration for connections to other nodes.
@@ -80,16 +65,16 @@ impl NodeVerifier {
     /// # Errors
     /// No cipher suite is enabled.
     pub fn client_config(self: &Arc<Self>, config: &TlsConfig) -> Result<ClientConfig, TlsError> {
-        tls::client_config_with(&newest_only(config), Some(self.identity.shown().clone()), Arc::clone(self) as _)
+        let own = Some(self.identity.shown().clone());
+        tls::client_config_with(&newest_only(config), own, Verifier::new(Arc::clone(self)))
     }
 
     /// Identifies the peer that presented this chain; `None` if its key has since left the roster.
-    pub fn identify(self: &Arc<Self>, chain: &[CertificateDer<'static>]) -> Option<Peer> {
+    pub fn identify(&self, chain: &[CertificateDer<'static>]) -> Option<Peer> {
         if let Some(public_key) = applicant_key(chain.first()?) {
             return Some(Peer::Applicant(public_key));
         }
-        let node_chain = NodeChain { verifier: Arc::clone(self), chain: chain.to_vec() };
-        node_chain.is_valid().then_some(Peer::Node(node_chain))
+        self.check(chain).ok().map(|()| Peer::Node)
     }
 
     /// Adopts the roster from the metadata, unless it is older than the one that the node was admitted with.
@@ -103,11 +88,6 @@ impl NodeVerifier {
     /// Whether the cluster has this node's key.
     pub fn is_listed(&self) -> bool {
         self.roster.read().keys.contains(&self.identity.key_hash())
-    }
-
-    /// The version of the roster in use.
-    pub fn version(&self) -> u64 {
-        self.roster.read().version
     }
 
     /// Saves the roster, so that an unregistered node is rejected from the very start of the next run.
@@ -130,85 +110,34 @@ impl NodeVerifier {
     }
 }
 
-impl NodeChain {
-    /// Whether the chain still belongs to a node of the cluster.
-    pub fn is_valid(&self) -> bool {
-        self.verifier.check(&self.chain).is_ok()
-    }
-}
-
-impl ServerCertVerifier for NodeVerifier {
-    fn verify_server_cert(
+impl TrustPolicy for NodeVerifier {
+    fn verify_server(
         &self,
         own: &CertificateDer<'_>,
         issuers: &[CertificateDer<'_>],
         _: &ServerName<'_>,
-        _ocsp: &[u8],
         _: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        self.verify(own, issuers).map(|()| ServerCertVerified::assertion())
+    ) -> Result<(), Error> {
+        self.verify(own, issuers)
     }
 
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        Err(PeerIncompatible::Tls12NotOfferedOrEnabled.into())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
-}
-
-impl ClientCertVerifier for NodeVerifier {
-    fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &[]
-    }
-
-    fn verify_client_cert(
+    fn verify_client(
         &self,
         own: &CertificateDer<'_>,
         issuers: &[CertificateDer<'_>],
         _: UnixTime,
-    ) -> Result<ClientCertVerified, Error> {
-        if applicant_key(own).is_none() {
-            self.verify(own, issuers)?;
-        }
-        Ok(ClientCertVerified::assertion())
+    ) -> Result<(), Error> {
+        if applicant_key(own).is_some() { Ok(()) } else { self.verify(own, issuers) }
+    }
+}
+
+impl Revocations for NodeVerifier {
+    fn version(&self) -> u64 {
+        self.roster.read().version
     }
 
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        Err(PeerIncompatible::Tls12NotOfferedOrEnabled.into())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+    fn is_revoked(&self, peer: &VerifiedPeer) -> bool {
+        self.check(&peer.chain).is_err()
     }
 }
 
