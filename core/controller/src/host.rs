@@ -208,6 +208,8 @@ impl QuorumHost {
             self.remove_voter(disk, now, origin, asked)?;
         } else if let ControllerRequest::UnregisterBroker(asked) = request {
             return self.remove_members(disk, now, origin, asked);
+        } else if let ControllerRequest::RevokeNode(asked) = request {
+            return self.remove_revoked(disk, now, origin, asked);
         } else {
             return Ok(false);
         }

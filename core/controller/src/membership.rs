@@ -17,6 +17,7 @@ use highwater_metadata::Image;
 use highwater_metadata::record::Id;
 use highwater_wire::{ErrorCode, JoinQuorumRequest, JoinQuorumResponse};
 
+use crate::decide::check_key;
 use crate::quorum::{Member, MemberChange, Quorum};
 
 /// The minimum number of voters after silent ones are demoted, which still tolerates one failure.
@@ -56,6 +57,9 @@ pub fn decide_join(
         return (refuse(ErrorCode::InconsistentClusterId, message), Vec::new());
     }
     let broker = BrokerId(request.node_id);
+    if let Err(error) = check_key(image, broker) {
+        return (refuse(error.code, error.message), Vec::new());
+    }
     let member = Member {
         raft_id: request.raft_id as u64,
         node_id: request.node_id,

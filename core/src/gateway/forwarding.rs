@@ -116,6 +116,7 @@ fn screen(context: &mut Context<'_>, request: &mut ControllerRequest) -> Result<
         | Asked::AddRaftVoter(_)
         | Asked::RemoveRaftVoter(_)
         | Asked::InviteNode(_)
+        | Asked::RevokeNode(_)
         | Asked::DrainBroker(_) => Operation::Alter,
         Asked::AlterPartition(_)
         | Asked::BrokerRegistration(_)
@@ -139,6 +140,10 @@ fn check_understood(context: &Context<'_>, request: &ControllerRequest) -> Resul
         | Asked::RenewDelegationToken(_)
         | Asked::ExpireDelegationToken(_)
         | Asked::InviteNode(_) => check_security(context.image),
+        Asked::RevokeNode(_) if !crate::metadata::features::has_hardening(context.image) => Err(ApiError::new(
+            ErrorCode::UnsupportedVersion,
+            "a running node cannot be revoked until every broker of the cluster is upgraded",
+        )),
         _ => Ok(()),
     }
 }

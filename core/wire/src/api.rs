@@ -93,6 +93,7 @@ macro_rules! with_apis {
             ExplainAccess = 10003, explain_access, ExplainAccessRequest, ExplainAccessResponse, Clients -> Broker;
             InviteNode = 10010, invite_node, InviteNodeRequest, InviteNodeResponse, Clients -> Controller;
             AdmitNode = 10011, admit_node, AdmitNodeRequest, AdmitNodeResponse, Brokers -> Controller;
+            RevokeNode = 10012, revoke_node, RevokeNodeRequest, RevokeNodeResponse, Clients -> Controller;
         }
     };
 }

@@ -3,15 +3,17 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use highwater_base::ids::BrokerId;
 use highwater_client::Session;
 use highwater_client_machine::Target;
 use highwater_wire::metadata::MetadataRequest;
-use highwater_wire::{DrainBrokerRequest, UnregisterBrokerRequest};
+use highwater_wire::{DrainBrokerRequest, RevokeNodeRequest, UnregisterBrokerRequest};
 use serde::Serialize;
 
 use super::error::{CliError, error_of};
 use super::json;
 use super::options::ClientOptions;
+use super::quorum;
 use super::table::print_line;
 
 /// Interval between two checks of a drain's progress.
@@ -40,6 +42,9 @@ pub enum Command {
     Forget {
         /// The broker's node.id.
         broker: i32,
+        /// Also if it is running: revoke its node key, close its connections, and cancel all unused join tokens.
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         client: ClientOptions,
     },
@@ -49,7 +54,8 @@ pub enum Command {
 pub async fn run(command: Command) -> Result<(), CliError> {
     match command {
         Command::Drain { broker, undo, no_wait, client } => drain(&client, broker, undo, no_wait).await,
-        Command::Forget { broker, client } => forget(&client, broker).await,
+        Command::Forget { broker, force: false, client } => forget(&client, broker).await,
+        Command::Forget { broker, force: true, client } => revoke(&client, broker).await,
     }
 }
 
@@ -128,4 +134,15 @@ async fn forget(options: &ClientOptions, broker: i32) -> Result<(), CliError> {
             Err(CliError::rejected(&format!("unregister broker {broker}"), code, response.error_message.as_deref()))
         }
     }
+}
+
+/// Asks through another broker, since the revoked one loses its connection to the controller before it can respond.
+async fn revoke(options: &ClientOptions, node_id: i32) -> Result<(), CliError> {
+    let mut session = options.session();
+    let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
+    let brokers = session.call(Target::Any, request).await?.brokers;
+    let other = brokers.iter().find(|other| other.node_id != node_id);
+    let target = other.map_or(Target::Any, |other| Target::Broker(BrokerId(other.node_id)));
+    let (what, request) = (format!("revoke node {node_id}"), RevokeNodeRequest { node_id });
+    quorum::decide(&mut session, target, &what, request, |response| (response.error_code, response.error_message)).await
 }

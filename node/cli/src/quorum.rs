@@ -129,7 +129,7 @@ async fn add(options: &ClientOptions, node: i32) -> Result<(), CliError> {
         ..Default::default()
     };
     let what = format!("add node {node} as a voter");
-    decide(&mut session, &what, request, |response| (response.error_code, response.error_message)).await
+    decide(&mut session, Target::Any, &what, request, |response| (response.error_code, response.error_message)).await
 }
 
 /// Demotes a voter to a learner.
@@ -138,18 +138,19 @@ async fn remove(options: &ClientOptions, node: i32) -> Result<(), CliError> {
     let voter_directory_id = directory(&describe(&mut session).await?, node)?;
     let request = RemoveRaftVoterRequest { voter_id: node, voter_directory_id, ..Default::default() };
     let what = format!("remove node {node} as a voter");
-    decide(&mut session, &what, request, |response| (response.error_code, response.error_message)).await
+    decide(&mut session, Target::Any, &what, request, |response| (response.error_code, response.error_message)).await
 }
 
 /// Retries while there is no active controller: a controller that is being removed transfers leadership first.
-async fn decide<R: RequestMessage + Clone + Into<AnyRequest>>(
+pub(crate) async fn decide<R: RequestMessage + Clone + Into<AnyRequest>>(
     session: &mut Session,
+    target: Target,
     what: &str,
     request: R,
     outcome: impl Fn(R::Response) -> (i16, Option<String>),
 ) -> Result<(), CliError> {
     for _ in 0..ATTEMPTS_MAX {
-        let (code, message) = outcome(session.call(Target::Any, request.clone()).await?);
+        let (code, message) = outcome(session.call(target.clone(), request.clone()).await?);
         match error_of(code) {
             None => return Ok(()),
             Some(ErrorCode::NotController) => tokio::time::sleep(BETWEEN_ATTEMPTS).await,

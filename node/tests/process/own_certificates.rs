@@ -108,12 +108,44 @@ fn a_token_lets_in_one_machine_and_forget_locks_it_out() {
     // A process that stands still keeps its connections.
     machines.running[&2].signal(Signal::STOP);
     machines.insist(1, &["broker", "forget", "2"]);
-    assert_eq!(machines.running[&1].wait_for_log("connection closed")["reason"], "the node was unregistered");
+    let closed = machines.running[&1].wait_for_log("connection closed");
+    assert_eq!(closed["reason"], "the peer's certificate or node key was revoked");
     machines.running.remove(&2);
     machines.assert_refuses(2, &["--set", "node.id=2"], "has a node key, but the inter-node listener has no TLS");
     let forgotten = Broker::launch(machines.serve(2, &["--join", &token]));
     machines.assert_logs_refusal(1, "it was never invited, or was unregistered");
     forgotten.wait_for_log("cannot connect to the node at");
+}
+
+/// The node is the active controller and leads a partition, and the command is sent to it.
+#[test]
+fn a_running_node_is_revoked_by_force_and_returns_only_with_a_new_token() {
+    let mut machines = Machines::new();
+    machines.start(1, &["--secure-nodes"]);
+    let tokens = [(); 2].map(|()| machines.invite(1, &[]));
+    machines.start(2, &["--join", &tokens[0]]);
+    machines.start(3, &["--join", &tokens[1]]);
+    machines.insist(1, &["topic", "create", "t", "--partitions", "3", "--replication-factor", "3"]);
+    assert_ok(&machines.ask(1, &["produce", "t"], "kept\n"));
+    let deadline = Instant::now() + TIMEOUT;
+    while machines.ask(1, &["quorum", "status", "--json"], "").stdout.contains("learner") {
+        assert!(Instant::now() < deadline, "three nodes vote");
+    }
+
+    assert_fails(&machines.ask(1, &["broker", "forget", "1"], ""), "or revoke its key with");
+    assert_ok(&machines.ask(1, &["broker", "forget", "1", "--force"], ""));
+    assert_ok(&machines.ask(2, &["produce", "t"], "kept\n"));
+    assert_eq!(machines.ask(2, &["consume", "t", "--count", "2"], "").stdout, "kept\nkept\n");
+    machines.running.remove(&1);
+    let revoked = Broker::launch(machines.serve(1, &["--secure-nodes"]));
+    revoked.wait_for_log("cannot connect to the node at");
+    drop(revoked);
+    let quorum = machines.ask(2, &["quorum", "status", "--json"], "").stdout;
+    assert_eq!(quorum.lines().count(), 2, "{quorum}");
+    assert_fails(&machines.ask(2, &["broker", "forget", "1", "--force"], ""), "node 1 is not registered");
+
+    let again = machines.invite(2, &["--node", "1"]);
+    machines.start(1, &["--join", &again]);
 }
 
 #[test]

@@ -104,14 +104,20 @@ pub(super) fn decide_unregister(
         return reject_unregister(&error);
     }
     roster::revoke(draft, now_ms, id);
-    if draft.image().broker(id).is_none() {
-        return UnregisterBrokerResponse::default();
+    unregister(draft, id);
+    UnregisterBrokerResponse::default()
+}
+
+/// Removes a broker, if it is registered. One that is running is fenced first, which moves its leaderships.
+pub(super) fn unregister(draft: &mut Draft, id: BrokerId) {
+    let Some(broker) = draft.image().broker(id) else { return };
+    if !broker.is_fenced {
+        decide_fencing(draft, &[id]);
     }
     if !planted::is(Bug::ForgottenBrokerEligible) {
         transition_all(draft, |_, partition| partition.replicas.contains(&id), |transition| transition.without(id));
     }
     draft.push(Record::RemoveBroker(RemoveBrokerRecord { broker_id: id.0 }));
-    UnregisterBrokerResponse::default()
 }
 
 /// Checks that a broker can be unregistered.
@@ -120,11 +126,16 @@ pub(crate) fn check_unregister(image: &Image, id: BrokerId) -> Result<(), ApiErr
         // The node is only a controller, or has never started.
         None if roster::knows(image, id) => Ok(()),
         None => Err(ApiError::new(ErrorCode::BrokerIdNotRegistered, format!("broker {id} is not registered"))),
-        Some(broker) if !broker.is_fenced => {
-            Err(ApiError::new(ErrorCode::InvalidRequest, format!("broker {id} is running; stop it first")))
-        }
+        Some(broker) if !broker.is_fenced => Err(still_running(image, "broker", id)),
         Some(_) => Ok(()),
     }
+}
+
+/// The error for unregistering a broker or a node that is running.
+pub(crate) fn still_running(image: &Image, kind: &str, id: BrokerId) -> ApiError {
+    let can_revoke = roster::check_revoke(image, id).is_ok();
+    let alternative = if can_revoke { ", or revoke its key with `highwater broker forget --force`" } else { "" };
+    ApiError::new(ErrorCode::InvalidRequest, format!("{kind} {id} is running; stop it first{alternative}"))
 }
 
 /// Rejects an UnregisterBroker request.

@@ -34,13 +34,14 @@ use highwater_security::encryption::Seed;
 use highwater_wire::ErrorCode;
 
 pub use self::acls::acl_filter;
-pub(super) use self::brokers::{check_unregister, reject_unregister};
+pub(super) use self::brokers::{check_unregister, reject_unregister, still_running};
 use self::draft::Draft;
 pub use self::features::check_security;
 use self::liveness::Liveness;
 pub use self::liveness::Soft;
 pub(super) use self::liveness::suspect_deadline;
 pub use self::registration::{METADATA_FEATURE, Registration};
+pub(super) use self::roster::{check_key, check_revoke, reject_revoke};
 pub use self::tokens::token_owner;
 pub use self::topics::check_topic_name;
 use crate::error::ApiError;
@@ -242,6 +243,7 @@ impl Controller {
                 Resp::UnregisterBroker(brokers::decide_unregister(draft, wall.0, request))
             }
             Req::InviteNode(request) => Resp::InviteNode(roster::decide_invite(draft, wall.0, request)),
+            Req::RevokeNode(request) => Resp::RevokeNode(roster::decide_revoke(draft, wall.0, request)),
             Req::AdmitNode(request) => Resp::AdmitNode(roster::decide_admit(draft, wall.0, request)),
             Req::UpdateFeatures(request) => Resp::UpdateFeatures(features::decide_update(draft, request)),
             Req::DrainBroker(request) => Resp::DrainBroker(drain::decide_drain(draft, request)),
@@ -298,6 +300,7 @@ pub fn reject_request(request: &ControllerRequest, error: &ApiError) -> Controll
         Req::RenewDelegationToken(_) => Resp::RenewDelegationToken(tokens::reject_renew(error.code)),
         Req::ExpireDelegationToken(_) => Resp::ExpireDelegationToken(tokens::reject_expire(error.code)),
         Req::InviteNode(_) => Resp::InviteNode(roster::reject_invite(error)),
+        Req::RevokeNode(_) => Resp::RevokeNode(roster::reject_revoke(error)),
         Req::AdmitNode(_) => Resp::AdmitNode(roster::reject_admit(error)),
     }
 }

@@ -21,6 +21,7 @@ use highwater_wire::{AllocateProducerIdsRequest, AllocateProducerIdsResponse, Er
 use super::draft::Draft;
 use super::features;
 use super::liveness::{Liveness, Soft, deadline};
+use super::roster;
 use super::transition::{Transition, transition_each};
 
 /// The feature that versions the metadata log itself, and the highest level that this version supports.
@@ -196,6 +197,9 @@ pub(super) fn decide_request(
     match registration {
         Ok(registration) if registration.knowledge < features::needed(draft.image()) => {
             reject_registration(ErrorCode::UnsupportedVersion)
+        }
+        Ok(registration) if roster::check_key(draft.image(), registration.broker).is_err() => {
+            reject_registration(ErrorCode::ClusterAuthorizationFailed)
         }
         Ok(registration) if is_duplicate(draft.image(), liveness, now, &registration) => {
             reject_registration(ErrorCode::DuplicateBrokerRegistration)

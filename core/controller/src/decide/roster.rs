@@ -4,14 +4,20 @@
 //! * An invitation admits one key. The same key may retry, since a response may be lost.
 //! * A key without an invitation is admitted only while no other node has a key.
 //! * The roster's version increases with every change of its keys.
+//! * Once nodes must have keys, a node without one can neither register nor join the quorum. Its connections may
+//!   outlive its revocation by a moment.
 
 use highwater_base::Address;
 use highwater_base::ids::BrokerId;
 use highwater_base::limits::{INVITATION_MS_MAX, INVITATIONS_MAX, ROSTER_NODES_MAX};
 use highwater_metadata::record::Record;
 use highwater_metadata::{Image, Invitation, NodeKey, Roster, features};
-use highwater_wire::{AdmitNodeRequest, AdmitNodeResponse, ErrorCode, InviteNodeRequest, InviteNodeResponse};
+use highwater_wire::{
+    AdmitNodeRequest, AdmitNodeResponse, ErrorCode, InviteNodeRequest, InviteNodeResponse, RevokeNodeRequest,
+    RevokeNodeResponse,
+};
 
+use super::brokers;
 use super::draft::Draft;
 use crate::error::ApiError;
 
@@ -51,6 +57,58 @@ pub(super) fn decide_admit(draft: &mut Draft, now_ms: i64, request: &AdmitNodeRe
 pub(super) fn reject_admit(error: &ApiError) -> AdmitNodeResponse {
     let error_message = Some(error.message.clone());
     AdmitNodeResponse { error_code: error.code.code(), error_message, ..Default::default() }
+}
+
+/// Decides a RevokeNode request at `now_ms` since 1970. All invitations end too, since the node could have created any
+/// of them.
+pub(super) fn decide_revoke(draft: &mut Draft, now_ms: i64, request: &RevokeNodeRequest) -> RevokeNodeResponse {
+    let node = BrokerId(request.node_id);
+    if let Err(error) = check_revoke(draft.image(), node) {
+        return reject_revoke(&error);
+    }
+    let roster = Roster { invitations: Vec::new(), ..without(draft.image().roster(), node, now_ms) };
+    draft.push(Record::Roster(roster));
+    brokers::unregister(draft, node);
+    RevokeNodeResponse::default()
+}
+
+/// Rejects a RevokeNode request.
+pub(crate) fn reject_revoke(error: &ApiError) -> RevokeNodeResponse {
+    RevokeNodeResponse { error_code: error.code.code(), error_message: Some(error.message.clone()) }
+}
+
+/// Checks that revoking its key would lock a node out. Otherwise it would register again at once.
+pub(crate) fn check_revoke(image: &Image, node: BrokerId) -> Result<(), ApiError> {
+    if !requires_keys(image) {
+        return Err(invalid(format!(
+            "the cluster does not require node keys, so node {node} would register again; stop it, or revoke its \
+             certificate in the truststores of the other nodes, and then unregister it without --force"
+        )));
+    }
+    if !knows(image, node) && image.broker(node).is_none() {
+        return Err(ApiError::new(ErrorCode::BrokerIdNotRegistered, format!("node {node} is not registered")));
+    }
+    if image.roster().nodes.iter().all(|key| key.node_id == node.0) {
+        return Err(invalid(format!("node {node} is the only node of the cluster")));
+    }
+    Ok(())
+}
+
+/// Checks that a node may register, or join the quorum.
+pub(crate) fn check_key(image: &Image, node: BrokerId) -> Result<(), ApiError> {
+    if requires_keys(image) && image.roster().key_of(node).is_none() {
+        return Err(denied(format!(
+            "node {node} has no key on the roster; start it with --join and a token from `highwater cluster invite \
+             --node {node}`"
+        )));
+    }
+    Ok(())
+}
+
+/// The first node registers before the roster has its key.
+fn requires_keys(image: &Image) -> bool {
+    let config = image.broker_config();
+    config.has_own_certificates() && !config.allows_unauthenticated_nodes && !image.roster().nodes.is_empty()
 }
 
 /// Whether a node has a key or an invitation.
@@ -192,9 +250,13 @@ mod tests {
     use std::sync::Arc;
 
     use bytes::Bytes;
-    use highwater_base::ids::Offset;
+    use highwater_base::ids::{Incarnation, Offset};
+    use highwater_base::time::Instant;
     use highwater_metadata::config::BrokerConfig;
+    use highwater_metadata::record::BrokerChangeRecord;
 
+    use super::super::liveness::Liveness;
+    use super::super::registration::{Registration, decide_request};
     use super::*;
 
     const MINUTE_MS: i32 = 60_000;
@@ -258,6 +320,33 @@ mod tests {
         assert_eq!(draft.image().roster().version, 101);
         assert_eq!(admit(&mut draft, 6, (2, 2, Some(7))).unwrap_err(), "the join token is unknown or no longer valid");
         assert_eq!(invite_with(&mut draft, 6, 8).node_id, 3);
+    }
+
+    #[test]
+    fn a_revoked_node_is_removed_while_it_runs_and_cannot_register_again() {
+        let mut draft = bootstrapped();
+        invite_with(&mut draft, 0, 7);
+        admit(&mut draft, 0, (2, 2, Some(7))).unwrap();
+        invite_with(&mut draft, 0, 8);
+        let registration =
+            Registration { broker: BrokerId(2), ..Registration::new(&BrokerConfig::default(), Incarnation(2), 2) };
+        let register = |draft: &mut Draft| {
+            let request = registration.to_request("");
+            decide_request(draft, &Liveness::default(), Instant::default(), &request).error_code
+        };
+        assert_eq!(register(&mut draft), 0);
+        brokers::apply_change(
+            &mut draft,
+            BrokerChangeRecord { broker_id: 2, is_fenced: Some(false), ..Default::default() },
+        );
+
+        let mut revoke = |node_id| decide_revoke(&mut draft, 1, &RevokeNodeRequest { node_id }).error_message;
+        assert_eq!(revoke(2), None);
+        assert_eq!(revoke(2).unwrap(), "node 2 is not registered");
+        assert_eq!(revoke(1).unwrap(), "node 1 is the only node of the cluster");
+        assert_eq!(register(&mut draft), ErrorCode::ClusterAuthorizationFailed.code());
+        assert!(draft.image().broker(BrokerId(2)).is_none());
+        assert_eq!(admit(&mut draft, 1, (3, 3, Some(8))).unwrap_err(), "the join token is unknown or no longer valid");
     }
 
     #[test]

@@ -17,12 +17,13 @@ use highwater_storage::Halt;
 use highwater_storage::disk::Disk;
 use highwater_wire::unregister_broker::UnregisterBrokerRequest;
 use highwater_wire::{
-    AddRaftVoterRequest, AddRaftVoterResponse, ErrorCode, RemoveRaftVoterRequest, RemoveRaftVoterResponse, Uuid,
+    AddRaftVoterRequest, AddRaftVoterResponse, ErrorCode, RemoveRaftVoterRequest, RemoveRaftVoterResponse,
+    RevokeNodeRequest, Uuid,
 };
 
 use super::QuorumHost;
 use crate::ControllerResponse;
-use crate::decide::{check_unregister, reject_unregister};
+use crate::decide::{check_revoke, check_unregister, reject_revoke, reject_unregister, still_running};
 use crate::error::ApiError;
 use crate::quorum::{Member, MemberChange, MemberChangeError};
 
@@ -102,28 +103,61 @@ impl QuorumHost {
         request: &UnregisterBrokerRequest,
     ) -> Result<bool, Halt> {
         let broker = BrokerId(request.broker_id);
-        let removed: Vec<_> =
-            self.quorum.members().of_broker(broker).map(Member::id).map(MemberChange::Remove).collect();
-        let is_refused = check_unregister(self.machine.image(), broker).is_err();
-        if is_refused || removed.is_empty() {
+        let image = self.machine.image();
+        if check_unregister(image, broker).is_err() {
             return Ok(false);
         }
         // A controller-only node is never fenced, so only its Raft messages show that it is running.
         let is_reachable = |member: &Member| self.is_reachable(member.id(), now);
-        let runs =
-            self.machine.image().broker(broker).is_none() && self.quorum.members().of_broker(broker).any(is_reachable);
-        let invalid = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
-        let error = match (!runs).then(|| self.propose_members(disk, now, &removed)).transpose()? {
-            None => invalid(format!("node {broker} is running; stop it first")),
-            Some(Ok(())) => return Ok(false),
-            Some(Err(MemberChangeError::LastVoter)) => {
-                invalid(format!("broker {broker} is the only voter; add another voter first"))
-            }
-            Some(Err(error)) => error.into(),
-        };
-        let response = ControllerResponse::UnregisterBroker(reject_unregister(&error));
-        self.released.push((origin, response));
+        let runs = image.broker(broker).is_none() && self.quorum.members().of_broker(broker).any(is_reachable);
+        let removed = if runs { Err(still_running(image, "node", broker)) } else { self.remove(disk, now, broker)? };
+        let Err(error) = removed else { return Ok(false) };
+        self.released.push((origin, ControllerResponse::UnregisterBroker(reject_unregister(&error))));
         Ok(true)
+    }
+
+    /// Like [`remove_members`](Self::remove_members), for a node that may be running.
+    pub(super) fn remove_revoked(
+        &mut self,
+        disk: &mut dyn Disk,
+        now: Now,
+        origin: Origin,
+        request: &RevokeNodeRequest,
+    ) -> Result<bool, Halt> {
+        let node = BrokerId(request.node_id);
+        if check_revoke(self.machine.image(), node).is_err() {
+            return Ok(false);
+        }
+        let others = self.quorum.members().voters().filter(|voter| voter.broker() != node);
+        let others: Vec<bool> = others.map(|voter| self.is_reachable(voter.id(), now)).collect();
+        let (left, reachable) = (others.len(), others.iter().filter(|is_reachable| **is_reachable).count());
+        let removed = if left > 0 && reachable <= left / 2 {
+            let message = format!(
+                "removing node {node} would leave no majority: only {reachable} of {left} other voters are reachable; \
+                 start or unregister the others first"
+            );
+            Err(ApiError::new(ErrorCode::InvalidRequest, message))
+        } else {
+            self.remove(disk, now, node)?
+        };
+        let Err(error) = removed else { return Ok(false) };
+        self.released.push((origin, ControllerResponse::RevokeNode(reject_revoke(&error))));
+        Ok(true)
+    }
+
+    /// Proposes the removal of a node's members, if it has any.
+    fn remove(&mut self, disk: &mut dyn Disk, now: Now, node: BrokerId) -> Result<Result<(), ApiError>, Halt> {
+        let removed: Vec<_> = self.quorum.members().of_broker(node).map(Member::id).map(MemberChange::Remove).collect();
+        if removed.is_empty() {
+            return Ok(Ok(()));
+        }
+        Ok(self.propose_members(disk, now, &removed)?.map_err(|error| match error {
+            MemberChangeError::LastVoter => ApiError::new(
+                ErrorCode::InvalidRequest,
+                format!("broker {node} is the only voter; add another voter first"),
+            ),
+            error => error.into(),
+        }))
     }
 
     /// Whether a voter has been silent long enough to be replaced. The limit is at least one election timeout, because

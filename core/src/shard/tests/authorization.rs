@@ -58,7 +58,7 @@ fn denial_codes(api: ApiKey, version: i16) -> &'static [ErrorCode] {
         DescribeUserScramCredentials | AlterUserScramCredentials | UpdateFeatures | UnregisterBroker | DrainBroker => {
             &[CLUSTER]
         }
-        DescribeQuorum | AddRaftVoter | RemoveRaftVoter | InviteNode => &[CLUSTER],
+        DescribeQuorum | AddRaftVoter | RemoveRaftVoter | InviteNode | RevokeNode => &[CLUSTER],
         AlterPartition | Envelope | BrokerRegistration | BrokerHeartbeat | AllocateProducerIds | RaftMessages
         | JoinQuorum | AdmitNode => {
             unreachable!("only nodes are served {api}")

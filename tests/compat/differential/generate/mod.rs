@@ -202,6 +202,7 @@ impl Draw<'_> {
             | ApiKey::ExplainAccess
             | ApiKey::InviteNode
             | ApiKey::AdmitNode
+            | ApiKey::RevokeNode
             | ApiKey::SaslHandshake
             | ApiKey::SaslAuthenticate
             | ApiKey::CreateDelegationToken

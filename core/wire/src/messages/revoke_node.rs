@@ -1,0 +1,22 @@
+//! Unregisters a node even if it is running, and revokes its node key. Highwater's own.
+
+use crate::Message;
+
+/// The request. See the [module](self).
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=0, flexible = 0..)]
+pub struct RevokeNodeRequest {
+    /// Its `node.id`.
+    pub node_id: i32,
+}
+
+/// The response to [`RevokeNodeRequest`].
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=0, flexible = 0..)]
+pub struct RevokeNodeResponse {
+    /// The error code, 0 on success.
+    pub error_code: i16,
+    /// The error message.
+    #[field(text)]
+    pub error_message: Option<String>,
+}
