@@ -242,6 +242,9 @@ pub enum CloseReason {
     /// Too many connections come from its address.
     #[error("the client's address exceeded its connection_creation_rate")]
     TooManyConnections,
+    /// Its request would have to wait for a quota, and too many do so already.
+    #[error("the client exceeded its quota, and too many throttled requests are waiting")]
+    Throttled,
     /// Other brokers have taken over, and this one cannot name them.
     #[error("the disk does not respond, and other brokers have taken over")]
     DiskHung,

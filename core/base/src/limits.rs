@@ -282,6 +282,12 @@ pub const QUOTAS_MAX: usize = 100_000;
 /// Quota accounts that one shard tracks. Clients choose their ids, so the number is otherwise unbounded.
 pub const QUOTA_ACCOUNTS_MAX: usize = 100_000;
 
+/// Bytes of the requests on one shard that wait for a quota. Beyond that, a connection that would wait is closed.
+pub const DEFERRED_REQUEST_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// How long a request waits for a quota. Clients give up after 30 s by default, and would never get through.
+pub const DEFERRED_REQUEST_WAIT_MAX: Duration = Duration::from_secs(20);
+
 /// How long a connection may take to authenticate.
 pub const LOGIN_WAIT_MAX: Duration = Duration::from_secs(30);
 

@@ -102,7 +102,7 @@ impl Gateway {
         if matches!(&request, Decoded::Request(request) if self.must_redirect(listener, version, request)) {
             return self.disconnect(now, &[id].into(), out);
         }
-        let connection = self.connections.get_mut(&id).expect(IS_THERE);
+        let connection = &self.connections[&id];
         let caller = Caller {
             api,
             version: if matches!(request, Decoded::Request(_)) { version } else { 0 },
@@ -120,13 +120,24 @@ impl Gateway {
             read,
             parts: Cell::default(),
         };
-        let begin = if is_multiplexed(&caller) { Connection::begin_multiplexed } else { Connection::begin };
-        let sender = Sender::Connection(id, begin(connection, frame.len(), out));
-        self.bytes_in_progress += frame.len();
+        self.serve_or_defer(now, id, caller, request, out);
+    }
+
+    /// Counts a request as in progress, and gives it its place among the responses.
+    pub(super) fn take_slot(&mut self, id: ConnectionId, caller: &Caller, out: &mut Outbox) -> Sender {
+        let connection = self.connections.get_mut(&id).expect(IS_THERE);
+        let begin = if is_multiplexed(caller) { Connection::begin_multiplexed } else { Connection::begin };
+        let sender = Sender::Connection(id, begin(connection, caller.request_bytes, out));
+        self.bytes_in_progress += caller.request_bytes;
         if self.bytes_in_progress as u64 > self.config.queued_max_unsynced_bytes {
             connection.hold(true, out);
             self.held.insert(id);
         }
+        sender
+    }
+
+    pub(super) fn serve(&mut self, now: Now, id: ConnectionId, caller: Caller, request: Decoded, out: &mut Outbox) {
+        let sender = self.take_slot(id, &caller, out);
         match request {
             Decoded::Request(request) => self.begin(now, sender, caller, *request, out),
             Decoded::UnsupportedApiVersions => {
@@ -156,15 +167,15 @@ impl Gateway {
     }
 
     /// Closes connections whose authentication has timed out, and unmutes those whose throttle time has passed.
-    pub(super) fn handle_alarms(&mut self, now: Instant, out: &mut Outbox) {
-        while let Some(id) = self.authenticator.take_overdue(now) {
+    pub(super) fn handle_alarms(&mut self, now: Now, out: &mut Outbox) {
+        while let Some(id) = self.authenticator.take_overdue(now.mono) {
             self.close(id, CloseReason::Login(AuthenticationFailure::Unfinished), out);
         }
-        self.unmute(now, out);
-        self.throttle.maybe_share(now, out);
+        self.unmute(now, now.mono, out);
+        self.throttle.maybe_share(now.mono, out);
     }
 
-    fn mute(&mut self, now: Instant, id: ConnectionId, pause: Duration, out: &mut Outbox) {
+    pub(super) fn mute(&mut self, now: Instant, id: ConnectionId, pause: Duration, out: &mut Outbox) {
         if !pause.is_zero() {
             self.throttle.muted.set(id, now + pause);
             self.connections.get_mut(&id).expect(IS_THERE).mute(true, out);
@@ -172,9 +183,12 @@ impl Gateway {
     }
 
     /// Reads the connections again that are muted until this time.
-    pub(super) fn unmute(&mut self, until: Instant, out: &mut Outbox) {
-        while let Some(id) = self.throttle.muted.take_due(until) {
+    pub(super) fn unmute(&mut self, now: Now, until: Instant, out: &mut Outbox) {
+        // Collected first, because serving a deferred request may mute its connection again.
+        let due: Vec<_> = std::iter::from_fn(|| self.throttle.muted.take_due(until)).collect();
+        for id in due {
             self.connections.get_mut(&id).expect(IS_THERE).mute(false, out);
+            self.serve_deferred(now, id, out);
         }
     }
 
@@ -195,7 +209,7 @@ impl Gateway {
 const IS_THERE: &str = "calls and alarms end with their connection";
 
 /// A frame that can be answered.
-enum Decoded {
+pub(super) enum Decoded {
     Request(Box<AnyRequest>),
     /// ApiVersions in an unknown version. It still gets a response, so that the client can fall back.
     UnsupportedApiVersions,

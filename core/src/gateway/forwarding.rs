@@ -11,13 +11,11 @@ use highwater_wire::{
 
 use super::access::{NO_AUTHORIZER, token_requester};
 use super::call::Context;
+use super::throttle::is_rejected_for_mutations;
 use crate::controller::{ApiError, ControllerRequest, ControllerResponse, check_security, reject_request, token_owner};
 use crate::ids::TopicId;
 use crate::limits::CREATED_PARTITIONS_MAX;
 use crate::metadata::Topic;
-
-/// The first versions of CreateTopics, CreatePartitions and DeleteTopics that can be rejected for a quota (KIP-599).
-const STRICT_VERSIONS: (i16, i16, i16) = (6, 3, 5);
 
 /// A request that waits for the controller.
 pub(super) struct ControllerCall {
@@ -183,7 +181,7 @@ fn screen_creation(context: &mut Context<'_>, request: &mut CreateTopicsRequest)
             let partitions =
                 if topic.assignments.is_empty() { named.unsigned_abs() as usize } else { topic.assignments.len() };
             let is_new = is_real && context.image.topic(&topic.name).is_none();
-            charge(context, if is_new { partitions } else { 0 }, STRICT_VERSIONS.0)
+            charge(context, if is_new { partitions } else { 0 })
         },
         |topics| ControllerRequest::CreateTopics(CreateTopicsRequest { topics, ..Default::default() }),
     )
@@ -197,7 +195,7 @@ fn screen_growth(context: &mut Context<'_>, request: &mut CreatePartitionsReques
             context.require(Operation::Alter, Resource::topic(&topic.name))?;
             let before =
                 context.image.topic(&topic.name).filter(|_| is_real).map_or(usize::MAX, Topic::partition_count);
-            charge(context, usize::try_from(topic.count).unwrap_or(0).saturating_sub(before), STRICT_VERSIONS.1)
+            charge(context, usize::try_from(topic.count).unwrap_or(0).saturating_sub(before))
         },
         |topics| ControllerRequest::CreatePartitions(CreatePartitionsRequest { topics, ..Default::default() }),
     )
@@ -239,7 +237,7 @@ fn check_deletion(context: &mut Context<'_>, wanted: &DeleteTopicState) -> Resul
             if wanted.name.is_some() { ErrorCode::UnknownTopicOrPartition } else { ErrorCode::UnknownTopicId };
         context.require(Operation::Delete, Resource::topic(&topic.ok_or(unknown)?.name))?;
     }
-    charge(context, topic.map_or(0, Topic::partition_count), STRICT_VERSIONS.2)
+    charge(context, topic.map_or(0, Topic::partition_count))
 }
 
 /// Names a topic that was not deleted by its id, to a caller who may see it.
@@ -267,15 +265,16 @@ fn maybe_hide_configs(context: &Context<'_>, topic: &mut CreatableTopicResult) {
 
 /// Charges created or deleted partitions. A client over its quota is rejected if its version supports that, and
 /// throttled otherwise.
-fn charge(context: &mut Context<'_>, partitions: usize, strict_version: i16) -> Result<(), ErrorCode> {
+fn charge(context: &mut Context<'_>, partitions: usize) -> Result<(), ErrorCode> {
     let (now, access, caller) = (context.now.mono, context.image.access(), context.caller);
+    let is_strict = is_rejected_for_mutations(caller) == Some(true);
     let debt = context.throttle.charge_mutations(now, access, caller, 0);
-    if context.version >= strict_version && !debt.is_zero() {
+    if is_strict && !debt.is_zero() {
         caller.pause.set(debt);
         return Err(ErrorCode::ThrottlingQuotaExceeded);
     }
     let debt = context.throttle.charge_mutations(now, access, caller, partitions.min(CREATED_PARTITIONS_MAX));
-    if context.version < strict_version {
+    if !is_strict {
         caller.pause.set(debt);
     }
     Ok(())

@@ -16,6 +16,7 @@ mod authorization;
 mod call;
 mod configs;
 mod connection;
+mod deferred;
 mod describe;
 mod envelope;
 mod fetch;
@@ -47,6 +48,7 @@ pub use authentication::AuthenticationFailure;
 use authentication::Authenticator;
 use call::{CallId, Caller, Context, Outcome, Tickets};
 use connection::{Connection, Slot};
+use deferred::Deferred;
 use fetch_session::FetchSessions;
 pub use highwater_base::frame::{FrameError, FrameReader};
 use highwater_wire::{AnyRequest, AnyResponse};
@@ -86,6 +88,7 @@ pub struct Gateway {
     producer_ids: ProducerIds,
     authenticator: Authenticator,
     throttle: Throttle,
+    deferred: Deferred,
     suspected: SuspectedBrokers,
     requests: RequestTimes,
     /// Bytes of all unanswered requests.
@@ -133,6 +136,7 @@ impl Gateway {
             producer_ids: ProducerIds::default(),
             authenticator: Authenticator::new(seed),
             throttle: Throttle::new(shard, shards),
+            deferred: Deferred::default(),
             suspected: SuspectedBrokers::default(),
             requests: RequestTimes::default(),
             bytes_in_progress: 0,
@@ -144,12 +148,13 @@ impl Gateway {
 
     /// Follows the metadata.
     pub fn adopt(&mut self, now: Now, image: Arc<Image>, out: &mut Outbox) {
-        if !image.access().has_quotas_of(self.image.access()) {
-            self.throttle.forgive();
-            self.unmute(Instant(u64::MAX), out);
-        }
+        let has_other_quotas = !image.access().has_quotas_of(self.image.access());
         self.image = image;
         self.is_adopted = true;
+        if has_other_quotas {
+            self.throttle.forgive();
+            self.unmute(now, Instant(u64::MAX), out);
+        }
         if !self.suspected.settle(&self.image) {
             return;
         }
@@ -247,7 +252,7 @@ impl Gateway {
 
     /// Completes the requests whose deadline has passed.
     pub fn handle_timeout(&mut self, now: Now, out: &mut Outbox) {
-        self.handle_alarms(now.mono, out);
+        self.handle_alarms(now, out);
         while let Some(&(deadline, call)) = self.deadlines.first() {
             if deadline > now.mono {
                 return;
@@ -275,6 +280,7 @@ impl Gateway {
     /// Asserts the invariants of everything in here.
     pub fn check(&self) {
         self.sessions.check();
+        self.deferred.check();
         for connection in self.connections.values() {
             connection.check();
         }
@@ -305,7 +311,8 @@ impl Gateway {
             bytes += self.connections.remove(&id).map_or(0, |connection| connection.bytes_in_progress());
             self.held.remove(&id);
             self.authenticator.close(id);
-            self.throttle.muted.clear(id);
+            self.throttle.close(id);
+            self.deferred.take(id);
         }
         self.free(bytes, out);
         let calls = self
@@ -316,6 +323,8 @@ impl Gateway {
             if let Some(deadline) = call.deadline {
                 self.deadlines.remove(&(deadline, call_id));
             }
+            // Its records are written whether or not the client waits for the response.
+            self.throttle.charge_request(now.mono, self.image.access(), &call.caller, 0);
             let mut context = self.context(now, call_id, &call.caller, out);
             call.work.cancel(&mut context);
         }

@@ -3,7 +3,8 @@
 //!
 //! An account stores the time until which its usage is paid for. At 1 MB/s, a request of 3 MB covers the time from one
 //! second ago, the allowed burst, until two seconds from now, so the throttle time is two seconds. A quota applies per
-//! broker, so shards exchange their clients' usage after a short delay.
+//! broker, so shards exchange their clients' usage after a short delay. Accounts outlive connections: a new connection
+//! inherits what its account owes, and waits for that [first](super::deferred).
 //!
 //! Sources: KIP-219 (respond first), KIP-599 (metadata changes are rejected instead).
 //! Deliberately absent: measuring a request's time. The core has no clock, so the cost is estimated from the size.
@@ -18,7 +19,7 @@ use highwater_wire::ApiKey;
 
 use super::alarms::Alarms;
 use super::call::Caller;
-use crate::ids::ShardId;
+use crate::ids::{ConnectionId, ShardId};
 use crate::limits::QUOTA_ACCOUNTS_MAX;
 use crate::message::ShardMessage;
 use crate::metadata::Access;
@@ -47,6 +48,8 @@ pub(super) struct Throttle {
     others: Vec<ShardId>,
     /// Until when each has paid, plus its burst: an account that is not ahead of now is as good as none.
     accounts: BTreeMap<Account, Instant>,
+    /// For each connection and kind of quota: its account, and when the debt that it inherited is paid.
+    inherited: BTreeMap<ConnectionId, BTreeMap<QuotaKind, (Entity, Instant)>>,
     unshared: QuotaUse,
     share_at: Option<Instant>,
     /// When connections are read again.
@@ -59,10 +62,41 @@ impl Throttle {
         Self {
             others: (1..=shards).map(ShardId).filter(|shard| *shard != own).collect(),
             accounts: BTreeMap::new(),
+            inherited: BTreeMap::new(),
             unshared: QuotaUse::default(),
             share_at: None,
             muted: Alarms::default(),
         }
+    }
+
+    /// How long a connection must still wait for what its accounts owed when it first used them. Later debt does not
+    /// count, or a busy account would starve its new connections.
+    pub(super) fn inherited_wait(
+        &mut self,
+        now: Instant,
+        access: &Access,
+        id: ConnectionId,
+        caller: &Caller,
+    ) -> Duration {
+        let mut wait = Duration::ZERO;
+        for (account, _) in kinds_of(caller).iter().filter_map(|kind| quota_of(access, caller, *kind)) {
+            let known = self.inherited.entry(id).or_default();
+            let (entity, kind) = &account;
+            if known.get(kind).is_none_or(|(before, _)| before != entity) {
+                let owed = self.accounts.get(&account).map(|until| until.since(now).saturating_sub(burst(*kind)));
+                known.insert(*kind, (entity.clone(), now + owed.unwrap_or_default()));
+            }
+            if *kind != QuotaKind::Mutations || is_rejected_for_mutations(caller) == Some(false) {
+                wait = wait.max(known[kind].1.since(now));
+            }
+        }
+        wait
+    }
+
+    /// Forgets a connection that is gone.
+    pub(super) fn close(&mut self, id: ConnectionId) {
+        self.inherited.remove(&id);
+        self.muted.clear(id);
     }
 
     /// Charges a request that is being answered with so many bytes of records, and returns how long its client must
@@ -115,6 +149,7 @@ impl Throttle {
     /// Resets all accounts, because the quotas have changed.
     pub(super) fn forgive(&mut self) {
         self.accounts.clear();
+        self.inherited.clear();
         self.unshared.0.clear();
     }
 
@@ -162,6 +197,28 @@ impl Throttle {
 /// How many bytes of records a caller may fetch in a second, if that is limited.
 pub(super) fn fetch_rate(access: &Access, caller: &Caller) -> Option<u64> {
     quota_of(access, caller, QuotaKind::FetchedBytes).map(|(_, rate)| rate as u64)
+}
+
+/// The quotas that a request counts towards.
+fn kinds_of(caller: &Caller) -> &'static [QuotaKind] {
+    match caller.api {
+        ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => &[],
+        ApiKey::Produce => &[QuotaKind::ProducedBytes, QuotaKind::RequestTime],
+        ApiKey::Fetch => &[QuotaKind::FetchedBytes, QuotaKind::RequestTime],
+        _ if is_rejected_for_mutations(caller).is_some() => &[QuotaKind::Mutations, QuotaKind::RequestTime],
+        _ => &[QuotaKind::RequestTime],
+    }
+}
+
+/// Whether a request that creates or deletes partitions is rejected beyond the quota, rather than throttled (KIP-599).
+/// `None` for any other request.
+pub(super) fn is_rejected_for_mutations(caller: &Caller) -> Option<bool> {
+    match caller.api {
+        ApiKey::CreateTopics => Some(caller.version >= 6),
+        ApiKey::CreatePartitions => Some(caller.version >= 3),
+        ApiKey::DeleteTopics => Some(caller.version >= 5),
+        _ => None,
+    }
 }
 
 /// The most specific quota for a caller, and the account that it goes on: the user counts more than the client id, a

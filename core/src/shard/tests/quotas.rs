@@ -36,6 +36,69 @@ fn a_client_beyond_its_quota_is_answered_first_and_then_not_read() {
 }
 
 #[test]
+fn a_consumer_that_reconnects_gets_no_records_until_its_throttle_time_is_over() {
+    let mut world = World::new();
+    world.append(0, &[&"x".repeat(3000)]);
+    set(&mut world, &[("user", None)], "consumer_byte_rate", 1000.0);
+    let fetched = [0, 1000, 1100].map(|after_ms| {
+        world.advance(Duration::from_millis(after_ms));
+        world.connect(0, None);
+        let response = ask!(world, Fetch, fetch(&[(0, 0)], 0), 12);
+        (records_len(&response) / 1000, response.throttle_time_ms / 1000)
+    });
+    assert_eq!(fetched, [(3, 2), (0, 1), (3, 3)]);
+}
+
+#[test]
+fn any_other_client_that_reconnects_is_served_only_after_its_throttle_time() {
+    let create = |name: &str, num_partitions| {
+        let topic = CreatableTopic { name: name.into(), num_partitions, replication_factor: 1, ..Default::default() };
+        AnyRequest::from(CreateTopicsRequest { topics: vec![topic], ..Default::default() })
+    };
+    let write = || AnyRequest::from(produce(-1, "t", 0, batch(&[&"x".repeat(3000)])));
+    let describe = || AnyRequest::from(MetadataRequest::default());
+    for (key, rate, [first, second], version) in [
+        ("producer_byte_rate", 1000.0, [write(), write()], 12),
+        ("request_percentage", 0.0006, [describe(), describe()], 12),
+        ("controller_mutation_rate", 1.0, [create("a", 13), create("b", 1)], 5),
+    ] {
+        let mut world = World::new();
+        set(&mut world, &[("user", None)], key, rate);
+        // The client does not wait for the response either.
+        world.send(first, version);
+        world.connect(0, None);
+        world.answers.clear();
+        world.send(second, version);
+        world.send(highwater_wire::ApiVersionsRequest::default(), 0);
+        let answered = [1900, 600].map(|after_ms| {
+            world.advance(Duration::from_millis(after_ms));
+            world.sync_all();
+            world.answers.len()
+        });
+        assert_eq!(answered, [0, 2], "{key}");
+    }
+}
+
+#[test]
+fn a_deferred_request_is_served_before_clients_give_up_or_when_the_quota_changes() {
+    let deferred = || {
+        let mut world = World::new();
+        set(&mut world, &[("user", None)], "producer_byte_rate", 1.0);
+        pause_s(&mut world);
+        world.connect(0, None);
+        world.send(produce(-1, "t", 0, batch(&["a"])), 12);
+        world
+    };
+    let (mut waited, mut freed) = (deferred(), deferred());
+    waited.advance(crate::limits::DEFERRED_REQUEST_WAIT_MAX);
+    let without_quotas = Arc::clone(World::new().controller.image());
+    freed.shard.gateway.adopt(freed.now, without_quotas, &mut freed.out);
+    assert_eq!((freed.out.flow.len(), freed.out.shards.len()), (1, 1), "it is resumed, and its request is passed on");
+    waited.sync_all();
+    assert_eq!(waited.produced().len(), 1);
+}
+
+#[test]
 fn the_most_specific_quota_counts() {
     let mut world = World::new();
     let (user, client) = (("user", Some("ANONYMOUS")), ("client-id", Some("test")));
@@ -104,6 +167,8 @@ fn an_address_beyond_its_rate_waits_and_then_is_sent_away() {
 fn what_is_used_on_one_shard_counts_on_the_others() {
     let mut world = World::new();
     set(&mut world, &[("user", None)], "producer_byte_rate", 1000.0);
+    // A connection's first request would wait for the debt, instead of reporting it.
+    world.append(0, &["a"]);
     let (image, mut out) = (Arc::clone(world.controller.image()), Outbox::default());
     let mut other = Gateway::new(ShardId(2), 2, Arc::clone(image.broker_config()), &[]);
     other.adopt(Now::default(), image, &mut out);
