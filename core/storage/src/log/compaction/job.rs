@@ -85,6 +85,9 @@ pub(super) struct Rules {
     pub epoch_start: Offset,
     /// Producers with records of a transaction that stay and whose marker was not met.
     pub transactions: BTreeSet<ProducerId>,
+    /// Whether a batch of the current output was altered or removed. Sizes cannot tell: a delete horizon makes a batch
+    /// longer, and may cancel out what was removed.
+    pub has_changed: bool,
 }
 
 /// The batches that a producer's state rests on.
@@ -151,7 +154,9 @@ fn rewrite(source: &mut Source, aborted: &AbortedBatches, map: OffsetMap, mut ru
     let (mut bytes, mut headers, mut codecs) = (Vec::new(), Vec::new(), Codecs::default());
     for (header, batch) in source.batches()? {
         rules.note_epoch(&header);
-        match rules.outcome(&mut codecs, &map, aborted, &header, &batch)? {
+        let outcome = rules.outcome(&mut codecs, &map, aborted, &header, &batch)?;
+        rules.has_changed |= !matches!(outcome, Outcome::Stays);
+        match outcome {
             Outcome::Stays => {
                 bytes.extend_from_slice(&batch);
                 headers.push(header);

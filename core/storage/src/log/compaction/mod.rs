@@ -12,6 +12,7 @@
 //!   all at once, and the old files are removed only when it is durable. A crash leaves all old or all new files.
 //! * A rewritten segment spans the whole offset range of its sources: its last batch stays, even if empty. So there are
 //!   no gaps between segments, and readers reach the log's end.
+//! * A segment is left in place only if every one of its batches stays as it is.
 //! * A key's older records are removed no later than its tombstone, because segments are rewritten in offset order.
 //! * A tombstone is removed only when the owner reports that every replica has it or has been absent for too long
 //!   (`tombstones`).
@@ -290,6 +291,7 @@ impl Log {
             epoch: -1,
             epoch_start: Offset(-1),
             transactions: BTreeSet::new(),
+            has_changed: false,
         });
         let end = map.end();
         let groups = plan::groups(&self.segments, end, until, u64::from(self.config.segment_bytes));
@@ -361,7 +363,10 @@ impl Log {
         let group = rewriting.groups.front().expect("it is being worked on");
         let (before, after) = (&self.segments[&group[0]], &self.segments[group.last().expect("not empty")]);
         assert_eq!(output.next, after.next, "a rewritten segment reaches as far as those that it is made of");
-        if group.len() == 1 && output.size == before.size {
+        let (_, rules) = rewriting.tools.as_mut().expect("no step is under way");
+        let is_unchanged = !std::mem::take(&mut rules.has_changed)
+            || group.len() == 1 && output.size == before.size && planted::is(Bug::EqualSizeUnchanged);
+        if group.len() == 1 && is_unchanged {
             let output = rewriting.output.take().expect("as above");
             rewriting.groups.pop_front();
             return self.remove_files(disk, output);

@@ -4,7 +4,7 @@ use highwater_base::ids::Producer;
 use highwater_wire::records::ControlType::{self, Abort, Commit};
 use highwater_wire::records::Marker;
 
-use super::compaction::compact_all;
+use super::compaction::{compact_all, compacted, put};
 use super::*;
 
 fn write(log: &mut Log, disk: &mut MemoryDisk, producer: i64, sequence: i32) {
@@ -101,4 +101,27 @@ fn compaction_drops_aborted_records_and_lets_them_supersede_nothing() {
         headers(read_all(&log, &disk)).into_iter().filter(|header| header.record_count > 0 && !header.is_control());
     assert_eq!(left.map(|header| header.base_offset).collect::<Vec<_>>(), [0]);
     assert_eq!(aborted(&log, 0, 4), []);
+}
+
+/// Regression: a rewritten segment with the size of the old one was discarded as unchanged. The aborted record stayed
+/// while its transaction was forgotten, so `read_committed` consumers got it.
+#[test]
+fn an_aborted_record_goes_although_delete_horizons_make_up_for_its_size() {
+    let mut has_cancelled_out = false;
+    for (tombstones, value_len) in (0..8).flat_map(|tombstones| (0..8).map(move |len| (tombstones, len))) {
+        let mut disk = MemoryDisk::new();
+        let mut log = Log::create(&mut disk, dir(), LogConfig { segment_bytes: 4096, ..compacted() }).unwrap();
+        let mut builder = BatchBuilder::new(Compression::None).producer(1, 0, 0).transactional();
+        builder.push(&record(1000, &"x".repeat(value_len)));
+        append(&mut log, &mut disk, &builder.build());
+        log.append_marker(&mut disk, EPOCH, &end_of(1, Abort, 10), now(2000)).unwrap();
+        (0..tombstones).for_each(|key| put(&mut log, &mut disk, &[(&format!("gone {key}"), None)]));
+        let size = log.size_bytes();
+        log.roll(&mut disk).unwrap();
+        compact_all(&mut log, &mut disk, 2000);
+        has_cancelled_out |= log.size_bytes() == size;
+        let first = headers(read_all(&log, &disk))[0];
+        assert_eq!(first.record_count, 0, "with {tombstones} tombstones and a value of {value_len} bytes");
+    }
+    assert!(has_cancelled_out, "one of the segments keeps its size");
 }
