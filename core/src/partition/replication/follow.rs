@@ -8,6 +8,7 @@
 //! | an error | retries after a backoff |
 //! | OFFSET_OUT_OF_RANGE with a log start offset | discards its log, and restarts at that offset |
 //! | a batch that begins before the follower's empty log | does the same |
+//! | dropped tombstones or markers ahead of an empty log that has producer state | does the same |
 //! | a diverging epoch | truncates to the [divergence](crate::partition::follower::Follower::divergence) |
 //! | newly dropped tombstones | records that, and fetches the same offset again once it is durable |
 //! | records | appends them |
@@ -95,7 +96,9 @@ impl FetchApplier<'_> {
         }
         let follower = &self.replicas.followers[&id];
         let offset = follower.divergence(epoch, end);
-        if offset < follower.replica.log.start_offset() && !planted::is(Bug::CutBelowStart) {
+        let log = &follower.replica.log;
+        // The state before a dropped tombstone or marker cannot be restored. Only an unclean election goes back so far.
+        if offset < log.tombstones_from() || offset < log.start_offset() && !planted::is(Bug::CutBelowStart) {
             return Some(FollowUp::Restart(Offset(data.log_start_offset.max(0))));
         }
         Some(FollowUp::Truncate(offset))
@@ -127,6 +130,13 @@ impl FetchApplier<'_> {
             return Some(FollowUp::Restart(at));
         }
         let history = History::from_wire(data.history);
+        // The leader takes an empty log for a new one, which needs none of the markers that it has dropped.
+        if sent.offset < history.tombstones_from
+            && self.replicas.followers[&id].replica.log.has_only_producer_state()
+            && !planted::is(Bug::EmptyLogCountsAsNew)
+        {
+            return Some(FollowUp::Restart(sent.offset));
+        }
         if !records.is_empty() {
             let is_appended = self.follow_tombstones(now, id, sent, &history, out)
                 && self.append_fetched(now, id, &records, &history, out);

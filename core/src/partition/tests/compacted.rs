@@ -1,5 +1,7 @@
 //! Replication of compacted logs. Each broker compacts its own replica.
 
+use highwater_wire::records::{ControlType, Marker};
+
 use super::*;
 
 /// A cluster whose topic is compacted as early as possible, with the given `delete.retention.ms`.
@@ -98,6 +100,33 @@ fn what_was_deleted_while_a_replica_was_down_does_not_come_back() {
     assert_eq!(cluster.isr(), [1, 2, 3]);
     assert_eq!(cluster.rest(1), [""; 0]);
     assert!(cluster.has_started_over(1));
+}
+
+/// Regression: all records were deleted during a transaction, and a replica was down until the marker was compacted
+/// away. Its empty log counted as new, but its producer state had the transaction open, forever.
+#[test]
+fn a_replica_with_an_empty_log_does_not_wait_for_a_marker_that_is_gone() {
+    let mut cluster = cluster(1000);
+    let mut builder = BatchBuilder::new(Compression::None).producer(5, 0, 0).transactional();
+    builder.push(&KafkaRecord { key: Some("k".into()), value: Some("open".into()), ..KafkaRecord::default() });
+    let now = cluster.now;
+    cluster.node(1).append_unchecked(now, &builder.build());
+    cluster.pass(Duration::from_secs(2));
+    cluster.node(1).delete_records(now, 1);
+    cluster.pass(Duration::from_secs(2));
+    assert_eq!(cluster.node(3).replica().log.start_offset(), Offset(1));
+    cluster.kill(3, false);
+    cluster.fence(3);
+    cluster.put("x", "before the marker");
+    let marker = Marker { control: ControlType::Commit, coordinator_epoch: 0 };
+    cluster.node(1).append_unchecked(now, &marker.to_batch(5, 0, 1000));
+    (0..4).for_each(|_| cluster.compact(Duration::from_secs(60)));
+    assert!(cluster.node(1).replica().log.tombstones_from() > Offset(2), "the marker is gone");
+    cluster.start(3);
+    cluster.pass(Duration::from_secs(5));
+    assert_eq!(cluster.isr(), [1, 2, 3]);
+    let returned = cluster.node(3).replica();
+    assert_eq!(returned.last_stable_offset(), returned.high_watermark);
 }
 
 #[test]

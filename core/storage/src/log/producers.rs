@@ -88,6 +88,11 @@ impl ProducerState {
 }
 
 impl Producers {
+    /// Whether no producer is known.
+    pub fn is_empty(&self) -> bool {
+        self.states.is_empty()
+    }
+
     /// The batch of which this one is a repetition.
     pub fn duplicate_of(&self, header: &BatchHeader) -> Option<ProducerBatch> {
         let state = self.states.get(&ProducerId(header.producer_id))?;

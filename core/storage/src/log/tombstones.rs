@@ -48,6 +48,12 @@ impl Log {
         Ok(Some(self.durability.touch_directory()))
     }
 
+    /// Whether the log has no records, but still knows producers from deleted ones. It is then not as good as a new
+    /// log: an open transaction would wait forever for a marker that compaction has dropped elsewhere.
+    pub fn has_only_producer_state(&self) -> bool {
+        self.start == self.end_offset() && !self.producers.is_empty()
+    }
+
     /// Whether a compaction is under way that may drop tombstones from `offset` on.
     pub fn drops_tombstones_from(&self, offset: Offset) -> bool {
         self.compaction.as_ref().is_some_and(|compaction| offset < compaction.tombstones_until())
