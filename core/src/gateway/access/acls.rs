@@ -79,5 +79,13 @@ fn verdict(context: &Context<'_>, request: &ExplainAccessRequest) -> Result<(boo
     let Some(authorizer) = context.image.authorizer() else { return Ok((true, NO_AUTHORIZER.to_owned())) };
     let verdict =
         authorizer.decide(&principal, host.to_canonical(), operation, Resource { kind, name: &request.resource_name });
+    if principal.name().map(|name| &**name) == authorizer.administrator && !authorizer.is_super_user(&principal) {
+        let other = if verdict.is_allowed() { "allowed" } else { "denied" };
+        let reason = format!(
+            "the first administrator is a super user with its password or its own delegation token; a certificate or \
+             bearer token of that name is {other}: {verdict}"
+        );
+        return Ok((true, reason));
+    }
     Ok((verdict.is_allowed(), verdict.to_string()))
 }
