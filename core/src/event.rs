@@ -318,6 +318,8 @@ pub enum AccessEvent {
         /// The cause, which the client does not receive.
         reason: AuthenticationFailure,
     },
+    /// The cluster has ACLs or users, and this node does not enforce them.
+    Unenforced,
     /// A request, or a part of it, was denied.
     Refused {
         /// The caller.

@@ -179,6 +179,14 @@ fn log_access(log: &Logger, event: &AccessEvent, repeats: &Repeats) {
             warn!(log, "authentication failed"; "listener" => listener, "peer" => %peer, "reason" => reason,
                 "left_out" => left_out);
         }
+        AccessEvent::Unenforced => {
+            let Some(_) = left_out() else { return };
+            warn!(
+                log,
+                "the cluster has users or ACLs, but this node has no authorizer, so every client has full access: \
+                 start it with --secure, or set authorizer.class.name"
+            );
+        }
         AccessEvent::Refused { principal, peer, api, operation, resource_type, resource } => {
             let Some(left_out) = left_out() else { return };
             info!(log, "access denied"; "principal" => quoted(principal), "peer" => %peer, "api" => %api,

@@ -131,6 +131,12 @@ pub const ACCESS_KEYS: &[Key] = &[
         (Kind::String, Some(""), Check::With(|text| super_users(text).map(drop))),
         "The principals that bypass all ACLs, separated by semicolons, as in User:alice;User:bob.",
     ),
+    key(
+        "unsafe.allow.security.downgrade",
+        (Kind::Boolean, Some("false"), Check::Any),
+        "Whether the node may start without an authorizer, authentication or TLS that it had at its last start. Set it \
+         for one start only. Highwater's own key.",
+    ),
 ];
 
 /// These keys are read-only: otherwise permission to alter configurations would be enough to become a super user.
