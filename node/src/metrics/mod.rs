@@ -6,11 +6,12 @@
 //! Deliberately absent: TLS and authentication. The listener is on loopback by default.
 
 mod http;
+mod in_sync;
 mod lag;
 mod series;
 pub mod table;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::net::TcpListener;
 use std::rc::Rc;
@@ -20,10 +21,12 @@ use std::time::Duration;
 
 use highwater_core::config::BrokerConfig;
 use highwater_core::measure::Measures;
-use slog::{Logger, info};
+use slog::{Logger, info, warn};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use self::http::Response;
+use self::in_sync::InSync;
 use self::lag::{HighWatermarks, Lags};
 use self::table::Scrape;
 use crate::broker::Setup;
@@ -32,6 +35,9 @@ use crate::shard::{InboxSender, Message};
 
 /// How long the shards may take to report their counters.
 const SHARDS_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// The interval between warnings while `/ready` waits for the broker to catch up.
+const WARN_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Binds the metrics listener. If the default address is taken, as by another broker on this machine, no metrics are
 /// served.
@@ -67,6 +73,9 @@ pub fn serve(setup: &mut Setup, shards: &[InboxSender], is_serving: &Arc<AtomicB
             is_serving,
             ends: HighWatermarks::new(config, connector),
             lags: RefCell::default(),
+            in_sync: InSync::default(),
+            warn_at: Cell::default(),
+            log: log.clone(),
         });
         http::serve(listener, log, move |target| Rc::clone(&broker).respond(target))
     })
@@ -79,6 +88,10 @@ struct Observed {
     is_serving: Arc<AtomicBool>,
     ends: HighWatermarks,
     lags: RefCell<Lags>,
+    in_sync: InSync,
+    /// When to warn next, while the broker is not in sync.
+    warn_at: Cell<Option<Instant>>,
+    log: Logger,
 }
 
 impl Observed {
@@ -87,26 +100,45 @@ impl Observed {
         let response = match path {
             "/health" => Ok("alive\n".to_owned()),
             "/ready" => self.readiness().await.map(|()| "ready\n".to_owned()),
-            "/metrics" => self.scrape(query.split('&').any(|pair| pair == "partitions=true")).await,
+            "/metrics" => {
+                self.scrape(query.split('&').any(|pair| pair == "partitions=true")).await.map_err(str::to_owned)
+            }
             _ => return Response::error(http::NOT_FOUND, "valid paths: /metrics, /ready and /health"),
         };
-        response.map_or_else(|reason| Response::error(http::UNAVAILABLE, reason), Response::ok)
+        response.map_or_else(|reason| Response::error(http::UNAVAILABLE, &reason), Response::ok)
     }
 
-    /// Whether the broker accepts clients and is not fenced.
-    async fn readiness(&self) -> Result<(), &'static str> {
+    /// Whether the broker accepts clients, is not fenced and has caught up.
+    async fn readiness(&self) -> Result<(), String> {
         if !self.is_serving.load(Ordering::Relaxed) {
-            return Err("the broker is starting or stopping");
+            return Err("the broker is starting or stopping".to_owned());
         }
         let image = measure(&self.shards[..1]).await?.image.ok_or("the broker is not registered")?;
-        let config = image.broker_config();
-        if config.is_broker && !image.is_unfenced(config.node_id) { Err("the broker is fenced") } else { Ok(()) }
+        let in_sync = self.in_sync.check(&image);
+        self.maybe_warn(in_sync.as_ref().err());
+        in_sync
+    }
+
+    fn maybe_warn(&self, reason: Option<&String>) {
+        let Some(reason) = reason else { return self.warn_at.set(None) };
+        let now = Instant::now();
+        match self.warn_at.get() {
+            Some(at) if now < at => return,
+            Some(_) => warn!(
+                self.log,
+                "waiting to become ready: {}. If that does not pass, check the connections to the other nodes, the \
+                 disk and the replication throttles",
+                reason
+            ),
+            None => {}
+        }
+        self.warn_at.set(Some(now + WARN_INTERVAL));
     }
 
     async fn scrape(&self, with_partitions: bool) -> Result<String, &'static str> {
         let measures = measure(&self.shards).await?;
         let ends = self.ends.of_consumed(&measures).await;
-        let lags = self.lags.borrow_mut().of(tokio::time::Instant::now(), &measures, &ends);
+        let lags = self.lags.borrow_mut().of(Instant::now(), &measures, &ends);
         Ok(table::render(&Scrape { measures: &measures, lags: &lags, with_partitions }))
     }
 }
@@ -118,7 +150,7 @@ async fn measure(shards: &[InboxSender]) -> Result<Measures, &'static str> {
         shard.send(Message::Measure(asker));
         response
     };
-    let deadline = tokio::time::Instant::now() + SHARDS_WAIT_MAX;
+    let deadline = Instant::now() + SHARDS_WAIT_MAX;
     let mut sum = Measures::default();
     for response in shards.iter().map(ask).collect::<Vec<_>>() {
         let response = tokio::time::timeout_at(deadline, response).await;
