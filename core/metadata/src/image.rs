@@ -14,7 +14,9 @@
 mod access;
 mod broker;
 mod changes;
+mod journal;
 mod partition;
+mod totals;
 
 use std::sync::Arc;
 
@@ -22,8 +24,10 @@ pub use access::Access;
 pub use broker::Broker;
 use highwater_base::ids::{BrokerId, Offset, PartitionId, PartitionIndex, RaftId, TopicId};
 use highwater_security::acl::Authorizer;
+use journal::{Journal, Touched};
 pub use partition::Partition;
 use rpds::RedBlackTreeMapSync as Map;
+use totals::Totals;
 
 use super::record::{
     BrokerChangeRecord, BrokerRecord, ClusterRecord, ConfigOwner, ConfigRecord, FeatureRecord, PartitionRecord,
@@ -52,7 +56,8 @@ pub struct Image {
     next_producer_id: i64,
     access: Arc<Access>,
     roster: Arc<Roster>,
-    data_key_count: usize,
+    totals: Totals,
+    journal: Journal,
     keys_retired_at: Option<Offset>,
     broker: Arc<BrokerConfig>,
     topic_defaults: Arc<TopicDefaults>,
@@ -99,7 +104,8 @@ impl Image {
             next_producer_id: 0,
             access: Arc::default(),
             roster: Arc::default(),
-            data_key_count: 0,
+            totals: Totals::default(),
+            journal: Journal::new(),
             keys_retired_at: None,
             broker,
             topic_defaults,
@@ -124,11 +130,6 @@ impl Image {
     /// The nodes' keys and the pending invitations.
     pub fn roster(&self) -> &Arc<Roster> {
         &self.roster
-    }
-
-    /// How many data keys all topics have together.
-    pub fn data_key_count(&self) -> usize {
-        self.data_key_count
     }
 
     /// The offset at which wrapped keys were last removed from the metadata, if ever.
@@ -377,6 +378,9 @@ impl Image {
     pub fn check(&self) {
         assert_eq!(self.ids.size(), self.topics.size(), "every topic has one name");
         assert_eq!(self.collision_keys.size(), self.topics.size(), "no two topics collide");
+        let mut totals = Totals::default();
+        self.topics().for_each(|topic| totals.set_topic(topic, true));
+        assert_eq!(self.totals, totals, "the totals are those of all topics");
         for topic in self.topics() {
             assert_eq!(self.ids.get(&topic.name), Some(&topic.id), "a name leads to its topic");
             assert!(topic.partition_count() > 0, "topic {} has partitions", topic.name);
@@ -412,7 +416,7 @@ impl Image {
         self.ids.insert_mut(Arc::clone(&name), id);
         let config = Arc::clone(self.topic_defaults.config());
         let topic = Topic { id, name, configs: Arc::default(), config, keys: None, partitions: Map::new_sync() };
-        self.topics.insert_mut(id, Arc::new(topic));
+        self.put_topic(topic, Touched::Topic(id));
     }
 
     fn apply_partition(&mut self, record: &PartitionRecord) {
@@ -423,20 +427,24 @@ impl Image {
             assert!(partition.leader_epoch >= before.leader_epoch, "leader epochs never go back");
             assert!(partition.partition_epoch > before.partition_epoch, "every change raises the partition epoch");
         }
+        self.totals.replace_partition(topic.partition(index), &partition);
         topic.partitions.insert_mut(index, Arc::new(partition));
-        self.topics.insert_mut(topic.id, Arc::new(topic));
+        let id = PartitionId { topic: topic.id, index };
+        self.put_topic(topic, Touched::Partition(id));
     }
 
     fn apply_data_key(&mut self, record: &DataKeyRecord) {
         let mut topic = self.known_topic(record.topic_id.into()).clone();
-        let keys = Arc::make_mut(topic.keys.get_or_insert_default());
-        self.data_key_count += usize::from(keys.apply(record, &self.broker.encryption.master_keys));
-        self.topics.insert_mut(topic.id, Arc::new(topic));
+        self.totals.set_keys(&topic, false);
+        Arc::make_mut(topic.keys.get_or_insert_default()).apply(record, &self.broker.encryption.master_keys);
+        self.totals.set_keys(&topic, true);
+        self.put_topic(topic, Touched::Topic(record.topic_id.into()));
     }
 
     fn apply_remove_topic(&mut self, record: &RemoveTopicRecord) {
         let topic = self.known_topic(record.topic_id.into()).clone();
-        self.data_key_count -= topic.keys.as_ref().map_or(0, |keys| keys.iter().count());
+        self.totals.set_topic(&topic, false);
+        self.journal.push(Touched::Topic(topic.id));
         self.topics.remove_mut(&topic.id);
         self.ids.remove_mut(&topic.name);
         self.collision_keys.remove_mut(collision_key(&topic.name).as_str());
@@ -455,7 +463,7 @@ impl Image {
         let mut topic = self.known_topic(id).clone();
         set(Arc::make_mut(&mut topic.configs), record);
         topic.config = self.topic_defaults.resolve(&topic.configs);
-        self.topics.insert_mut(id, Arc::new(topic));
+        self.put_topic(topic, Touched::Topic(id));
     }
 
     fn apply_broker_config(&mut self, broker: Option<BrokerId>, record: &ConfigRecord) {
@@ -484,11 +492,17 @@ impl Image {
     /// Recomputes every topic's effective configuration after a broker key has changed.
     fn resolve_all(&mut self) {
         self.topic_defaults = Arc::new(self.with_layers(TopicDefaults::new));
+        self.journal = Journal::new();
         let topics: Vec<_> = self.topics.values().cloned().collect();
         for topic in topics {
             let config = self.topic_defaults.resolve(&topic.configs);
             self.topics.insert_mut(topic.id, Arc::new(Topic { config, ..Topic::clone(&topic) }));
         }
+    }
+
+    fn put_topic(&mut self, topic: Topic, touched: Touched) {
+        self.topics.insert_mut(topic.id, Arc::new(topic));
+        self.journal.push(touched);
     }
 
     fn known_topic(&self, id: TopicId) -> &Topic {

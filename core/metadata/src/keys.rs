@@ -62,14 +62,14 @@ pub struct TopicKeys {
 }
 
 impl TopicKeys {
-    /// Applies a record. Returns whether the key is new.
-    pub fn apply(&mut self, record: &DataKeyRecord, masters: &MasterKeys) -> bool {
+    /// Applies a record.
+    pub fn apply(&mut self, record: &DataKeyRecord, masters: &MasterKeys) {
         let (version, unwrapped) = (KeyVersion(record.version), Arc::make_mut(&mut self.unwrapped));
         match record.unwrap(masters) {
             Some(key) => unwrapped.insert(version, key),
             None => unwrapped.remove(&version),
         };
-        self.wrapped.insert(version, record.clone()).is_none()
+        self.wrapped.insert(version, record.clone());
     }
 
     /// The version that encrypts new batches.

@@ -10,6 +10,7 @@
 
 pub mod config;
 mod coordinators;
+mod counts;
 pub mod features;
 mod image;
 mod keys;
@@ -19,6 +20,7 @@ pub mod replicated;
 mod roster;
 
 pub use coordinators::{coordinator_index, coordinator_partition, coordinator_topics};
+pub use counts::Counts;
 use highwater_base::ids::{PartitionId, PartitionIndex, TopicId};
 pub use image::{Access, Broker, Image, Partition, Topic};
 pub use keys::{DataKeyRecord, KeysRetiredRecord, TopicKeys};

@@ -5,27 +5,38 @@ use std::sync::Arc;
 
 use highwater_base::ids::PartitionId;
 
+use super::journal::Touched;
 use super::{Image, Topic};
 
 impl Image {
     /// The partitions that are new, gone or changed since `before`, or whose logs are configured differently. Images
     /// that share nothing differ in all.
     pub fn partitions_changed_since(&self, before: &Self) -> BTreeSet<PartitionId> {
-        // The one setting of a log that no topic's configuration holds.
-        let is_comparable = self.producer_id_expiration_ms() == before.producer_id_expiration_ms();
-        let mut changed = BTreeSet::new();
-        for (id, topic) in &self.topics {
-            match before.topics.get(id) {
-                Some(old) if is_comparable && Arc::ptr_eq(old, topic) => {}
-                Some(old) if is_comparable && topic.differs_only_in_partitions(old) => {
-                    changed.extend(topic.changed_since(old))
-                }
-                old => changed.extend(old.into_iter().chain([topic]).flat_map(|topic| topic.partition_ids())),
+        let (mut topics, mut changed) = (BTreeSet::new(), BTreeSet::new());
+        for touched in self.journal.since(&before.journal) {
+            match touched {
+                Touched::Everything => topics.extend(self.topics.keys().chain(before.topics.keys()).copied()),
+                Touched::Topic(id) => drop(topics.insert(id)),
+                Touched::Partition(id) => changed.extend(self.partition(id).map(|_| id)),
             }
         }
-        let gone = before.topics.values().filter(|topic| !self.topics.contains_key(&topic.id));
-        changed.extend(gone.flat_map(|topic| topic.partition_ids()));
+        // The one setting of a log that no topic's configuration holds.
+        let is_comparable = self.producer_id_expiration_ms() == before.producer_id_expiration_ms();
+        for id in &topics {
+            match (before.topics.get(id), self.topics.get(id)) {
+                (Some(old), Some(new)) if is_comparable && Arc::ptr_eq(old, new) => {}
+                (Some(old), Some(new)) if is_comparable && new.differs_only_in_partitions(old) => {
+                    changed.extend(new.changed_since(old));
+                }
+                (old, new) => changed.extend(old.into_iter().chain(new).flat_map(|topic| topic.partition_ids())),
+            }
+        }
         changed
+    }
+
+    /// Whether a broker has registered, changed or been removed since `before`.
+    pub fn have_brokers_changed_since(&self, before: &Self) -> bool {
+        !self.brokers.ptr_eq(&before.brokers) && self.brokers != before.brokers
     }
 }
 
@@ -54,8 +65,10 @@ impl Topic {
 #[cfg(test)]
 mod tests {
     use highwater_base::ids::{Offset, TopicId};
+    use highwater_base::limits::IMAGE_JOURNAL_ENTRIES_MAX;
 
     use super::*;
+    use crate::image::journal::Journal;
     use crate::record::{ConfigOwner, ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
 
     fn topic(id: u128) -> Record {
@@ -80,9 +93,30 @@ mod tests {
         first.iter().for_each(|record| image.apply(Offset(0), record));
         let before = image.clone();
         records.iter().for_each(|record| image.apply(Offset(1), record));
-        let changed: Vec<_> =
-            image.partitions_changed_since(&before).iter().map(|id| (id.topic.0, id.index.0)).collect();
-        assert_eq!(changed, expected, "{records:?}");
+        assert_eq!(changed(&image, &before), expected, "{records:?}");
+        image.journal = Journal::new();
+        assert_eq!(changed(&image, &before), expected, "without a journal: {records:?}");
+    }
+
+    fn changed(image: &Image, before: &Image) -> Vec<(u128, i32)> {
+        image.partitions_changed_since(before).iter().map(|id| (id.topic.0, id.index.0)).collect()
+    }
+
+    fn after(image: &Image, records: &[Record]) -> Image {
+        let mut image = image.clone();
+        records.iter().for_each(|record| image.apply(Offset(0), record));
+        image
+    }
+
+    #[test]
+    fn a_journal_is_used_only_for_an_image_that_it_continues() {
+        let base = after(&Image::new(Arc::default()), &[topic(1), partition(1, 0, 0), partition(1, 1, 0)]);
+        let (mut one, other) = (after(&base, &[partition(1, 0, 1)]), after(&base, &[partition(1, 1, 1)]));
+        assert!(matches!(one.journal.since(&base.journal)[..], [Touched::Partition(_)]));
+        assert_eq!(changed(&one, &other), [(1, 0), (1, 1)]);
+        assert_eq!(changed(&base, &one), [(1, 0)]);
+        (0..IMAGE_JOURNAL_ENTRIES_MAX).for_each(|_| one.journal.push(Touched::Topic(TopicId(2))));
+        assert_eq!(changed(&one, &base), [(1, 0)]);
     }
 
     #[test]

@@ -1,0 +1,65 @@
+//! Totals over all topics. Each record updates them, so that no decision has to visit every topic.
+
+use highwater_base::ids::BrokerId;
+use highwater_security::encryption::MasterKeyId;
+
+use super::{Image, Partition, Topic};
+use crate::Counts;
+
+/// See the [module](self).
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Totals {
+    preferred_leaders: Counts<BrokerId>,
+    replicas: Counts<BrokerId>,
+    /// The data keys, by the master key that wraps them.
+    data_keys: Counts<u64>,
+}
+
+impl Totals {
+    /// Adds or removes a topic with its partitions and keys.
+    pub(super) fn set_topic(&mut self, topic: &Topic, is_added: bool) {
+        topic.partitions().for_each(|(_, partition)| self.set_partition(partition, is_added));
+        self.set_keys(topic, is_added);
+    }
+
+    pub(super) fn set_keys(&mut self, topic: &Topic, is_added: bool) {
+        for (record, _) in topic.keys.iter().flat_map(|keys| keys.iter()) {
+            self.data_keys.set(record.master_key_id, is_added);
+        }
+    }
+
+    pub(super) fn replace_partition(&mut self, before: Option<&Partition>, after: &Partition) {
+        if before.is_some_and(|before| before.replicas_after().eq(after.replicas_after())) {
+            return;
+        }
+        before.into_iter().for_each(|before| self.set_partition(before, false));
+        self.set_partition(after, true);
+    }
+
+    fn set_partition(&mut self, partition: &Partition, is_added: bool) {
+        partition.replicas_after().take(1).for_each(|broker| self.preferred_leaders.set(broker, is_added));
+        partition.replicas_after().for_each(|broker| self.replicas.set(broker, is_added));
+    }
+}
+
+impl Image {
+    /// How many partitions have each broker as their preferred leader, once all reassignments are complete.
+    pub fn preferred_leader_counts(&self) -> &Counts<BrokerId> {
+        &self.totals.preferred_leaders
+    }
+
+    /// How many replicas each broker has, once all reassignments are complete.
+    pub fn replica_counts(&self) -> &Counts<BrokerId> {
+        &self.totals.replicas
+    }
+
+    /// How many data keys all topics have together.
+    pub fn data_key_count(&self) -> usize {
+        self.totals.data_keys.iter().map(|(_, count)| count).sum()
+    }
+
+    /// Whether one master key wraps all data keys.
+    pub fn is_wrapped_by(&self, master_key: MasterKeyId) -> bool {
+        self.totals.data_keys.iter().all(|(id, _)| *id == master_key.0)
+    }
+}
