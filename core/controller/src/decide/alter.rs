@@ -22,7 +22,7 @@ use highwater_wire::incremental_alter_configs::{
 use super::draft::Draft;
 use super::keys;
 use super::topics::{check_topic_name, named_twice};
-use super::transition::transition_all;
+use super::transition::transition_within;
 use crate::error::ApiError;
 
 /// Codes of resource types.
@@ -180,7 +180,8 @@ fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs, seed:
     let owner = owner.in_record().ok_or_else(missing)?;
     let removed = before.keys().filter(|key| !after.contains_key(*key)).map(|key| (key.clone(), None));
     let set = changed.into_iter().map(|(key, value)| (key, Some(value)));
-    let cached = cached_topics(draft.image());
+    let unchanged = draft.image().clone();
+    let only = if let ConfigOwner::Topic(id) = &owner { Some(TopicId::from(*id)) } else { None };
     let (mut is_about_leaders, mut is_about_flush) = (false, false);
     for (key, value) in removed.chain(set) {
         is_about_leaders |= LEADER_KEYS.contains(&key.as_str());
@@ -190,20 +191,15 @@ fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs, seed:
     if is_about_leaders && !planted::is(Bug::MinimumSettledLater) {
         // This must be in the same decision: a leader must not use a new minimum with an ELR that stems from the old
         // one.
-        let is_concerned = |topic: &Topic| !matches!(&owner, ConfigOwner::Topic(id) if topic.id != (*id).into());
-        transition_all(draft, |topic, _| is_concerned(topic), |transition| transition);
+        transition_within(draft, only, |_, _| true, |_, transition| transition);
     }
     if is_about_flush {
-        let is_synced_now = |topic: &Topic| cached.contains(&topic.id) && topic.config.flush == Flush::Sync;
+        let was_cached = |id| unchanged.topic_by_id(id).is_some_and(|topic| topic.config.flush == Flush::PageCache);
+        let is_synced_now = |topic: &Topic| was_cached(topic.id) && topic.config.flush == Flush::Sync;
         let is_concerned = |topic: &Topic, partition: &Partition| is_synced_now(topic) && partition.replicas.len() > 1;
-        transition_all(draft, is_concerned, |transition| transition.cached());
+        transition_within(draft, only, is_concerned, |_, transition| transition.cached());
     }
     Ok(())
-}
-
-/// The topics with `flush=page-cache`.
-fn cached_topics(image: &Image) -> BTreeSet<TopicId> {
-    image.topics().filter(|topic| topic.config.flush == Flush::PageCache).map(|topic| topic.id).collect()
 }
 
 impl Owner<'_> {

@@ -23,6 +23,11 @@ impl Draft {
         &self.image
     }
 
+    /// The image before this decision.
+    pub fn before(&self) -> &Image {
+        &self.before
+    }
+
     /// An offset above all earlier records, and not above the offset that this decision will get.
     pub fn offset(&self) -> Offset {
         self.before.offset().advanced(1)

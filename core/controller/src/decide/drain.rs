@@ -40,7 +40,7 @@ pub(super) fn reject_drain(error: &ApiError) -> DrainBrokerResponse {
 pub(super) fn advance(draft: &mut Draft) {
     let image = draft.image();
     let drained: Vec<_> = image.brokers().filter(|broker| broker.is_drained).map(|broker| broker.id).collect();
-    if drained.is_empty() {
+    if drained.iter().all(|broker| image.replica_counts().get(broker) == 0) || !may_unblock(draft, &drained) {
         return;
     }
     let is_reassigning = |partition: &Partition| partition.removing.iter().any(|replica| drained.contains(replica));
@@ -57,6 +57,15 @@ pub(super) fn advance(draft: &mut Draft) {
         begun.extend(transition.finish().map(|after| Record::Partition(after.to_record(topic.id, index))));
     }
     begun.into_iter().for_each(|record| draft.push(record));
+}
+
+/// Whether the decision has changed a broker, or a partition with a replica on a drained one.
+fn may_unblock(draft: &Draft, drained: &[BrokerId]) -> bool {
+    let (before, after) = (draft.before(), draft.image());
+    let is_draining = |partition: &Partition| partition.replicas.iter().any(|replica| drained.contains(replica));
+    let states = |id| [before.partition(id), after.partition(id)].into_iter().flatten();
+    after.have_brokers_changed_since(before)
+        || after.partitions_changed_since(before).into_iter().flat_map(states).any(is_draining)
 }
 
 /// The new replicas of a partition that is not being reassigned; `None` if it need not or cannot move.

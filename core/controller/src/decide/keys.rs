@@ -76,7 +76,8 @@ pub(super) fn advance(draft: &mut Draft) {
 fn rewrapped(image: &Image) -> Vec<DataKeyRecord> {
     let mut own = image.broker_config().encryption.master_keys.iter();
     let (Some(preferred), Some(_)) = (own.next(), own.next()) else { return Vec::new() };
-    if image.brokers().any(|broker| broker.master_keys.first() != Some(&preferred.id())) {
+    let is_agreed = image.brokers().all(|broker| broker.master_keys.first() == Some(&preferred.id()));
+    if !is_agreed || image.is_wrapped_by(preferred.id()) {
         return Vec::new();
     }
     let all = image.topics().filter_map(|topic| topic.keys.as_ref()).flat_map(|keys| keys.iter());

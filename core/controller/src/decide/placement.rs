@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use highwater_base::ids::BrokerId;
-use highwater_metadata::{Broker, Image};
+use highwater_metadata::{Broker, Counts, Image};
 use highwater_wire::ErrorCode;
 
 use crate::error::ApiError;
@@ -27,11 +27,8 @@ pub(super) struct Load {
 impl Load {
     /// Counts preferred leaders, not current ones.
     pub fn of(image: &Image) -> Self {
-        let mut load = Self::default();
-        for (_, _, partition) in image.partitions() {
-            load.add(&partition.replicas_after().collect::<Vec<_>>());
-        }
-        load
+        let by_broker = |counts: &Counts<BrokerId>| counts.iter().map(|(broker, count)| (*broker, count)).collect();
+        Self { leaders: by_broker(image.preferred_leader_counts()), replicas: by_broker(image.replica_counts()) }
     }
 
     /// Counts a partition with these replicas.

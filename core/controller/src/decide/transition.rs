@@ -14,7 +14,7 @@
 
 use std::cmp::Reverse;
 
-use highwater_base::ids::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, PartitionIndex};
+use highwater_base::ids::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, PartitionIndex, TopicId};
 use highwater_base::planted::{self, Bug};
 use highwater_metadata::record::{PartitionRecord, Record};
 use highwater_metadata::{Image, Partition, Topic};
@@ -245,8 +245,23 @@ pub(super) fn transition_each(
     concerned: impl Fn(&Topic, &Partition) -> bool,
     change: impl for<'b> Fn(PartitionId, Transition<'b>) -> Transition<'b>,
 ) -> usize {
+    transition_within(draft, None, concerned, change)
+}
+
+/// As [`transition_each`]. With `only`, no other topic is visited.
+pub(super) fn transition_within(
+    draft: &mut Draft,
+    only: Option<TopicId>,
+    concerned: impl Fn(&Topic, &Partition) -> bool,
+    change: impl for<'b> Fn(PartitionId, Transition<'b>) -> Transition<'b>,
+) -> usize {
     let image = draft.image();
-    let records = image.partitions().filter(|(topic, _, partition)| concerned(topic, partition)).filter_map(
+    let topics: Vec<&Topic> = match only {
+        Some(id) => image.topic_by_id(id).into_iter().collect(),
+        None => image.topics().collect(),
+    };
+    let partitions = topics.into_iter().flat_map(|topic| topic.partitions().map(move |(at, row)| (topic, at, row)));
+    let records = partitions.filter(|(topic, _, partition)| concerned(topic, partition)).filter_map(
         |(topic, index, partition)| {
             let id = PartitionId { topic: topic.id, index };
             let after = change(id, Transition::new(image, topic, partition)).finish()?;
