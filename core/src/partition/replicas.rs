@@ -91,9 +91,12 @@ impl Replicas {
 
     /// The partitions led here whose ISR may change: those that have other replicas, or are recovering.
     pub(super) fn replicated(&self) -> Vec<PartitionId> {
-        let may_change = |leader: &Leader| leader.state().replicas.len() > 1 || leader.state().is_recovering;
-        let replicated = self.leaders.iter().filter(|(_, leader)| may_change(leader));
-        replicated.map(|(&id, _)| id).collect()
+        self.leaders.keys().copied().filter(|id| self.is_replicated(*id)).collect()
+    }
+
+    /// Whether a partition is one of those.
+    pub(super) fn is_replicated(&self, id: PartitionId) -> bool {
+        self.leaders.get(&id).is_some_and(|leader| leader.state().replicas.len() > 1 || leader.state().is_recovering)
     }
 
     /// Applies a topic's configuration and encryption keys to an open log.

@@ -1,5 +1,6 @@
 //! Metadata images: which logs the shard opens, leads, follows, reconfigures and removes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use highwater_wire::ErrorCode;
@@ -20,23 +21,27 @@ use crate::time::Now;
 impl Partitions {
     /// Applies an image to the partitions that have changed. The first call recovers every log of the shard.
     pub fn adopt(&mut self, now: Now, image: &Arc<Image>, out: &mut Outbox) {
-        if let Some(halt) = missing_master_key(image).filter(|_| self.config.is_broker) {
+        let mut changed = match &self.image {
+            Some(before) => image.partitions_changed_since(before),
+            None => image.topics().flat_map(Topic::partition_ids).collect(),
+        };
+        if let Some(halt) = missing_master_key(image, &changed).filter(|_| self.config.is_broker) {
             return out.halt(halt);
         }
         self.coordinators.adopt(image);
-        let mut changed = match self.image.replace(Arc::clone(image)) {
-            Some(before) => image.partitions_changed_since(&before),
-            None => image.topics().flat_map(Topic::partition_ids).collect(),
-        };
+        let before = self.image.replace(Arc::clone(image));
         // Logs that could not be opened are retried with every image.
         changed.extend(self.replicas.unopened.keys());
         let assigned = Assignment::of(image, &changed, &self.config);
         let stays = |id: &PartitionId| image.partition(*id).is_some() && planted::is(Bug::MovedReplicaKept);
-        let is_gone = |id: &PartitionId| changed.contains(id) && !assigned.contains_key(id) && !stays(id);
-        let hosted = self.replicas.iter().map(|(id, _)| id).chain(self.durability.truncations().removals());
-        let gone = hosted.filter(is_gone).collect::<Vec<_>>();
-        gone.into_iter().for_each(|id| self.remove(id, out));
-        self.traffic.retain(|topic, _| image.topic_by_id(*topic).is_some());
+        for &id in changed.iter().filter(|id| !assigned.contains_key(id) && !stays(id)) {
+            if self.replicas.get_mut(id).is_some() || self.durability.truncations().is_removing(id) {
+                self.remove(id, out);
+            }
+            if image.topic_by_id(id.topic).is_none() {
+                self.traffic.remove(&id.topic);
+            }
+        }
         self.replicas.unopened.retain(|id, _| assigned.contains_key(id));
         if self.readiness == Readiness::Waiting
             && let Err(halt) = self.durability.reconcile_directories(&assigned, &self.config, &mut self.replicas, out)
@@ -58,9 +63,13 @@ impl Partitions {
             self.readiness = Readiness::Recovered;
             self.replicas.lane.mark_directory(LogPath::root().join(directory::PARTITIONS));
         }
-        self.replication.adopt_rates(image, &self.replicas, &mut self.requests.watches);
+        self.replication.adopt_rates(image, &changed, &self.replicas, &mut self.requests.watches);
         self.cleaning.adopt(image.cleaner(self.config.shards), now.mono);
-        self.review_followers(now, image, out);
+        let reviewed = match before.is_none_or(|before| image.have_brokers_changed_since(&before)) {
+            true => self.replicas.replicated(),
+            false => changed.into_iter().filter(|id| self.replicas.is_replicated(*id)).collect(),
+        };
+        self.review_followers(now, &reviewed, image, out);
         self.respond_to_deletions(now, out);
         self.respond_to_changed_watches(now, out);
     }
@@ -157,6 +166,9 @@ impl Partitions {
         self.replication.fetchers_mut().remove(id);
         let leader = Leader::new(replica, self.config.broker, self.config.replica_lag_max, now.mono);
         self.replicas.leaders.insert(id, leader);
+        if self.replicas.is_replicated(id) {
+            self.replication.isr_changes_mut().schedule_lag_check(now.mono);
+        }
         self.replicas.lane.mark_dirty(id);
         self.begin_epoch(now, id, out);
     }
@@ -260,23 +272,25 @@ impl Partitions {
         }
     }
 
-    /// Reviews the ISRs of the partitions led here against the brokers' new registrations.
-    fn review_followers(&mut self, now: Now, image: &Image, out: &mut Outbox) {
-        let replicated = self.replicas.replicated();
-        for &id in &replicated {
+    /// Reviews the ISRs of partitions led here against their new state, or the brokers' new registrations.
+    fn review_followers(&mut self, now: Now, replicated: &[PartitionId], image: &Image, out: &mut Outbox) {
+        for &id in replicated {
             self.replication.isr_changes_mut().review(now.mono, id, image, &mut self.replicas);
             // The high watermark no longer waits for a follower that has stopped joining.
             if !planted::is(Bug::HighWatermarkStuckAfterShrink) {
                 self.advance_leader(now, id, out);
             }
         }
-        self.replication.isr_changes_mut().schedule_lag_check(now.mono, !replicated.is_empty());
+        if !replicated.is_empty() {
+            self.replication.isr_changes_mut().schedule_lag_check(now.mono);
+        }
     }
 }
 
 /// The halt for an image with a master key that this broker lacks. A broker must be able to host any topic.
-fn missing_master_key(image: &Image) -> Option<Halt> {
-    let (topic, key) = image.topics().find_map(|topic| Some((topic, topic.keys.as_ref()?.missing_master_key()?)))?;
+fn missing_master_key(image: &Image, changed: &BTreeSet<PartitionId>) -> Option<Halt> {
+    let mut topics = changed.iter().filter_map(|id| image.topic_by_id(id.topic));
+    let (topic, key) = topics.find_map(|topic| Some((topic, topic.keys.as_ref()?.missing_master_key()?)))?;
     Some(Halt::Refused(format!(
         "topic {} is encrypted under the master key {key}, which this node does not have; configure the master keys \
          that the cluster's nodes were last started with in encryption.master.keys, encryption.master.keys.file or \

@@ -72,9 +72,9 @@ impl IsrChanges {
         self.lag_check_due
     }
 
-    /// Starts or stops the periodic check for lagging followers.
-    pub(in crate::partition) fn schedule_lag_check(&mut self, now: Instant, is_needed: bool) {
-        self.lag_check_due = self.lag_check_due.or(Some(now + self.lag_max / 2)).filter(|_| is_needed);
+    /// Starts the periodic check for lagging followers. It ends when it finds no partition to check.
+    pub(in crate::partition) fn schedule_lag_check(&mut self, now: Instant) {
+        self.lag_check_due.get_or_insert(now + self.lag_max / 2);
     }
 
     /// Proposes to remove lagging members from ISRs, if the periodic check is due.
@@ -82,9 +82,10 @@ impl IsrChanges {
         if self.lag_check_due.is_none_or(|due| now < due) {
             return;
         }
-        self.lag_check_due = Some(now + self.lag_max / 2);
+        let replicated = replicas.replicated();
+        self.lag_check_due = (!replicated.is_empty()).then(|| now + self.lag_max / 2);
         let Some(image) = image else { return };
-        for id in replicas.replicated() {
+        for id in replicated {
             let leader = replicas.leaders.get_mut(&id).expect("it was just listed");
             if leader.maybe_shrink_isr(now, image) || leader.maybe_end_recovery(now, image) {
                 self.due.insert(id);

@@ -5,6 +5,8 @@ mod follow;
 mod isr_changes;
 mod throttle;
 
+use std::collections::BTreeSet;
+
 pub(super) use fetchers::Position;
 pub use fetchers::{FetchNumber, ReplicaFetch};
 use fetchers::{Identity, ReplicaFetchers};
@@ -17,7 +19,7 @@ use super::durability::Wal;
 use super::replicas::Replicas;
 use super::requests::Watches;
 use super::{PartitionsConfig, earliest};
-use crate::ids::BrokerId;
+use crate::ids::{BrokerId, PartitionId};
 use crate::metadata::Image;
 use crate::outbox::Outbox;
 use crate::time::{Instant, Now, Reason};
@@ -53,8 +55,14 @@ impl Replication {
     }
 
     /// Applies the throttle rates of a new image.
-    pub(super) fn adopt_rates(&mut self, image: &Image, replicas: &Replicas, watches: &mut Watches) {
-        self.throttles.adopt(image, replicas, watches, &mut self.fetchers);
+    pub(super) fn adopt_rates(
+        &mut self,
+        image: &Image,
+        changed: &BTreeSet<PartitionId>,
+        replicas: &Replicas,
+        watches: &mut Watches,
+    ) {
+        self.throttles.adopt(image, changed, replicas, watches, &mut self.fetchers);
     }
 
     /// Followers fetch only while the shard `is_ready`.

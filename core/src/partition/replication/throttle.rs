@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::fetchers::ReplicaFetchers;
-use crate::ids::{BrokerId, PartitionId, PartitionIndex, ShardId};
+use crate::ids::{BrokerId, PartitionId, PartitionIndex, ShardId, TopicId};
 use crate::metadata::{Image, Topic};
 use crate::partition::replica::Replica;
 use crate::partition::replicas::Replicas;
@@ -90,11 +90,16 @@ pub(in crate::partition) struct Throttles {
     shards: u16,
     leading: Throttle,
     following: Throttle,
+    /// The throttled partitions that the broker leads, on all of its shards.
+    led: BTreeSet<(ShardId, PartitionId)>,
+    /// Those that it follows.
+    followed: BTreeSet<(ShardId, PartitionId)>,
 }
 
 impl Throttles {
     pub(super) fn new(broker: BrokerId, shards: u16) -> Self {
-        Self { broker, shards, leading: Throttle::default(), following: Throttle::default() }
+        let (led, followed) = Default::default();
+        Self { broker, shards, leading: Throttle::default(), following: Throttle::default(), led, followed }
     }
 
     /// When [`Self::handle_timeout`] is due.
@@ -106,12 +111,14 @@ impl Throttles {
     pub(super) fn adopt(
         &mut self,
         image: &Image,
+        changed: &BTreeSet<PartitionId>,
         replicas: &Replicas,
         watches: &mut Watches,
         fetchers: &mut ReplicaFetchers,
     ) {
         let (leading, following) = image.replication_rates();
-        let (leaders, followers) = self.sharers(image);
+        changed.iter().for_each(|id| self.classify(image, *id));
+        let (leaders, followers) = (self.sharers(&self.led), self.sharers(&self.followed));
         if self.leading.set_rate(leading / leaders) {
             wake_throttled(replicas, watches);
         }
@@ -120,21 +127,25 @@ impl Throttles {
         }
     }
 
-    /// How many of the broker's shards have something to throttle on each side; 1 if none has.
-    fn sharers(&self, image: &Image) -> (u64, u64) {
-        let (broker, shards) = (self.broker, self.shards);
-        let (mut leading, mut following) = (BTreeSet::new(), BTreeSet::new());
-        for (topic, index, partition) in image.partitions().filter(|(_, _, it)| it.replicas.contains(&broker)) {
-            let id = PartitionId { topic: topic.id, index };
-            let (sides, shard) = (ThrottledSides::of(topic, index, broker), ShardId::owner_of(id, shards));
-            if sides.leader && partition.leader == Some(broker) {
-                leading.insert(shard);
-            }
-            if sides.follower && partition.leader != Some(broker) {
-                following.insert(shard);
-            }
+    /// Updates on which side, if any, this broker throttles a partition.
+    fn classify(&mut self, image: &Image, id: PartitionId) {
+        let entry = (ShardId::owner_of(id, self.shards), id);
+        self.led.remove(&entry);
+        self.followed.remove(&entry);
+        let Some((topic, partition)) = image.topic_by_id(id.topic).zip(image.partition(id)) else { return };
+        let sides = ThrottledSides::of(topic, id.index, self.broker);
+        if partition.leader == Some(self.broker) {
+            self.led.extend(sides.leader.then_some(entry));
+        } else if partition.replicas.contains(&self.broker) {
+            self.followed.extend(sides.follower.then_some(entry));
         }
-        (leading.len().max(1) as u64, following.len().max(1) as u64)
+    }
+
+    /// How many of the broker's shards have one of these partitions; 1 if none has.
+    fn sharers(&self, throttled: &BTreeSet<(ShardId, PartitionId)>) -> u64 {
+        let lowest = PartitionId { topic: TopicId(0), index: PartitionIndex(0) };
+        let has_any = |shard: &ShardId| throttled.range((*shard, lowest)..).next().is_some_and(|(of, _)| of == shard);
+        (1..=self.shards).map(ShardId).filter(has_any).count().max(1) as u64
     }
 
     /// Wakes the throttled followers' fetches once the rate allows more bytes.
