@@ -224,7 +224,7 @@ impl Consumer<'_, '_> {
             self.record_metadata(updated);
         }
         if before.regex != updated.regex {
-            if let Some(regex) = &updated.regex {
+            if let Some(regex) = updated.regex.as_ref().filter(|regex| !self.is_resolved(regex)) {
                 self.resolve(regex, client)?;
             }
             self.remove_unused_regexes();

@@ -27,6 +27,7 @@ mod member;
 mod reconcile;
 mod regex;
 mod target;
+mod totals;
 mod upgrade;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,6 +45,7 @@ use highwater_wire::{ErrorCode, GroupRecord};
 pub(super) use leave::decide_timeout;
 pub(super) use member::{ConsumerMember, MemberState};
 use rpds::RedBlackTreeMapSync as Map;
+use totals::Totals;
 
 use super::draft::Draft;
 use super::timers::GroupTimer;
@@ -68,6 +70,7 @@ pub struct ConsumerGroup {
     owners: Map<(TopicId, i32), MemberId>,
     /// The topics that match each regular expression.
     resolved: Map<Arc<str>, Arc<BTreeSet<String>>>,
+    totals: Totals,
 }
 
 /// The state of a consumer group, with Kafka's names.
@@ -104,6 +107,7 @@ impl Default for ConsumerGroup {
             static_members: Map::new_sync(),
             owners: Map::new_sync(),
             resolved: Map::new_sync(),
+            totals: Totals::default(),
         }
     }
 }
@@ -122,7 +126,7 @@ impl ConsumerGroup {
             State::Empty
         } else if self.epoch > self.assignment_epoch {
             State::Assigning
-        } else if self.members().all(|member| member.is_reconciled_to(self.assignment_epoch)) {
+        } else if self.totals.stable.get(&self.assignment_epoch) == self.member_count() {
             State::Stable
         } else {
             State::Reconciling
@@ -155,25 +159,34 @@ impl ConsumerGroup {
         self.targets.get(id).cloned().unwrap_or_default()
     }
 
-    /// The names of the topics that a member subscribes to.
-    fn wanted<'a>(&'a self, member: &'a ConsumerMember) -> impl Iterator<Item = &'a String> {
-        let matching = member.regex.as_ref().and_then(|regex| self.resolved.get(regex));
-        member.topics.iter().chain(matching.into_iter().flat_map(|topics| topics.iter()))
+    /// The names of the topics in a subscription.
+    fn wanted<'a>(
+        &'a self,
+        topics: &'a BTreeSet<String>,
+        regex: Option<&str>,
+    ) -> impl Iterator<Item = &'a String> + use<'a> {
+        let matching = regex.and_then(|regex| self.resolved.get(regex));
+        topics.iter().chain(matching.into_iter().flat_map(|topics| topics.iter()))
+    }
+
+    /// The names of the topics that any member subscribes to, possibly repeated.
+    fn wanted_by_any(&self) -> impl Iterator<Item = &String> {
+        self.totals.subscriptions.iter().flat_map(|((topics, regex), _)| self.wanted(topics, regex.as_deref()))
     }
 
     /// The ids of the existing topics that a member subscribes to.
     fn subscribed_ids(&self, member: &ConsumerMember, image: &Image) -> BTreeSet<TopicId> {
-        self.wanted(member).filter_map(|name| Some(image.topic(name)?.id)).collect()
+        self.wanted(&member.topics, member.regex.as_deref()).filter_map(|name| Some(image.topic(name)?.id)).collect()
     }
 
     /// Whether a member subscribes to the topic.
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
-        self.members().any(|member| self.wanted(member).any(|name| name == topic))
+        self.wanted_by_any().any(|name| name == topic)
     }
 
     /// A hash of the subscribed topics and their partition counts; 0 if there are none, as in Kafka.
     fn hash_topics(&self, image: &Image) -> i64 {
-        let names: BTreeSet<&String> = self.members().flat_map(|member| self.wanted(member)).collect();
+        let names: BTreeSet<&String> = self.wanted_by_any().collect();
         let mut topics = names.into_iter().filter_map(|name| image.topic(name)).peekable();
         if topics.peek().is_none() {
             return 0;
@@ -209,12 +222,9 @@ impl ConsumerGroup {
             GroupRecord::ConsumerGroupTargetAssignmentMetadata(_, value) => {
                 self.assignment_epoch = value.as_ref().map_or(0, |value| value.assignment_epoch);
             }
-            GroupRecord::ConsumerGroupTargetAssignmentMember(key, Some(value)) => {
-                let target = member::assignment_from(&value.topic_partitions);
-                self.targets.insert_mut(key.member_id.as_str().into(), Arc::new(target));
-            }
-            GroupRecord::ConsumerGroupTargetAssignmentMember(key, None) => {
-                self.targets.remove_mut(key.member_id.as_str());
+            GroupRecord::ConsumerGroupTargetAssignmentMember(key, value) => {
+                let target = value.as_ref().map(|value| member::assignment_from(&value.topic_partitions));
+                self.apply_target(&key.member_id, target);
             }
             GroupRecord::ConsumerGroupRegularExpression(key, value) => {
                 self.apply_regex(&key.regular_expression, value.as_ref());
@@ -224,6 +234,20 @@ impl ConsumerGroup {
             | GroupRecord::ConsumerGroupPartitionMetadata(..)
             | GroupRecord::OffsetCommit(..)
             | GroupRecord::GroupMetadata(..) => {}
+        }
+    }
+
+    fn apply_target(&mut self, id: &str, target: Option<Assignment>) {
+        let before = self.target(id);
+        match target {
+            Some(target) => self.targets.insert_mut(id.into(), Arc::new(target)),
+            None => drop(self.targets.remove_mut(id)),
+        }
+        for (target, is_added) in [(before, false), (self.target(id), true)] {
+            self.totals.set_target(&target, is_added);
+            if let Some(member) = self.members.get(id) {
+                self.totals.set_member(member, &target, is_added);
+            }
         }
     }
 
@@ -241,6 +265,7 @@ impl ConsumerGroup {
 
     fn put(&mut self, member: ConsumerMember) {
         self.take(&member.id);
+        self.totals.set_member(&member, &self.target(&member.id), true);
         for partition in member.owned() {
             self.owners.insert_mut(partition, Arc::clone(&member.id));
         }
@@ -252,6 +277,7 @@ impl ConsumerGroup {
 
     fn take(&mut self, id: &str) {
         let Some(member) = self.members.get(id).cloned() else { return };
+        self.totals.set_member(&member, &self.target(id), false);
         for partition in member.owned() {
             if self.owners.get(&partition) == Some(&member.id) {
                 self.owners.remove_mut(&partition);
@@ -283,6 +309,10 @@ impl ConsumerGroup {
             let instance = self.members.get(member).and_then(|member| member.instance_id.as_ref());
             assert_eq!(instance, Some(instance_id), "a static name leads to its member");
         }
+        let mut totals = Totals::default();
+        self.members().for_each(|member| totals.set_member(member, &self.target(&member.id), true));
+        self.targets.values().for_each(|target| totals.set_target(target, true));
+        assert_eq!(self.totals, totals, "the totals are those of all members");
         let mut targeted = BTreeSet::new();
         for (member, target) in &self.targets {
             assert!(self.members.contains_key(member), "{member} has a target, and is a member");

@@ -44,6 +44,13 @@ impl Consumer<'_, '_> {
         Ok(())
     }
 
+    /// Whether the group's topics for a regular expression are those of the current metadata.
+    pub(super) fn is_resolved(&self, regex: &str) -> bool {
+        let seen = self.draft.coordinator.group(&self.id).and_then(|group| group.seen);
+        self.group.resolved.contains_key(regex)
+            && seen.is_some_and(|seen| seen.image == self.draft.coordinator.image().offset())
+    }
+
     /// Resolves all regular expressions of the group.
     pub(super) fn resolve_all(&mut self, client: &Client) {
         let known: Vec<Arc<str>> = self.group.resolved.keys().cloned().collect();
@@ -55,7 +62,8 @@ impl Consumer<'_, '_> {
 
     /// Removes the regular expressions that no member uses.
     pub(super) fn remove_unused_regexes(&mut self) {
-        let used: BTreeSet<Arc<str>> = self.group.members().filter_map(|member| member.regex.clone()).collect();
+        let subscriptions = self.group.totals.subscriptions.iter();
+        let used: BTreeSet<Arc<str>> = subscriptions.filter_map(|((_, regex), _)| regex.clone()).collect();
         let unused: Vec<Arc<str>> =
             self.group.resolved.keys().filter(|regex| !used.contains(*regex)).cloned().collect();
         for regex in unused {

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use highwater_metadata::Image;
+use highwater_base::ids::TopicId;
+use highwater_metadata::{Image, Topic};
 use highwater_wire::GroupRecord;
 use highwater_wire::group_records::{
     ConsumerGroupTargetAssignmentMemberKey, ConsumerGroupTargetAssignmentMemberValue,
@@ -20,7 +21,10 @@ impl Consumer<'_, '_> {
         if self.group.epoch <= self.group.assignment_epoch {
             return;
         }
-        let targets = self.group.compute_targets(self.draft.coordinator.image());
+        let image = self.draft.coordinator.image();
+        let partition_counts = self.group.partition_counts(image);
+        let adjusted = self.group.adjust_targets(&partition_counts);
+        let targets = adjusted.unwrap_or_else(|| self.group.compute_targets(image, partition_counts));
         for (member, target) in targets {
             if *self.group.target(&member) != target {
                 self.record_target(&member, &target);
@@ -47,21 +51,31 @@ impl Consumer<'_, '_> {
 impl ConsumerGroup {
     /// The assignor that most members ask for.
     pub(super) fn preferred_assignor(&self) -> &str {
-        let mut votes = BTreeMap::<&str, usize>::new();
-        for name in self.members().filter_map(|member| member.assignor.as_deref()) {
-            *votes.entry(name).or_default() += 1;
-        }
-        votes.into_iter().max_by_key(|(_, count)| *count).map_or(assignor::DEFAULT, |(name, _)| name)
+        self.totals.assignors.iter().max_by_key(|(_, count)| *count).map_or(assignor::DEFAULT, |(name, _)| name)
     }
 
-    fn compute_targets(&self, image: &Image) -> BTreeMap<MemberId, Assignment> {
-        let mut partition_counts = BTreeMap::new();
+    /// The partition count of every subscribed topic.
+    fn partition_counts(&self, image: &Image) -> BTreeMap<TopicId, i32> {
+        let count = |topic: &Topic| i32::try_from(topic.partition_count()).expect("partitions are numbered by an i32");
+        self.wanted_by_any().filter_map(|name| image.topic(name)).map(|topic| (topic.id, count(topic))).collect()
+    }
+
+    /// The targets that change, if they can be found without visiting every member.
+    fn adjust_targets(&self, partition_counts: &BTreeMap<TopicId, i32>) -> Option<BTreeMap<MemberId, Assignment>> {
+        if self.preferred_assignor() != assignor::UNIFORM || self.totals.subscriptions.iter().nth(1).is_some() {
+            return None;
+        }
+        let free = self.totals.untargeted(partition_counts)?;
+        Some(assignor::rebalance(self.totals.loads.clone(), free, |member| self.target(member)))
+    }
+
+    fn compute_targets(
+        &self,
+        image: &Image,
+        partition_counts: BTreeMap<TopicId, i32>,
+    ) -> BTreeMap<MemberId, Assignment> {
         let subscribers = self.members().map(|member| {
             let topics = self.subscribed_ids(member, image);
-            partition_counts.extend(topics.iter().filter_map(|topic| {
-                let count = image.topic_by_id(*topic)?.partition_count();
-                Some((*topic, i32::try_from(count).expect("partitions are numbered by an i32")))
-            }));
             let target = self.target(&member.id);
             Subscriber { id: member.id.clone(), instance_id: member.instance_id.clone(), topics, target }
         });

@@ -1,5 +1,6 @@
 //! The server-side assignors.
 
+mod incremental;
 mod range;
 mod uniform;
 
@@ -7,12 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_base::ids::TopicId;
+pub(super) use incremental::rebalance;
 
 use super::Assignment;
 use crate::group::MemberId;
 
+/// The assignor that balances partition counts.
+pub(super) const UNIFORM: &str = "uniform";
+
 /// The assignor of groups whose members request none.
-pub(super) const DEFAULT: &str = "uniform";
+pub(super) const DEFAULT: &str = UNIFORM;
 
 /// The input of an assignor.
 pub(super) struct Input {
@@ -34,7 +39,7 @@ pub(super) struct Subscriber {
 
 /// Whether there is an assignor of this name.
 pub(super) fn is_supported(name: &str) -> bool {
-    matches!(name, "uniform" | "range")
+    matches!(name, UNIFORM | "range")
 }
 
 /// Computes each member's target assignment.
@@ -51,6 +56,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::group::consumer::ConsumerMember;
+    use crate::group::consumer::totals::Totals;
 
     fn input(counts: &[i32], wanted: &[Vec<u8>], targets: &[Assignment]) -> Input {
         let topic = |index: u8| TopicId(u128::from(index) + 1);
@@ -111,6 +118,37 @@ mod tests {
     }
 
     proptest! {
+        /// Members join and leave, and topics grow.
+        #[test]
+        fn the_incremental_assignor_balances_and_moves_no_more_than_the_full_one(
+            steps in prop::collection::vec((prop::collection::btree_set(0..9u8, 1..9), 0..4i32, 0..4i32), 1..5),
+        ) {
+            let (mut targets, mut counts) = (BTreeMap::<MemberId, Assignment>::new(), [0, 0]);
+            for (members, first_growth, second_growth) in steps {
+                counts = [counts[0] + first_growth * 3, counts[1] + second_growth];
+                let ids = members.iter().map(|number| MemberId::from(format!("m{number}")));
+                let before: BTreeMap<_, _> = ids.map(|id| (id.clone(), targets.remove(&id).unwrap_or_default())).collect();
+                let mut totals = Totals::default();
+                for (id, target) in &before {
+                    totals.set_member(&ConsumerMember::new(id), target, true);
+                    totals.set_target(target, true);
+                }
+                let kept: Vec<_> = before.values().cloned().collect();
+                let input = input(&counts, &vec![vec![0, 1]; kept.len()], &kept);
+                let free = totals.untargeted(&input.partition_counts).unwrap();
+                targets = before.clone();
+                targets.extend(rebalance(totals.loads, free, |id| Arc::new(before[id].clone())));
+
+                let full: BTreeMap<_, _> = before.keys().cloned().zip(uniform::assign(&input)).collect();
+                let sorted_loads = |targets| loads(targets).into_iter().collect::<std::collections::BinaryHeap<_>>();
+                prop_assert_eq!(sorted_loads(&targets).into_sorted_vec(), sorted_loads(&full).into_sorted_vec());
+                prop_assert!(moved(&before, &targets) <= moved(&before, &full));
+                let mut after = Totals::default();
+                targets.values().for_each(|target| after.set_target(target, true));
+                prop_assert_eq!(after.untargeted(&input.partition_counts), Some(Vec::new()));
+            }
+        }
+
         #[test]
         fn every_wanted_partition_has_one_owner_that_wants_it(
             counts in prop::collection::vec(0..9i32, 4),
