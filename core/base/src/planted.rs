@@ -289,6 +289,10 @@ bugs! {
     MarkersNotRetried = "markers-not-retried",
     /// Transaction markers are sent before the decision is committed.
     MarkersBeforeDecision = "markers-before-decision",
+    /// A transaction marker is acknowledged before it is replicated.
+    MarkerAckedUnreplicated = "marker-acked-unreplicated",
+    /// A partition accepts a transaction marker from a coordinator that has been replaced.
+    StaleCoordinatorAccepted = "stale-coordinator-accepted",
     /// A transaction's offsets are visible before it commits.
     PendingOffsetsVisible = "pending-offsets-visible",
     /// Offsets are returned as stable while a transaction may still replace them (KIP-447).

@@ -178,7 +178,8 @@ impl Leader {
             return Err(AppendRejection::NotEnoughReplicas);
         }
         let appended = self.replica.log.append_marker(disk, self.state().leader_epoch, end, now)?;
-        Ok(self.accept(now.mono, appended, Acks::All, caller))
+        let acks = if planted::is(Bug::MarkerAckedUnreplicated) { Acks::Leader } else { Acks::All };
+        Ok(self.accept(now.mono, appended, acks, caller))
     }
 
     fn accept(

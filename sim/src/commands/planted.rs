@@ -98,6 +98,9 @@ pub fn variation_of(bug: Bug) -> Variation {
         Bug::CompletedTwice => {
             return Variation { with: vec![FaultClass::Repeat], ..with_transactions(3, Kind::Plain) };
         }
+        Bug::MarkerAckedUnreplicated | Bug::StaleCoordinatorAccepted => {
+            return Variation { with: vec![FaultClass::Repeat], ..with_transactions(3, Kind::Plain) };
+        }
         Bug::MarkersNotRetried | Bug::MarkersBeforeDecision => {
             return with_transactions(3, Kind::Ambushed);
         }

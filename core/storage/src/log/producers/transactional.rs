@@ -8,6 +8,7 @@
 
 use bytes::BufMut;
 use highwater_base::ids::{Offset, Producer, ProducerId};
+use highwater_base::planted::{self, Bug};
 use highwater_wire::describe_producers;
 use highwater_wire::records::{BatchHeader, Marker};
 
@@ -95,10 +96,12 @@ impl Producers {
                 "a marker of epoch {epoch} is stale for producer {id}"
             )));
         }
-        match self.states.get(&id).and_then(|state| state.last_marker) {
-            Some(last) if last.coordinator_epoch > end.marker.coordinator_epoch => Err(AppendError::CoordinatorFenced(
-                format!("producer {id} has a newer coordinator, of epoch {}", last.coordinator_epoch),
-            )),
+        let is_stale = |last: &LastMarker| last.coordinator_epoch > end.marker.coordinator_epoch;
+        match self.states.get(&id).and_then(|state| state.last_marker).filter(is_stale) {
+            Some(last) if !planted::is(Bug::StaleCoordinatorAccepted) => Err(AppendError::CoordinatorFenced(format!(
+                "producer {id} has a newer coordinator, of epoch {}",
+                last.coordinator_epoch
+            ))),
             Some(_) | None => Ok(()),
         }
     }
