@@ -77,11 +77,10 @@ fn parse_listener(
     let Address { name, host, port } = parse_address(element)?;
     let missing = || format!("names {name}, which is not in listener.security.protocol.map");
     let protocol = *protocols.get(&name).ok_or_else(missing)?;
-    let (advertised_host, advertised_port) = match advertised.get(&name) {
-        Some(address) => (address.host.clone(), address.port),
-        None if is_wildcard(&host) => (String::new(), port),
-        None => (host.clone(), port),
-    };
+    let (advertised_host, advertised_port) = advertised.get(&name).map_or(("", port), |it| (&it.host, it.port));
+    // As in Kafka, an advertised address without a host stands for this machine.
+    let advertised_host = if advertised_host.is_empty() && !is_wildcard(&host) { &host } else { advertised_host };
+    let advertised_host = advertised_host.to_owned();
     Ok(Listener { name, host, port, advertised_host, advertised_port, protocol })
 }
 
@@ -89,7 +88,7 @@ fn parse_advertised(elements: &[String]) -> Result<BTreeMap<String, Address>, St
     let mut advertised = BTreeMap::new();
     for element in elements {
         let address = parse_address(element)?;
-        if is_wildcard(&address.host) {
+        if is_wildcard(&address.host) && !address.host.is_empty() {
             return Err(format!("must not contain {element}: no client can connect to a wildcard address"));
         }
         if advertised.contains_key(&address.name) {
@@ -156,6 +155,13 @@ mod tests {
             listeners.iter().map(|l| (l.host.as_str(), l.advertised_host.as_str(), l.advertised_port)).collect();
         assert_eq!(addresses, [("::1", "::1", 9092), ("", "broker.example", 443)]);
         assert_eq!(parse("PLAINTEXT://0.0.0.0:1", "").unwrap()[0].advertised_host, "");
+    }
+
+    #[test]
+    fn an_advertised_address_may_leave_out_its_host() {
+        let listeners = parse("PLAINTEXT://h:1,OUTSIDE://:2", "PLAINTEXT://:3,OUTSIDE://:4").unwrap();
+        let addresses: Vec<_> = listeners.iter().map(|it| (it.advertised_host.as_str(), it.advertised_port)).collect();
+        assert_eq!(addresses, [("h", 3), ("", 4)]);
     }
 
     #[test]

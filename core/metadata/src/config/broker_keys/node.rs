@@ -16,8 +16,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::String,
         None,
         Check::With(cluster_id),
-        "The cluster id: 22 characters of URL-safe base64. A new cluster is bootstrapped with this id, and a node does \
-         not start on a data directory of another cluster. Highwater's own key.",
+        "The cluster id, usually 22 characters of URL-safe base64. A new cluster is bootstrapped with this id, and a \
+         node does not start on a data directory of another cluster. Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -102,12 +102,13 @@ fn metrics_listener(text: &str) -> Result<(), String> {
     }
 }
 
+/// Kafka's images take any word for an id, so existing files have all kinds.
 fn cluster_id(text: &str) -> Result<(), String> {
-    let is_base64url = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'));
-    if text.len() == 22 && is_base64url {
+    let is_word = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.+/=".contains(&byte));
+    if (1..=64).contains(&text.len()) && is_word {
         Ok(())
     } else {
-        Err("must be 22 characters of letters, digits, - and _".into())
+        Err("must be 1 to 64 letters, digits or characters of -_.+/=".into())
     }
 }
 
