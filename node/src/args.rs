@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use clap::builder::BoolishValueParser;
 use clap::{Parser, Subcommand};
 use highwater_cli as cli;
 use highwater_cli_bench as bench;
@@ -62,6 +63,13 @@ pub struct ServeArgs {
     /// Set a configuration key, which takes precedence over the environment and the file; repeatable.
     #[arg(long, value_name = "KEY=VALUE")]
     pub set: Vec<String>,
+    /// Apply `KAFKA_*` environment variables as Kafka's container images do. This also allows an unauthenticated
+    /// listener between nodes, with a warning.
+    #[arg(long, env = "HIGHWATER_KAFKA_ENV", value_parser = BoolishValueParser::new())]
+    pub kafka_env: bool,
+    /// Check the configuration and print its settings, without starting a broker.
+    #[arg(long)]
+    pub check: bool,
     /// Encrypt and authenticate all connections: SASL_SSL with ACLs for clients, on port 9092 of all interfaces unless
     /// --listen is given, and SSL between nodes on the next port.
     #[arg(long, help_heading = "Security")]

@@ -20,7 +20,7 @@ use slog::{Logger, debug, info, warn};
 use crate::administrator;
 use crate::args::ServeArgs;
 use crate::broker::{self, Setup};
-use crate::config;
+use crate::config::Loaded;
 use crate::data_dir::{DataDir, DataDirError};
 use crate::disk::DataDirectory;
 use crate::exit::Exit;
@@ -35,19 +35,18 @@ use crate::tls::cluster::{self, Files, Token};
 
 /// Runs a broker until it receives a shutdown signal or halts.
 pub fn run(args: &ServeArgs) -> Exit {
-    let config = match config::load(args, std::env::vars_os()) {
-        Ok(config) => config,
+    let loaded = match Loaded::from_sources(args, std::env::vars_os()) {
+        Ok(loaded) if args.check => return print_checked(&loaded),
+        Ok(loaded) => loaded,
         Err(refused) => return fail_without_log(refused, Exit::Usage),
     };
-    let (log, _flushed_when_dropped) = match logging::logger(config.log_format, config.log_level) {
+    let (log, _flushed_when_dropped) = match logging::logger(loaded.config.log_format, loaded.config.log_level) {
         Ok(logger) => logger,
         Err(error) => return fail_without_log(format!("{error}; {}", host::EXHAUSTION_REMEDY), Exit::Failed),
     };
-    let ignored_keys: Vec<_> = config.ignored_keys().collect();
-    if !ignored_keys.is_empty() {
-        info!(log, "these Kafka configuration keys are accepted but have no effect: {}", ignored_keys.join(", "));
-    }
-    match prepare(config, args, &log) {
+    loaded.ignored_note().inspect(|note| info!(log, "{}", note));
+    loaded.warnings.iter().for_each(|warning| warn!(log, "{}", warning));
+    match prepare(loaded, args, &log) {
         Ok((setup, _locked)) => start(setup),
         Err(reason) => {
             slog::crit!(log, "cannot start: {}", reason);
@@ -59,6 +58,16 @@ pub fn run(args: &ServeArgs) -> Exit {
     }
 }
 
+/// `--check`: the settings, whose secrets are hidden, and then the notes as comments.
+fn print_checked(loaded: &Loaded) -> Exit {
+    let settings = loaded.config.settings.iter().map(|(key, value)| format!("{key}={value}\n"));
+    let notes = loaded.ignored_note().into_iter().chain(loaded.warnings.clone()).map(|note| format!("# {note}\n"));
+    match io::stdout().write_all(settings.chain(notes).collect::<String>().as_bytes()) {
+        Ok(()) => Exit::Ok,
+        Err(error) => fail_without_log(error, Exit::Failed),
+    }
+}
+
 /// Unlike `eprintln!`, this does not panic if standard error cannot be written.
 fn fail_without_log(reason: impl Display, exit: Exit) -> Exit {
     let _ = writeln!(io::stderr(), "highwater: {reason}");
@@ -67,7 +76,7 @@ fn fail_without_log(reason: impl Display, exit: Exit) -> Exit {
 
 /// Takes what a broker needs from the machine: its directory, its addresses, its certificates, enough descriptors.
 fn prepare(
-    mut config: BrokerConfig,
+    Loaded { mut config, allows_plaintext_nodes, .. }: Loaded,
     args: &ServeArgs,
     log: &Logger,
 ) -> Result<(Setup, DataDir), Box<dyn std::error::Error>> {
@@ -79,6 +88,8 @@ fn prepare(
     }
     let directory = DataDir::lock(Path::new(&config.log_dir))?;
     exposure::narrow(&mut config, log);
+    // A flag that an image sets must not take a node that has a key back to plaintext.
+    config.allows_unauthenticated_nodes |= allows_plaintext_nodes && !Files::of(directory.path()).has_node();
     let bound = listeners::bind(&mut config.listeners)?;
     exposure::check(&config, &directory, &bound, log)?;
     let metrics = metrics::bind(&config, log)?;

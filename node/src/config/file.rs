@@ -4,9 +4,9 @@
 
 use std::path::Path;
 
-use highwater_core::config::key_of;
 use highwater_environment::{properties, text};
 
+use super::kafka::is_known;
 use super::{LoadError, Pair};
 
 /// The largest configuration file.
@@ -34,7 +34,7 @@ pub(super) fn pairs(path: &Path) -> Result<Vec<Pair>, LoadError> {
 /// Whether a line of a properties file is meant as a setting. Any text is a key in that format, even a password or a
 /// piece of a private key that has slipped onto a line of its own.
 fn is_setting(key: &str, value: &str) -> bool {
-    key_of(key).is_some() || key.contains('.') && is_key(key) && !value.is_empty()
+    is_known(key) || key.contains('.') && is_key(key) && !value.is_empty()
 }
 
 /// Whether a file is in Kafka's format: its name says so, or it says nothing and the first setting has a value that

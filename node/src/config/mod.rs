@@ -2,9 +2,11 @@
 //! core interprets the keys.
 //!
 //! A key `a.b.c` is `a.b.c = …` or a table `[a.b]` in a TOML file, `a.b.c=…` in a properties file, `HIGHWATER_A_B_C` in
-//! the environment, and `--set a.b.c=…` on the command line.
+//! the environment, and `--set a.b.c=…` on the command line. With `--kafka-env` it is also `KAFKA_A_B_C`, which ranks
+//! between the file and `HIGHWATER_A_B_C`.
 
 mod file;
+mod kafka;
 mod secure;
 
 use std::ffi::OsString;
@@ -13,6 +15,9 @@ use std::path::PathBuf;
 use highwater_core::config::{BrokerConfig, ConfigErrors};
 use highwater_environment::text::TextError;
 
+use self::kafka::Foreign;
+use self::kafka::variables::{self, Variables};
+pub use self::kafka::{KAFKA_KEYS, KafkaKeys};
 use self::secure::Securing;
 use crate::args::ServeArgs;
 use crate::tls::cluster::MalformedToken;
@@ -20,7 +25,7 @@ use crate::tls::cluster::MalformedToken;
 /// What a broker's environment variables begin with.
 const PREFIX: &str = "HIGHWATER_";
 /// Variables with the prefix that are not configuration of a broker.
-const FOREIGN: &[&str] = &["HIGHWATER_BOOTSTRAP", "HIGHWATER_CLIENT_CONFIG", "HIGHWATER_JOIN"];
+const FOREIGN: &[&str] = &["HIGHWATER_BOOTSTRAP", "HIGHWATER_CLIENT_CONFIG", "HIGHWATER_JOIN", "HIGHWATER_KAFKA_ENV"];
 
 /// Why the configuration cannot be loaded.
 #[derive(Debug, thiserror::Error)]
@@ -77,6 +82,28 @@ pub enum LoadError {
     /// A key contradicts `--secure`.
     #[error("--secure is given, but {0}; use --secure-nodes to secure only inter-node traffic")]
     NotSecure(String),
+    /// The file with a store's password cannot be read.
+    #[error("cannot read the file in {directory} that is named for {key}: {error}")]
+    Credentials {
+        /// The key that the variable stands for.
+        key: String,
+        /// Where the file is expected.
+        directory: &'static str,
+        /// Why not.
+        error: TextError,
+    },
+    /// Records would cross the network less protected than in Kafka.
+    #[error(
+        "Kafka would use the secured listener {secured} for replication, but Highwater uses the controller listener \
+         {plaintext}, which is PLAINTEXT. Secure it in listener.security.protocol.map; on a trusted network, set \
+         unsafe.allow.unauthenticated.nodes=true"
+    )]
+    PlaintextReplication {
+        /// Kafka's inter-broker listener.
+        secured: String,
+        /// The controller listener.
+        plaintext: String,
+    },
     /// Keys or values are invalid.
     #[error(transparent)]
     Refused(#[from] ConfigErrors),
@@ -90,31 +117,82 @@ struct Pair {
     source: String,
 }
 
-/// Loads the configuration from these flags and environment variables.
-///
-/// # Errors
-/// A source is unreadable or a setting is invalid; the message names the setting and its source.
-pub fn load(
-    args: &ServeArgs,
-    environment: impl Iterator<Item = (OsString, OsString)>,
-) -> Result<BrokerConfig, LoadError> {
-    let mut pairs = match &args.config {
-        Some(path) => file::pairs(path)?,
-        None => Vec::new(),
-    };
-    pairs.extend(environment_pairs(environment)?);
+/// A configuration, and what its operator should know about it.
+#[derive(Debug)]
+pub struct Loaded {
+    /// The configuration.
+    pub config: BrokerConfig,
+    /// The keys and variables that are accepted without effect, sorted.
+    pub ignored: Vec<String>,
+    /// Settings that may not do what was meant.
+    pub warnings: Vec<String>,
+    /// Whether `--kafka-env` allows the listener between nodes, which is unauthenticated.
+    pub allows_plaintext_nodes: bool,
+}
+
+impl Loaded {
+    /// Loads the configuration from these flags and environment variables.
+    ///
+    /// # Errors
+    /// A source is unreadable or a setting is invalid; the message names the setting and its source.
+    pub fn from_sources(
+        args: &ServeArgs,
+        environment: impl Iterator<Item = (OsString, OsString)>,
+    ) -> Result<Self, LoadError> {
+        let environment: Vec<_> = environment.collect();
+        let (mut ignored, mut warnings) = (Vec::new(), Vec::new());
+        let mut pairs = args.config.as_deref().map(file::pairs).transpose()?.unwrap_or_default();
+        match Variables::of(&environment) {
+            variables if args.kafka_env => pairs.extend(variables.pairs(&mut ignored, &mut warnings)?),
+            variables => warnings.extend(variables.unused_warning()),
+        }
+        pairs.extend(environment_pairs(environment.into_iter())?);
+        let (config, foreign) = interpret(args, pairs)?;
+        ignored.extend(config.ignored_keys().chain(foreign.ignored_keys()).map(str::to_owned));
+        ignored.sort();
+        ignored.dedup();
+        if args.kafka_env && !config.settings.contains_key("log.dirs") {
+            warnings.push(format!("KAFKA_LOG_DIRS is not set: ./{} may be outside the volume", config.log_dir));
+        }
+        let allows_plaintext_nodes = args.kafka_env && variables::allows_plaintext_nodes(&config)?;
+        Ok(Self { config, ignored, warnings, allows_plaintext_nodes })
+    }
+
+    /// The line that lists what has no effect, if anything.
+    pub fn ignored_note(&self) -> Option<String> {
+        let keys = self.ignored.join(", ");
+        (!keys.is_empty()).then(|| format!("these Kafka configuration keys are accepted but have no effect: {keys}"))
+    }
+}
+
+/// Adds the flags to the other sources' settings, and has the core check them all.
+fn interpret(args: &ServeArgs, mut pairs: Vec<Pair>) -> Result<(BrokerConfig, Foreign), LoadError> {
     let securing = Securing::of(args)?;
     let secures_clients = securing.as_ref().is_some_and(|securing| securing.secures_clients);
     pairs.extend(flag_pairs(args, if secures_clients { "SASL_SSL" } else { "PLAINTEXT" })?);
+    let (mut pairs, mut foreign) = kafka::translate(pairs);
+    if args.kafka_env {
+        pairs.extend(variables::default_listeners(&pairs, secures_clients));
+    }
     if let Some(securing) = securing {
         pairs = securing.surround(pairs);
     }
     let pairs = pairs.iter().map(|pair| (pair.key.as_str(), unquoted(&pair.value), pair.source.as_str()));
-    let config = BrokerConfig::from_pairs(pairs)?;
+    let config = match (BrokerConfig::from_pairs(pairs), std::mem::take(&mut foreign.errors)) {
+        (Ok(config), errors) if errors.is_empty() => config,
+        (Ok(_), errors) => return Err(ConfigErrors(errors).into()),
+        (Err(ConfigErrors(own)), errors) => return Err(ConfigErrors([own, errors].concat()).into()),
+    };
+    foreign.check(&config).map_err(|error| ConfigErrors(vec![error]))?;
     if args.secure {
         secure::check_secure(&config)?;
     }
-    Ok(config)
+    Ok((config, foreign))
+}
+
+#[cfg(test)]
+fn load(args: &ServeArgs, environment: impl Iterator<Item = (OsString, OsString)>) -> Result<BrokerConfig, LoadError> {
+    Ok(Loaded::from_sources(args, environment)?.config)
 }
 
 /// Strips the quotes that remain where a format has no quoting: properties files and a container's `--env-file`.

@@ -1,4 +1,5 @@
-//! The broker in an environment that lacks something: a place for its log, system calls, address space.
+//! The broker in the environments that operators give it: without a place for its log, system calls or address space,
+//! and with what Kafka has left there.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -113,4 +114,20 @@ fn a_directory_that_is_refused_is_left_as_it_was() {
         left.retain(|name| name != file && (name != ".lock" || text != other_node));
         assert!(left.is_empty(), "{reason}: {left:?}");
     }
+}
+
+#[test]
+fn the_variables_of_a_compose_file_are_named_or_obeyed() {
+    let root = tempfile::tempdir().unwrap();
+    let volume = root.path().join("volume");
+    let start = |flag: &str| {
+        let mut command = highwater();
+        command.current_dir(root.path()).args(["--set", "log.format=json", "--listen", "127.0.0.1:0"]);
+        command.env("HIGHWATER_KAFKA_ENV", flag).env("KAFKA_LOG_DIRS", &volume);
+        Broker::launch(command)
+    };
+    let warning = start("no").wait_for_log("these environment variables are ignored");
+    assert!(warning["msg"].as_str().unwrap().contains("KAFKA_LOG_DIRS") && !volume.exists(), "{warning}");
+    start("yes").wait_for_log("serving on");
+    assert!(volume.join("highwater.meta").exists());
 }
