@@ -5,6 +5,7 @@
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
+use highwater::config::{KAFKA_KEYS, KafkaKeys};
 use highwater_core::config::{
     ACCESS_KEYS, BROKER_KEYS, COORDINATOR_KEYS, Check, ENCRYPTION_KEYS, GROUP_KEYS, IGNORED_KEYS, Key, LOG_KEYS,
     TLS_KEYS, TOPIC_KEYS, Update,
@@ -40,6 +41,17 @@ fn the_tables_of_keys_are_what_can_be_configured() {
             format!("## {heading}\n\n| Key | Default | Values | Dynamic | Description |\n|---|---|---|---|---|\n");
         check("configuration.md", &head, &rows);
     }
+}
+
+#[test]
+fn the_table_of_other_kafka_keys_is_what_is_accepted() {
+    let quoted = |texts: &[&str]| texts.iter().map(|text| format!("`{text}`")).collect::<Vec<_>>();
+    let row = |keys: &KafkaKeys| {
+        let values = keys.harmless.map_or(vec!["any".to_owned()], |only| [vec!["empty".into()], quoted(only)].concat());
+        format!("| {} | {} | {} |\n", quoted(keys.names).join(", "), values.join(", "), keys.reason)
+    };
+    let rows: String = KAFKA_KEYS.iter().map(row).collect();
+    check("configuration.md", "| Keys | Accepted values | Reason |\n|---|---|---|\n", &rows);
 }
 
 /// Compares the rows of the table that begins with `head`, or writes them.
