@@ -96,7 +96,7 @@ impl DataDir {
         check(&self.path, Some(config))
     }
 
-    /// Makes the directory ready for writing: finishes or removes what an earlier process left in the scratch directory.
+    /// Makes the directory ready for writing: finishes or removes an earlier process's scratch files.
     ///
     /// # Errors
     /// A system call fails.

@@ -179,7 +179,8 @@ pub fn free_port() -> u16 {
 /// The binary, without arguments.
 pub fn highwater() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_highwater"));
-    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("HIGHWATER_")) {
+    let is_configuration = |name: &str| name.starts_with("HIGHWATER_") || name.starts_with("KAFKA_");
+    for (name, _) in std::env::vars_os().filter(|(name, _)| is_configuration(&name.to_string_lossy())) {
         command.env_remove(name);
     }
     command.stdin(Stdio::null());

@@ -202,7 +202,8 @@ mod tests {
     fn the_flag_allows_a_plaintext_listener_between_nodes_but_lowers_no_security() {
         let allows = |flag, more: &str| {
             let node = "KAFKA_CONTROLLER_LISTENER_NAMES=C KAFKA_LISTENERS=SSL://:1,C://:2 \
-                        KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=SSL:SSL,C:PLAINTEXT KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=b:2";
+                        KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=SSL:SSL,C:PLAINTEXT \
+                        KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=b:2";
             load(flag, &format!("{node} {more}")).map(|loaded| loaded.allows_plaintext_nodes)
         };
         assert_eq!((allows(true, ""), allows(false, "")), (Ok(true), Ok(false)));
