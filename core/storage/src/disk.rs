@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 pub use durable::{Overwrite, SyncRequest};
 use highwater_base::ids::FileId;
-pub use slice::{EncryptedRun, FileSlice};
+pub use slice::{EncryptedRun, FileSlice, Unreadable, is_corruption};
 
 /// How [`Disk::open`] treats a file that is or is not there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 use std::io;
 
 use bytes::Bytes;
+use highwater_base::ids::{Offset, PartitionId};
 use highwater_wire::records::BatchHeader;
 
 use super::Pin;
@@ -19,6 +20,24 @@ pub struct FileSlice {
     pub len: u64,
     /// Set if the file is encrypted. The slice must then be read and decrypted, and cannot be sent directly.
     pub encrypted: Option<EncryptedRun>,
+    /// The partition and the offset of the fetch that it serves, if it does.
+    pub origin: Option<(PartitionId, Offset)>,
+}
+
+/// The cause of an [`io::Error`] that concerns one partition's log only, and not the disk. See [`FileSlice::blame`].
+#[derive(Debug, thiserror::Error)]
+#[error("cannot read partition {partition} from offset {offset}: {error}")]
+pub struct Unreadable {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The fetch offset. The corrupt batch is there or later.
+    pub offset: Offset,
+    error: io::Error,
+}
+
+/// Whether an error says that a file does not hold what was written to it.
+pub fn is_corruption(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)
 }
 
 /// The stored form of a run of encrypted batches.
@@ -33,7 +52,15 @@ pub struct EncryptedRun {
 impl FileSlice {
     /// A slice of unencrypted bytes.
     pub fn new(bytes: Pin, pos: u64, len: u64) -> Self {
-        Self { bytes, pos, len, encrypted: None }
+        Self { bytes, pos, len, encrypted: None, origin: None }
+    }
+
+    /// Wraps a failure to read this slice in [`Unreadable`], if the cause is corruption in a partition's log.
+    pub fn blame(&self, error: io::Error) -> io::Error {
+        match self.origin.filter(|_| is_corruption(&error)) {
+            Some((partition, offset)) => io::Error::new(error.kind(), Unreadable { partition, offset, error }),
+            None => error,
+        }
     }
 
     /// The bytes in the file that it is made of, the first `len_max` at most.

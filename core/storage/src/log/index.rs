@@ -211,6 +211,24 @@ impl Index {
         Ok(found)
     }
 
+    /// The first entry behind `position`. A search that meets a bad entry returns a later one, or none.
+    pub fn first_behind(&self, disk: &dyn Disk, position: u64) -> io::Result<Option<IndexEntry>> {
+        let passed = |entry: &IndexEntry| u64::from(entry.position) <= position;
+        if let Some(Memory { entries, .. }) = &self.memory {
+            return Ok(entries.get(entries.partition_point(passed)).copied());
+        }
+        let Some(file) = self.file else { return Ok(None) };
+        let (mut low, mut high, mut found) = (0, self.written, None);
+        while low < high {
+            let middle = low.midpoint(high);
+            match self.read_entry(disk, file, middle)?.filter(|entry| !passed(entry)) {
+                Some(entry) => (high, found) = (middle, Some(entry)),
+                None => low = middle + 1,
+            }
+        }
+        Ok(found)
+    }
+
     fn read_entry(&self, disk: &dyn Disk, file: FileId, at: usize) -> io::Result<Option<IndexEntry>> {
         let mut bytes = [0; IndexEntry::LEN];
         let read = disk.read_at(file, (at * IndexEntry::LEN) as u64, &mut bytes)?;

@@ -74,3 +74,46 @@ fn a_follower_refuses_a_batch_that_is_not_whole() {
     assert!(matches!(refused, Err(AppendError::CorruptMessage(_))), "{refused:?}");
     assert_eq!(follower.end_offset(), Offset(0));
 }
+
+/// What a whole scrub finds, in steps of `budget` bytes.
+pub(super) fn scrubbed(log: &Log, disk: &MemoryDisk, budget: u64) -> Vec<Corruption> {
+    let (mut scrub, mut found) = (log.scrub(Offset(0)..Offset(i64::MAX)), Vec::new());
+    while let Some(step) = log.scrub_step(disk, &mut scrub, budget) {
+        found.extend(log.continue_scrub(disk, &mut scrub, step.run()));
+    }
+    found
+}
+
+#[test]
+fn a_scrub_finds_every_flipped_bit_and_all_around_it_can_be_read() {
+    let mut disk = MemoryDisk::new();
+    let mut log = Log::create(&mut disk, dir(), small()).unwrap();
+    (0..12).for_each(|at| _ = append(&mut log, &mut disk, &batch(2, 1000 + at)));
+    assert_eq!(scrubbed(&log, &disk, 1), []);
+    let (file, end) = (log.segments.values().next().unwrap().path(&dir()), log.end_offset());
+    let batch_len = batch(2, 1000).len();
+    for at in 0..disk.bytes(&file).unwrap().len() {
+        disk.bytes_mut(&file).unwrap()[at] ^= 1 << (at % 7);
+        let found = scrubbed(&log, &disk, [1, 250, 4096][at % 3]);
+        let [Corruption { offsets, .. }] = &found[..] else { panic!("byte {at}: {found:?}") };
+        assert!(offsets.contains(&Offset((at / batch_len * 2) as i64)), "byte {at}: {found:?}");
+        let behind = resolve(&log.read(&disk, offsets.end, end, u64::MAX, true).unwrap());
+        assert!(SoundBatches(behind).all(|batch| batch.is_ok()), "byte {at}");
+        disk.bytes_mut(&file).unwrap()[at] ^= 1 << (at % 7);
+    }
+}
+
+#[test]
+fn a_scrub_step_on_bytes_that_were_truncated_meanwhile_is_repeated() {
+    let mut disk = MemoryDisk::new();
+    let mut log = Log::create(&mut disk, dir(), LogConfig::default()).unwrap();
+    (0..3).for_each(|_| _ = append(&mut log, &mut disk, &batch(2, 1000)));
+    let file = log.active().path(&dir());
+    *disk.bytes_mut(&file).unwrap().last_mut().unwrap() ^= 1;
+    let mut scrub = log.scrub(Offset(0)..Offset(6));
+    let done = log.scrub_step(&disk, &mut scrub, 4096).unwrap().run();
+    log.truncate_to(&mut disk, Offset(2)).unwrap();
+    append(&mut log, &mut disk, &batch(9, 1000));
+    assert_eq!(log.continue_scrub(&disk, &mut scrub, done), None);
+    assert_eq!(log.scrub_step(&disk, &mut scrub, 4096).unwrap().run().bytes(), log.size_bytes());
+}

@@ -1,0 +1,261 @@
+//! Scrubbing: reading a log's batches back to find corruption that no reader has met yet.
+//!
+//! A [`Scrub`] passes over a range of offsets in steps, which run off the shard's thread on pinned files. A step checks
+//! each batch's length and checksum, and authenticates it if it is encrypted. No checksum covers the base offset and the
+//! leader epoch, so these are compared with the neighbouring batches and with the log's epochs.
+//!
+//! The log may change between and during steps. The result of a step counts only if its segment is still the same;
+//! otherwise the step is repeated on the segment that has taken its place.
+//!
+//! Nothing behind a corrupt batch can be found until the next index entry, so a [`Corruption`] reaches up to there.
+//!
+//! Deliberately absent: pacing and repair, which are the shard's.
+
+use std::io;
+use std::ops::Range;
+
+use bytes::Bytes;
+use highwater_base::ids::{LeaderEpoch, Offset};
+use highwater_wire::records::{BatchHeader, verify_crc};
+
+use super::index::IndexEntry;
+use super::names::Generation;
+use super::scan::Headers;
+use super::{Log, Segment};
+use crate::disk::{Disk, FileSlice, LogPath, is_resource_exhausted};
+use crate::encryption::{Decryptor, PartitionKeys};
+
+/// A pass over a part of one log.
+#[derive(Clone, Debug)]
+pub struct Scrub {
+    /// The offsets that remain to be checked.
+    remaining: Range<Offset>,
+    /// Where the last step ended, or the running one began.
+    place: Option<(Version, Cursor)>,
+}
+
+/// Identifies the bytes of a segment, which only grow while this stays the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Version {
+    base: Offset,
+    generation: Generation,
+    truncation: u64,
+}
+
+/// A batch boundary in a segment.
+#[derive(Clone, Copy, Debug)]
+struct Cursor {
+    position: u64,
+    /// The offset after the batch that ends here.
+    next: Offset,
+    /// The offset after the batch before that one.
+    previous: Offset,
+}
+
+/// Batches that cannot be read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Corruption {
+    /// Their offsets.
+    pub offsets: Range<Offset>,
+    /// Their segment.
+    pub file: LogPath,
+    /// Where the defect was detected in it.
+    pub position: u64,
+    /// What is wrong.
+    pub reason: String,
+}
+
+/// A step to be run.
+#[derive(Debug)]
+pub struct ScrubStep {
+    /// From the cursor to the end of its segment.
+    slice: FileSlice,
+    cursor: Cursor,
+    /// About how many bytes to read; one batch may be larger.
+    budget: u64,
+    /// The offset after the segment's last batch.
+    segment_next: Offset,
+    /// Of deleted batches only the framing and the checksum are checked: their epochs and keys may be forgotten.
+    log_start: Offset,
+    epochs: Vec<(LeaderEpoch, Offset)>,
+    keys: Option<PartitionKeys>,
+}
+
+/// A step that has run.
+#[derive(Debug)]
+pub struct ScrubStepDone {
+    /// The end of the intact batches.
+    reached: Cursor,
+    bytes: u64,
+    defect: Option<Defect>,
+}
+
+/// What is wrong with the batch at a cursor.
+#[derive(Debug)]
+struct Defect {
+    /// The first offset that cannot be trusted.
+    from: Offset,
+    error: io::Error,
+}
+
+impl Log {
+    /// Begins a pass over those of `offsets` that the log has now.
+    pub fn scrub(&self, offsets: Range<Offset>) -> Scrub {
+        Scrub { remaining: offsets.start..offsets.end.min(self.end_offset()), place: None }
+    }
+
+    /// The next step of a pass, of about `budget` bytes; `None` if the pass is complete.
+    pub fn scrub_step(&self, disk: &dyn Disk, scrub: &mut Scrub, budget: u64) -> Option<ScrubStep> {
+        let from = scrub.remaining.start.max(self.start);
+        if from >= scrub.remaining.end.min(self.end_offset()) {
+            return None;
+        }
+        let first = self.segments.range(..=from).next_back().map_or(from, |(base, _)| *base);
+        let segment = self.segments.range(first..).map(|(_, segment)| segment).find(|segment| segment.next > from)?;
+        let version = self.version_of(segment);
+        let cursor = match scrub.place {
+            Some((known, cursor)) if known == version => cursor,
+            _ => segment.cursor_before(disk, from),
+        };
+        scrub.place = Some((version, cursor));
+        Some(ScrubStep {
+            slice: FileSlice::new(disk.pin(segment.file), cursor.position, segment.size - cursor.position),
+            cursor,
+            budget,
+            segment_next: segment.next,
+            log_start: self.start,
+            epochs: self.epochs.after(None).collect(),
+            keys: self.keys().cloned(),
+        })
+    }
+
+    /// Takes the end of a step. Returns the corruption that it found; the pass goes on behind that.
+    pub fn continue_scrub(&self, disk: &dyn Disk, scrub: &mut Scrub, done: ScrubStepDone) -> Option<Corruption> {
+        let (version, _) = scrub.place.take()?;
+        let segment = self.segments.get(&version.base).filter(|segment| self.version_of(segment) == version)?;
+        let defect = done.defect.filter(|defect| !is_resource_exhausted(&defect.error));
+        let cursor = if defect.is_some() { segment.cursor_behind(disk, done.reached.position) } else { done.reached };
+        scrub.place = Some((version, cursor));
+        scrub.remaining.start = scrub.remaining.start.max(cursor.next);
+        let Defect { from, error } = defect.filter(|_| cursor.next > self.start)?;
+        Some(Corruption {
+            offsets: from.max(self.start)..cursor.next,
+            file: segment.path(&self.dir),
+            position: done.reached.position,
+            reason: error.to_string(),
+        })
+    }
+
+    fn version_of(&self, segment: &Segment) -> Version {
+        Version { base: segment.base, generation: segment.generation, truncation: self.truncation_change }
+    }
+}
+
+impl Segment {
+    /// The last boundary at or before `offset` that the index knows, or the segment's start.
+    fn cursor_before(&self, disk: &dyn Disk, offset: Offset) -> Cursor {
+        let relative = self.relative(offset).filter(|relative| *relative > 0);
+        let hint = relative.and_then(|at| self.index.last_where(disk, |entry| entry.relative_offset <= at).ok()?);
+        hint.and_then(|hint| self.cursor_at(disk, hint)).unwrap_or(Cursor::new(0, self.base))
+    }
+
+    /// The first boundary behind `position` that the index knows, or the segment's end.
+    fn cursor_behind(&self, disk: &dyn Disk, position: u64) -> Cursor {
+        let hint = self.index.first_behind(disk, position).ok().flatten();
+        hint.and_then(|hint| self.cursor_at(disk, hint)).unwrap_or(Cursor::new(self.size, self.next))
+    }
+
+    /// The boundary that an index entry names, if its batch does start there.
+    fn cursor_at(&self, disk: &dyn Disk, hint: IndexEntry) -> Option<Cursor> {
+        let cursor = Cursor::new(hint.position.into(), self.base.advanced(hint.relative_offset.into()));
+        let header = Headers::new(disk, self.file, self.size).maybe_at(cursor.position).ok()??;
+        (header.base_offset == cursor.next.0).then_some(cursor)
+    }
+}
+
+impl Cursor {
+    fn new(position: u64, next: Offset) -> Self {
+        Self { position, next, previous: next }
+    }
+
+    fn defect(&self, error: io::Error) -> Defect {
+        Defect { from: self.next, error }
+    }
+}
+
+impl ScrubStepDone {
+    /// How many bytes were found intact.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+}
+
+impl ScrubStep {
+    /// Does the work.
+    pub fn run(mut self) -> ScrubStepDone {
+        let defect = self.check_batches().err();
+        ScrubStepDone { reached: self.cursor, bytes: self.cursor.position - self.slice.pos, defect }
+    }
+
+    /// Moves the cursor over whole batches, at least one.
+    fn check_batches(&mut self) -> Result<(), Defect> {
+        let mut decryptor = self.keys.clone().map(Decryptor::new);
+        let mut chunk = self.read().map_err(|error| self.cursor.defect(error))?;
+        while chunk.len() >= BatchHeader::LEN {
+            let header = BatchHeader::parse(&chunk).map_err(|error| self.cursor.defect(invalid(error)))?;
+            if header.size_in_bytes() > chunk.len() {
+                break;
+            }
+            let batch = chunk.split_to(header.size_in_bytes());
+            self.check_contents(&header, &batch, decryptor.as_mut()).map_err(|error| self.cursor.defect(error))?;
+            self.pass(&header)?;
+        }
+        Ok(())
+    }
+
+    /// Reads the budget, or the first batch if that is longer.
+    fn read(&self) -> io::Result<Bytes> {
+        let chunk = self.slice.stored(self.budget.max(BatchHeader::LEN as u64)).read()?;
+        let len = BatchHeader::parse(&chunk).map_err(invalid)?.size_in_bytes() as u64;
+        if len > self.slice.len {
+            return Err(invalid(format!("a batch of {len} bytes reaches beyond the end of its segment")));
+        }
+        if len > chunk.len() as u64 { self.slice.stored(len).read() } else { Ok(chunk) }
+    }
+
+    fn check_contents(&self, header: &BatchHeader, batch: &[u8], decryptor: Option<&mut Decryptor>) -> io::Result<()> {
+        verify_crc(batch).map_err(invalid)?;
+        let last = Offset(header.last_offset());
+        if last < self.log_start {
+            return Ok(());
+        }
+        let (epoch, begun) = (header.partition_leader_epoch, self.epochs.partition_point(|(_, start)| *start <= last));
+        if let Some((known, _)) = self.epochs[..begun].last().filter(|(known, _)| known.0 != epoch) {
+            return Err(invalid(format!("a batch of leader epoch {known} has the epoch {epoch}")));
+        }
+        if let Some(decryptor) = decryptor {
+            decryptor.decrypt(batch).map_err(invalid)?;
+        }
+        Ok(())
+    }
+
+    /// Moves the cursor behind a batch, if its offsets fit there.
+    fn pass(&mut self, header: &BatchHeader) -> Result<(), Defect> {
+        let (position, next) = (self.cursor.position + header.size_in_bytes() as u64, Offset(header.next_offset()));
+        let misplaced = || invalid(format!("a batch has the unexpected base offset {}", header.base_offset));
+        if header.base_offset < self.cursor.next.0 {
+            // The batch before may be the wrong one: a base offset that has grown looks like a gap.
+            return Err(Defect { from: self.cursor.previous, error: misplaced() });
+        }
+        let is_last = position == self.slice.pos + self.slice.len;
+        if next > self.segment_next || is_last != (next == self.segment_next) {
+            return Err(self.cursor.defect(misplaced()));
+        }
+        self.cursor = Cursor { position, next, previous: self.cursor.next };
+        Ok(())
+    }
+}
+
+fn invalid(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, error)
+}
