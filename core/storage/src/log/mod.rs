@@ -35,6 +35,7 @@ mod recovery;
 mod recovery_points;
 pub mod reencryption;
 mod retention;
+mod rollback;
 mod scan;
 mod scrub;
 mod search;

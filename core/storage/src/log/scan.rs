@@ -4,7 +4,7 @@ use std::io;
 
 use highwater_base::ids::FileId;
 use highwater_base::planted::{self, Bug};
-use highwater_wire::records::{BatchError, BatchHeader, Marker, crc32c};
+use highwater_wire::records::{BatchError, BatchHeader, Marker, crc32c, verify_crc};
 
 use crate::disk::Disk;
 use crate::encryption::marker_of;
@@ -45,7 +45,7 @@ impl<'a> Headers<'a> {
 
     /// The header at `position`, if a whole batch starts there.
     pub fn maybe_at(&mut self, position: u64) -> io::Result<Option<BatchHeader>> {
-        let header = BatchHeader::parse(self.bytes(position)?).ok();
+        let header = BatchHeader::parse(self.bytes(position, BatchHeader::LEN)?).ok();
         Ok(header.filter(|header| position.checked_add(header.size_in_bytes() as u64).is_some_and(|to| to <= self.end)))
     }
 
@@ -59,16 +59,31 @@ impl<'a> Headers<'a> {
         Ok(marker_of(header, &batch))
     }
 
-    fn bytes(&mut self, position: u64) -> io::Result<&[u8]> {
+    /// Checks the checksum of the batch at `position`.
+    pub fn verify(&mut self, position: u64, header: &BatchHeader) -> io::Result<()> {
+        let len = header.size_in_bytes();
+        let bytes = self.bytes(position, len)?;
+        verify_crc(&bytes[..len.min(bytes.len())]).map_err(|error| {
+            io::Error::new(io::ErrorKind::InvalidData, format!("the batch at byte {position} is corrupt: {error}"))
+        })
+    }
+
+    /// The same, if the walk over the headers reads about all of the batch anyway.
+    pub fn verify_if_small(&mut self, position: u64, header: &BatchHeader) -> io::Result<()> {
+        if header.size_in_bytes() <= HEADERS_CHUNK_BYTES { self.verify(position, header) } else { Ok(()) }
+    }
+
+    /// The bytes from `position` on: at least `len`, unless the file ends.
+    fn bytes(&mut self, position: u64, len: usize) -> io::Result<&[u8]> {
         let buffered = |chunk: &[u8], chunk_at: u64| {
             let from = usize::try_from(position.checked_sub(chunk_at)?).ok()?;
-            (from + BatchHeader::LEN <= chunk.len()).then_some(from)
+            (from + len <= chunk.len()).then_some(from)
         };
         if let Some(from) = buffered(&self.chunk, self.chunk_at) {
             return Ok(&self.chunk[from..]);
         }
-        let want = self.end.saturating_sub(position).min(HEADERS_CHUNK_BYTES as u64);
-        self.chunk.resize(usize::try_from(want).expect("a chunk is small"), 0);
+        let want = self.end.saturating_sub(position).min(HEADERS_CHUNK_BYTES.max(len) as u64);
+        self.chunk.resize(usize::try_from(want).expect("it is at most `len`"), 0);
         self.chunk_at = position;
         let read = self.disk.read_at(self.file, position, &mut self.chunk)?;
         self.chunk.truncate(read);

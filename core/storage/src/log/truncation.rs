@@ -11,51 +11,37 @@ use highwater_base::planted::{self, Bug};
 
 use super::checkpoint::{Checkpoint, SegmentMark};
 use super::names::Generation;
-use super::producers::Producers;
-use super::scan::Headers;
 use super::{Log, Segment, names};
-use crate::disk::{Disk, read_file};
-
-/// Bytes of a snapshot that is worth reading.
-const SNAPSHOT_BYTES_MAX: u64 = 256 * 1024 * 1024;
+use crate::disk::{Disk, LogPath};
 
 impl Log {
     /// Gives up the claim that what lies at `offset` and beyond is durable. Returns where the log will end, which is
     /// before `offset` where a batch contains it: the caller lowers the recovery point to there.
     ///
     /// # Errors
-    /// An I/O error.
+    /// An I/O error; [`io::ErrorKind::InvalidData`] if the log is damaged.
     pub fn prepare_truncation(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Offset> {
         self.prepared = None;
         self.abandon_compaction(disk)?;
-        let end = self.end_if_truncated(disk, offset)?;
+        let truncated = self.segments.range(..=offset).next_back();
+        let end = match truncated {
+            Some((_, segment)) => self.segment_before(disk, segment, offset)?.next,
+            None => self.start,
+        };
         if self.checkpointed <= end {
             self.lowered.get_or_insert(0);
             return Ok(end);
         }
-        let truncated = self.segments.range(..=offset).next_back();
         let (base, generation) =
             truncated.map_or((self.start, Generation::ORIGINAL), |(base, truncated)| (*base, truncated.generation));
         let before = self.segments.range(..base).map(|(_, segment)| SegmentMark::of(segment));
         let truncated = SegmentMark::unread(base, generation);
         let segments = before.chain([truncated]).collect();
-        let producers = self.producers_before(disk, base)?;
+        let producers = self.producers_before(disk, base)?.producers;
         let (cleaned, epochs) = (self.cleaned.min(base), Some(self.epochs.clone()));
         let checkpoint =
             Checkpoint { offset: base, cleaned, segments, producers, ended: self.ended.before(base), epochs };
         self.lowered = Some(self.publish(disk, &checkpoint)?);
-        Ok(end)
-    }
-
-    /// Where the last batch ends that lies wholly below `offset`.
-    fn end_if_truncated(&self, disk: &dyn Disk, offset: Offset) -> io::Result<Offset> {
-        let Some((_, segment)) = self.segments.range(..=offset).next_back() else { return Ok(self.start) };
-        let mut headers = Headers::new(disk, segment.file, segment.size);
-        let (mut position, mut end) = (0, segment.base);
-        while let Some(header) = headers.at(position)?.filter(|header| header.next_offset() <= offset.0) {
-            position += header.size_in_bytes() as u64;
-            end = Offset(header.next_offset());
-        }
         Ok(end)
     }
 
@@ -65,28 +51,31 @@ impl Log {
     }
 
     /// Truncates the log to `offset`, or to the start of the batch that contains it, and rolls back the derived state.
+    /// Returns the producer snapshot that was unusable, if the state had to be rebuilt from older batches.
     ///
     /// # Errors
-    /// An I/O error.
+    /// An I/O error; [`io::ErrorKind::InvalidData`] if the log is damaged, which leaves it as long as it was.
     ///
     /// # Panics
     /// If [`Self::may_truncate_to`] does not hold.
-    pub fn truncate_to(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<()> {
+    pub fn truncate_to(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Option<LogPath>> {
         assert!(self.may_truncate_to(offset), "the durable offset is lowered before a truncation");
         (self.prepared, self.lowered) = (None, None);
         self.abandon_compaction(disk)?;
         // Segments that compaction has replaced must free their names for those created after the truncation.
         self.purge(disk)?;
         if offset >= self.end_offset() {
-            return Ok(());
+            return Ok(None);
         }
-        let base =
-            *self.segments.range(..=offset).next_back().expect("a log is not truncated below its first segment").0;
+        let (&base, last) =
+            self.segments.range(..=offset).next_back().expect("a log is not truncated below its first segment");
+        let truncated = self.segment_before(disk, last, offset)?;
+        let earlier = self.producers_before(disk, truncated.next)?;
         let removed = self.segments.split_off(&Offset(base.0 + 1));
         for (_, segment) in removed {
             self.remove_files(disk, segment)?;
         }
-        self.truncate_last(disk, offset)?;
+        self.truncate_last(disk, truncated)?;
         let end = self.end_offset();
         self.cleaned = self.cleaned.min(end);
         if self.start > end {
@@ -97,25 +86,18 @@ impl Log {
             self.epochs.truncate_end(end);
         }
         if !planted::is(Bug::ProducersKeptBehindCut) {
-            (self.producers, self.producers_from) = (self.producers_before(disk, end)?, Offset(0));
+            (self.producers, self.producers_from) = (earlier.producers, Offset(0));
         }
         self.ended.truncate(end);
         self.durability.truncate(end);
-        Ok(())
+        Ok(earlier.unusable_snapshot)
     }
 
-    /// Truncates the last segment, which becomes active, and rebuilds its index.
-    fn truncate_last(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<()> {
-        let (dir, interval) = (self.dir.clone(), self.config.index_interval_bytes);
+    /// Truncates the last segment to `truncated`, which becomes active.
+    fn truncate_last(&mut self, disk: &mut dyn Disk, truncated: Segment) -> io::Result<()> {
+        let dir = self.dir.clone();
         let last = self.active_mut();
-        let size = last.locate(disk, offset)?;
-        disk.truncate(last.file, size)?;
-        let mut truncated = Segment::empty(last.base, last.generation, last.file);
-        let mut headers = Headers::new(disk, truncated.file, size);
-        while truncated.size < size {
-            let header = headers.at(truncated.size)?.expect("the file goes on");
-            truncated.note(&header, interval);
-        }
+        disk.truncate(last.file, truncated.size)?;
         if let Some(file) = last.index.file() {
             disk.close(file);
         }
@@ -132,28 +114,5 @@ impl Log {
         self.rolled_at = self.durability.touch_directory();
         self.truncation_change = self.rolled_at;
         Ok(())
-    }
-
-    /// The producers' state before `offset`: the newest snapshot below it, and the batches since.
-    fn producers_before(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Producers> {
-        let mut producers = Producers::default();
-        let mut from = self.start;
-        for base in self.segments.range(..=offset).rev().map(|(base, _)| *base) {
-            let bytes = read_file(disk, &names::snapshot(&self.dir, base), SNAPSHOT_BYTES_MAX)?;
-            if let Some(snapshot) = bytes.and_then(|bytes| Producers::from_bytes(&bytes, base).ok()) {
-                (producers, from) = (snapshot, base);
-                break;
-            }
-        }
-        let first = self.segments.range(..=from).next_back().map_or(from, |(base, _)| *base);
-        for segment in self.segments.range(first..).map(|(_, segment)| segment) {
-            let mut headers = Headers::new(disk, segment.file, segment.size);
-            let mut position = 0;
-            while let Some(header) = headers.at(position)?.filter(|header| header.next_offset() <= offset.0) {
-                producers.update(&header, headers.marker_at(position, &header)?);
-                position += header.size_in_bytes() as u64;
-            }
-        }
-        Ok(producers)
     }
 }

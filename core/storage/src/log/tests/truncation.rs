@@ -175,3 +175,42 @@ fn an_epoch_that_was_begun_and_not_used_is_forgotten_when_it_ends() {
     leader.end_epoch();
     assert_eq!(log.epochs, leader.epochs);
 }
+
+/// Corrupts the snapshot of the last segment, and returns where that segment begins.
+fn corrupt_last_snapshot(log: &Log, disk: &mut MemoryDisk) -> Offset {
+    let base = log.active().base;
+    disk.bytes_mut(&names::snapshot(&dir(), base)).unwrap()[10] ^= 1;
+    base
+}
+
+#[test]
+fn a_corrupt_snapshot_is_reported_and_made_up_for_by_older_batches() {
+    let (mut log, mut disk) = followed();
+    let base = corrupt_last_snapshot(&log, &mut disk);
+    assert_eq!(log.truncate_to(&mut disk, base).unwrap(), Some(names::snapshot(&dir(), base)));
+    assert_eq!(producers(&log), producers(&never_longer(base.0)));
+}
+
+/// Regression: truncation silently went on without the snapshot, and forgot the producers of the deleted records.
+#[test]
+fn a_log_whose_producer_state_cannot_be_rebuilt_is_not_truncated() {
+    let (mut log, mut disk) = followed();
+    let base = corrupt_last_snapshot(&log, &mut disk);
+    log.delete_records_before(&mut disk, base).unwrap();
+    sync(&mut log, &disk);
+    assert!(!log.remove_deleted(&mut disk, Offset(40)).unwrap().is_empty());
+    assert_eq!(log.prepare_truncation(&mut disk, base).unwrap_err().kind(), io::ErrorKind::InvalidData);
+    log.check();
+    assert_eq!(log.end_offset(), Offset(40));
+}
+
+/// Regression: a batch whose last offset was corrupt seemed to contain the truncation point, and went with all behind it.
+#[test]
+fn a_corrupt_batch_does_not_move_the_point_of_truncation() {
+    let mut disk = MemoryDisk::new();
+    let mut log = Log::create(&mut disk, dir(), LogConfig::default()).unwrap();
+    (0..5).for_each(|_| _ = append(&mut log, &mut disk, &batch(2, 1000)));
+    let file = log.active().path(&dir());
+    disk.bytes_mut(&file).unwrap()[25] ^= 1;
+    assert_eq!(log.prepare_truncation(&mut disk, Offset(8)).unwrap_err().kind(), io::ErrorKind::InvalidData);
+}
