@@ -3,6 +3,8 @@
 //! Sources: KIP-497, KIP-841 (ineligible replicas), KIP-903 (broker epochs). Unlike Kafka, the controller rejects a
 //! member without a broker epoch, so that check cannot be skipped.
 
+mod repair;
+
 use highwater_base::ids::{BrokerId, PartitionIndex, TopicId};
 use highwater_base::planted::{self, Bug, refuses};
 use highwater_metadata::record::Record;
@@ -12,6 +14,7 @@ use highwater_wire::alter_partition::{
     AlterPartitionRequest, AlterPartitionResponse, BrokerState, PartitionData, PartitionResult, TopicResult,
 };
 
+use self::repair::with_repair;
 use super::draft::Draft;
 use super::transition::Transition;
 use crate::error::ApiError;
@@ -58,6 +61,7 @@ fn alter(
     let isr = members(proposal).collect();
     let is_recovering = partition.is_recovering && proposal.leader_recovery_state != 0;
     let transition = Transition::new(image, topic, partition).with_isr(isr, is_recovering);
+    let transition = with_repair(transition, proposal)?;
     let after = if proposal.is_synced { transition.synced() } else { transition }.finish();
     let result = outcome(index, leader, after.as_ref().unwrap_or(partition));
     if let Some(record) = after.map(|after| after.to_record(id, index)) {

@@ -1,6 +1,7 @@
 //! Scenarios of the controller's decisions about several brokers.
 
 mod placement;
+mod repairs;
 mod upgrades;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -46,6 +46,12 @@ pub struct PartitionData {
     /// Highwater's own: whether all members have synced what counted when it was only written.
     #[field(tag = 10_000, ignorable, own)]
     pub is_synced: bool,
+    /// Highwater's own: the ISR member that is to lead because the leader's log is damaged, -1 for none.
+    #[field(tag = 10_010, default = -1, ignorable, own)]
+    pub successor: i32,
+    /// Highwater's own: the replica outside the proposed ISR that is about to discard its damaged log, -1 for none.
+    #[field(tag = 10_011, default = -1, ignorable, own)]
+    pub evicted: i32,
 }
 
 /// A member of a proposed ISR.

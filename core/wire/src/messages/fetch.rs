@@ -94,6 +94,9 @@ pub struct FetchPartition {
     /// The high watermark that the follower knows. The maximum means that it does not say.
     #[field(versions = 18.., tag = 1, default = i64::MAX, ignorable)]
     pub high_watermark: i64,
+    /// Highwater's own: the leader epoch in which the follower found its log to be damaged, -1 if it is intact.
+    #[field(versions = 18.., tag = 10_000, default = -1, ignorable, own)]
+    pub damaged_in_epoch: i32,
 }
 
 /// Partitions to remove from the session.

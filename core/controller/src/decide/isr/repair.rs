@@ -1,0 +1,21 @@
+//! The changes that a leader requests with a proposal because a replica is damaged.
+
+use highwater_base::ids::BrokerId;
+use highwater_wire::ErrorCode;
+use highwater_wire::alter_partition::PartitionData;
+
+use super::members;
+use crate::decide::transition::Transition;
+
+/// Adds the requested change to a transition. It begins a new leader epoch.
+pub(super) fn with_repair<'a>(
+    transition: Transition<'a>,
+    proposal: &PartitionData,
+) -> Result<Transition<'a>, ErrorCode> {
+    let is_member = |id: i32| members(proposal).any(|member| member.0 == id);
+    match (proposal.successor, proposal.evicted) {
+        (..0, ..0) => Ok(transition),
+        (..0, id) if !is_member(id) => Ok(transition.without(BrokerId(id)).in_new_term()),
+        _ => Err(ErrorCode::InvalidRequest),
+    }
+}

@@ -1,0 +1,18 @@
+//! What leaders propose because a replica is damaged.
+
+use super::*;
+
+fn propose(cluster: &mut Cluster, isr: &[i32], (successor, evicted): (i32, i32)) -> ErrorCode {
+    let (leader, proposal) = cluster.proposal("t", isr);
+    cluster.propose("t", leader, PartitionData { successor, evicted, ..proposal })
+}
+
+#[test]
+fn an_evicted_replica_does_not_become_eligible() {
+    let mut cluster = Cluster::new(3);
+    cluster.create("t", &[1, 2, 3]);
+    assert_eq!(cluster.alter("t", &[1, 3]), ErrorCode::None);
+    assert_eq!(propose(&mut cluster, &[1, 3], (-1, 3)), ErrorCode::InvalidRequest, "it must leave the ISR");
+    assert_eq!(propose(&mut cluster, &[1], (-1, 3)), ErrorCode::None);
+    cluster.check("t", "on 1,2,3 isr 1 led by 1 in 1");
+}
