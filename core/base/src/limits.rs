@@ -312,3 +312,12 @@ pub const INVITATION_MS_MAX: i32 = 24 * 3600 * 1000;
 /// How long a gap in a producer's sequence is attributed to a batch that failed with a retriable error. Clients back
 /// off for up to a second, separately for each batch.
 pub const RETRIABLE_ERROR_MEMORY: Duration = Duration::from_secs(3);
+
+/// The time from a start until the first round of the background scrub.
+pub const SCRUB_START_DELAY: Duration = Duration::from_secs(10);
+
+/// Bytes that one step of a scrub reads, unless one batch is longer.
+pub const SCRUB_STEP_BYTES_MAX: u64 = 1024 * 1024;
+
+/// Bytes for which a step of a scrub counts against its rate, however few it reads.
+pub const SCRUB_STEP_BYTES_MIN: u64 = 16 * 1024;
