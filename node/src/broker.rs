@@ -78,9 +78,9 @@ pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open
     let mut signals = Signals::listen()?;
     let (mut broker, inboxes) = Broker::new(&setup);
     #[cfg(not(madsim))]
-    crate::signing_keys::follow(&setup.config, &broker.inboxes[1..], &setup.log)?;
+    let issuers = crate::signing_keys::Issuers::follow(&setup.config, &broker.inboxes[1..], &setup.log)?;
     #[cfg(not(madsim))]
-    crate::metrics::serve(&mut setup, &broker.inboxes, &broker.is_serving)?;
+    crate::metrics::serve(&mut setup, &broker.inboxes, &broker.is_serving, issuers)?;
     let started = broker.start(&mut setup, &storage, inboxes, open_controller, open_shard);
     tokio::select! {
         biased;

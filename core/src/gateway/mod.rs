@@ -60,7 +60,7 @@ use work::Work;
 
 use crate::config::BrokerConfig;
 use crate::controller::ControllerResponse;
-use crate::event::Event;
+use crate::event::{AccessEvent, Event};
 use crate::group::GroupResponse;
 use crate::ids::{BrokerId, ConnectionId, ShardId, Ticket};
 use crate::measure::{Gauge, RequestTimes};
@@ -308,9 +308,13 @@ impl Gateway {
     fn handle_closed(&mut self, now: Now, ids: &BTreeSet<ConnectionId>, out: &mut Outbox) {
         let mut bytes = 0;
         for &id in ids {
-            bytes += self.connections.remove(&id).map_or(0, |connection| connection.bytes_in_progress());
+            let connection = self.connections.remove(&id);
+            bytes += connection.as_ref().map_or(0, |connection| connection.bytes_in_progress());
             self.held.remove(&id);
-            self.authenticator.close(id);
+            if let Some((reason, connection)) = self.authenticator.close(id).zip(connection) {
+                let (listener, peer) = (self.config.listeners[connection.listener].name.clone(), connection.peer);
+                out.events.push(Event::Access(AccessEvent::AuthenticationFailed { listener, peer, reason }));
+            }
             self.throttle.close(id);
             self.deferred.take(id);
         }

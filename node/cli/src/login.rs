@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use highwater_base::config::{Configs, SecurityProtocol};
+use highwater_base::config::{Configs, SecurityProtocol, TlsConfig};
 use highwater_environment::http;
 use highwater_security::Secret;
 use highwater_security::sasl::{Login, Mechanism, jaas_options};
@@ -24,11 +24,12 @@ pub fn of_properties(properties: &Configs) -> Result<Option<Login>, String> {
         Mechanism::named(named).ok_or(format!("sasl.mechanism must be one of {}", Mechanism::NAMES.join(", ")))?;
     let line = properties.get("sasl.jaas.config").map(|line| jaas_options(line)).transpose();
     let mut options = line.map_err(|reason| format!("sasl.jaas.config {reason}"))?.unwrap_or_default();
-    let spelled_otherwise: [(&str, &[&str]); 5] = [
+    let spelled_otherwise: [(&str, &[&str]); 6] = [
         ("username", &["sasl.username"]),
         ("password", &["sasl.password"]),
         ("clientId", &["sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"]),
         ("clientSecret", &["sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"]),
+        ("ssl.truststore.location", &["https.ca.location"]),
         ("scope", &["sasl.oauthbearer.scope"]),
     ];
     options.extend(
@@ -53,8 +54,9 @@ fn first<'a>(properties: &'a Configs, keys: &[&str]) -> Option<&'a str> {
 
 /// The token in a file, or the one that an issuer grants for a client's credentials (RFC 6749, section 4.4).
 fn bearer_token(url: &str, options: &BTreeMap<String, Secret>) -> Result<Secret, Box<dyn std::error::Error>> {
+    let tls = TlsConfig::of_jaas_options(options)?;
     if http::path_of(url).is_some() {
-        return Ok(http::get(url)?.trim().into());
+        return Ok(http::get(url, &tls)?.trim().into());
     }
     let option = |name: &str| options.get(name).map(Secret::expose);
     let (id, secret) =
@@ -65,6 +67,6 @@ fn bearer_token(url: &str, options: &BTreeMap<String, Secret>) -> Result<Secret,
         .chain(option("scope").map(|scope| ("scope", scope)))
         .collect();
     let response: Value =
-        serde_json::from_str(&http::post(url, &authorization, &form)?).map_err(|_| "the response is not JSON")?;
+        serde_json::from_str(&http::post(url, &tls, &authorization, &form)?).map_err(|_| "the response is not JSON")?;
     Ok(response["access_token"].as_str().ok_or("the response has no access_token")?.into())
 }

@@ -9,6 +9,8 @@ pub mod entropy;
 pub mod exit;
 #[cfg(not(madsim))]
 pub mod http;
+#[cfg(not(madsim))]
+mod https;
 pub mod join_token;
 pub mod properties;
 #[cfg(not(madsim))]

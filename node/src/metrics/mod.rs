@@ -32,6 +32,7 @@ use self::table::Scrape;
 use crate::broker::Setup;
 use crate::host;
 use crate::shard::{InboxSender, Message};
+use crate::signing_keys::Issuers;
 
 /// How long the shards may take to report their counters.
 const SHARDS_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -60,7 +61,12 @@ pub fn bind(config: &BrokerConfig, log: &Logger) -> Result<Option<TcpListener>, 
 ///
 /// # Errors
 /// A thread cannot be spawned.
-pub fn serve(setup: &mut Setup, shards: &[InboxSender], is_serving: &Arc<AtomicBool>) -> io::Result<()> {
+pub fn serve(
+    setup: &mut Setup,
+    shards: &[InboxSender],
+    is_serving: &Arc<AtomicBool>,
+    issuers: Issuers,
+) -> io::Result<()> {
     let Some(listener) = setup.metrics.take() else { return Ok(()) };
     let address = listener.local_addr()?;
     listener.set_nonblocking(true)?;
@@ -71,6 +77,7 @@ pub fn serve(setup: &mut Setup, shards: &[InboxSender], is_serving: &Arc<AtomicB
         let broker = Rc::new(Observed {
             shards,
             is_serving,
+            issuers,
             ends: HighWatermarks::new(config, connector),
             lags: RefCell::default(),
             in_sync: InSync::default(),
@@ -86,6 +93,7 @@ struct Observed {
     /// The controller's first.
     shards: Vec<InboxSender>,
     is_serving: Arc<AtomicBool>,
+    issuers: Issuers,
     ends: HighWatermarks,
     lags: RefCell<Lags>,
     in_sync: InSync,
@@ -112,6 +120,9 @@ impl Observed {
     async fn readiness(&self) -> Result<(), String> {
         if !self.is_serving.load(Ordering::Relaxed) {
             return Err("the broker is starting or stopping".to_owned());
+        }
+        if !self.issuers.have_keys() {
+            return Err("no signing key has been read from sasl.oauthbearer.jwks.endpoint.url yet".to_owned());
         }
         let image = measure(&self.shards[..1]).await?.image.ok_or("the broker is not registered")?;
         let in_sync = self.in_sync.check(&image);

@@ -4,6 +4,7 @@
 
 mod access;
 mod bad_input;
+mod bearer;
 mod broker;
 mod cli;
 mod cluster;

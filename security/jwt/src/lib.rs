@@ -3,71 +3,72 @@
 //! Only public-key signatures are accepted, with an algorithm that fits the key: a token cannot choose to be verified
 //! with a shared secret, or not at all.
 //!
-//! Sources: RFC 7519, RFC 7517, RFC 8725.
+//! Sources: RFC 7515, RFC 7517, RFC 7519, RFC 8725.
+//! Deliberately absent: keys or URLs from a token's header (`jwk`, `jku`, `x5c`, `x5u`), and encrypted tokens.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod key;
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use highwater_security::Secret;
 use highwater_security::sasl::{BearerRules, SigningKeys, TokenError};
-use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, PublicKeyUse};
-use jsonwebtoken::{DecodingKey, Validation};
 use serde_json::{Map, Value};
 
-/// The most keys of a set that are used.
-const KEYS_MAX: usize = 100;
+use self::key::Key;
+
+/// The most keys that are tried for one token. Several may fit if it has no `kid`, or if they share one.
+const CANDIDATES_MAX: usize = 16;
 
 /// The public keys of the token issuers.
-pub struct KeySet(Vec<(Option<String>, DecodingKey)>);
+pub struct KeySet(Vec<Key>);
 
-/// Why a text yields no keys.
+/// A text is not a key set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum KeySetError {
-    /// The text is not a key set.
-    #[error("it is not a JSON Web Key Set: expected a JSON object with a list \"keys\"")]
-    Malformed,
-    /// None of its keys can be used.
-    #[error("it contains no RSA, EC or Ed25519 signing key")]
-    Empty,
-}
+#[error("it is not a JSON Web Key Set: expected a JSON object with a list \"keys\"")]
+pub struct MalformedKeySet;
 
 impl KeySet {
     /// Parses a key set. Keys of other types and for other uses are ignored, since issuers publish those too.
     ///
     /// # Errors
-    /// There is no key to use.
-    pub fn parse(json: &str) -> Result<Self, KeySetError> {
-        let set: Value = serde_json::from_str(json).map_err(|_| KeySetError::Malformed)?;
-        let usable = |key: &Value| {
-            let jwk: Jwk = serde_json::from_value(key.clone()).ok()?;
-            let is_public = !matches!(jwk.algorithm, AlgorithmParameters::OctetKey(_));
-            let signs = jwk.common.public_key_use.as_ref().is_none_or(|purpose| *purpose == PublicKeyUse::Signature);
-            let key = DecodingKey::from_jwk(&jwk).ok().filter(|_| is_public && signs)?;
-            Some((jwk.common.key_id, key))
-        };
-        let keys = set["keys"].as_array().ok_or(KeySetError::Malformed)?;
-        let keys: Vec<_> = keys.iter().filter_map(usable).take(KEYS_MAX).collect();
-        if keys.is_empty() { Err(KeySetError::Empty) } else { Ok(Self(keys)) }
+    /// The text is not a key set.
+    pub fn parse(json: &str) -> Result<Self, MalformedKeySet> {
+        let set: Value = serde_json::from_str(json.trim_start_matches('\u{feff}')).map_err(|_| MalformedKeySet)?;
+        Ok(Self(set["keys"].as_array().ok_or(MalformedKeySet)?.iter().filter_map(Key::parse).collect()))
+    }
+
+    /// Whether it has no usable key.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// The claims of a token that one of the keys has signed.
     fn claims(&self, token: &str) -> Result<Map<String, Value>, TokenError> {
-        let header = jsonwebtoken::decode_header(token).map_err(|_| TokenError::Malformed)?;
-        let is_meant = |id: &Option<String>| *id == header.kid || header.kid.is_none() && self.0.len() == 1;
-        let (_, key) = self.0.iter().find(|(id, _)| is_meant(id)).ok_or(TokenError::UnknownKey)?;
-        // The library would validate times against the system clock.
-        let mut signature_only = Validation::new(header.alg);
-        signature_only.required_spec_claims.clear();
-        (signature_only.validate_exp, signature_only.validate_aud) = (false, false);
-        Ok(jsonwebtoken::decode(token, key, &signature_only).map_err(|_| TokenError::Signature)?.claims)
+        let (signed, signature) = token.rsplit_once('.').ok_or(TokenError::Malformed)?;
+        let (header, claims) = signed.split_once('.').ok_or(TokenError::Malformed)?;
+        let header = object(header)?;
+        // No extension is supported, so none may be critical.
+        if header.contains_key("crit") {
+            return Err(TokenError::Critical);
+        }
+        let algorithm = header.get("alg").and_then(Value::as_str).and_then(key::algorithm);
+        let algorithm = algorithm.ok_or(TokenError::Algorithm)?;
+        let id = header.get("kid").filter(|id| !id.is_null());
+        let id = id.map(|id| id.as_str().ok_or(TokenError::Malformed)).transpose()?;
+        let fits = |key: &&Key| (id.is_none() || key.id.as_deref() == id) && key.allows(algorithm);
+        let mut candidates = self.0.iter().filter(fits).take(CANDIDATES_MAX).peekable();
+        candidates.peek().ok_or(TokenError::UnknownKey)?;
+        let is_signed = candidates.any(|key| key.has_signed(signed, signature, algorithm));
+        if is_signed { object(claims) } else { Err(TokenError::Signature) }
     }
 }
 
 impl fmt::Debug for KeySet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.0.iter().map(|(id, _)| id)).finish()
+        f.debug_list().entries(self.0.iter().map(|key| &key.id)).finish()
     }
 }
 
@@ -94,15 +95,21 @@ impl SigningKeys for KeySet {
         if now_ms >= expires_ms.saturating_add(skew_ms) {
             return Err(TokenError::Expired(now_ms.saturating_sub(expires_ms) / 1000));
         }
-        for name in ["nbf", "iat"].into_iter().filter(|name| claims.contains_key(*name)) {
-            let wait_ms = millis(name)?.saturating_sub(now_ms);
+        if claims.contains_key("nbf") {
+            let wait_ms = millis("nbf")?.saturating_sub(now_ms);
             if wait_ms > skew_ms {
                 return Err(TokenError::Early(wait_ms / 1000));
             }
         }
-        let user = require(&rules.user_claim, &Value::is_string)?.as_str().unwrap_or_default();
+        let is_name = |user: &Value| user.as_str().is_some_and(|user| !user.trim().is_empty());
+        let user = require(&rules.user_claim, &is_name)?.as_str().unwrap_or_default();
         Ok((user.to_owned(), expires_ms.saturating_add(skew_ms)))
     }
+}
+
+/// A JSON object in base64url.
+fn object(part: &str) -> Result<Map<String, Value>, TokenError> {
+    key::decode(part).and_then(|json| serde_json::from_slice(&json).ok()).ok_or(TokenError::Malformed)
 }
 
 /// A claim that is a string or a list of strings.
@@ -116,7 +123,8 @@ mod tests {
 
     use base64::Engine as _;
     use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-    use ring::signature::{Ed25519KeyPair, KeyPair as _};
+    use ring::rand::SystemRandom;
+    use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyPair, KeyPair as _};
     use serde_json::json;
 
     use super::*;
@@ -156,7 +164,7 @@ mod tests {
         let header = json!({"alg": "EdDSA", "kid": "one"});
         let identity = ("a@b".to_owned(), (NOW_S + 90) * 1000);
         assert_eq!(check(&header, 1, &json!({"aud": "brokers", "scp": ["kafka"], "nbf": NOW_S + 30})), Ok(identity));
-        assert!(check(&header, 1, &json!({"exp": NOW_S - 29})).is_ok());
+        assert!(check(&header, 1, &json!({"exp": NOW_S - 29, "iat": NOW_S + 31})).is_ok());
         for (changes, expected) in [
             (json!({"exp": null}), "it has no claim \"exp\""),
             (json!({"exp": "never"}), "its claim \"exp\" is \"never\""),
@@ -165,6 +173,7 @@ mod tests {
             (json!({"iss": "other"}), "its claim \"iss\" is \"other\""),
             (json!({"aud": ["x"]}), "its claim \"aud\" is [\"x\"]"),
             (json!({"scp": "kafkaesque"}), "its claim \"scp\" is \"kafkaesque\""),
+            (json!({"email": " "}), "its claim \"email\" is \" \""),
             (json!({"email": null}), "it has no claim \"email\""),
         ] {
             let Err(error) = check(&header, 1, &changes) else { panic!("{changes} is accepted") };
@@ -176,8 +185,42 @@ mod tests {
     fn a_token_cannot_choose_how_it_is_checked() {
         let rejection = |header: Value, signer| check(&header, signer, &json!({})).unwrap_err();
         assert_eq!(rejection(json!({"alg": "EdDSA", "kid": "one"}), 2), TokenError::Signature);
-        assert_eq!(rejection(json!({"alg": "HS256", "kid": "one"}), 1), TokenError::Signature);
-        assert_eq!(rejection(json!({"alg": "HS256", "kid": "shared"}), 1), TokenError::UnknownKey);
-        assert_eq!(rejection(json!({"alg": "none"}), 1), TokenError::Malformed);
+        assert_eq!(rejection(json!({"alg": "HS256", "kid": "one"}), 1), TokenError::Algorithm);
+        assert_eq!(rejection(json!({"alg": "HS256", "kid": "shared"}), 1), TokenError::Algorithm);
+        assert_eq!(rejection(json!({"alg": "none"}), 1), TokenError::Algorithm);
+        assert_eq!(rejection(json!({"alg": "ES256", "kid": "one"}), 1), TokenError::UnknownKey);
+        assert_eq!(rejection(json!({"alg": "EdDSA", "crit": ["x"], "x": 1}), 1), TokenError::Critical);
+    }
+
+    #[test]
+    fn a_key_verifies_what_it_is_meant_for_however_its_issuer_encodes_it() {
+        let (random, algorithm) = (SystemRandom::new(), &ECDSA_P256_SHA256_FIXED_SIGNING);
+        let generate = || EcdsaKeyPair::generate_pkcs8(algorithm, &random).unwrap();
+        let [signer, other] =
+            [(); 2].map(|()| EcdsaKeyPair::from_pkcs8(algorithm, generate().as_ref(), &random).unwrap());
+        let jwk = |key: &EcdsaKeyPair, changes: &Value| {
+            let [x, y] = [1..33, 33..65].map(|part| URL_SAFE_NO_PAD.encode(&key.public_key().as_ref()[part]));
+            let mut jwk = json!({"kty": "EC", "crv": "P-256", "kid": "a", "x": x, "y": y});
+            jwk.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+            jwk
+        };
+        let with_sign_byte =
+            base64::engine::general_purpose::STANDARD.encode([&[0, 0], &signer.public_key().as_ref()[1..33]].concat());
+        for (header, changes, is_accepted) in [
+            (json!({"alg": "ES256", "kid": "a"}), json!({"alg": "ES256", "use": "sig", "key_ops": ["verify"]}), true),
+            (json!({"alg": "ES256", "jwk": {"kty": "new"}}), json!({}), true),
+            (json!({"alg": "ES256"}), json!({"x": with_sign_byte}), true),
+            (json!({"alg": "ES256", "kid": "b"}), json!({}), false),
+            (json!({"alg": "ES256"}), json!({"alg": "ES384"}), false),
+            (json!({"alg": "ES256"}), json!({"alg": "ECDH-ES"}), false),
+            (json!({"alg": "ES256"}), json!({"use": "enc"}), false),
+            (json!({"alg": "ES256"}), json!({"key_ops": ["deriveKey"]}), false),
+        ] {
+            let keys = json!({"keys": [jwk(&other, &json!({})), jwk(&signer, &changes)]});
+            let signed = format!("{}.e30", URL_SAFE_NO_PAD.encode(header.to_string()));
+            let signature = URL_SAFE_NO_PAD.encode(signer.sign(&random, signed.as_bytes()).unwrap());
+            let claims = KeySet::parse(&format!("\u{feff}{keys}")).unwrap().claims(&format!("{signed}.{signature}"));
+            assert_eq!(claims.is_ok(), is_accepted, "{header} {changes}");
+        }
     }
 }

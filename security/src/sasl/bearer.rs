@@ -41,8 +41,14 @@ pub enum TokenError {
     /// It is not a signed token.
     #[error("it is not a signed JSON Web Token")]
     Malformed,
+    /// It is unsigned, or its algorithm is not supported.
+    #[error("its algorithm is none of RS256 to RS512, PS256 to PS512, ES256, ES384 and EdDSA")]
+    Algorithm,
+    /// Its header requires an extension.
+    #[error("its header has critical extensions (crit), and none is supported")]
+    Critical,
     /// Its key is not in the set.
-    #[error("it names a key that is not in the key set")]
+    #[error("the key set has no signing key for its kid and algorithm")]
     UnknownKey,
     /// Its signature is wrong.
     #[error("its signature is wrong")]

@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use super::credential::{client_key, token_password};
+use super::oauth::SEPARATOR;
 use super::scram::{self, ClientFinal, ClientFirst, PLAIN_HEADER, ServerFirst};
 use super::{Credential, Hash, Mechanism};
 use crate::Secret;
@@ -48,7 +49,16 @@ pub struct Attempt(Awaits);
 
 enum Awaits {
     Consent,
-    Challenge { hash: Hash, password: Secret, nonce: String, first: String },
+    /// The verdict on a bearer token.
+    Verdict,
+    /// The error that follows the rejection of a bearer token.
+    Error,
+    Challenge {
+        hash: Hash,
+        password: Secret,
+        nonce: String,
+        first: String,
+    },
     Signature(String),
 }
 
@@ -74,7 +84,7 @@ impl Login {
         let secret = self.secret.expose();
         let (awaits, message) = match self.mechanism {
             Mechanism::Plain => (Awaits::Consent, format!("\0{}\0{secret}", self.user)),
-            Mechanism::OAuthBearer => (Awaits::Consent, format!("{PLAIN_HEADER}\x01auth=Bearer {secret}\x01\x01")),
+            Mechanism::OAuthBearer => (Awaits::Verdict, format!("{PLAIN_HEADER}\x01auth=Bearer {secret}\x01\x01")),
             Mechanism::Scram(hash) => {
                 let first = ClientFirst { user: self.user.clone(), nonce: &nonce, is_token: self.is_token }.to_text();
                 let message = format!("{PLAIN_HEADER}{first}");
@@ -93,8 +103,10 @@ impl Attempt {
     pub fn step(self, message: &[u8]) -> Result<Option<(Self, Vec<u8>)>, LoginError> {
         let text = str::from_utf8(message).map_err(|_| LoginError::Malformed)?;
         match self.0 {
-            Awaits::Consent if text.is_empty() => Ok(None),
-            Awaits::Consent => Err(LoginError::TokenRefused),
+            Awaits::Consent | Awaits::Verdict if text.is_empty() => Ok(None),
+            Awaits::Consent => Err(LoginError::Malformed),
+            Awaits::Verdict => Ok(Some((Self(Awaits::Error), SEPARATOR.into()))),
+            Awaits::Error => Err(LoginError::TokenRefused),
             Awaits::Signature(expected) if text.split(',').next() == Some(&expected) => Ok(None),
             Awaits::Signature(_) => Err(LoginError::Impostor),
             Awaits::Challenge { hash, password, nonce, first } => {

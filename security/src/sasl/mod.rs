@@ -13,6 +13,7 @@ mod client;
 mod credential;
 mod jaas;
 mod nonces;
+mod oauth;
 mod scram;
 mod server;
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use super::oauth;
 use super::scram::{self, ClientFinal, ClientFirst, ServerFirst};
 use super::{BearerRules, Credential, Hash, Mechanism, Nonces, SigningKeys, TokenError, USER_BYTES_MAX};
 use crate::{Principal, Secret};
@@ -104,6 +105,8 @@ pub struct Exchange(Stage);
 enum Stage {
     First(Mechanism),
     ScramFinal(Box<Challenged>),
+    /// A bearer token was rejected, and the client has yet to acknowledge that.
+    Rejected(TokenError),
 }
 
 /// A SCRAM exchange after the salt was sent.
@@ -131,14 +134,14 @@ pub enum Step {
 }
 
 /// The slow part of an authentication. It is self-contained, so any thread can run it.
-pub struct Check(Box<dyn FnOnce() -> Outcome + Send>);
+pub struct Check(Box<dyn FnOnce() -> Step + Send>);
 
 type Outcome = Result<(Identity, Vec<u8>), Failure>;
 
 impl Check {
     /// Runs the check, which completes or fails the authentication.
     pub fn run(self) -> Step {
-        (self.0)().into()
+        (self.0)()
     }
 }
 
@@ -148,11 +151,20 @@ impl Exchange {
         Self(Stage::First(mechanism))
     }
 
+    /// Why the authentication has failed, if the last challenge told the client so.
+    pub fn failure(&self) -> Option<Failure> {
+        match &self.0 {
+            Stage::Rejected(error) => Some(error.clone().into()),
+            Stage::First(_) | Stage::ScramFinal(_) => None,
+        }
+    }
+
     /// Takes the client's next message.
     pub fn step(self, message: &[u8], accounts: &impl Accounts, nonces: &mut Nonces, now_ms: i64) -> Step {
         let Ok(text) = str::from_utf8(message) else { return Step::Failed(Failure::Malformed) };
         let step = match self.0 {
             Stage::First(Mechanism::OAuthBearer) => bearer(text, accounts, now_ms),
+            Stage::Rejected(error) => Err(error.into()),
             _ if text.len() > MESSAGE_BYTES_MAX => Err(Failure::Malformed),
             Stage::First(Mechanism::Plain) => plain(text, accounts),
             Stage::First(Mechanism::Scram(hash)) => scram_first(text, hash, accounts, nonces),
@@ -183,17 +195,17 @@ fn plain(text: &str, accounts: &impl Accounts) -> Result<Step, Failure> {
 }
 
 fn bearer(text: &str, accounts: &impl Accounts, now_ms: i64) -> Result<Step, Failure> {
-    let (_, acting_as, pairs) = scram::split_header(text).ok_or(Failure::Malformed)?;
-    let authorization = pairs.split('\x01').find_map(|pair| pair.strip_prefix("auth=")?.split_once(' '));
-    let (_, token) =
-        authorization.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("Bearer")).ok_or(Failure::Malformed)?;
+    let (acting_as, token) = oauth::parse_first(text).ok_or(Failure::Malformed)?;
     let (rules, keys) = accounts.bearer().ok_or(TokenError::NoKeys)?;
-    let token = Secret::from(token.trim());
-    Ok(slow(move || {
-        let (user, expires_ms) = keys.check(&token, &rules, now_ms)?;
-        check_user(&user, acting_as.as_deref())?;
-        Ok((Identity { expires_ms: Some(expires_ms), ..Identity::of(Principal::user(&user)) }, Vec::new()))
-    }))
+    let token = Secret::from(token);
+    let check = move || match keys.check(&token, &rules, now_ms) {
+        Ok((user, expires_ms)) => {
+            let identity = Identity { expires_ms: Some(expires_ms), ..Identity::of(Principal::user(&user)) };
+            check_user(&user, acting_as.as_deref()).map(|()| (identity, Vec::new())).into()
+        }
+        Err(error) => Step::Challenge(Exchange(Stage::Rejected(error)), oauth::REJECTION.into()),
+    };
+    Ok(Step::Slow(Check(Box::new(check))))
 }
 
 fn scram_first(text: &str, hash: Hash, accounts: &impl Accounts, nonces: &mut Nonces) -> Result<Step, Failure> {
@@ -246,7 +258,7 @@ fn check_user(user: &str, acting_as: Option<&str>) -> Result<(), Failure> {
 }
 
 fn slow(check: impl FnOnce() -> Outcome + Send + 'static) -> Step {
-    Step::Slow(Check(Box::new(check)))
+    Step::Slow(Check(Box::new(|| check().into())))
 }
 
 impl From<Outcome> for Step {

@@ -160,3 +160,13 @@ fn a_bearer_token_names_its_user_and_ends_its_session() {
     assert_eq!(authenticate(&login(Mechanism::OAuthBearer, "root", "signed")), Ok(identity));
     assert_eq!(authenticate(&login(Mechanism::OAuthBearer, "", "forged")), Err(TokenError::Signature.into()));
 }
+
+#[test]
+fn a_rejected_token_gets_the_error_challenge_of_rfc_7628_and_no_second_try() {
+    let first = |token| login(Mechanism::OAuthBearer, "", token).begin(String::new());
+    let (attempt, forged) = first("forged");
+    let Step::Challenge(exchange, error) = step(Exchange::new(Mechanism::OAuthBearer), &forged) else { panic!() };
+    assert_eq!(error, br#"{"status":"invalid_token"}"#);
+    assert_eq!(attempt.step(&error).unwrap().unwrap().1, [1]);
+    assert!(matches!(step(exchange, &first("signed").1), Step::Failed(Failure::Bearer(TokenError::Signature))));
+}

@@ -1,5 +1,6 @@
 //! Typed TLS configuration of a listener or a client. Paths are only strings here: the driver reads the files.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_security::{HIDDEN, Secret};
@@ -51,7 +52,7 @@ pub enum Store {
     File {
         /// The file's path.
         path: String,
-        /// The password, if the file is in PKCS#12 format.
+        /// The password, if the file is in PKCS#12 or JKS format.
         password: Option<Secret>,
     },
     /// In the configuration itself.
@@ -96,6 +97,22 @@ impl TlsConfig {
         if !client_protocol(properties)?.is_encrypted() {
             return Ok(None);
         }
+        Self::of_client_keys(properties).map(Some)
+    }
+
+    /// The settings for the HTTPS endpoints of an OAuth issuer, which Kafka takes from the `ssl.*` options of
+    /// `sasl.jaas.config` (KIP-768). Other options are ignored.
+    ///
+    /// # Errors
+    /// A value is invalid, or two options conflict.
+    pub fn of_jaas_options(options: &BTreeMap<String, Secret>) -> Result<Self, Refusal> {
+        // Kafka's own example has `ssl.protocol="SSL"`, which only names a Java provider's context.
+        let applies = |name: &str| name != "ssl.protocol" && key::find(TLS_KEYS, name).is_some();
+        let options = options.iter().filter(|(name, _)| applies(name));
+        Self::of_client_keys(&options.map(|(name, value)| (name.clone(), value.expose().to_owned())).collect())
+    }
+
+    fn of_client_keys(properties: &Configs) -> Result<Self, Refusal> {
         let settings = client_settings(properties)?;
         let read = Reader(|name: &str| {
             let key = known(key::find(TLS_KEYS, name), name);
@@ -103,7 +120,7 @@ impl TlsConfig {
             Some(key.parse(text).expect("every setting has passed its check"))
         });
         let key_file = properties.get(KEY_LOCATION).map(|path| Store::File { path: path.clone(), password: None });
-        Self::with_key_file(&read, key_file).map(Some)
+        Self::with_key_file(&read, key_file)
     }
 
     /// The files that it names.

@@ -13,7 +13,7 @@ use super::error::Refusal;
 use super::key::Value;
 use super::listener::Listener;
 use super::reader::Reader;
-use super::{Configs, listener_keys};
+use super::{Configs, TlsConfig, listener_keys};
 
 /// The authentication and authorization settings of a broker.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,8 +39,8 @@ pub struct AccessConfig {
 pub struct LoginConfig {
     /// `sasl.enabled.mechanisms`; empty on a listener without SASL.
     pub mechanisms: Vec<Mechanism>,
-    /// `connections.max.reauth.ms`.
-    pub session_max: Option<Duration>,
+    /// `connections.max.reauth.ms` of the mechanisms that have a limit.
+    pub session_max: BTreeMap<Mechanism, Duration>,
     /// `ssl.principal.mapping.rules`.
     pub mapping_rules: MappingRules,
     /// Present if OAUTHBEARER is enabled.
@@ -54,6 +54,8 @@ pub struct BearerConfig {
     pub rules: Arc<BearerRules>,
     /// The URL from which the driver loads the issuer's signing keys.
     pub keys_url: String,
+    /// The `ssl.*` options of `sasl.jaas.config`, for an `https:` URL.
+    pub keys_tls: TlsConfig,
     /// The interval at which the driver reloads them.
     pub keys_refresh: Duration,
 }
@@ -78,10 +80,11 @@ impl AccessConfig {
     ) -> Result<Self, Refusal> {
         let (mut logins, mut node_login) = (BTreeMap::new(), None);
         for listener in listeners {
-            let mut login = LoginConfig::read(&listener_keys::reader(settings, &listener.name), listener)?;
+            let mut login = LoginConfig::read(settings, listener)?;
             if listener.protocol.has_sasl() && listener.name.eq_ignore_ascii_case(internal) {
                 let own = node_login.insert(read_inter_broker_credentials(settings, listener)?);
-                login = LoginConfig { mechanisms: vec![own.mechanism], session_max: None, bearer: None, ..login };
+                let (mechanisms, session_max) = (vec![own.mechanism], BTreeMap::new());
+                login = LoginConfig { mechanisms, session_max, bearer: None, ..login };
             }
             logins.insert(listener.name.clone(), login);
         }
@@ -107,8 +110,10 @@ impl AccessConfig {
 }
 
 impl LoginConfig {
-    fn read<F: Fn(&str) -> Option<Value>>(read: &Reader<F>, listener: &Listener) -> Result<Self, Refusal> {
+    fn read(settings: &Configs, listener: &Listener) -> Result<Self, Refusal> {
         const KEY: &str = "sasl.enabled.mechanisms";
+        let read = listener_keys::reader(settings, &listener.name);
+        let read_for = |mechanism| listener_keys::mechanism_reader(settings, &listener.name, mechanism);
         let named = if listener.protocol.has_sasl() { read.list(KEY) } else { Vec::new() };
         if listener.protocol.has_sasl() && named.is_empty() {
             return Err(Refusal::contradiction(
@@ -119,11 +124,15 @@ impl LoginConfig {
         }
         let mechanisms: Vec<_> = named.iter().filter_map(|name| Mechanism::named(name)).collect();
         let rules = MappingRules::parse(&read.text("ssl.principal.mapping.rules"));
+        let session_max = |mechanism: &Mechanism| {
+            let max = Duration::from_millis(read_for(*mechanism).integer("connections.max.reauth.ms"));
+            (!max.is_zero()).then_some((*mechanism, max))
+        };
+        let has_bearer = mechanisms.contains(&Mechanism::OAuthBearer);
         Ok(Self {
-            bearer: mechanisms.contains(&Mechanism::OAuthBearer).then(|| BearerConfig::read(read)).transpose()?,
+            bearer: has_bearer.then(|| BearerConfig::read(&read_for(Mechanism::OAuthBearer))).transpose()?,
+            session_max: mechanisms.iter().filter_map(session_max).collect(),
             mechanisms,
-            session_max: Some(Duration::from_millis(read.integer("connections.max.reauth.ms")))
-                .filter(|max| !max.is_zero()),
             mapping_rules: rules.expect("the rules passed their check"),
         })
     }
@@ -147,7 +156,9 @@ impl BearerConfig {
             clock_skew: Duration::from_secs(read.integer("sasl.oauthbearer.clock.skew.seconds")),
         };
         let keys_refresh = Duration::from_millis(read.integer("sasl.oauthbearer.jwks.endpoint.refresh.ms"));
-        Ok(Self { rules: rules.into(), keys_url, keys_refresh })
+        let options = read.maybe_text("sasl.jaas.config").and_then(|line| jaas_options(&line).ok());
+        let keys_tls = TlsConfig::of_jaas_options(&options.unwrap_or_default())?;
+        Ok(Self { rules: rules.into(), keys_url, keys_tls, keys_refresh })
     }
 }
 

@@ -246,7 +246,7 @@ impl BrokerConfig {
         let (controller_quorum_nodes, controller_quorum_bootstrap_servers) = quorum::read_nodes(&read)?;
         let mut tls = BTreeMap::new();
         for listener in listeners.iter().filter(|listener| listener.protocol.is_encrypted()) {
-            tls.insert(listener.name.clone(), TlsConfig::read(&listener_keys::reader(&settings, &listener.name))?);
+            tls.insert(listener.name.clone(), listener_keys::read_tls(&settings, listener)?);
         }
         let config = Self {
             tls,
@@ -333,6 +333,11 @@ impl BrokerConfig {
     pub fn has_own_certificates(&self) -> bool {
         let is_own = |it: &Listener| it.protocol == SecurityProtocol::Ssl && self.tls[&it.name].keystore.is_none();
         self.internal_listener().is_some_and(is_own)
+    }
+
+    /// Whether `ssl.client.auth` is set for all listeners, but does not apply to this one.
+    pub fn ignores_client_auth(&self, listener: &Listener) -> bool {
+        listener_keys::ignores_client_auth(&self.settings, listener)
     }
 
     /// Whether a listener is the inter-broker listener.

@@ -55,6 +55,8 @@ enum Phase {
     Checking(Ticket),
     /// The failure is reported only at this time, which limits the rate of password guesses.
     Delaying(Instant, AuthenticationFailure),
+    /// The same for a challenge that reports a failure.
+    DelayingChallenge(Instant, Vec<u8>),
     Ended(Outcome),
 }
 
@@ -93,14 +95,21 @@ impl AuthenticationCall {
     /// When the client is told of its failure.
     pub fn deadline(&self) -> Option<Instant> {
         match self.phase {
-            Phase::Delaying(until, _) => Some(until),
+            Phase::Delaying(until, _) | Phase::DelayingChallenge(until, _) => Some(until),
             Phase::Checking(_) | Phase::Ended(_) => None,
         }
     }
 
     /// Sends the failure, without its cause.
     pub fn handle_deadline(&mut self) {
-        let Phase::Delaying(_, failure) = &self.phase else { unreachable!("only a failure waits for time to pass") };
+        let failure = match &mut self.phase {
+            Phase::Delaying(_, failure) => failure,
+            Phase::DelayingChallenge(_, reply) => {
+                self.phase = Phase::Ended(self.method.respond(std::mem::take(reply), None));
+                return;
+            }
+            Phase::Checking(_) | Phase::Ended(_) => unreachable!("only a failure waits for time to pass"),
+        };
         let reason = CloseReason::Login(failure.clone());
         let message = format!("Authentication failed: the credentials for {} are not valid", self.method.mechanism);
         self.phase = Phase::Ended(match self.method.is_bare {
@@ -130,6 +139,7 @@ impl AuthenticationCall {
 
 impl Method {
     fn take(self, context: &mut Context<'_>, step: Step) -> Phase {
+        let delayed_until = context.now.mono + context.config.access.failure_delay;
         let admitted = match step {
             Step::Slow(check) => {
                 let ticket = context.tickets.issue(context.call);
@@ -138,24 +148,28 @@ impl Method {
                 return Phase::Checking(ticket);
             }
             Step::Challenge(exchange, reply) => {
+                let has_failed = exchange.failure().is_some();
                 session(context).expect(HAS_SESSION).1.stage = Stage::Exchanging(self, exchange);
+                if has_failed {
+                    return Phase::DelayingChallenge(delayed_until, reply);
+                }
                 Ok((reply, None))
             }
             Step::Done(identity, reply) => self.admit(context, identity).map(|lifetime| (reply, lifetime)),
             Step::Failed(failure) => Err(AuthenticationFailure::Unproven(self.mechanism, failure)),
         };
         match admitted {
-            Ok((reply, _)) if self.is_bare => Phase::Ended(Outcome::Bare(reply)),
-            Ok((reply, lifetime)) => {
-                let session_lifetime_ms =
-                    lifetime.map_or(0, |time| i64::try_from(time.as_millis()).unwrap_or(i64::MAX));
-                Phase::Ended(
-                    SaslAuthenticateResponse { auth_bytes: reply.into(), session_lifetime_ms, ..Default::default() }
-                        .into(),
-                )
-            }
-            Err(failure) => Phase::Delaying(context.now.mono + context.config.access.failure_delay, failure),
+            Ok((reply, lifetime)) => Phase::Ended(self.respond(reply, lifetime)),
+            Err(failure) => Phase::Delaying(delayed_until, failure),
         }
+    }
+
+    fn respond(self, reply: Vec<u8>, lifetime: Option<Duration>) -> Outcome {
+        if self.is_bare {
+            return Outcome::Bare(reply);
+        }
+        let session_lifetime_ms = lifetime.map_or(0, |time| i64::try_from(time.as_millis()).unwrap_or(i64::MAX));
+        SaslAuthenticateResponse { auth_bytes: reply.into(), session_lifetime_ms, ..Default::default() }.into()
     }
 
     /// Marks a connection as authenticated, and returns its session lifetime.
@@ -163,7 +177,8 @@ impl Method {
         let now = context.now;
         let left =
             identity.expires_ms.map(|at| Duration::from_millis(at.saturating_sub(now.wall.0).max(1).unsigned_abs()));
-        let lifetime = left.into_iter().chain(context.config.access.logins[context.listener_name()].session_max).min();
+        let session_max = context.config.access.logins[context.listener_name()].session_max.get(&self.mechanism);
+        let lifetime = left.into_iter().chain(session_max.copied()).min();
         let (id, session) = session(context).expect(HAS_SESSION);
         let principal = identity.principal.clone();
         if let Some((before, _)) = session.admitted.as_ref().filter(|(before, _)| before.principal != principal) {

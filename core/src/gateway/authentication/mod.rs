@@ -144,10 +144,11 @@ impl Authenticator {
         self.deadlines.set(id, now + LOGIN_WAIT_MAX);
     }
 
-    /// Forgets one that is gone.
-    pub(super) fn close(&mut self, id: ConnectionId) {
-        self.sessions.remove(&id);
+    /// Forgets one that is gone. Returns its failure if the client left without acknowledging it.
+    pub(super) fn close(&mut self, id: ConnectionId) -> Option<AuthenticationFailure> {
         self.deadlines.clear(id);
+        let Stage::Exchanging(method, exchange) = self.sessions.remove(&id)?.stage else { return None };
+        Some(AuthenticationFailure::Unproven(method.mechanism, exchange.failure()?))
     }
 
     /// Takes the keys by which a listener checks bearer tokens from now on.

@@ -1,6 +1,7 @@
 //! Authentication.
 
-use highwater_security::sasl::{Hash, Mechanism};
+use highwater_security::Secret;
+use highwater_security::sasl::{BearerRules, Hash, Mechanism, SigningKeys, TokenError};
 use highwater_wire::{ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
 
 use super::secured::{SCRAM, login};
@@ -90,6 +91,37 @@ fn a_failure_is_told_late_and_only_the_operator_hears_why() {
         panic!("{told:?}")
     };
     assert_eq!((first, first.error_code), (second, ErrorCode::SaslAuthenticationFailed.code()));
+}
+
+#[test]
+fn a_rejected_token_is_reported_late_and_logged_once_even_if_the_client_leaves() {
+    #[derive(Debug)]
+    struct NoKey;
+    impl SigningKeys for NoKey {
+        fn check(&self, _: &Secret, _: &BearerRules, _: i64) -> Result<(String, i64), TokenError> {
+            Err(TokenError::UnknownKey)
+        }
+    }
+    let mut world = unauthenticated(&[
+        ("sasl.enabled.mechanisms", "OAUTHBEARER"),
+        ("sasl.oauthbearer.jwks.endpoint.url", "file:keys"),
+        ("sasl.oauthbearer.expected.issuer", "issuer"),
+        ("sasl.oauthbearer.expected.audience", "brokers"),
+    ]);
+    world.handle(Input::SigningKeys { listener: "SASL_PLAINTEXT".to_owned(), keys: Arc::new(NoKey) });
+    for acknowledges in [true, false] {
+        assert!(world.log_in(&login(Mechanism::OAuthBearer, "", "token")).is_none());
+        world.advance(Duration::from_millis(100));
+        let Some(AnyResponse::SaslAuthenticate(challenge)) = world.answers.pop() else { panic!("no challenge") };
+        assert_eq!((challenge.error_code, &challenge.auth_bytes[..]), (0, &br#"{"status":"invalid_token"}"#[..]));
+        if acknowledges {
+            world.send(SaslAuthenticateRequest { auth_bytes: vec![1].into() }, 2);
+            world.advance(Duration::from_millis(100));
+            assert!(world.answers.pop().is_some() && world.closed().is_some());
+        }
+        world.connect(1, None);
+        assert!(matches!(world.access_events()[..], [AccessEvent::AuthenticationFailed { .. }]), "{acknowledges}");
+    }
 }
 
 #[test]
