@@ -32,8 +32,11 @@ pub fn prepare(config: &mut BrokerConfig, directory: &Path, authority: Option<&s
     let Some((listener, mechanism)) = password_listener(config).filter(|_| is_first_node) else { return Ok(()) };
     let (path, mut nonces) = (directory.join(FILE), Nonces::new(&entropy::seed::<32>()?));
     if !path.exists() && !directory.join(META_FILE).exists() {
-        let has_no_keystore = config.tls.get(&listener.name).is_some_and(|tls| tls.keystore.is_none());
-        let trust = authority.filter(|_| has_no_keystore).map(trust).unwrap_or_default();
+        let certificate = config.tls.get(&listener.name).and_then(|tls| match tls.keystore {
+            Some(_) => crate::tls::certificate_to_trust(tls),
+            None => authority.map(str::to_owned),
+        });
+        let trust = certificate.as_deref().map(trust).unwrap_or_default();
         write(directory, &(text(listener, mechanism, &nonces.draw().into()) + &trust))?;
         info!(log, "created the initial admin user; authenticate with --config {}", path.display());
     }
@@ -70,8 +73,8 @@ fn text(listener: &Listener, mechanism: Mechanism, password: &Secret) -> String 
 }
 
 /// The certificate is inlined, so that a copy of the file works on any machine.
-fn trust(authority: &str) -> String {
-    let continued = authority.lines().collect::<Vec<_>>().join("\\n\\\n  ");
+fn trust(certificate: &str) -> String {
+    let continued = certificate.lines().collect::<Vec<_>>().join("\\n\\\n  ");
     format!("ssl.truststore.type=PEM\nssl.truststore.certificates={continued}\n")
 }
 

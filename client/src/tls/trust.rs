@@ -1,8 +1,8 @@
 //! The trust policy of a truststore.
 //!
 //! Invariants:
-//! * A certificate is trusted if it is itself in the truststore, or if a CA in the truststore has signed it. Java trusts
-//!   the first kind too, which `keytool` and `openssl req -x509` create.
+//! * A certificate is trusted if it is itself in the truststore, or if a CA in the truststore has signed it. Java
+//!   trusts the first kind too, which `keytool` and `openssl req -x509` create.
 //! * Only a CA signs for others. Any other entry authenticates the holder of its key and nobody else.
 //! * A certificate that a CRL in the truststore lists is rejected, and so is every chain that contains it.
 //!

@@ -6,6 +6,7 @@
 //! * The open connections of a revoked peer are closed, in both directions.
 //! * On an inter-node `SSL` listener, both sides present a certificate.
 
+mod client_trust;
 pub mod cluster;
 mod fitness;
 mod source;
@@ -21,8 +22,9 @@ use highwater_core::client::Address;
 use highwater_core::config::{BrokerConfig, Listener};
 use highwater_core::metadata::Roster;
 use rustls::ServerConfig;
-use slog::Logger;
+use slog::{Logger, warn};
 
+pub use self::client_trust::certificate_to_trust;
 use self::cluster::{Authority, Files, JoinHandler, ManagedCertError, NodeVerifier};
 use self::source::Source;
 pub use self::watch::Watch;
@@ -82,6 +84,10 @@ impl Tls {
         for name in config.tls.keys() {
             let listener = tls.open(config, name, files, &mut watch);
             named.insert(name, listener.map_err(|error| ListenerError { listener: name.clone(), error })?);
+        }
+        for listener in config.listeners.iter().filter(|listener| config.ignores_client_auth(listener)) {
+            let key = format!("listener.name.{}.ssl.client.auth", listener.name.to_ascii_lowercase());
+            warn!(log, "ssl.client.auth does not apply to a SASL_SSL listener; to request certificates, set {}", key);
         }
         tls.listeners = config.listeners.iter().map(|listener| named.get(&listener.name).cloned()).collect();
         Ok((tls, watch))

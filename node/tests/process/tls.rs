@@ -193,6 +193,27 @@ fn a_certificate_that_is_not_valid_yet_is_used_once_it_is() {
 }
 
 #[test]
+fn admin_properties_trusts_an_own_keystore_and_needs_no_client_certificate() {
+    let pki = Pki::new("authority");
+    let (own, authority) = (pki.issue("broker").pem(), std::fs::read_to_string(pki.truststore()).unwrap());
+    let truststore = format!("ssl.truststore.location={}", pki.truststore());
+    for (name, keystore, setting, expected) in [
+        ("in the truststore", own.clone(), truststore.as_str(), &authority),
+        ("in the chain", own.clone() + &authority, "num.shards=1", &authority),
+        ("nowhere", own.clone(), "ssl.client.auth=required", &own),
+    ] {
+        let keystore = format!("ssl.keystore.location={}", pki.write("keystore", keystore));
+        let flags = ["--listen", "SASL_SSL://127.0.0.1:0", "--set", &keystore, "--set", setting];
+        let _broker = Broker::start_with(&pki.path(name), &flags);
+        let (properties, mut status) = (pki.path(name).join("admin.properties"), highwater());
+        status.args(["status", "--config"]).arg(&properties);
+        assert_ok(&finish(status, ""));
+        let last_line = expected.lines().nth_back(2).unwrap();
+        assert!(std::fs::read_to_string(properties).unwrap().contains(last_line), "the CA is {name}");
+    }
+}
+
+#[test]
 fn a_client_of_the_wrong_protocol_gets_a_hint() {
     let fixture = Fixture::new(&[]);
     assert_fails(&fixture.status("security.protocol=PLAINTEXT"), "it speaks TLS: set security.protocol");
