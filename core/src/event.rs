@@ -1,14 +1,18 @@
 //! The typed events that a broker reports. `node` renders them as log lines and metrics, and `sim` draws them on its
 //! timeline.
 
+mod wait;
+
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use highwater_security::Principal;
 use highwater_security::acl::{Operation, ResourceType};
 use highwater_security::sasl::Mechanism;
 use highwater_wire::ApiKey;
 
+pub use self::wait::Wait;
 use crate::controller::quorum::QuorumEvent;
 use crate::controller::{ControllerEvent, HostEvent};
 use crate::gateway::AuthenticationFailure;
@@ -30,6 +34,13 @@ pub enum Event {
     ClusterBootstrapped {
         /// The new cluster's id.
         cluster_id: String,
+    },
+    /// The node cannot take part in its cluster yet. Repeated for as long as that lasts.
+    Waiting {
+        /// What it waits for.
+        wait: Wait,
+        /// For how long it has waited.
+        waited: Duration,
     },
     /// The roster of node keys has changed. The driver, which owns the connections, accepts no other keys.
     Roster(Arc<Roster>),
@@ -222,7 +233,7 @@ pub enum Event {
         /// The client id.
         client_id: String,
         /// How long it took.
-        took: std::time::Duration,
+        took: Duration,
         /// The latency breakdown, if the request wrote records.
         parts: Option<crate::measure::Parts>,
     },

@@ -1,5 +1,7 @@
 //! Core's events as log lines: the only place that turns them into prose.
 
+mod waits;
+
 use highwater_core::controller::ControllerEvent;
 use highwater_core::controller::quorum::{Member, QuorumEvent, Role};
 use highwater_core::event::{AccessEvent, Event};
@@ -16,6 +18,7 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
         Event::Ready => debug!(log, "shard ready"),
         Event::Left => debug!(log, "leadership handed over to other brokers"),
         Event::ClusterBootstrapped { cluster_id } => info!(log, "bootstrapped a new cluster"; "cluster" => cluster_id),
+        Event::Waiting { wait, waited } => warn!(log, "{}", waits::warning(wait); "waited_s" => waited.as_secs()),
         Event::KeysErased { offset } => info!(log, "retired keys are erased on this node"; "offset" => offset.0),
         Event::Roster(roster) => {
             let nodes: Vec<i32> = roster.nodes.iter().map(|key| key.node_id).collect();

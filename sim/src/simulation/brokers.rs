@@ -342,6 +342,7 @@ impl Simulation {
             CoreEvent::ReplicaStartedOver { .. } => self.outcome.branch("replica started over"),
             CoreEvent::ReplicationFailed { .. } => self.outcome.branch("replication failed"),
             CoreEvent::IsrChanged { .. } => self.outcome.branch("ISR changed"),
+            CoreEvent::Waiting { .. } => self.outcome.branch("node waits for its cluster"),
             CoreEvent::Roster(_) => self.outcome.branch("roster changed"),
             CoreEvent::ForeignNodeRejected { .. } => self.outcome.branch("unknown node rejected"),
             CoreEvent::Left => {

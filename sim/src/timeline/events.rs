@@ -41,6 +41,7 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
         }
         CoreEvent::Left => note("has handed over its leaderships".to_owned(), None),
         CoreEvent::ClusterBootstrapped { .. } => note("bootstraps the cluster".to_owned(), None),
+        CoreEvent::Waiting { wait, .. } => note(format!("waits: {wait:?}"), None),
         CoreEvent::Roster(roster) => note(format!("knows the keys of {} nodes", roster.nodes.len()), None),
         CoreEvent::KeysErased { offset } => note(format!("has erased the keys that were retired up to {offset}"), None),
         CoreEvent::ForeignNodeRejected { node, .. } => note(format!("rejects the unknown node {node}"), None),
