@@ -58,6 +58,10 @@ impl Replacements {
     pub fn commit(&self, root: &Path, directories: &BTreeSet<LogPath>, threads: &mut ParallelSync) -> io::Result<()> {
         let belongs = |path: &LogPath| path.parent().is_some_and(|parent| directories.contains(&parent));
         let concerned = self.lock().choose(belongs);
+        for file in concerned.iter().filter_map(|contents| contents.file.as_deref()) {
+            let _waits = threads.waiter.wait();
+            begin_writeback(file)?;
+        }
         let synced = sync(concerned, |all| threads.sync(all, Contents::sync))?;
         let _waits = threads.waiter.wait();
         self.lock().place(root, &synced)
@@ -170,13 +174,13 @@ fn sync(
     contents: Vec<Contents>,
     sync_each: impl FnOnce(&[Contents]) -> io::Result<()>,
 ) -> io::Result<BTreeSet<PathBuf>> {
-    contents.iter().filter_map(|contents| contents.file.as_deref()).try_for_each(begin_writeback)?;
     sync_each(&contents)?;
     Ok(contents.into_iter().map(|contents| contents.scratch).collect())
 }
 
 /// A shard starts no threads for this.
 fn one_by_one(all: &[Contents]) -> io::Result<()> {
+    all.iter().filter_map(|contents| contents.file.as_deref()).try_for_each(begin_writeback)?;
     all.iter().try_for_each(Contents::sync)
 }
 

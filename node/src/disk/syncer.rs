@@ -38,10 +38,11 @@ impl Syncer {
     /// # Errors
     /// An I/O error; the state on disk is then unknown.
     pub fn sync(&self, files: &[Pin], directories: &BTreeSet<LogPath>) -> io::Result<()> {
+        let threads = &mut *self.threads.borrow_mut();
         for pin in files {
+            let _waits = threads.waiter.wait();
             OpenFile::of(pin).begin_writeback()?;
         }
-        let threads = &mut *self.threads.borrow_mut();
         threads.sync(files, |pin| OpenFile::of(pin).sync())?;
         self.replacements.commit(&self.root, directories, threads)?;
         let directories: Vec<_> = directories.iter().map(|directory| absolute(&self.root, directory)).collect();
