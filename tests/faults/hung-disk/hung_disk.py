@@ -1,4 +1,4 @@
-"""Hangs one disk of three and measures who is acknowledged: `hung_disk.py HIGHWATER [--rounds N] [--calls C] [--kafka]`. See `run`."""
+"""Hangs one disk of three and measures who is acknowledged: `hung_disk.py HIGHWATER [OPTIONS]`. See `run`."""
 
 import argparse
 import glob
@@ -24,6 +24,9 @@ KAFKA_CHANGES = "write,writev,pwrite64,msync,ftruncate"
 CLIENT = {"acks": "all", "linger.ms": 0, "socket.timeout.ms": 1000, "retry.backoff.ms": 50, "retry.backoff.max.ms": 100,
           "reconnect.backoff.ms": 50, "reconnect.backoff.max.ms": 200, "topic.metadata.refresh.fast.interval.ms": 100,
           "topic.metadata.refresh.interval.ms": 250, "message.timeout.ms": 60000, "log_level": 0}
+CLIENTS = {"tuned": CLIENT, "default": {"log_level": 0}}
+# Every so often a record is too large for the WAL, so that it needs an fsync.
+LARGE_EVERY, LARGE_BYTES = 10, 50_000
 
 
 class Brokers:
@@ -135,9 +138,9 @@ def await_healthy(admin):
     sys.exit("the cluster does not heal")
 
 
-def gaps(brokers, node, calls):
+def gaps(brokers, node, calls, client):
     """Produces to all partitions while the disk of a broker hangs; returns the longest time without an acknowledgement of each."""
-    producer = Producer({"bootstrap.servers": brokers.bootstrap, **CLIENT})
+    producer = Producer({"bootstrap.servers": brokers.bootstrap, **CLIENTS[client]})
     last, longest = {}, dict.fromkeys(range(PARTITIONS), 0.0)
     begin, number, hanging = time.monotonic(), 0, None
 
@@ -155,8 +158,9 @@ def gaps(brokers, node, calls):
             assert len(last) == PARTITIONS, "some partition was never acknowledged"
             hanging = brokers.hang(node, calls)
         if len(producer) < 50 * PARTITIONS:
+            value = (b"%d" % number).ljust(LARGE_BYTES if calls == "sync" and number % LARGE_EVERY == 0 else 0)
             for partition in range(PARTITIONS):
-                producer.produce(TOPIC, b"%d" % number, partition=partition, on_delivery=on_delivery)
+                producer.produce(TOPIC, value, partition=partition, on_delivery=on_delivery)
             number += 1
         producer.poll(0.01)
     for partition in range(PARTITIONS):
@@ -173,6 +177,7 @@ def main():
     arguments.add_argument("binary")
     arguments.add_argument("--rounds", type=int, default=1)
     arguments.add_argument("--calls", choices=["all", "sync"], default="all")
+    arguments.add_argument("--client", choices=list(CLIENTS), default="tuned")
     arguments.add_argument("--kafka", action="store_true")
     arguments = arguments.parse_args()
     worst = 0
@@ -184,7 +189,7 @@ def main():
         for turn in range(arguments.rounds * NODES):
             node = turn % NODES
             leaders = await_healthy(admin)
-            longest = gaps(brokers, node, arguments.calls)
+            longest = gaps(brokers, node, arguments.calls, arguments.client)
             of = {led: [longest[at] for at in longest if (leaders[at] == node + 1) == led] for led in (True, False)}
             shown = [f"{max(of[led]):.1f} s" if of[led] else "none" for led in (True, False)]
             print(f"disk of broker {node + 1} hangs: partitions that it led {shown[0]}, the others {shown[1]}", flush=True)
