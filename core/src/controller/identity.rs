@@ -14,9 +14,13 @@ use crate::disk::{Disk, LogPath, OpenMode, read_file};
 use crate::ids::BrokerId;
 use crate::outbox::Halt;
 
-/// The data directory format that this version writes. Format 2 is format 1 plus `write-ahead/`, so an upgrade changes
-/// only the number. It locks out older versions, which would open logs without replaying the WAL.
+/// The oldest format that this version writes: format 1 plus `write-ahead/`, so an upgrade changes only the number. It
+/// locks out older versions, which would open logs without replaying the WAL.
 pub(super) const FORMAT: u32 = 2;
+
+/// The format of a node with master keys: format 2 plus the second layout of encrypted batches, which older versions
+/// would take for corruption. Other nodes keep format 2, and with it the way back.
+const FORMAT_ENCRYPTED: u32 = 3;
 
 /// The file's name. A directory without it is new.
 pub const META_FILE: &str = "highwater.meta";
@@ -82,6 +86,12 @@ impl Identity {
         disk.replace(&path(), text.as_bytes())
     }
 
+    /// The same identity, in a format that covers all that a node with this configuration writes.
+    pub fn upgraded(self, config: &BrokerConfig) -> Self {
+        let has_keys = config.encryption.master_keys.iter().next().is_some();
+        Self { format: self.format.max(if has_keys { FORMAT_ENCRYPTED } else { FORMAT }), ..self }
+    }
+
     /// Checks that the directory belongs to this node and cluster.
     pub fn check(&self, node_id: BrokerId, cluster_id: Option<&str>) -> Result<(), IdentityError> {
         if self.node_id != node_id {
@@ -101,7 +111,7 @@ impl Identity {
         let value = |key, missing| values.get(key).copied().ok_or(IdentityError::Damaged(missing));
         let format = value("format", "format is missing")?.parse();
         let format: u32 = format.map_err(|_| IdentityError::Damaged("format is not a number"))?;
-        if format > FORMAT {
+        if format > FORMAT_ENCRYPTED {
             return Err(IdentityError::Newer(format));
         }
         let cluster_id = value("cluster.id", "cluster.id is missing")?.to_owned();
@@ -126,6 +136,16 @@ pub fn check_directory(disk: &mut dyn Disk, node: Option<&BrokerConfig>) -> Resu
         Some((identity, node)) => Ok(identity.check(node.node_id, node.cluster_id.as_deref())?),
         None => Ok(()),
     }
+}
+
+/// Gives a stopped node's directory the format of newly encrypted batches. Durable after the next sync of the root.
+///
+/// # Errors
+/// The directory belongs to no node, or cannot be read or written.
+pub fn raise_format_for_encryption(disk: &mut dyn Disk) -> Result<(), Halt> {
+    let identity = Identity::read(disk)?.ok_or_else(|| Halt::Refused(format!("there is no {META_FILE}")))?;
+    let written = Identity { format: FORMAT_ENCRYPTED, ..identity }.write(disk);
+    written.map_err(|error| Halt::Io { action: "cannot write", path: META_FILE.into(), error })
 }
 
 /// Prevents every later start from using the directory.
@@ -179,8 +199,8 @@ mod tests {
             "the data directory belongs to cluster c, not d; use its cluster.id or another directory",
         );
         check(
-            Identity::parse(b"format=3\n").map(drop),
-            "the data directory has format 3, which is newer than this version of Highwater; use a newer one",
+            Identity::parse(b"format=4\n").map(drop),
+            "the data directory has format 4, which is newer than this version of Highwater; use a newer one",
         );
         check(
             Identity::parse(b"format=1\ncluster.id=c\nnode.id=x\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ\n").map(drop),

@@ -16,6 +16,6 @@ mod shard;
 mod tests;
 
 pub use highwater_controller::*;
-pub use identity::{KAFKA_FILE, META_FILE, check_directory};
+pub use identity::{KAFKA_FILE, META_FILE, check_directory, raise_format_for_encryption};
 pub use recovery::{RecoveredQuorum, recover_quorum, reset_quorum};
 pub use shard::ControllerShard;

@@ -23,12 +23,13 @@ use highwater_wire::records::{ControlType, Marker, TimestampType, records};
 use serde::Serialize;
 
 use super::data_keys::{DataKeys, KeyArgs};
+use super::reencrypt::{self, ReencryptArgs};
 use crate::disk::{DirectoryDisk, FileIds};
 
 /// The subdirectory that identifies a data directory.
 const RECOVERY_POINTS: &str = "recovery-points";
 
-/// Dump or verify a data directory or a segment file, offline.
+/// Dump, verify or re-encrypt log files, offline.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Print record batches, and optionally their records.
@@ -61,6 +62,11 @@ pub enum Command {
         #[command(flatten)]
         keys: KeyArgs,
     },
+    /// Re-encrypt the batches that expose the checksum of their plaintext, on a stopped node.
+    ///
+    /// Versions with data directory formats 1 and 2 wrote such batches, and short values can be recovered from them
+    /// without a key. Run this once on every node after an upgrade. It is safe to interrupt and to repeat.
+    Reencrypt(ReencryptArgs),
 }
 
 /// Runs a subcommand.
@@ -77,6 +83,7 @@ pub fn run(command: &Command) -> Result<(), CliError> {
             Ok(())
         }
         Command::Verify { path, json, keys } => verify(&mut Source::find(path, keys)?, *json),
+        Command::Reencrypt(args) => reencrypt::run(args),
     }
 }
 
@@ -331,6 +338,8 @@ struct VerifiedRow<'a> {
     end_offset: i64,
     #[serde(skip_serializing_if = "Option::is_none")]
     encryption: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    batches_to_reencrypt: Option<u64>,
     findings: Vec<FindingRow<'a>>,
 }
 
@@ -413,6 +422,7 @@ fn print_json(log: &LogPath, verified: &Verified, encryption: Option<&'static st
         bytes: verified.bytes,
         end_offset: verified.end_offset.0,
         encryption,
+        batches_to_reencrypt: encryption.map(|_| verified.to_reencrypt),
         findings: verified.findings.iter().map(FindingRow::of).collect(),
     })
 }
@@ -427,6 +437,12 @@ fn print_text(log: &LogPath, verified: &Verified, encryption: Option<&'static st
     let counts = format!("{records} records in {batches} batches, {segments} segments, {bytes} bytes");
     let encryption = encryption.map(|checked| format!(", encrypted ({checked})")).unwrap_or_default();
     print_line(&format!("{log}: {verdict}, {counts}, ends at offset {end_offset}{encryption}"))?;
+    if verified.to_reencrypt > 0 {
+        let count = verified.to_reencrypt;
+        print_line(&format!(
+            "  {count} batches expose the checksum of their plaintext; run `highwater log reencrypt`"
+        ))?;
+    }
     findings.iter().try_for_each(|finding| print_line(&format!("  {}", describe(finding))))
 }
 

@@ -6,3 +6,4 @@ mod data_keys;
 pub mod log;
 pub mod metrics;
 pub mod quorum;
+mod reencrypt;
