@@ -38,6 +38,8 @@ mod master_keys;
 #[cfg(not(madsim))]
 pub mod metrics;
 pub mod planted;
+#[cfg(not(madsim))]
+mod protections;
 pub mod repeats;
 #[cfg(not(madsim))]
 pub mod serve;

@@ -30,6 +30,7 @@ use crate::listeners;
 use crate::logging;
 use crate::master_keys;
 use crate::metrics;
+use crate::protections::Protections;
 use crate::tls::Tls;
 use crate::tls::cluster::{self, Files, Token};
 
@@ -88,6 +89,7 @@ fn prepare(
     }
     let directory = DataDir::lock(Path::new(&config.log_dir))?;
     exposure::narrow(&mut config, log);
+    let is_plaintext_intended = config.allows_unauthenticated_nodes;
     // A flag that an image sets must not take a node that has a key back to plaintext.
     config.allows_unauthenticated_nodes |= allows_plaintext_nodes && !Files::of(directory.path()).has_node();
     let bound = listeners::bind(&mut config.listeners)?;
@@ -96,11 +98,13 @@ fn prepare(
     let token = args.token()?;
     exposure::check_token(&config, &directory, token.as_ref())?;
     directory.check_owner(&config)?;
+    let protections = Protections::check(&config, is_plaintext_intended, directory.path(), log)?;
     directory.prepare()?;
     let tls = open_tls(&config, &directory, token, log)?;
     let authority = Files::of(directory.path()).authority_certificate()?;
     administrator::prepare(&mut config, directory.path(), authority.as_deref(), log)
         .map_err(|error| format!("cannot write {} into the data directory: {error}", administrator::FILE))?;
+    protections.record(directory.path(), log);
     raise_descriptor_limit(log);
     warn_of_unreachable(config.listeners.clone(), log.clone());
     let data_shards = match config.num_shards {

@@ -9,6 +9,7 @@ use highwater_wire::ErrorCode;
 use super::call::Context;
 use crate::event::AccessEvent;
 use crate::limits::REPORTED_DENIALS_MAX;
+use crate::metadata::Image;
 
 /// The codes of the kinds of resources that have a configuration.
 pub(super) const TOPIC_CONFIGS: i8 = 2;
@@ -75,4 +76,13 @@ impl Context<'_> {
         let allowed = resource.kind.operations().iter().filter(|operation| self.may(**operation, resource));
         allowed.map(|operation| 1 << operation.code()).sum()
     }
+}
+
+/// Whether this node serves clients without an authorizer, although the cluster has ACLs, or users that cannot even
+/// authenticate here.
+pub(super) fn is_unenforced(image: &Image) -> bool {
+    let (config, access) = (image.broker_config(), image.access());
+    let for_clients = || config.listeners.iter().enumerate().filter(|(index, _)| !config.is_internal(*index));
+    let ignores_users = access.credentials().len() > 0 && for_clients().all(|(_, it)| !it.protocol.has_sasl());
+    image.authorizer().is_none() && for_clients().next().is_some() && (access.acls().count() > 0 || ignores_users)
 }

@@ -149,6 +149,9 @@ impl Gateway {
     /// Follows the metadata.
     pub fn adopt(&mut self, now: Now, image: Arc<Image>, out: &mut Outbox) {
         let has_other_quotas = !image.access().has_quotas_of(self.image.access());
+        if authorization::is_unenforced(&image) && !authorization::is_unenforced(&self.image) {
+            out.events.push(Event::Access(AccessEvent::Unenforced));
+        }
         self.image = image;
         self.is_adopted = true;
         if has_other_quotas {

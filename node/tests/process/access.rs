@@ -12,8 +12,9 @@ use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::broker::{Broker, free_port, highwater};
+use crate::broker::{Broker, free_port, highwater, refused, serve};
 use crate::cli::{Done, finish};
+use crate::formats::copy_of;
 
 /// A broker with SASL and an authorizer, and a directory of client properties files.
 struct Secured {
@@ -98,6 +99,45 @@ fn the_founder_s_administrator_makes_users_and_rules_that_outlive_a_crash() {
     assert!(fixture.ok("admin", why).contains(r#"Allow "User:alice" from "*" to Write Topic prefix "shop.""#));
     fixture.ok("admin", "user delete alice");
     fixture.refused("alice", "topic list", "Authentication failed");
+}
+
+/// Written by 4bc98ba with `tests/formats/make-secured`.
+#[test]
+fn a_released_cluster_keeps_its_administrator_with_its_token_and_its_users() {
+    let root = tempfile::tempdir().unwrap();
+    fs::rename(copy_of("2-secured").keep(), root.path().join("data")).unwrap();
+    let fixture = Secured::over(root, &[]);
+    fixture.ok("admin", "topic create a");
+    fixture.ok("data/admin-token.properties", "topic create b");
+    fixture.ok("data/alice.properties", "topic create alice.c");
+    fixture.refused("data/alice.properties", "topic create d", "TOPIC_AUTHORIZATION_FAILED");
+    assert!(fixture.ok("admin", "acl why --principal admin --operation read --topic a").contains("name is denied"));
+}
+
+#[test]
+fn a_secure_node_starts_with_less_security_only_when_told_so() {
+    let data = tempfile::tempdir().unwrap();
+    assert!(Broker::start_with(data.path(), &["--secure"]).terminate().success());
+    let ended = refused(data.path(), &["--secure-nodes"]);
+    assert!(ended.code == Some(1) && ended.stderr.contains("last ran with an authorizer for ACLs"), "{ended:?}");
+    let lowered =
+        Broker::launch(serve(data.path(), &["--secure-nodes", "--set", "unsafe.allow.security.downgrade=true"]));
+    lowered.wait_for_log("security is lowered");
+    lowered.wait_for_log("the cluster has users or ACLs, but this node has no authorizer");
+}
+
+#[test]
+fn the_metadata_is_private_before_it_has_credentials_and_the_rest_once_security_is_enabled() {
+    let root = tempfile::tempdir().unwrap();
+    let data = root.path().join("data");
+    fs::rename(copy_of("2").keep(), &data).unwrap();
+    let directories = [data.clone(), data.join("cluster-metadata")];
+    directories.iter().for_each(|path| fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap());
+    let modes = || directories.clone().map(|path| fs::metadata(path).unwrap().permissions().mode() & 0o777);
+    assert!(Broker::start(&data).terminate().success());
+    assert_eq!(modes(), [0o755, 0o700]);
+    let _running = Secured::over(root, &[]);
+    assert_eq!(modes(), [0o700, 0o700]);
 }
 
 #[test]

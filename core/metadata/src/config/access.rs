@@ -27,6 +27,8 @@ pub struct AccessConfig {
     pub failure_delay: Duration,
     /// `None` if no authorizer is configured: every request is allowed.
     pub policy: Option<Policy>,
+    /// `unsafe.allow.security.downgrade`.
+    pub allows_downgrade: bool,
     /// `None` if delegation tokens are disabled.
     pub tokens: Option<TokenConfig>,
     /// The first administrator, created if this node bootstraps the cluster. The driver sets it after it has saved the
@@ -103,6 +105,7 @@ impl AccessConfig {
             node_login,
             failure_delay: Duration::from_millis(read.integer("connection.failed.authentication.delay.ms")),
             policy: (!read.text("authorizer.class.name").is_empty()).then_some(policy),
+            allows_downgrade: read.boolean("unsafe.allow.security.downgrade"),
             tokens,
             administrator: None,
         })
