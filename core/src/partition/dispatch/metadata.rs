@@ -1,6 +1,7 @@
 //! Metadata images: which logs the shard opens, leads, follows, reconfigures and removes.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
 
 use highwater_wire::ErrorCode;
@@ -202,6 +203,11 @@ impl Partitions {
         at: Offset,
         out: &mut Outbox,
     ) {
+        let is_starting = matches!(self.readiness, Readiness::Waiting | Readiness::Recovered);
+        if is_starting && self.durability.portions_mut().maybe_defer(id) {
+            self.replicas.unopened.insert(id, assignment);
+            return;
+        }
         match self.durability.open_log(now, id, &assignment, at, &mut self.replicas, out) {
             // The log was lost, or was removed without its recovery point being reset.
             Ok(None) => self.durability.truncations_mut().begin_removal(
@@ -222,6 +228,13 @@ impl Partitions {
                 } else {
                     self.begin_following(id, replica, out);
                 }
+            }
+            Err(OpenLogError::Io { error, .. })
+                if is_starting
+                    && error.kind() == io::ErrorKind::QuotaExceeded
+                    && self.durability.portions_mut().cut_short() =>
+            {
+                self.open_partition_at(now, id, assignment, at, out);
             }
             Err(OpenLogError::Io { error, .. }) if is_resource_exhausted(&error) => {
                 self.replicas.unopened.insert(id, assignment);

@@ -5,7 +5,7 @@ use std::io;
 use crate::controller::page_cache;
 use crate::event::Event;
 use crate::group::GroupCoordinator;
-use crate::ids::{JobId, PartitionId, SyncToken};
+use crate::ids::{JobId, Offset, PartitionId, SyncToken};
 use crate::log::Log;
 use crate::outbox::{JobOutput, Outbox};
 use crate::partition::durability::Removal;
@@ -29,6 +29,7 @@ impl Partitions {
         }
         self.durability.handle_synced(token, &mut self.replicas, out);
         self.apply_truncations(now, out);
+        self.open_next_portion(now, out);
         done.waiters.into_iter().for_each(|caller| self.requests.deletions.mark_synced(caller));
         self.respond_to_deletions(now, out);
         let is_ready = self.readiness == Readiness::Ready;
@@ -86,6 +87,19 @@ impl Partitions {
         let path = log.dir().clone();
         log.close(&mut self.replicas.disk);
         self.durability.truncations_mut().retire_directory(id, &path, &mut self.replicas, out);
+    }
+
+    /// Opens the next portion of the logs that a starting shard has deferred, once the previous one is synced.
+    fn open_next_portion(&mut self, now: Now, out: &mut Outbox) {
+        let is_due = self.readiness == Readiness::Recovered && self.replicas.lane.is_idle();
+        if !is_due || !self.durability.portions_mut().begin_next() {
+            return;
+        }
+        while let Some(id) = self.durability.portions_mut().take_next() {
+            if let Some(assignment) = self.replicas.unopened.remove(&id) {
+                self.open_partition_at(now, id, assignment, Offset(0), out);
+            }
+        }
     }
 
     /// Carries out the truncations and removals whose preparation is durable.

@@ -7,12 +7,14 @@
 
 mod checkpoints;
 mod fsync;
+mod portions;
 mod recovery;
 mod truncations;
 mod wal;
 
 use checkpoints::CheckpointSchedule;
 pub(super) use fsync::SyncLane;
+use portions::RecoveryPortions;
 pub(super) use truncations::{Removal, Truncations};
 pub(super) use wal::Wal;
 
@@ -33,6 +35,7 @@ pub(super) struct Durability {
     truncations: Truncations,
     recovery_points: RecoveryPoints,
     checkpoints: CheckpointSchedule,
+    portions: RecoveryPortions,
 }
 
 impl Durability {
@@ -55,6 +58,7 @@ impl Durability {
             truncations: Truncations::default(),
             recovery_points,
             checkpoints: CheckpointSchedule::new(now),
+            portions: RecoveryPortions::new(config.shards),
         })
     }
 
@@ -64,6 +68,10 @@ impl Durability {
 
     pub(super) fn wal_mut(&mut self) -> &mut Wal {
         &mut self.wal
+    }
+
+    pub(super) fn portions_mut(&mut self) -> &mut RecoveryPortions {
+        &mut self.portions
     }
 
     pub(super) fn truncations(&self) -> &Truncations {

@@ -17,7 +17,7 @@ use crate::time::Now;
 impl Durability {
     /// Opens or creates a log. `None` if the log is missing although it has a recovery point.
     pub(in crate::partition) fn open_log(
-        &self,
+        &mut self,
         now: Now,
         id: PartitionId,
         assignment: &Assignment,
@@ -39,6 +39,7 @@ impl Durability {
             return replicas.disk.growing(|disk| Log::create_at(disk, path.clone(), config, at)).map(Some).map_err(io);
         }
         let (log, recovery) = Log::open(&mut replicas.disk, path.clone(), assignment.log.clone(), recovery_point, now)?;
+        self.portions.count(recovery);
         out.events.push(Event::LogRecovered {
             partition: id,
             topic: topic.to_string(),

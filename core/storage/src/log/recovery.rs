@@ -17,12 +17,14 @@
 //! to 99 were acknowledged.
 //!
 //! Invariants:
-//! * Nothing beyond the floor counts as synced; the first [`Log::dirty`] covers all of it.
+//! * Nothing beyond the floor counts as synced. It is written again (`rewrite`), for the first [`Log::dirty`] to cover.
 //! * A file is removed only when the checkpoint or log start offset that excludes it is durable.
 //! * Snapshots beyond the floor may reflect lost batches, so all of them are removed.
 //!
 //! Deliberately absent: repair. The operator moves a damaged log away, and it is replicated again if there are other
 //! replicas.
+
+mod rewrite;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -127,6 +129,7 @@ impl Log {
         self.start_batch = self.batch_of(disk, self.start)?;
         self.epochs.truncate_end(end);
         self.epochs.truncate_start(self.start, self.start_batch);
+        self.rewrite_from(disk, floor)?;
         // Of a file without a synced batch even the name may not be durable.
         let loose: Vec<_> =
             self.segments.values().filter(|segment| segment.next > floor || segment.base >= floor).collect();

@@ -17,6 +17,8 @@
 //! * An entry becomes durable only after the data that it describes.
 //! * A journal holds only a few entries per partition: it is rewritten when it has grown.
 //! * A point of 0 is dropped only when no journal can hold another point for its partition.
+//! * The controller's shard, which starts first, writes all journals again and syncs them before a log is opened. The
+//!   entries that it reads may be only in the page cache, and after a failed fsync even marked as clean.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -69,6 +71,8 @@ pub struct RecoveryPoints {
     len: u64,
     dirty: bool,
     dirty_directory: bool,
+    /// The journals that were written again at startup, until a sync is to cover them.
+    rewritten: Vec<Pin>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +87,7 @@ impl RecoveryPoints {
     /// # Errors
     /// Damage in a journal, or an I/O error.
     pub fn open(disk: &mut dyn Disk, shard: ShardId) -> Result<Self, RecoveryPointsError> {
-        let directory = LogPath::root().join(DIRECTORY);
+        let directory = Self::directory();
         disk.create_dir(&directory)?;
         let path = directory.join(&shard.to_string());
         let journals = read_journals(disk, &directory)?;
@@ -102,7 +106,13 @@ impl RecoveryPoints {
         if is_new && shard == ShardId::CONTROLLER {
             known.insert(DIRECTORY_NOTE, Point { generation, offset: Offset(0) });
         }
-        Ok(Self { path, generation, known, inherited, file, len, dirty: true, dirty_directory: true })
+        let rewritten = if shard == ShardId::CONTROLLER { write_again(disk, &directory)? } else { Vec::new() };
+        Ok(Self { path, generation, known, inherited, file, len, dirty: true, dirty_directory: true, rewritten })
+    }
+
+    /// The directory of the journals.
+    pub fn directory() -> LogPath {
+        LogPath::root().join(DIRECTORY)
     }
 
     /// Reads the journals of all shards without changing them, for offline tools.
@@ -211,6 +221,7 @@ impl RecoveryPoints {
 
     /// Adds what the next sync must cover.
     pub fn add_dirty(&mut self, disk: &dyn Disk, files: &mut Vec<Pin>, directories: &mut Vec<LogPath>) {
+        files.append(&mut self.rewritten);
         if std::mem::take(&mut self.dirty) {
             files.push(disk.pin(self.file));
         }
@@ -293,9 +304,30 @@ fn read_journals(
     disk: &mut dyn Disk,
     directory: &LogPath,
 ) -> Result<Vec<BTreeMap<PartitionId, Point>>, RecoveryPointsError> {
+    journals_in(disk, directory)?.iter().map(|path| read_journal(disk, path)).collect()
+}
+
+fn journals_in(disk: &dyn Disk, directory: &LogPath) -> io::Result<Vec<LogPath>> {
     let entries = disk.list(directory)?;
     let journals = entries.iter().filter(|entry| entry.name.bytes().all(|c| c.is_ascii_digit()));
-    journals.map(|entry| read_journal(disk, &directory.join(&entry.name))).collect()
+    Ok(journals.map(|entry| directory.join(&entry.name)).collect())
+}
+
+/// Writes all journals over themselves. Returns them, to be synced.
+fn write_again(disk: &mut dyn Disk, directory: &LogPath) -> io::Result<Vec<Pin>> {
+    let mut pins = Vec::new();
+    for path in journals_in(disk, directory)? {
+        let bytes = read_file(disk, &path, JOURNAL_BYTES_MAX)?.unwrap_or_default();
+        let file = disk.open(&path, OpenMode::Existing)?;
+        let written = disk.overwrite(file, 0, &bytes).map(|()| disk.pin(file));
+        disk.close(file);
+        match written {
+            // A copy-on-write file system needs space for this, and a full disk must not prevent a start.
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => {}
+            written => pins.push(written?),
+        }
+    }
+    Ok(pins)
 }
 
 /// The newest good entry of each partition in one journal.
