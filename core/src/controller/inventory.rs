@@ -7,6 +7,9 @@
 //! If the data directory is not the registered one, or cannot be trusted, none of its replicas counts as complete. A
 //! partition without other replicas is still served from it, since there is no better one to wait for.
 //!
+//! A damaged WAL makes the directory untrusted. If a partition has no other replica, the loss would be final, so the
+//! broker does not start until an operator has accepted that by discarding the recovery points.
+//!
 //! Deliberately absent: checking the logs for corruption, which log recovery does.
 
 use std::collections::BTreeSet;
@@ -18,7 +21,9 @@ use crate::ids::{BrokerId, PartitionId};
 use crate::limits::{LOST_REPLICAS_MAX, SOLE_REPLICAS_MAX};
 use crate::log::RecoveryPoints;
 use crate::metadata::{Image, METADATA_PARTITION};
+use crate::outbox::Halt;
 use crate::partition::directory;
+use crate::wal::Findings;
 
 /// See the module documentation.
 #[derive(Debug)]
@@ -71,8 +76,28 @@ impl Inventory {
         if image.broker(broker).is_some_and(|broker| broker.directory_id == directory_id) {
             return BTreeSet::new();
         }
-        let has_others = |id: &PartitionId| image.partition(*id).is_some_and(|row| row.replicas != [broker]);
-        self.present.iter().copied().filter(|id| !has_others(id)).take(SOLE_REPLICAS_MAX).collect()
+        self.unreplicated(image, broker).take(SOLE_REPLICAS_MAX).collect()
+    }
+
+    /// Whether a directory that is otherwise trusted still is, given its WAL.
+    ///
+    /// # Errors
+    /// The WAL is damaged, and a partition has no other replica.
+    pub fn trusts_wal(&self, wal: &Findings, image: &Image, broker: BrokerId) -> Result<bool, Halt> {
+        let Some(damage) = &wal.damage else { return Ok(true) };
+        match self.unreplicated(image, broker).count() {
+            0 => Ok(false),
+            count => Err(Halt::Damaged(format!(
+                "{damage}; acknowledged records may be lost, and {count} of this broker's partitions have no other \
+                 replica; restore the file, or accept the loss: move the directory recovery-points away and restart, \
+                 which replays the intact part of the WAL"
+            ))),
+        }
+    }
+
+    fn unreplicated(&self, image: &Image, broker: BrokerId) -> impl Iterator<Item = PartitionId> {
+        let has_others = move |id: &PartitionId| image.partition(*id).is_some_and(|row| row.replicas != [broker]);
+        self.present.iter().copied().filter(move |id| !has_others(id))
     }
 
     /// The warnings to report. `is_suspect` says that the directory's contents cannot be trusted.
@@ -86,6 +111,17 @@ impl Inventory {
         };
         suspect.into_iter().chain(placed.filter_map(event).take(LOST_REPLICAS_MAX)).collect()
     }
+}
+
+/// The events for what startup has found in the WAL.
+pub(super) fn wal_events(wal: &Findings, has_kept_page_cache: bool) -> impl Iterator<Item = Event> + use<> {
+    let restored = (wal.lacking_bytes > 0).then_some(Event::Restored { bytes: wal.lacking_bytes });
+    let is_unverified = wal.shows_lost_writes() || wal.was_in_use && !has_kept_page_cache;
+    let warning = match &wal.damage {
+        Some(damage) => Some(Event::WalDamaged { reason: damage.to_string() }),
+        None => is_unverified.then_some(Event::WalEndUnverified { is_torn: wal.is_torn }),
+    };
+    restored.into_iter().chain(warning)
 }
 
 fn is_placed(image: &Image, id: PartitionId, broker: BrokerId) -> bool {

@@ -35,9 +35,9 @@ pub(super) fn resume(disk: &mut dyn Disk, boot: Option<BootId>, fresh: u128) -> 
     }
 }
 
-/// Records a failed fsync: the next start must not rely on the page cache.
+/// Records a failed fsync, or that the page cache has lost writes: [`resume`] begins a new period.
 pub(crate) fn distrust(disk: &mut dyn Disk) {
-    // The disk has failed already, and the broker halts for that.
+    // If this fails the disk has failed, and the broker halts for that.
     let _ = disk.remove(&path());
 }
 

@@ -24,7 +24,7 @@ use super::QuorumHost;
 use super::adoption::Adoption;
 use super::cluster::{Cluster, ForwardedResponse, Local};
 use super::identity::{FORMAT, Identity, IdentityError};
-use super::inventory::Inventory;
+use super::inventory::{Inventory, wal_events};
 use super::quorum::{Member, Quorum, QuorumConfig};
 use super::{ControllerRequest, ControllerResponse, METADATA_LOG, clean_stop, page_cache};
 use super::{METADATA_FEATURE, Registration, Request};
@@ -43,7 +43,7 @@ use crate::outbox::{Halt, Input, Machine, Outbox, SyncRequest};
 use crate::planted::{self, Bug};
 use crate::replicated::{Asker, Origin, Refusal};
 use crate::time::{Instant, Now, Reason};
-use crate::wal::Replayed;
+use crate::wal::Replay;
 
 /// Why a node that has been part of a cluster does not bootstrap a new one.
 const MEMBERSHIP_LOST: &str = "the metadata log (cluster-metadata) is missing, and no other node is configured; \
@@ -61,7 +61,7 @@ pub struct ControllerShard {
     cluster: Cluster,
     adoption: Adoption,
     recovery_points: RecoveryPoints,
-    replayed: Replayed,
+    replay: Replay,
     random: ChaCha12Rng,
     /// The randomness for data keys.
     secrets: ChaCha12Rng,
@@ -130,7 +130,7 @@ impl ControllerShard {
         }
         let mut disk = DiskWithReserve::open(disk, ShardId::CONTROLLER).map_err(cannot_reserve)?;
         disk.remove_beyond(shards).map_err(cannot_reserve)?;
-        let replayed = Replayed::run(&mut disk)?;
+        let (replay, wal) = Replay::inspect(&mut disk)?;
         let mut recovery_points = RecoveryPoints::open(&mut disk, ShardId::CONTROLLER)?;
         let inventory = Inventory::take(&disk, &recovery_points).map_err(|error| Halt::Io {
             action: "cannot list",
@@ -162,13 +162,21 @@ impl ControllerShard {
             bytes_truncated: recovery.bytes_truncated,
             log_end_offset: host.quorum().end_offset(),
         }];
-        events
-            .extend(Some(replayed.restored_bytes()).filter(|bytes| *bytes > 0).map(|bytes| Event::Restored { bytes }));
         let incarnation = Incarnation(draw(&mut random));
         let mut identity = load_or_create_identity(&config, &host, &mut random, found.clone())?;
         let image = Arc::clone(host.machine().image());
         let is_new = found.is_none() && image.broker(config.node_id).is_none();
         let is_trusted = is_new || recovery_points.are_of(identity.directory_id);
+        let is_trusted = is_trusted && inventory.trusts_wal(&wal, &image, config.node_id)?;
+        replay.begin(&mut disk)?;
+        if wal.shows_lost_writes() {
+            // The boot id does not show it if the volume was detached or copied.
+            page_cache::distrust(&mut disk);
+        }
+        let fresh_id = draw(&mut random);
+        let failed = |error| Halt::Io { action: "cannot use", path: "page-cache".into(), error };
+        let page_cache_id = page_cache::resume(&mut disk, boot, fresh_id).map_err(failed)?;
+        events.extend(wal_events(&wal, page_cache_id.is_some_and(|id| id != fresh_id)));
         let lost = inventory.lost(&image, config.node_id).filter(|_| is_trusted);
         if lost.is_none() {
             identity.directory_id = draw_id(&mut random);
@@ -182,10 +190,9 @@ impl ControllerShard {
         recovery_points.note_member(&mut disk, host.quorum().id().0).map_err(cannot_record)?;
         let failed = |error| Halt::Io { action: "cannot read", path: "clean-stop".into(), error };
         let previous_epoch = clean_stop::read(&mut disk).map_err(failed)?;
-        let failed = |error| Halt::Io { action: "cannot use", path: "page-cache".into(), error };
         let registration = Registration {
             previous_epoch,
-            page_cache_id: page_cache::resume(&mut disk, boot, draw(&mut random)).map_err(failed)?,
+            page_cache_id,
             lost: lost.unwrap_or_default(),
             sole: inventory.sole(&image, config.node_id, identity.directory_id),
             ..Registration::new(&config, incarnation, identity.directory_id)
@@ -201,7 +208,7 @@ impl ControllerShard {
             cluster,
             adoption: Adoption::new(shards),
             recovery_points,
-            replayed,
+            replay,
             random,
             secrets,
             directories: vec![LogPath::root()],
@@ -410,8 +417,8 @@ impl ControllerShard {
             result.map_err(|error| Halt::Io { action: "cannot sync", path: METADATA_LOG.into(), error })?;
         }
         self.is_silent = false;
-        self.replayed.handle_synced(&mut self.disk)?;
-        self.sync.is_due |= self.replayed.is_pending();
+        self.replay.handle_synced(&mut self.disk)?;
+        self.sync.is_due |= self.replay.is_pending();
         if !has_quorum {
             return Ok(());
         }
@@ -440,7 +447,7 @@ impl ControllerShard {
             directories.extend(dirty.directories);
         }
         self.recovery_points.add_dirty(&self.disk, &mut files, &mut directories);
-        self.replayed.add_dirty(&self.disk, &mut files, &mut directories);
+        self.replay.add_dirty(&self.disk, &mut files, &mut directories);
         directories.sort();
         directories.dedup();
         let token = self.sync.next_token;
@@ -506,7 +513,7 @@ impl ControllerShard {
         if std::mem::replace(&mut self.roster_reported, roster.version) != roster.version {
             out.events.push(Event::Roster(Arc::clone(roster)));
         }
-        let newest = self.image().filter(|_| !self.replayed.is_pending()).map(Arc::clone);
+        let newest = self.image().filter(|_| !self.replay.is_pending()).map(Arc::clone);
         if let Some(image) = newest.filter(|image| self.adoption.announce(image.offset())) {
             let images = self.adoption.shards().map(|shard| (shard, ShardMessage::Image(Arc::clone(&image))));
             out.shards.extend(images);

@@ -503,6 +503,20 @@ fn a_directory_without_its_recovery_points_gets_a_new_id_and_serves_what_nobody_
     assert!(!driver.out.events.contains(&Event::DirectoryUntrusted));
 }
 
+/// The machine loses power, and the WAL that had the only durable copy of some records is gone.
+#[test]
+fn a_lone_broker_without_its_wal_starts_only_when_the_loss_is_accepted() {
+    let mut disk = half_of_two_topics();
+    let points = RecoveryPoints::directory();
+    disk.put(&points.join("write-ahead.1.0000000000005a17.16384"), Vec::new());
+    let Err(Halt::Damaged(message)) = Driver::try_open(&disk, 2, &[]) else { panic!("the broker starts") };
+    assert!(message.starts_with("the file of shard 1 in write-ahead is missing; acknowledged"), "{message}");
+    disk.rename(&points, &LogPath::root().join("elsewhere")).unwrap();
+    let mut driver = Driver::open(&disk, 3);
+    driver.settle();
+    assert_eq!(leaders(&driver)[0], Some(BrokerId(1)));
+}
+
 fn remove_metadata(disk: &mut MemoryDisk) {
     let log = LogPath::root().join("cluster-metadata");
     for entry in disk.list(&log).unwrap() {

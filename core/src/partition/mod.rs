@@ -304,7 +304,9 @@ impl Partitions {
             return;
         }
         if passes_left == 0 {
-            self.durability.wal_mut().remove(&mut self.replicas.disk, out);
+            if !self.durability.wal_mut().remove(&mut self.replicas, out) {
+                return;
+            }
             self.readiness = Readiness::Stopped;
             out.shards.push((ShardId::CONTROLLER, ShardMessage::Stopped));
             return out.halt(Halt::Stopped);

@@ -29,6 +29,11 @@ impl CheckpointSchedule {
         is_due
     }
 
+    /// Whether the next turn begins a checkpoint interval.
+    pub(super) fn is_first_turn(&self) -> bool {
+        self.turn == 0
+    }
+
     /// The share of `logs` to checkpoint in this turn.
     pub(super) fn take_turn<'a>(&mut self, logs: &'a [PartitionId]) -> &'a [PartitionId] {
         let turns = CHECKPOINT_TURNS as usize;

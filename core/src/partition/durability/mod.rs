@@ -100,6 +100,9 @@ impl Durability {
 
     /// Checkpoints the next share of the logs.
     pub(super) fn checkpoint_next(&mut self, now: Now, replicas: &mut Replicas, out: &mut Outbox) {
+        if self.checkpoints.is_first_turn() {
+            self.wal.flush_periodically(&mut replicas.lane);
+        }
         let logs = replicas.ids();
         self.checkpoints.take_turn(&logs).iter().for_each(|id| replicas.checkpoint(now, *id, out));
     }

@@ -4,7 +4,7 @@
 //! segment. An append that cannot use the WAL is fsynced in its segment (see `fsync`): a large append, the first append
 //! to a segment, or one that finds the WAL full.
 //!
-//! When the WAL is half full, the shard flushes the logs that have data in it:
+//! When the WAL is half full, and once in every checkpoint interval, the shard flushes the logs that have data in it:
 //! 1. Their segments are fsynced.
 //! 2. The next fsync covers their recovery points, so that corruption of data that has left the WAL is not mistaken for
 //!    a torn tail.
@@ -17,8 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::SyncLane;
+use crate::disk::is_resource_exhausted;
 use crate::disk::reserve::DiskWithReserve;
-use crate::disk::{Disk, is_resource_exhausted};
 use crate::event::Event;
 use crate::ids::{PartitionId, SyncToken};
 use crate::limits::{FLUSH_FILE_COST_BYTES, FLUSH_LOG_BYTES, FLUSH_PORTION_BYTES, WAL_TAIL_BYTES_MAX};
@@ -182,6 +182,13 @@ impl Wal {
         }
     }
 
+    /// Starts a flush if the WAL holds any data. Until a write is marked as obsolete, damage to it counts as data loss.
+    pub(super) fn flush_periodically(&mut self, lane: &mut SyncLane) {
+        if self.file.as_ref().is_some_and(WalFile::has_needed_bytes) && !planted::is(Bug::FlushedWalWritesNeeded) {
+            self.maybe_begin_flush(lane);
+        }
+    }
+
     /// Starts to flush the logs that have data in the WAL, unless a flush is running.
     fn maybe_begin_flush(&mut self, lane: &mut SyncLane) {
         let Some(file) = self.file.as_ref().filter(|_| self.flushing.is_none()) else { return };
@@ -231,12 +238,25 @@ impl Wal {
         Some((synced, rest))
     }
 
-    /// Deletes the WAL file. All its data must be fsynced in the segments.
-    pub(in crate::partition) fn remove(&mut self, disk: &mut DiskWithReserve, out: &mut Outbox) {
-        let Self { unfilled, file, .. } = std::mem::take(self);
-        let path = file.as_ref().map(WalFile::path).or_else(|| unfilled.as_ref()?.path());
-        if let Some(Err(error)) = path.map(|path| disk.remove(path)) {
+    /// Deletes the WAL, whose data must all be fsynced in the segments. Returns false if the call must be repeated
+    /// after the next fsync, or if the broker halts.
+    pub(in crate::partition) fn remove(&mut self, replicas: &mut Replicas, out: &mut Outbox) -> bool {
+        self.try_remove(replicas).unwrap_or_else(|error| {
             out.halt(halt_of("cannot remove from", DIRECTORY, error));
+            false
+        })
+    }
+
+    fn try_remove(&mut self, replicas: &mut Replicas) -> io::Result<bool> {
+        if let Some(file) = &mut self.file
+            && let Some(directory) = file.remove_marker(&mut replicas.disk)?
+        {
+            replicas.lane.mark_directory(directory);
+            return Ok(false);
         }
+        let Self { unfilled, file, .. } = std::mem::take(self);
+        unfilled.map_or(Ok(()), |unfilled| unfilled.remove(&mut replicas.disk))?;
+        file.map_or(Ok(()), |file| file.remove(&mut replicas.disk))?;
+        Ok(true)
     }
 }

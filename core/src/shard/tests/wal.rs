@@ -8,7 +8,7 @@ fn world() -> World {
     world.controller_decides(Request::Bootstrap { cluster_id: "test".to_owned(), founder: None });
     world.start();
     world.create_topic("t", 2);
-    [0, 1, 0].into_iter().for_each(|partition| world.append(partition, &["first"]));
+    [0, 1, 0, 1].into_iter().for_each(|partition| world.append(partition, &["first"]));
     assert!(world.events.contains(&Event::WalReady));
     world
 }
@@ -59,6 +59,21 @@ fn a_full_wal_falls_back_to_segment_syncs_until_it_has_space() {
     send(&mut world);
     end_write(&mut world);
     assert_eq!(world.produced().len(), 1);
+}
+
+/// A bit flips in a WAL write whose records were flushed long ago, and the broker is killed.
+#[test]
+fn a_wal_write_is_no_longer_needed_after_a_checkpoint_interval() {
+    let mut world = world();
+    for _ in 0..2 {
+        world.send(produce(-1, "t", 0, batch(&["a"])), 12);
+        end_write(&mut world);
+    }
+    world.advance(crate::limits::CHECKPOINT_INTERVAL);
+    world.sync_all();
+    let write = world.out.overwrites.first().expect("a write says that the others are flushed");
+    let [number, needed_from] = [8, 16].map(|at| u64::from_be_bytes(write.bytes[at..at + 8].try_into().unwrap()));
+    assert_eq!((number, needed_from), (2, 2));
 }
 
 #[test]

@@ -210,7 +210,7 @@ impl Disk for DiskWithReserve {
     }
 }
 
-fn directory() -> LogPath {
+pub(crate) fn directory() -> LogPath {
     LogPath::root().join(DIRECTORY)
 }
 

@@ -17,6 +17,7 @@ use highwater_base::limits::WAL_WRITE_BYTES_MAX;
 
 use super::BLOCK_BYTES;
 use super::format::Draft;
+use super::names::WalName;
 use crate::disk::Overwrite;
 use crate::disk::{Disk, LogPath};
 use crate::log::Tail;
@@ -24,18 +25,23 @@ use crate::log::Tail;
 /// A shard's WAL, preallocated and durable.
 #[derive(Debug)]
 pub struct WalFile {
+    name: WalName,
     path: LogPath,
-    salt: u64,
     size: u64,
+    has_marker: bool,
     /// The place of the next write.
     head: Place,
     /// The place of the oldest needed write, according to the newest durable one.
     tail: Place,
     /// The tail that the next write will record.
     needed_from: Place,
+    /// The number after that of the newest write with bytes of a log.
+    bytes_end: u64,
     held: BTreeMap<PartitionId, Held>,
-    /// The logs that the next write, or the one in flight, releases.
+    /// The logs whose release was requested, and that are still held.
     releasing: BTreeSet<PartitionId>,
+    /// The logs that the newest durable write has released or left behind its tail. They are held until the next.
+    unconfirmed: BTreeSet<PartitionId>,
     in_flight: Option<InFlight>,
 }
 
@@ -62,14 +68,43 @@ struct InFlight {
 }
 
 impl WalFile {
-    pub(super) fn new(path: LogPath, salt: u64, size: u64) -> Self {
-        let (held, releasing, start) = (BTreeMap::new(), BTreeSet::new(), Place::default());
-        Self { path, salt, size, head: start, tail: start, needed_from: start, held, releasing, in_flight: None }
+    pub(super) fn new(name: WalName, size: u64) -> Self {
+        Self {
+            name,
+            path: name.file(),
+            size,
+            has_marker: true,
+            head: Place::default(),
+            tail: Place::default(),
+            needed_from: Place::default(),
+            bytes_end: 0,
+            held: BTreeMap::new(),
+            releasing: BTreeSet::new(),
+            unconfirmed: BTreeSet::new(),
+            in_flight: None,
+        }
     }
 
-    /// Its file.
-    pub fn path(&self) -> &LogPath {
-        &self.path
+    /// Removes the marker of a WAL whose bytes are all flushed. Returns the directory to sync before [`Self::remove`],
+    /// or `None` if the marker is gone already.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn remove_marker(&mut self, disk: &mut dyn Disk) -> io::Result<Option<LogPath>> {
+        if !std::mem::take(&mut self.has_marker) {
+            return Ok(None);
+        }
+        let marker = self.name.marker(self.size);
+        disk.remove(&marker).map(|()| marker.parent())
+    }
+
+    /// Removes the WAL's files.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn remove(self, disk: &mut dyn Disk) -> io::Result<()> {
+        assert!(!self.has_marker, "a marker is removed durably before its WAL");
+        super::remove_files(disk, self.name)
     }
 
     /// Whether a replay could restore bytes of this log.
@@ -94,7 +129,13 @@ impl WalFile {
 
     /// Whether a write is needed even without log bytes, to advance the tail or release a log, and has space.
     pub fn has_metadata_to_write(&self) -> bool {
-        self.needed_from != self.tail || !self.releasing.is_empty() && self.free_bytes() > 0
+        let is_releasing = !self.releasing.is_empty() || !self.unconfirmed.is_empty();
+        self.needed_from != self.tail || is_releasing && self.free_bytes() > 0
+    }
+
+    /// Whether a write with bytes of a log has not been freed.
+    pub fn has_needed_bytes(&self) -> bool {
+        self.bytes_end > self.needed_from.number
     }
 
     /// Whether half of the WAL is in use.
@@ -109,7 +150,9 @@ impl WalFile {
 
     /// Frees the writes before this place, whose bytes are all flushed to the segments.
     pub fn free_before(&mut self, place: Place) {
-        self.needed_from = place;
+        if place.number > self.needed_from.number {
+            self.needed_from = place;
+        }
     }
 
     /// Releases a log that is completely flushed, or removed for good.
@@ -140,12 +183,17 @@ impl WalFile {
             }
             taken += 1;
         }
-        if draft.is_empty() && self.needed_from == self.tail {
+        let confirms = !self.unconfirmed.is_empty() && self.free_bytes() > 0;
+        if draft.is_empty() && self.needed_from == self.tail && !confirms {
             return Ok(None);
+        }
+        if !self.has_needed_bytes() {
+            // Damage to the earlier writes, which restore nothing, must not matter.
+            self.needed_from = self.head;
         }
         let mut write = InFlight { needed_from: self.needed_from, released, tails: tails.drain(..taken).collect() };
         self.note_entries(&mut write);
-        let bytes = draft.finish(self.salt, self.head.number, self.needed_from.number);
+        let bytes = draft.finish(self.name.salt, self.head.number, self.needed_from.number);
         self.in_flight = Some(write);
         Ok(Some(Overwrite { path: self.path.clone(), position: self.advance(bytes.len() as u64), bytes }))
     }
@@ -153,11 +201,15 @@ impl WalFile {
     /// Completes the write in flight, which is now durable. Returns the tails in it.
     pub fn end_write(&mut self) -> Vec<(PartitionId, Tail)> {
         let InFlight { needed_from, released, tails } = self.in_flight.take().expect("a WAL write ends after it began");
-        released.iter().for_each(|id| drop(self.held.remove(id)));
-        if std::mem::replace(&mut self.tail, needed_from) != needed_from {
-            self.held.retain(|_, held| held.last_write >= needed_from.number);
+        for id in std::mem::take(&mut self.unconfirmed) {
+            self.held.remove(&id);
+            self.releasing.remove(&id);
         }
-        self.releasing.retain(|id| self.held.contains_key(id));
+        self.unconfirmed.extend(released.into_iter().filter(|id| self.held.contains_key(id)));
+        if std::mem::replace(&mut self.tail, needed_from) != needed_from {
+            let flushed = self.held.iter().filter(|(_, held)| held.last_write < needed_from.number);
+            self.unconfirmed.extend(flushed.map(|(id, _)| *id));
+        }
         tails
     }
 
@@ -175,7 +227,9 @@ impl WalFile {
         for (id, tail) in &write.tails {
             let directory = || tail.segment.parent().expect("a segment lies in its log's directory");
             self.held.entry(*id).or_insert_with(|| Held { directory: directory(), last_write }).last_write = last_write;
+            self.bytes_end = last_write + 1;
             self.releasing.remove(id);
+            self.unconfirmed.remove(id);
             write.released.retain(|released| released != id);
         }
     }

@@ -13,25 +13,33 @@
 //! * Recovery points and checkpoints cover only what is flushed to the segments. Without the WAL a log still opens,
 //!   only shorter.
 //! * A WAL write begins only when the previous one is durable. So only the last can be torn, and any other that is
-//!   missing is damage.
+//!   missing is damage. Damage to the last cannot be told from a tear.
+//! * A WAL has a durable marker from before its first write until all of it is flushed (`names`). So a missing file is
+//!   damage too.
 //! * A WAL write is overwritten only after a durable one has marked it as no longer needed.
-//! * A held log only grows. It is truncated or replaced only after a durable WAL write has *released* it. Otherwise a
-//!   replay would write the truncated bytes over their successors.
+//! * A held log only grows. It is truncated or replaced only after a WAL write has *released* it. Otherwise a replay
+//!   would write the truncated bytes over their successors. Since the last write may be lost unnoticed, a release
+//!   counts only once another write is durable.
 //! * For the same reason, no log is opened until the removal of the previous WAL files is durable.
 //!
 //! Deliberately absent: large appends, for which an fsync of the segment is cheaper than writing twice; the metadata
 //! log.
 
+mod contents;
 mod file;
 mod format;
+mod names;
 mod preallocation;
 mod replay;
 
-pub use file::{Place, WalFile};
-pub use preallocation::PreallocatingWal;
-pub use replay::Replayed;
+use std::io;
 
-use crate::disk::LogPath;
+pub use file::{Place, WalFile};
+use names::WalName;
+pub use preallocation::PreallocatingWal;
+pub use replay::{Damage, Findings, Replay};
+
+use crate::disk::{Disk, LogPath};
 
 /// The directory of all WAL files.
 pub const DIRECTORY: &str = "write-ahead";
@@ -41,6 +49,14 @@ pub const BLOCK_BYTES: u64 = 4096;
 
 fn directory() -> LogPath {
     LogPath::root().join(DIRECTORY)
+}
+
+/// Removes the file and the ballast of a WAL that has no marker, as far as they exist.
+fn remove_files(disk: &mut dyn Disk, name: WalName) -> io::Result<()> {
+    [name.file(), name.ballast()].iter().try_for_each(|path| match disk.remove(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    })
 }
 
 #[cfg(test)]

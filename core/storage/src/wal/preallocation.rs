@@ -3,22 +3,35 @@
 //! The first write to a block updates file system metadata; only a later overwrite avoids that. The file is therefore
 //! filled with zeros first, one piece with each sync that a WAL would have saved. A shard with few writes never pays
 //! for a whole file.
+//!
+//! The ballast grows along with the WAL to the same size, because a replay may have to copy all of the WAL to the
+//! segments. The marker is created last, once the WAL's name and length are durable.
 
 use std::io;
 
 use highwater_base::ids::{FileId, ShardId};
 use highwater_base::limits::{WAL_FILL_BYTES, WAL_FREE_SPACE_FACTOR, WAL_WRITE_BYTES_MAX};
+use highwater_base::planted::{self, Bug};
 
-use super::{BLOCK_BYTES, WalFile, directory};
+use super::names::WalName;
+use super::{BLOCK_BYTES, WalFile};
 use crate::disk::SyncRequest;
 use crate::disk::{Disk, LogPath, OpenMode};
 
 /// A WAL file that is still being filled with zeros, one piece with each sync that a WAL would have saved.
 #[derive(Debug)]
 pub struct PreallocatingWal {
-    path: LogPath,
-    salt: u64,
+    name: WalName,
     size: u64,
+    wal: Zeros,
+    ballast: Zeros,
+    marker: Zeros,
+}
+
+/// A file of zeros that is created on first use.
+#[derive(Debug)]
+struct Zeros {
+    path: LogPath,
     file: Option<FileId>,
     len: u64,
 }
@@ -26,54 +39,70 @@ pub struct PreallocatingWal {
 impl PreallocatingWal {
     /// A WAL of about `size` bytes with nothing on disk yet. `salt` must not be known outside this machine.
     pub fn new(shard: ShardId, salt: u64, size: u64) -> Self {
-        let path = directory().join(&format!("{shard}.{salt:016x}"));
-        Self { path, salt, size: size / BLOCK_BYTES * BLOCK_BYTES, file: None, len: 0 }
+        let (name, size) = (WalName { shard, salt }, size / BLOCK_BYTES * BLOCK_BYTES);
+        let [wal, ballast, marker] =
+            [name.file(), name.ballast(), name.marker(size)].map(|path| Zeros { path, file: None, len: 0 });
+        Self { name, size, wal, ballast, marker }
     }
 
-    /// Its file, once that is created.
-    pub fn path(&self) -> Option<&LogPath> {
-        self.file.map(|_| &self.path)
-    }
-
-    /// Whether no piece is missing.
+    /// Whether nothing is missing.
     pub fn is_whole(&self) -> bool {
-        self.len == self.size
+        self.marker.file.is_some()
     }
 
-    /// Writes the next piece if the disk has enough free space, and adds the file to `sync`.
+    /// Takes the next step if the disk has enough free space, and adds it to `sync`. The sync of the previous step must
+    /// have completed.
     ///
     /// # Errors
     /// An I/O error, including a full disk.
     pub fn fill(&mut self, disk: &mut dyn Disk, sync: &mut SyncRequest) -> io::Result<()> {
+        if self.wal.len == self.size {
+            return self.marker.open(disk, sync).map(drop);
+        }
         if disk.space()?.usable < self.size * WAL_FREE_SPACE_FACTOR {
             return Ok(());
         }
-        let file = match self.file {
-            Some(file) => file,
-            None => {
-                disk.create_dir(&directory())?;
-                let made = disk.open(&self.path, OpenMode::New)?;
-                sync.directories.extend([directory(), LogPath::root()]);
-                *self.file.insert(made)
-            }
-        };
-        let wanted = (WAL_FILL_BYTES * (1 + sync.files.len() as u64)).min(WAL_WRITE_BYTES_MAX);
-        let piece = vec![0; (self.size - self.len).min(wanted) as usize];
-        self.len = disk.append(file, &[&piece])?;
-        sync.files.push(disk.pin(file));
-        Ok(())
+        let piece = (WAL_FILL_BYTES * (1 + sync.files.len() as u64)).min(WAL_WRITE_BYTES_MAX);
+        let len = (self.wal.len + piece).min(self.size);
+        if !planted::is(Bug::ReplayWithoutBallast) {
+            self.ballast.extend_to(len, disk, sync)?;
+        }
+        self.wal.extend_to(len, disk, sync)
     }
 
-    /// Returns the usable WAL, once the last piece is synced.
+    /// Returns the usable WAL, once the last step is synced.
     pub fn into_wal(self, disk: &mut dyn Disk) -> WalFile {
         assert!(self.is_whole(), "WAL writes go only to preallocated blocks");
-        self.file.into_iter().for_each(|file| disk.close(file));
-        WalFile::new(self.path, self.salt, self.size)
+        [self.wal, self.ballast, self.marker].iter().filter_map(|zeros| zeros.file).for_each(|file| disk.close(file));
+        WalFile::new(self.name, self.size)
+    }
+
+    /// Removes the files of a WAL that was never used.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn remove(self, disk: &mut dyn Disk) -> io::Result<()> {
+        assert!(!self.is_whole(), "a marker is removed durably before its WAL");
+        super::remove_files(disk, self.name)
     }
 }
 
-/// The salt in the name of a WAL file.
-pub(super) fn salt_of(name: &str) -> Option<u64> {
-    let (shard, salt) = name.split_once('.')?;
-    u64::from_str_radix(salt, 16).ok().filter(|_| shard.parse::<u16>().is_ok())
+impl Zeros {
+    fn open(&mut self, disk: &mut dyn Disk, sync: &mut SyncRequest) -> io::Result<FileId> {
+        if let Some(file) = self.file {
+            return Ok(file);
+        }
+        let directory = self.path.parent().expect("the files of a WAL lie in directories");
+        disk.create_dir(&directory)?;
+        let file = disk.open(&self.path, OpenMode::New)?;
+        sync.directories.extend([directory, LogPath::root()]);
+        Ok(*self.file.insert(file))
+    }
+
+    fn extend_to(&mut self, len: u64, disk: &mut dyn Disk, sync: &mut SyncRequest) -> io::Result<()> {
+        let file = self.open(disk, sync)?;
+        self.len = disk.append(file, &[&vec![0; len.saturating_sub(self.len) as usize]])?;
+        sync.files.push(disk.pin(file));
+        Ok(())
+    }
 }

@@ -1,14 +1,16 @@
 //! The WAL and its replay, over segments of plain bytes.
 
 use highwater_base::ids::{FileId, PartitionId, PartitionIndex, ShardId, SyncToken, TopicId};
+use highwater_base::limits::RECOVERY_PORTION_LOGS;
 
 use super::*;
 use crate::disk::memory::MemoryDisk;
-use crate::disk::{Disk, OpenMode};
+use crate::disk::{Disk, OpenMode, reserve};
 use crate::disk::{Overwrite, SyncRequest};
-use crate::log::Tail;
+use crate::log::{RecoveryPoints, Tail};
 
 const SALT: u64 = 0x5a17;
+const NAME: WalName = WalName { shard: ShardId(1), salt: SALT };
 const BLOCK: usize = BLOCK_BYTES as usize;
 const LOG: PartitionId = PartitionId { topic: TopicId(1), index: PartitionIndex(0) };
 
@@ -27,7 +29,9 @@ impl Shard {
         let mut disk = MemoryDisk::new();
         let mut preallocating = PreallocatingWal::new(ShardId(1), SALT, blocks * BLOCK_BYTES);
         let mut sync = SyncRequest { token: SyncToken(0), files: Vec::new(), directories: Vec::new() };
-        preallocating.fill(&mut disk, &mut sync).unwrap();
+        while !preallocating.is_whole() {
+            preallocating.fill(&mut disk, &mut sync).unwrap();
+        }
         disk.create_dir(&segment().parent().unwrap()).unwrap();
         Self { file: disk.open(&segment(), OpenMode::New).unwrap(), wal: preallocating.into_wal(&mut disk), disk }
     }
@@ -62,16 +66,32 @@ impl Shard {
     }
 
     fn wal_bytes(&mut self) -> &mut Vec<u8> {
-        self.disk.bytes_mut(self.wal.path()).unwrap()
+        self.disk.bytes_mut(&NAME.file()).unwrap()
     }
 
-    /// The segment after a replay, if a power loss left these bytes of it.
-    fn restore(&self, left: &[u8]) -> Result<Vec<u8>, String> {
+    /// The segment after a replay, and the findings, if a power loss left these bytes of it.
+    fn replay(&self, left: &[u8]) -> Result<(Vec<u8>, Findings), String> {
         let mut disk = self.disk.clone();
         disk.put(&segment(), left.to_vec());
-        Replayed::run(&mut disk).map_err(|halt| halt.to_string())?;
-        Ok(disk.bytes(&segment()).unwrap().to_vec())
+        let findings = replay(&mut disk).map_err(|halt| halt.to_string())?;
+        Ok((disk.bytes(&segment()).unwrap().to_vec(), findings))
     }
+
+    /// The segment after the replay of an undamaged WAL.
+    fn restore(&self, left: &[u8]) -> Result<Vec<u8>, String> {
+        let (restored, findings) = self.replay(left)?;
+        assert_eq!(findings.damage, None);
+        Ok(restored)
+    }
+}
+
+fn replay(disk: &mut MemoryDisk) -> Result<Findings, crate::Halt> {
+    let (mut replay, findings) = Replay::inspect(disk)?;
+    replay.begin(disk)?;
+    while replay.is_pending() {
+        replay.handle_synced(disk)?;
+    }
+    Ok(findings)
 }
 
 #[test]
@@ -88,16 +108,78 @@ fn only_the_last_wal_write_may_be_torn() {
     for in_write in [3, 12, format::HEADER_LEN + 2] {
         let mut shard = Shard::new(8);
         assert_eq!([b"a", b"b", b"c"].map(|bytes| shard.write(bytes)), [Some(0), Some(1), Some(2)]);
-        let mut restore_with_flip_in = |block: usize| {
+        let mut check = |block: usize, left: &str, restored: &str, missing: Option<u64>| {
             shard.wal_bytes()[block * BLOCK + in_write] ^= 1;
-            let restored = shard.restore(b"");
+            let (segment, findings) = shard.replay(left.as_bytes()).unwrap();
             shard.wal_bytes()[block * BLOCK + in_write] ^= 1;
-            restored
+            assert_eq!(segment, restored.as_bytes());
+            assert_eq!(findings.damage, missing.map(|number| Damage::WriteMissing { shard: ShardId(1), number }));
+            assert_eq!(findings.is_torn, block == 2 && in_write > format::HEADER_LEN);
         };
-        assert_eq!(restore_with_flip_in(2).unwrap(), b"ab");
-        assert!(restore_with_flip_in(1).unwrap_err().contains("damaged: WAL write 1 is missing; move"));
-        assert!(restore_with_flip_in(0).unwrap_err().contains("damaged: WAL write 0 is missing; move"));
+        check(2, "", "ab", None);
+        check(1, "", "a", Some(1));
+        check(1, "\0b", "abc", Some(1));
+        check(0, "", "", Some(0));
+        check(0, "a", "abc", Some(0));
     }
+}
+
+#[test]
+fn a_wal_that_is_missing_or_truncated_is_damaged() {
+    let mut shard = Shard::new(4);
+    [b"a", b"b"].into_iter().for_each(|bytes| _ = shard.write(bytes));
+    shard.wal_bytes().truncate(BLOCK);
+    let (segment, findings) = shard.replay(b"").unwrap();
+    assert_eq!(segment, b"a");
+    assert_eq!(findings.damage, Some(Damage::Truncated { shard: ShardId(1), len: BLOCK_BYTES, size: 4 * BLOCK_BYTES }));
+    shard.disk.remove(&NAME.file()).unwrap();
+    assert_eq!(shard.replay(b"").unwrap().1.damage, Some(Damage::Missing(ShardId(1))));
+}
+
+#[test]
+fn once_all_is_flushed_damage_to_any_write_is_harmless() {
+    let mut shard = Shard::new(8);
+    [b"a", b"b"].into_iter().for_each(|bytes| _ = shard.write(bytes));
+    shard.wal.free_before(shard.wal.head());
+    (0..2).for_each(|_| shard.write_news());
+    assert!(!shard.wal.has_metadata_to_write());
+    for block in 0..4 {
+        shard.wal_bytes()[block * BLOCK] ^= 1;
+        assert_eq!(shard.restore(b"ab").unwrap(), b"ab");
+        shard.wal_bytes()[block * BLOCK] ^= 1;
+    }
+}
+
+/// After a power loss something else fills the disk. Without a replay the broker cannot start, and deletes nothing.
+#[test]
+fn a_replay_on_a_full_disk_uses_the_space_of_the_ballast() {
+    let mut shard = Shard::new(8);
+    shard.write(&[1; 6 * BLOCK]).unwrap();
+    shard.disk.put(&segment(), Vec::new());
+    shard.disk.set_capacity(shard.disk.used());
+    assert_eq!(replay(&mut shard.disk).unwrap().lacking_bytes, 6 * BLOCK_BYTES);
+    assert_eq!(shard.disk.used(), 6 * BLOCK_BYTES);
+}
+
+#[test]
+fn one_sync_of_a_replay_covers_a_bounded_number_of_segments() {
+    let mut shard = Shard::new(8);
+    let mut tails = Vec::new();
+    for index in 0..=RECOVERY_PORTION_LOGS {
+        let path = segment().parent().unwrap().join(&format!("{index}.1.log"));
+        let file = shard.disk.open(&path, OpenMode::New).unwrap();
+        tails.push((LOG, Tail::of(path, file, 0, shard.disk.append(file, &[b"a"]).unwrap() as u32)));
+    }
+    let write = shard.wal.begin_write(&shard.disk, &mut tails).unwrap().unwrap();
+    shard.end(&write);
+    let (mut replay, mut synced) = (Replay::inspect(&mut shard.disk).unwrap().0, Vec::new());
+    while replay.is_pending() {
+        let mut files = Vec::new();
+        replay.add_dirty(&shard.disk, &mut files, &mut Vec::new());
+        synced.push(files.len());
+        replay.handle_synced(&mut shard.disk).unwrap();
+    }
+    assert_eq!(synced, [0, RECOVERY_PORTION_LOGS, 1, 0, 0]);
 }
 
 #[test]
@@ -114,7 +196,7 @@ fn a_full_wal_accepts_nothing_until_a_write_has_advanced_its_tail() {
     assert_eq!(shard.restore(b"abc\0e").unwrap(), b"abcdef");
     assert!(shard.restore(b"ab").unwrap_err().starts_with("t-0/0.log has 2 bytes instead of at least 3; restore t-0"));
     shard.wal.free_before(shard.wal.head());
-    shard.write_news();
+    (0..2).for_each(|_| shard.write_news());
     assert!(!shard.wal.holds(LOG));
     assert_eq!(shard.restore(b"x").unwrap(), b"x");
 }
@@ -134,12 +216,16 @@ fn what_was_released_does_not_come_back_over_what_took_its_place() {
     let mut shard = Shard::new(8);
     shard.write(b"old records");
     shard.wal.release(LOG);
-    assert!(shard.wal.is_releasing(LOG));
-    shard.write_news();
+    for _ in 0..2 {
+        assert!(shard.wal.is_releasing(LOG), "the last write may be lost unnoticed");
+        shard.write_news();
+    }
     assert!(!shard.wal.is_releasing(LOG) && !shard.wal.holds(LOG));
     shard.disk.truncate(shard.file, 3).unwrap();
     shard.write(b"er");
     assert_eq!(shard.restore(b"old").unwrap(), b"older");
+    shard.wal_bytes()[BLOCK..3 * BLOCK].fill(0);
+    assert_eq!(shard.replay(b"OLD").unwrap().0, b"OLDer", "nor if the writes that released it are missing");
 }
 
 /// Without the salt, a record at the start of a block could make replay write anything into any segment.
@@ -155,17 +241,20 @@ fn a_record_that_imitates_a_wal_write_is_ignored() {
 }
 
 #[test]
-fn wal_files_are_removed_after_the_segments_sync_and_before_logs_open() {
+fn the_marker_is_removed_after_the_segments_sync_and_the_wal_after_its_marker() {
     let mut shard = Shard::new(4);
     shard.write(b"a");
-    let mut replayed = Replayed::run(&mut shard.disk).unwrap();
-    for (files_synced, wals_there) in [(1, 1), (0, 0)] {
+    let (mut replay, _) = Replay::inspect(&mut shard.disk).unwrap();
+    replay.begin(&mut shard.disk).unwrap();
+    assert_eq!(shard.disk.list(&reserve::directory()).unwrap(), []);
+    for expected in [(0, 1, 1), (1, 1, 1), (0, 0, 1), (0, 0, 0)] {
         let (mut files, mut directories) = (Vec::new(), Vec::new());
-        assert!(replayed.is_pending());
-        replayed.add_dirty(&shard.disk, &mut files, &mut directories);
-        assert_eq!((files.len(), directories), (files_synced, vec![directory()]));
-        assert_eq!(shard.disk.list(&directory()).unwrap().len(), wals_there);
-        replayed.handle_synced(&mut shard.disk).unwrap();
+        assert!(replay.is_pending());
+        replay.add_dirty(&shard.disk, &mut files, &mut directories);
+        assert_eq!(directories, [directory(), RecoveryPoints::directory()]);
+        let count = |directory| shard.disk.list(&directory).unwrap().len();
+        assert_eq!((files.len(), count(RecoveryPoints::directory()), count(directory())), expected);
+        replay.handle_synced(&mut shard.disk).unwrap();
     }
-    assert!(!replayed.is_pending());
+    assert!(!replay.is_pending());
 }
