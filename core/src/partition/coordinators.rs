@@ -209,6 +209,10 @@ impl<M: Coordinator> Hosting<M> {
     fn poll_timeout(&self, timeout: Duration) -> Option<(Instant, Reason)> {
         let late = self.hosted.waiting_since().map(|since| (since + timeout, "an answer that is not replicated"));
         let unconfirmed = self.unconfirmed.front().map(|read| (read.deadline, "a roll call of followers"));
+        // Every turn of the event loop asks every coordinator, and most have no request in progress.
+        if late.is_none() && unconfirmed.is_none() {
+            return self.next_decision();
+        }
         late.into_iter().chain(self.next_decision()).chain(unconfirmed).min()
     }
 

@@ -319,6 +319,7 @@ impl StateMachine for GroupCoordinator {
     }
 
     /// When [`GroupRequest::Timeout`] is due next.
+    #[inline]
     fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         self.timers.poll_timeout()
     }

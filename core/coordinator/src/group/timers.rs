@@ -91,6 +91,7 @@ impl Timers {
     }
 
     /// The earliest deadline.
+    #[inline]
     pub fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         self.queue.first().map(|(deadline, key)| (*deadline, key.reason()))
     }

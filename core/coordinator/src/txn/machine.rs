@@ -239,6 +239,7 @@ impl StateMachine for TxnCoordinator {
         }
     }
 
+    #[inline]
     fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         self.due.first().map(|(at, _)| (*at, "a transactional id"))
     }
