@@ -1,6 +1,6 @@
 //! DescribeLogDirs: the sizes of all logs, from every shard.
 //!
-//! Sources: KIP-113, KIP-827 (free disk space).
+//! Sources: KIP-113, KIP-827 (free disk space), KIP-1066 (a drained broker's directory is reported as cordoned).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,7 +80,7 @@ impl LogDirsCall {
             topics: topics.into_iter().map(|(name, partitions)| DescribeLogDirsTopic { name, partitions }).collect(),
             total_bytes: self.space.map_or(-1, |space| bytes(space.total)),
             usable_bytes: self.space.map_or(-1, |space| bytes(space.usable)),
-            ..Default::default()
+            is_cordoned: context.image.broker(context.config.node_id).is_some_and(|broker| broker.is_drained),
         };
         DescribeLogDirsResponse { results: vec![result], ..Default::default() }
     }
