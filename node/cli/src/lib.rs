@@ -9,6 +9,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod acl;
+pub mod balance;
 mod broker;
 mod cluster;
 mod configs;
