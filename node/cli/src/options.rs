@@ -17,6 +17,7 @@ pub struct ClientOptions {
     #[arg(
         long,
         short = 'b',
+        visible_alias = "bootstrap-server",
         value_name = "HOST:PORT,...",
         env = "HIGHWATER_BOOTSTRAP",
         value_delimiter = ',',
