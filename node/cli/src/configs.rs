@@ -1,13 +1,16 @@
-//! Reads and changes the configuration overrides of topics and groups.
+//! Reads and changes the configuration overrides of topics, groups and brokers.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use clap::Args;
+use highwater_base::ids::BrokerId;
 use highwater_client::Session;
 use highwater_client_machine::Target;
 use highwater_wire::ErrorCode;
-use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use highwater_wire::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
+};
 use highwater_wire::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
@@ -27,6 +30,8 @@ pub enum Resource<'a> {
     Topic(&'a str),
     /// A group, by its id.
     Group(&'a str),
+    /// A broker, or with `None` the dynamic default of all brokers.
+    Broker(Option<i32>),
 }
 
 /// Configuration overrides; a sensitive value is `None`.
@@ -51,11 +56,23 @@ pub struct ChangedRow<'a> {
 }
 
 impl Resource<'_> {
+    /// The part of a request that sets keys, and deletes those without a value.
+    pub fn alteration<'k>(self, changes: impl IntoIterator<Item = (&'k str, Option<String>)>) -> AlterConfigsResource {
+        let config = |(name, value): (&str, Option<String>)| AlterableConfig {
+            name: name.to_owned(),
+            config_operation: if value.is_some() { SET } else { DELETE },
+            value,
+        };
+        let configs = changes.into_iter().map(config).collect();
+        AlterConfigsResource { resource_type: self.code(), resource_name: self.name(), configs }
+    }
+
     /// Its code in requests.
-    fn code(self) -> i8 {
+    pub fn code(self) -> i8 {
         match self {
             Self::Topic(_) => 2,
             Self::Group(_) => 32,
+            Self::Broker(_) => 4,
         }
     }
 
@@ -64,12 +81,23 @@ impl Resource<'_> {
         match self {
             Self::Topic(_) => 1,
             Self::Group(_) => 8,
+            Self::Broker(Some(_)) => 2,
+            Self::Broker(None) => 3,
         }
     }
 
     fn name(self) -> String {
         match self {
             Self::Topic(name) | Self::Group(name) => name.to_owned(),
+            Self::Broker(id) => id.map(|id| id.to_string()).unwrap_or_default(),
+        }
+    }
+
+    /// The broker that must get the requests about it, if it matters.
+    fn owner(self) -> Option<Target> {
+        match self {
+            Self::Broker(id) => id.map(|id| Target::Broker(BrokerId(id))),
+            Self::Topic(_) | Self::Group(_) => None,
         }
     }
 }
@@ -79,6 +107,8 @@ impl fmt::Display for Resource<'_> {
         match self {
             Self::Topic(name) => write!(f, "topic {name}"),
             Self::Group(id) => write!(f, "group {id}"),
+            Self::Broker(Some(id)) => write!(f, "broker {id}"),
+            Self::Broker(None) => write!(f, "the default of all brokers"),
         }
     }
 }
@@ -89,21 +119,22 @@ impl Changes {
         self.config.is_empty() && self.delete_config.is_empty()
     }
 
-    /// Changes the configuration of a topic or group.
+    /// Changes the configuration of a resource.
     pub async fn apply(&self, session: &mut Session, resource: Resource<'_>) -> Result<(), CliError> {
-        let set = |(name, value): &(String, String)| AlterableConfig {
-            name: name.clone(),
-            config_operation: SET,
-            value: Some(value.clone()),
-        };
-        let delete = |name: &String| AlterableConfig { name: name.clone(), config_operation: DELETE, value: None };
-        let altered = AlterConfigsResource {
-            resource_type: resource.code(),
-            resource_name: resource.name(),
-            configs: self.config.iter().map(set).chain(self.delete_config.iter().map(delete)).collect(),
-        };
+        self.apply_through(session, resource.owner().unwrap_or(Target::Controller), resource).await
+    }
+
+    /// As [`apply`](Self::apply), with a request to `target`.
+    pub async fn apply_through(
+        &self,
+        session: &mut Session,
+        target: Target,
+        resource: Resource<'_>,
+    ) -> Result<(), CliError> {
+        let set = self.config.iter().map(|(name, value)| (name.as_str(), Some(value.clone())));
+        let altered = resource.alteration(set.chain(self.delete_config.iter().map(|name| (name.as_str(), None))));
         let request = IncrementalAlterConfigsRequest { resources: vec![altered], validate_only: false };
-        let response = session.call(Target::Controller, request).await?;
+        let response = session.call(target, request).await?;
         for result in &response.responses {
             if let Some(code) = error_of(result.error_code) {
                 let action = format!("configure {resource}");
@@ -122,16 +153,25 @@ impl Changes {
     }
 }
 
-/// The configuration overrides of a topic or group.
+/// The configuration overrides of a resource.
 pub async fn configured(session: &mut Session, resource: Resource<'_>) -> Result<Configured, CliError> {
+    let own = describe(session, resource).await?.into_iter().filter(|row| row.config_source == resource.source());
+    Ok(own.map(|row| (row.name, row.value)).collect())
+}
+
+/// Every key of a resource, with its effective value and the source of that.
+pub async fn describe(
+    session: &mut Session,
+    resource: Resource<'_>,
+) -> Result<Vec<DescribeConfigsResourceResult>, CliError> {
     let described = DescribeConfigsResource {
         resource_type: resource.code(),
         resource_name: resource.name(),
         configuration_keys: None,
     };
     let request = DescribeConfigsRequest { resources: vec![described], ..Default::default() };
-    let response = session.call(Target::Any, request).await?;
-    let mut config = BTreeMap::new();
+    let response = session.call(resource.owner().unwrap_or(Target::Any), request).await?;
+    let mut rows = Vec::new();
     for result in response.results {
         match (error_of(result.error_code), resource) {
             (None, _) => {}
@@ -142,10 +182,9 @@ pub async fn configured(session: &mut Session, resource: Resource<'_>) -> Result
                 return Err(CliError::rejected(&action, code, result.error_message.as_deref()));
             }
         }
-        let own = result.configs.into_iter().filter(|row| row.config_source == resource.source());
-        config.extend(own.map(|row| (row.name, row.value)));
+        rows.extend(result.configs);
     }
-    Ok(config)
+    Ok(rows)
 }
 
 /// Prints overrides, one key per line.

@@ -8,15 +8,17 @@ use highwater_base::time::WallMs;
 use highwater_client::Session;
 use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
 use highwater_environment::signals::Signals;
+use highwater_wire::metadata::MetadataResponseTopic;
 use highwater_wire::records::Record;
 
 use super::error::CliError;
 use super::format::{self, Format};
 use super::json::{self, RecordRow};
-use super::options::ClientOptions;
+use super::offsets::{EARLIEST, LATEST, required_offsets};
+use super::options::{ClientOptions, usage};
 use super::progress::{Progress, Warnings, rate};
 use super::timestamp::parse_timestamp;
-use super::topic::metadata;
+use super::topic::{metadata, select_partitions};
 
 const OUTPUT_BUFFER_BYTES: usize = 256 * 1024;
 
@@ -24,18 +26,30 @@ const OUTPUT_BUFFER_BYTES: usize = 256 * 1024;
 #[derive(Debug, clap::Args)]
 #[command(after_help = format::HELP)]
 pub struct Args {
-    /// The topic to consume.
-    topic: String,
-    /// Consume only these partitions; repeatable [default: all].
+    /// The topics to consume.
+    #[arg(required = true, value_name = "TOPIC")]
+    topics: Vec<String>,
+    /// Consume only these partitions of each topic; repeatable [default: all].
     #[arg(long, short, value_name = "N", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
     partition: Vec<i32>,
     /// Join this consumer group, resume from its committed offsets, and commit the offsets of printed records.
     #[arg(long, short, value_name = "GROUP", conflicts_with = "partition")]
     group: Option<String>,
-    /// Start position: `earliest`, `latest`, an offset, or `@` followed by a time, as milliseconds since 1970 or like
-    /// 2026-01-31T12:00:00Z. With --group, this applies only to partitions without a committed offset.
-    #[arg(long, short, value_name = "WHERE", default_value = "earliest", value_parser = parse_position)]
-    from: Position,
+    /// Start position in each partition: `earliest`, `latest`, an offset, -N for N offsets before the end, or `@`
+    /// followed by a time, as milliseconds since 1970 or like 2026-01-31T12:00:00Z. With --group, this applies only to
+    /// partitions without a committed offset.
+    #[arg(
+        long,
+        short,
+        value_name = "WHERE",
+        default_value = "earliest",
+        allow_negative_numbers = true,
+        value_parser = Start::parse
+    )]
+    from: Start,
+    /// Kafka's spelling of `--from earliest`.
+    #[arg(long, conflicts_with = "from")]
+    from_beginning: bool,
     /// Exit after this many records.
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
@@ -52,6 +66,23 @@ pub struct Args {
     client: ClientOptions,
 }
 
+/// Where reading starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Start {
+    At(Position),
+    /// This many offsets before the end, or at the first record if there are fewer.
+    BeforeEnd(i64),
+}
+
+impl Start {
+    fn parse(text: &str) -> Result<Self, String> {
+        match text.parse::<i64>() {
+            Ok(number) if text.starts_with('-') => Ok(Self::BeforeEnd(number.saturating_neg())),
+            _ => parse_position(text).map(Self::At),
+        }
+    }
+}
+
 /// Runs the subcommand.
 pub async fn run(args: Args) -> Result<(), CliError> {
     let mut config = args.client.config();
@@ -59,47 +90,67 @@ pub async fn run(args: Args) -> Result<(), CliError> {
         config.consumer.isolation = Isolation::ReadCommitted;
     }
     // An explicit offset must not be reset silently.
-    if let Position::Offset(_) = args.from {
+    if let Start::At(Position::Offset(_)) = args.from {
         config.consumer.out_of_range = OutOfRange::Fail;
     }
     let mut signals =
         Signals::listen().map_err(|error| CliError::Failed(format!("cannot wait for signals: {error}")))?;
     let mut session = args.client.session_with(&config);
-    let partitions = tokio::select! {
-        found = find_partitions(&mut session, &args) => found?,
+    let unfinished = tokio::select! {
+        begun = begin(&mut session, &args, config.consumer.isolation) => begun?,
         () = signals.next() => return Ok(()),
-    };
-    let unfinished = match &args.group {
-        Some(group) => {
-            let (group, topics) = (group.clone(), vec![args.topic.clone()]);
-            session.command(Command::Join { group, topics, from: args.from });
-            None
-        }
-        None => {
-            for partition in &partitions {
-                session.command(Command::Assign { partition: partition.clone(), from: args.from });
-            }
-            Some(partitions)
-        }
     };
     let out = BufWriter::with_capacity(OUTPUT_BUFFER_BYTES, io::stdout());
     let warnings = Warnings::default();
     Consuming { session, args: &args, unfinished, printed: 0, done: BTreeMap::new(), out, warnings }.run(signals).await
 }
 
-async fn find_partitions(session: &mut Session, args: &Args) -> Result<BTreeSet<TopicPartition>, CliError> {
-    let topics = metadata(session, Some(vec![args.topic.clone()])).await?;
-    let existing: BTreeSet<i32> =
-        topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.partition_index).collect();
-    let wanted = if args.partition.is_empty() { existing.clone() } else { args.partition.iter().copied().collect() };
-    if let Some(missing) = wanted.iter().find(|index| !existing.contains(index)) {
-        let last = existing.len().saturating_sub(1);
-        return Err(CliError::NotFound(format!(
-            "topic {} has no partition {missing}; its partitions are 0 to {last}",
-            args.topic
-        )));
+/// Joins the group, or assigns the partitions and returns them.
+async fn begin(
+    session: &mut Session,
+    args: &Args,
+    isolation: Isolation,
+) -> Result<Option<BTreeSet<TopicPartition>>, CliError> {
+    let names: Vec<String> = BTreeSet::from_iter(args.topics.iter().cloned()).into_iter().collect();
+    let topics = metadata(session, Some(names.clone())).await?;
+    let partitions = select_partitions(&topics, &args.partition)?;
+    let start = if args.from_beginning { Start::At(Position::Earliest) } else { args.from };
+    let positions = match (&args.group, start) {
+        (Some(group), Start::At(from)) => {
+            session.command(Command::Join { group: group.clone(), topics: names, from });
+            return Ok(None);
+        }
+        (Some(_), Start::BeforeEnd(_)) => {
+            return Err(usage("--from -N cannot be used with --group; see `highwater group reset-offsets`"));
+        }
+        (None, Start::At(from)) => partitions.iter().map(|partition| (partition.clone(), from)).collect(),
+        (None, Start::BeforeEnd(count)) => before_end(session, topics, &args.partition, count, isolation).await?,
+    };
+    session.commands(positions.into_iter().map(|(partition, from)| Command::Assign { partition, from }));
+    Ok(Some(partitions))
+}
+
+/// The position `count` offsets before the end of each partition, or of those in `indexes` if it names any.
+async fn before_end(
+    session: &mut Session,
+    topics: Vec<MetadataResponseTopic>,
+    indexes: &[i32],
+    count: i64,
+    isolation: Isolation,
+) -> Result<Vec<(TopicPartition, Position)>, CliError> {
+    let mut positions = Vec::new();
+    for MetadataResponseTopic { name, mut partitions, .. } in topics {
+        let name = name.unwrap_or_default();
+        partitions.retain(|partition| indexes.is_empty() || indexes.contains(&partition.partition_index));
+        let starts = required_offsets(session, &name, &partitions, EARLIEST, isolation).await?;
+        let ends = required_offsets(session, &name, &partitions, LATEST, isolation).await?;
+        for index in partitions.iter().map(|partition| partition.partition_index) {
+            let offset = ends[&index].saturating_sub(count);
+            let from = if offset > starts[&index] { Position::Offset(Offset(offset)) } else { Position::Earliest };
+            positions.push((TopicPartition::new(&name, PartitionIndex(index)), from));
+        }
     }
-    Ok(wanted.into_iter().map(|index| TopicPartition::new(args.topic.as_str(), PartitionIndex(index))).collect())
+    Ok(positions)
 }
 
 struct Consuming<'a> {
@@ -248,5 +299,7 @@ mod tests {
         for wrong in ["", "-1", "oldest", "@", "@yesterday"] {
             assert!(parse_position(wrong).is_err(), "{wrong}");
         }
+        assert_eq!(Start::parse("-10"), Ok(Start::BeforeEnd(10)));
+        assert_eq!(Start::parse("10"), Ok(Start::At(Position::Offset(Offset(10)))));
     }
 }

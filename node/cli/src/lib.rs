@@ -9,23 +9,30 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod acl;
+mod admin;
 pub mod balance;
 mod broker;
 mod cluster;
 mod configs;
 mod consume;
 mod coordinator;
+mod delete_records;
+mod election;
 pub mod error;
 mod format;
 mod group;
 pub mod json;
 mod login;
+mod offsets;
 pub mod options;
+mod partition_file;
 pub mod produce;
 pub mod progress;
 mod properties;
 pub mod quorum;
 mod quota;
+mod reassignment;
+mod size;
 mod status;
 pub mod table;
 mod timestamp;
@@ -49,7 +56,7 @@ pub use self::topic::metadata as topic_metadata;
 pub enum Command {
     /// Check whether a broker is ready. Exits 0 if it is, else 1.
     Status(status::StatusArgs),
-    /// Create, list, describe, alter and delete topics.
+    /// Create, list, describe, alter and delete topics; elect leaders and delete records.
     #[command(subcommand)]
     Topic(topic::Command),
     /// Produce one record per line of standard input or of files.
@@ -74,12 +81,15 @@ pub enum Command {
     /// Manage quotas for users, client ids and IP addresses.
     #[command(subcommand)]
     Quota(quota::Command),
-    /// Describe a cluster, invite a node, or run a local cluster.
+    /// Describe, check and rebalance a cluster, invite a node, or run a local cluster.
     #[command(subcommand)]
     Cluster(cluster::Command),
     /// Drain and unregister brokers.
     #[command(subcommand)]
     Broker(broker::Command),
+    /// Move replicas to other brokers, or change a replication factor.
+    #[command(subcommand)]
+    Reassignment(reassignment::Command),
 }
 
 /// Runs one subcommand to its exit code.
@@ -97,6 +107,7 @@ pub fn run(command: Command) -> Exit {
         Command::Quota(command) => wait_for(quota::run(command)),
         Command::Cluster(command) => wait_for(cluster::run(command)),
         Command::Broker(command) => wait_for(broker::run(command)),
+        Command::Reassignment(command) => wait_for(reassignment::run(command)),
     };
     report(result)
 }

@@ -6,9 +6,11 @@ use highwater_client::{Session, SessionError};
 use highwater_client_machine::{Address, CallError, ClientConfig, Target};
 use highwater_environment::exit::Exit;
 use highwater_wire::ErrorCode;
+use highwater_wire::describe_cluster::DescribeClusterBroker;
 use highwater_wire::metadata::{MetadataRequest, MetadataResponse};
 use serde_json::{Value, json};
 
+use crate::admin::describe_cluster;
 use crate::block_on;
 use crate::options::parse_address;
 use crate::properties::PropertiesOption;
@@ -17,7 +19,15 @@ use crate::properties::PropertiesOption;
 #[derive(Clone, Debug, clap::Args)]
 pub struct StatusArgs {
     /// The broker to check [default: from --config, or localhost:9092].
-    #[arg(long, value_name = "HOST:PORT", env = "HIGHWATER_BOOTSTRAP", value_delimiter = ',', value_parser = parse_address)]
+    #[arg(
+        long,
+        short = 'b',
+        visible_alias = "bootstrap-server",
+        value_name = "HOST:PORT",
+        env = "HIGHWATER_BOOTSTRAP",
+        value_delimiter = ',',
+        value_parser = parse_address
+    )]
     pub bootstrap: Vec<Address>,
     /// Timeout in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = 5000, value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
@@ -44,6 +54,13 @@ enum NotReady {
     Leaderless(String),
 }
 
+/// What a ready broker reports.
+struct Ready {
+    metadata: MetadataResponse,
+    /// The fenced brokers. They do not make this broker any less ready.
+    down: Vec<DescribeClusterBroker>,
+}
+
 /// Checks whether a broker is ready and prints one line about it.
 pub fn run(args: &StatusArgs) -> Exit {
     let config = client_config(args);
@@ -60,20 +77,31 @@ pub fn run(args: &StatusArgs) -> Exit {
     exit
 }
 
-fn as_text(response: &MetadataResponse) -> String {
+fn as_text(Ready { metadata: response, down }: &Ready) -> String {
     let brokers: Vec<String> = response
         .brokers
         .iter()
         .map(|broker| format!("{} at {}:{}", broker.node_id, broker.host, broker.port))
         .collect();
     let cluster = response.cluster_id.as_deref().unwrap_or("unknown");
-    format!("cluster {cluster}, controller {}, brokers {}", response.controller_id, brokers.join(", "))
+    let down: Vec<String> =
+        down.iter().map(|broker| format!("{} at {}:{}", broker.broker_id, broker.host, broker.port)).collect();
+    let down = match down.as_slice() {
+        [] => String::new(),
+        [broker] => format!("; broker {broker} is down (see `highwater cluster health`)"),
+        brokers => format!("; brokers {} are down (see `highwater cluster health`)", brokers.join(", ")),
+    };
+    format!("cluster {cluster}, controller {}, brokers {}{down}", response.controller_id, brokers.join(", "))
 }
 
-fn as_json(bootstrap: &str, response: &MetadataResponse) -> Value {
+fn as_json(bootstrap: &str, Ready { metadata: response, down }: &Ready) -> Value {
     let brokers = response.brokers.iter();
     let brokers: Vec<Value> = brokers
         .map(|broker| json!({ "id": broker.node_id, "host": broker.host, "port": broker.port, "rack": broker.rack }))
+        .collect();
+    let down: Vec<Value> = down
+        .iter()
+        .map(|broker| json!({ "id": broker.broker_id, "host": broker.host, "port": broker.port, "rack": broker.rack }))
         .collect();
     json!({
         "ready": true,
@@ -81,10 +109,11 @@ fn as_json(bootstrap: &str, response: &MetadataResponse) -> Value {
         "cluster_id": response.cluster_id,
         "controller_id": response.controller_id,
         "brokers": brokers,
+        "down_brokers": down,
     })
 }
 
-async fn ask(args: &StatusArgs, config: &ClientConfig) -> Result<MetadataResponse, NotReady> {
+async fn ask(args: &StatusArgs, config: &ClientConfig) -> Result<Ready, NotReady> {
     let bootstrap = shown(config);
     let mut session = Session::with_connector(config, args.properties.connector());
     let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
@@ -98,7 +127,10 @@ async fn ask(args: &StatusArgs, config: &ClientConfig) -> Result<MetadataRespons
     if response.error_code != ErrorCode::None as i16 || response.brokers.is_empty() || response.controller_id < 0 {
         return Err(NotReady::Leaderless(bootstrap));
     }
-    Ok(response)
+    // Readiness does not depend on this request, which older Kafka brokers do not support.
+    let mut down = describe_cluster(&mut session).await.map(|cluster| cluster.brokers).unwrap_or_default();
+    down.retain(|broker| broker.is_fenced);
+    Ok(Ready { metadata: response, down })
 }
 
 fn client_config(args: &StatusArgs) -> ClientConfig {

@@ -1,15 +1,14 @@
-//! `topic create|list|describe|alter|delete`.
+//! `topic create|list|describe|alter|delete`, and the dispatch of its other subcommands.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use clap::Subcommand;
-use highwater_base::ids::BrokerId;
+use highwater_base::ids::PartitionIndex;
 use highwater_client::Session;
-use highwater_client_machine::Target;
+use highwater_client_machine::{Target, TopicPartition};
 use highwater_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use highwater_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use highwater_wire::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponsePartition, MetadataResponseTopic,
 };
@@ -18,23 +17,20 @@ use serde::Serialize;
 
 use super::configs::{self, ChangedRow, Changes, Configured, Resource, configured};
 use super::error::{CliError, error_of};
-use super::json;
+use super::offsets::{EARLIEST, LATEST, offsets};
 use super::options::{ClientOptions, parse_pair, usage};
 use super::table::{Table, counted, list, print_line};
 use super::transaction::{OpenTransaction, open_transactions};
+use super::{delete_records, election, json};
 
-/// The timestamp that stands for the first offset that can be read.
-pub const EARLIEST: i64 = -2;
-/// The timestamp that stands for the offset after the last record that can be read.
-pub const LATEST: i64 = -1;
-
-/// Create, list, describe, alter and delete topics.
+/// Create, list, describe, alter and delete topics; elect leaders and delete records.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Create a topic.
+    /// Create topics.
     Create {
-        /// The topic name: letters, digits, `.`, `_` and `-`.
-        topic: String,
+        /// The topic names: letters, digits, `.`, `_` and `-`.
+        #[arg(required = true, value_name = "TOPIC")]
+        topics: Vec<String>,
         /// Number of partitions [default: the broker's num.partitions].
         #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
         partitions: Option<i32>,
@@ -71,8 +67,9 @@ pub enum Command {
     },
     /// Add partitions, or set or delete topic configuration.
     Alter {
-        /// The topic to alter.
-        topic: String,
+        /// The topics to alter.
+        #[arg(required = true, value_name = "TOPIC")]
+        topics: Vec<String>,
         /// The new number of partitions, which can only increase. Existing records are not repartitioned.
         #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
         partitions: Option<i32>,
@@ -92,14 +89,17 @@ pub enum Command {
         #[command(flatten)]
         client: ClientOptions,
     },
+    /// Delete the oldest records of a topic, up to an offset or a time.
+    DeleteRecords(delete_records::Args),
+    /// Move leadership to each partition's preferred replica, or force a leader with --unclean.
+    ElectLeaders(election::Args),
 }
 
 /// Runs a subcommand.
 pub async fn run(command: Command) -> Result<(), CliError> {
     match command {
-        Command::Create { topic, partitions, replication_factor, config, if_not_exists, dry_run, client } => {
+        Command::Create { topics, partitions, replication_factor, config, if_not_exists, dry_run, client } => {
             let creatable = CreatableTopic {
-                name: topic,
                 num_partitions: partitions.unwrap_or(-1),
                 replication_factor: replication_factor.unwrap_or(-1),
                 configs: config
@@ -108,12 +108,19 @@ pub async fn run(command: Command) -> Result<(), CliError> {
                     .collect(),
                 ..Default::default()
             };
-            create(&client, creatable, if_not_exists, dry_run).await
+            let mut session = client.session();
+            for name in topics {
+                let topic = CreatableTopic { name, ..creatable.clone() };
+                create(&mut session, &client, topic, if_not_exists, dry_run).await?;
+            }
+            Ok(())
         }
         Command::List { internal, client } => list_topics(&client, internal).await,
         Command::Describe { topics, client } => describe(&client, topics).await,
-        Command::Alter { topic, partitions, changes, client } => alter(&client, &topic, partitions, &changes).await,
+        Command::Alter { topics, partitions, changes, client } => alter(&client, &topics, partitions, &changes).await,
         Command::Delete { topics, if_exists, client } => delete(&client, &topics, if_exists).await,
+        Command::DeleteRecords(args) => delete_records::run(&args).await,
+        Command::ElectLeaders(args) => election::run(&args).await,
     }
 }
 
@@ -143,6 +150,27 @@ pub async fn metadata(
     Ok(topics)
 }
 
+/// The partitions `indexes` of each of `topics`, or all their partitions if none is named. All must exist.
+pub fn select_partitions(
+    topics: &[MetadataResponseTopic],
+    indexes: &[i32],
+) -> Result<BTreeSet<TopicPartition>, CliError> {
+    let mut selected = BTreeSet::new();
+    for topic in topics {
+        let name = topic.name.as_deref().unwrap_or_default();
+        let existing: Vec<i32> = topic.partitions.iter().map(|partition| partition.partition_index).collect();
+        if let Some(missing) = indexes.iter().find(|index| existing.binary_search(index).is_err()) {
+            let last = existing.len().saturating_sub(1);
+            return Err(CliError::NotFound(format!(
+                "topic {name} has no partition {missing}; its partitions are 0 to {last}"
+            )));
+        }
+        let wanted = if indexes.is_empty() { &existing } else { indexes };
+        selected.extend(wanted.iter().map(|index| TopicPartition::new(name, PartitionIndex(*index))));
+    }
+    Ok(selected)
+}
+
 #[derive(Serialize)]
 struct CreatedRow<'a> {
     topic: &'a str,
@@ -153,6 +181,7 @@ struct CreatedRow<'a> {
 }
 
 async fn create(
+    session: &mut Session,
     options: &ClientOptions,
     topic: CreatableTopic,
     if_not_exists: bool,
@@ -160,7 +189,7 @@ async fn create(
 ) -> Result<(), CliError> {
     let name = topic.name.clone();
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: options.timeout_ms(), validate_only: dry_run };
-    let response = options.session().call(Target::Controller, request).await?;
+    let response = session.call(Target::Controller, request).await?;
     let result =
         response.topics.first().ok_or_else(|| CliError::Failed(format!("the broker's response omits topic {name}")))?;
     let exists = match error_of(result.error_code) {
@@ -275,30 +304,6 @@ async fn describe(options: &ClientOptions, names: Vec<String>) -> Result<(), Cli
     Ok(())
 }
 
-/// Resolves a timestamp to an offset in each partition whose leader responds without an error.
-pub async fn offsets(
-    session: &mut Session,
-    topic: &str,
-    partitions: &[MetadataResponsePartition],
-    timestamp: i64,
-) -> Result<BTreeMap<i32, i64>, CliError> {
-    let mut leaders: BTreeMap<i32, Vec<ListOffsetsPartition>> = BTreeMap::new();
-    for partition in partitions.iter().filter(|partition| partition.leader_id >= 0) {
-        let asked =
-            ListOffsetsPartition { partition_index: partition.partition_index, timestamp, ..Default::default() };
-        leaders.entry(partition.leader_id).or_default().push(asked);
-    }
-    let mut found = BTreeMap::new();
-    for (leader, partitions) in leaders {
-        let topics = vec![ListOffsetsTopic { name: topic.to_owned(), partitions }];
-        let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
-        let response = session.call(Target::Broker(BrokerId(leader)), request).await?;
-        let rows = response.topics.iter().flat_map(|topic| &topic.partitions);
-        found.extend(rows.filter(|row| row.error_code == 0).map(|row| (row.partition_index, row.offset)));
-    }
-    Ok(found)
-}
-
 fn print_topic(row: &TopicRow) -> Result<(), CliError> {
     let internal = if row.internal { ", internal" } else { "" };
     print_line(&format!(
@@ -341,7 +346,7 @@ struct AlteredRow<'a> {
 
 async fn alter(
     options: &ClientOptions,
-    topic: &str,
+    topics: &[String],
     partitions: Option<i32>,
     changes: &Changes,
 ) -> Result<(), CliError> {
@@ -349,17 +354,19 @@ async fn alter(
         return Err(usage("nothing to change: give --partitions, --config or --delete-config"));
     }
     let mut session = options.session();
-    // Configuration first: it is more likely to be rejected, and added partitions cannot be removed.
-    if !changes.is_empty() {
-        changes.apply(&mut session, Resource::Topic(topic)).await?;
-    }
-    if let Some(count) = partitions {
-        add_partitions(&mut session, options, topic, count).await?;
-    }
-    if options.json {
-        json::print(&AlteredRow { topic, partitions, changes: changes.row() })?;
-    } else {
-        print_line(&format!("Changed topic {topic}"))?;
+    for topic in topics {
+        // Configuration first: it is more likely to be rejected, and added partitions cannot be removed.
+        if !changes.is_empty() {
+            changes.apply(&mut session, Resource::Topic(topic)).await?;
+        }
+        if let Some(count) = partitions {
+            add_partitions(&mut session, options, topic, count).await?;
+        }
+        if options.json {
+            json::print(&AlteredRow { topic, partitions, changes: changes.row() })?;
+        } else {
+            print_line(&format!("Changed topic {topic}"))?;
+        }
     }
     Ok(())
 }

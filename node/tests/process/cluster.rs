@@ -1,5 +1,7 @@
 //! `highwater cluster`: a whole cluster of real processes in one directory.
 
+mod operations;
+
 use std::fs;
 use std::io::Write as _;
 use std::net::TcpListener;
@@ -78,7 +80,7 @@ impl Fixture {
 
 impl Drop for Fixture {
     fn drop(&mut self) {
-        for broker in 1..=3 {
+        for broker in 1..=4 {
             let running = self.pid(broker).filter(|pid| test_kill_process(*pid).is_ok());
             running.map(|pid| kill_process(pid, Signal::KILL));
         }

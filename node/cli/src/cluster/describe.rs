@@ -1,9 +1,9 @@
 //! `cluster describe`.
 
-use highwater_client_machine::Target;
-use highwater_wire::describe_cluster::{DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse};
+use highwater_wire::describe_cluster::{DescribeClusterBroker, DescribeClusterResponse};
 use serde::Serialize;
 
+use crate::admin::describe_cluster;
 use crate::error::{CliError, error_of};
 use crate::json;
 use crate::options::ClientOptions;
@@ -13,7 +13,9 @@ use crate::table::{Table, print_line};
 struct ClusterRow<'a> {
     cluster_id: &'a str,
     controller: Option<i32>,
+    /// The brokers that are serving.
     brokers: Vec<BrokerRow<'a>>,
+    down_brokers: Vec<BrokerRow<'a>>,
 }
 
 #[derive(Serialize)]
@@ -34,7 +36,7 @@ impl<'a> BrokerRow<'a> {
 
 /// Describes the cluster and prints the result.
 pub async fn run(options: &ClientOptions) -> Result<(), CliError> {
-    let response = options.session().call(Target::Any, DescribeClusterRequest::default()).await?;
+    let response = describe_cluster(&mut options.session()).await?;
     if let Some(code) = error_of(response.error_code) {
         return Err(CliError::rejected("describe the cluster", code, response.error_message.as_deref()));
     }
@@ -42,10 +44,12 @@ pub async fn run(options: &ClientOptions) -> Result<(), CliError> {
 }
 
 fn print_json(response: &DescribeClusterResponse) -> Result<(), CliError> {
+    let (down_brokers, brokers) = response.brokers.iter().map(BrokerRow::of).partition(|broker| broker.fenced);
     json::print(&ClusterRow {
         cluster_id: &response.cluster_id,
         controller: (response.controller_id >= 0).then_some(response.controller_id),
-        brokers: response.brokers.iter().map(BrokerRow::of).collect(),
+        brokers,
+        down_brokers,
     })?;
     Ok(())
 }
@@ -55,7 +59,7 @@ fn print_text(response: &DescribeClusterResponse) -> Result<(), CliError> {
     let mut table = Table::new(&["BROKER", "ADDRESS", "RACK", "ROLE"]);
     for broker in &response.brokers {
         let role = match (broker.broker_id == response.controller_id, broker.is_fenced) {
-            (_, true) => "fenced",
+            (_, true) => "down",
             (true, false) => "controller",
             (false, false) => "",
         };

@@ -1,9 +1,11 @@
-//! `cluster describe|invite`, and `cluster start|status|stop` for local development clusters.
+//! `cluster describe|health|rebalance|invite`, and `cluster start|status|stop` for local development clusters.
 
 mod describe;
+mod health;
 mod invite;
 mod local;
 mod process;
+mod rebalance;
 mod start;
 mod status;
 mod stop;
@@ -15,14 +17,21 @@ use clap::Subcommand;
 use super::error::CliError;
 use super::options::ClientOptions;
 
-/// Describe a cluster, invite a node, or run a local cluster.
+/// Describe, check and rebalance a cluster, invite a node, or run a local cluster.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show the cluster id, the controller and the brokers.
+    /// Show the cluster id, the controller and the brokers, including those that are down.
     Describe {
         #[command(flatten)]
         client: ClientOptions,
     },
+    /// Check brokers, partitions, the quorum and disks. Exits 0 if the cluster is healthy, else 1.
+    Health(health::Args),
+    /// Even out the brokers' replicas and leaders, by size and rack: a new broker gets its share.
+    ///
+    /// Waits for reassignments in progress, prints a plan, and carries it out in throttled batches. After an
+    /// interruption the current batch continues, throttled. Run the command again to finish and remove the throttle.
+    Rebalance(rebalance::Args),
     /// Print a single-use token that adds a node to a secure cluster: `highwater serve --join TOKEN`.
     Invite(invite::Args),
     /// Run a local cluster for development.
@@ -61,6 +70,8 @@ pub struct Location {
 pub async fn run(command: Command) -> Result<(), CliError> {
     match command {
         Command::Describe { client } => describe::run(&client).await,
+        Command::Health(args) => health::run(&args).await,
+        Command::Rebalance(args) => rebalance::run(&args).await,
         Command::Invite(args) => invite::run(&args).await,
         Command::Start(args) => start::run(args).await,
         Command::Status { location, json } => status::run(&location, json).await,

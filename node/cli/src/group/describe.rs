@@ -13,10 +13,10 @@ use super::{committed, find_coordinator, partitions_of, rejected};
 use crate::configs::{self, Configured, Resource, configured};
 use crate::error::{CliError, error_of};
 use crate::json;
+use crate::offsets::{LATEST, offsets};
 use crate::options::ClientOptions;
 use crate::table::{Table, counted, print_line};
 use crate::timestamp::format_timestamp;
-use crate::topic::{LATEST, offsets};
 
 /// The protocol type of groups of consumers, whose assignments can be read.
 const CONSUMER_PROTOCOL: &str = "consumer";

@@ -11,9 +11,9 @@ use serde::Serialize;
 use super::{committed, find_coordinator, partitions_of, rejected};
 use crate::error::{CliError, error_of};
 use crate::json;
+use crate::offsets::{EARLIEST, LATEST, offsets};
 use crate::options::ClientOptions;
 use crate::table::{Table, print_line};
-use crate::topic::{EARLIEST, LATEST, offsets};
 
 /// A topic, or some of its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]

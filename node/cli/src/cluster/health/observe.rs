@@ -1,0 +1,124 @@
+//! Collects the facts that a health report is based on.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use highwater_client::SessionError;
+use highwater_client_machine::{CallError, Target, TopicPartition};
+use highwater_metadata::METADATA_TOPIC;
+use highwater_wire::ErrorCode;
+use highwater_wire::describe_quorum::{
+    DescribeQuorumRequest, PartitionData, PartitionRequest, ReplicaState, TopicRequest,
+};
+
+use crate::admin::{Admin, Broker, Partition, Reassignment, Storage, topics_of};
+use crate::error::{CliError, check, error_of};
+
+/// A voter that the active controller has not seen caught up for this long is out of sync.
+const VOTER_LAG_MAX_MS: i64 = 5000;
+
+const MIN_ISR_KEY: &str = "min.insync.replicas";
+
+/// The state of a cluster at about one moment.
+#[derive(Debug, Default)]
+pub struct Observation {
+    pub cluster_id: String,
+    pub brokers: Vec<Broker>,
+    /// For each broker that is not fenced, its storage or why it did not respond.
+    pub storage: BTreeMap<i32, Result<Storage, String>>,
+    /// `None` if no active controller responded.
+    pub quorum: Option<Quorum>,
+    pub partitions: BTreeMap<TopicPartition, Partition>,
+    pub reassignments: BTreeMap<TopicPartition, Reassignment>,
+    /// `min.insync.replicas` by topic.
+    pub min_isr: BTreeMap<String, usize>,
+}
+
+/// The controller quorum, as its leader sees it.
+#[derive(Debug, Default)]
+pub struct Quorum {
+    pub leader: i32,
+    pub voters: Vec<i32>,
+    /// The voters that are silent or behind.
+    pub lagging: Vec<i32>,
+    pub learners: Vec<i32>,
+}
+
+impl Observation {
+    pub async fn read(admin: &mut Admin) -> Result<Self, CliError> {
+        let (cluster_id, brokers) = admin.cluster().await?;
+        let quorum = Quorum::read(admin).await?;
+        let storage = admin.storage(&brokers, None).await?;
+        // Listed before and after, so that a reassignment which starts or ends meanwhile is not taken for a lost replica.
+        let mut reassignments = if quorum.is_some() { admin.reassignments().await? } else { Vec::new() };
+        let partitions = admin.partitions(None).await?;
+        if quorum.is_some() {
+            reassignments.extend(admin.reassignments().await?);
+        }
+        let reassignments = reassignments.into_iter().map(|it| (it.partition.clone(), it)).collect();
+        let configs = admin.topic_configs(&topics_of(partitions.keys()), &[MIN_ISR_KEY]).await?;
+        let min_isr = configs.into_iter().filter_map(|(topic, rows)| {
+            Some((topic, rows.into_iter().find(|row| row.name == MIN_ISR_KEY)?.value?.parse().ok()?))
+        });
+        Ok(Self { cluster_id, brokers, storage, quorum, partitions, reassignments, min_isr: min_isr.collect() })
+    }
+
+    /// Whether it is certain that no broker or controller has this id.
+    pub fn lacks_node(&self, node: i32) -> bool {
+        let lacks = |quorum: &Quorum| !quorum.voters.contains(&node) && !quorum.learners.contains(&node);
+        self.brokers.iter().all(|broker| broker.id != node) && self.quorum.as_ref().is_some_and(lacks)
+    }
+
+    /// Whether a broker is unfenced and has responded. The metadata alone would miss one that has only just failed, and
+    /// without an active controller nobody is fenced at all.
+    pub fn is_up(&self, broker: i32) -> bool {
+        matches!(self.storage.get(&broker), Some(Ok(_)))
+    }
+
+    /// The voters that can acknowledge a metadata change now.
+    pub fn voters_in_sync(&self, quorum: &Quorum) -> Vec<i32> {
+        let has_failed = |node: i32| !self.is_up(node) && self.brokers.iter().any(|broker| broker.id == node);
+        let is_in_sync = |node: &i32| *node == quorum.leader || !quorum.lagging.contains(node) && !has_failed(*node);
+        quorum.voters.iter().copied().filter(is_in_sync).collect()
+    }
+
+    /// The number of topics that brokers store but the metadata omits, for lack of permission.
+    pub fn hidden_topics(&self) -> usize {
+        let stored = self.storage.values().flatten().flat_map(|storage| storage.replicas.keys());
+        let hidden = stored.map(|partition| &partition.topic).filter(|topic| !self.min_isr.contains_key(*topic));
+        hidden.collect::<BTreeSet<_>>().len()
+    }
+}
+
+impl Quorum {
+    async fn read(admin: &mut Admin) -> Result<Option<Self>, CliError> {
+        let partitions = vec![PartitionRequest { partition_index: 0 }];
+        let topics = vec![TopicRequest { topic_name: METADATA_TOPIC.to_owned(), partitions }];
+        let response =
+            match admin.call(Target::Any, DescribeQuorumRequest { topics }, |response| response.error_code).await {
+                Err(SessionError::Call(CallError::NotSent(_) | CallError::Unanswered(_))) => return Ok(None),
+                outcome => outcome?,
+            };
+        if error_of(response.error_code) == Some(ErrorCode::ClusterAuthorizationFailed) {
+            check("describe the quorum", response.error_code, &response.error_message)?;
+        }
+        let mut described = response.topics.iter().flat_map(|topic| &topic.partitions);
+        Ok(described.find(|quorum| quorum.error_code == 0 && quorum.leader_id >= 0).map(Self::of))
+    }
+
+    fn of(quorum: &PartitionData) -> Self {
+        // The leader's own timestamp is the current time on the clock that all these timestamps come from.
+        let now = quorum.current_voters.iter().map(|voter| voter.last_caught_up_timestamp).max().unwrap_or(0);
+        let is_recent = |timestamp: i64| timestamp >= 0 && now.saturating_sub(timestamp) <= VOTER_LAG_MAX_MS;
+        let is_in_sync = |voter: &ReplicaState| {
+            is_recent(voter.last_caught_up_timestamp)
+                || is_recent(voter.last_fetch_timestamp) && voter.log_end_offset >= quorum.high_watermark
+        };
+        let voters = || quorum.current_voters.iter();
+        Self {
+            leader: quorum.leader_id,
+            voters: voters().map(|voter| voter.replica_id).collect(),
+            lagging: voters().filter(|voter| !is_in_sync(voter)).map(|voter| voter.replica_id).collect(),
+            learners: quorum.observers.iter().map(|learner| learner.replica_id).collect(),
+        }
+    }
+}
