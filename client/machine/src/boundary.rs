@@ -243,7 +243,7 @@ pub enum Completion {
         address: Address,
         /// The error message.
         reason: String,
-        /// Whether the broker was reached and authentication failed.
+        /// Whether the broker was reached in vain: authentication failed, or the client id is too long.
         is_kept_out: bool,
     },
 }

@@ -54,6 +54,8 @@ pub(crate) enum ConnectionError {
     Refused(ErrorCode),
     #[error("cannot authenticate: {0}")]
     Login(#[from] AuthenticationFailure),
+    #[error("no request can be sent with this client.id: {0}")]
+    ClientId(EncodeError),
 }
 
 /// The broker and this client have no common version of a request.
@@ -152,11 +154,13 @@ impl<P> Connection<P> {
         Some(ConnectionError::RequestTimedOut(late.api, self.config.request_timeout))
     }
 
-    pub fn on_connected(&mut self, now: Instant, out: &mut Outbox) {
-        if matches!(self.state, State::Connecting { .. }) {
-            self.state = State::Negotiating;
-            self.ask_versions(now, *ApiKey::ApiVersions.versions().end(), out);
+    /// Starts the version negotiation.
+    pub(crate) fn negotiate(&mut self, now: Instant, out: &mut Outbox) -> Result<(), ConnectionError> {
+        if !matches!(self.state, State::Connecting { .. }) {
+            return Ok(());
         }
+        self.state = State::Negotiating;
+        self.ask_versions(now, *ApiKey::ApiVersions.versions().end(), out)
     }
 
     /// Restarts the request timeout, because a large frame may take longer than that to transfer.
@@ -263,13 +267,15 @@ impl<P> Connection<P> {
         self.in_flight.push_back(InFlight { correlation_id, api, version, deadline, purpose });
     }
 
-    fn ask_versions(&mut self, now: Instant, version: i16, out: &mut Outbox) {
+    fn ask_versions(&mut self, now: Instant, version: i16, out: &mut Outbox) -> Result<(), ConnectionError> {
         let request = ApiVersionsRequest {
             client_software_name: "highwater".to_owned(),
             client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
         };
-        self.transmit(&request.into(), version, out).expect("every version can carry this request");
+        // Every version can carry the body, and this is the first request with the header.
+        self.transmit(&request.into(), version, out).map_err(ConnectionError::ClientId)?;
         self.expect_answer(now, ApiKey::ApiVersions, version, None);
+        Ok(())
     }
 
     fn on_versions(&mut self, now: Instant, answer: &Answer, out: &mut Outbox) -> Result<(), ConnectionError> {
@@ -281,8 +287,7 @@ impl<P> Connection<P> {
         if refused && answer.version() > 0 {
             let served = response.api_keys.iter().find(|api| api.api_key == ApiKey::ApiVersions as i16);
             let highest = served.map_or(0, |api| api.max_version).clamp(0, answer.version() - 1);
-            self.ask_versions(now, highest, out);
-            return Ok(());
+            return self.ask_versions(now, highest, out);
         }
         if let Some(code) = error_of(response.error_code) {
             return Err(ConnectionError::Refused(code));

@@ -223,8 +223,9 @@ impl<P> Network<P> {
 
     /// Handles [`Input::Connected`](crate::Input::Connected).
     pub fn on_connected(&mut self, now: Instant, id: ConnectionId, out: &mut Outbox) {
-        if let Some(connection) = self.connection_mut(id) {
-            connection.on_connected(now, out);
+        if let Some(Err(error)) = self.connection_mut(id).map(|connection| connection.negotiate(now, out)) {
+            // No request is in flight yet, so none is lost.
+            self.give_up(now, id, &error, out);
         }
     }
 
@@ -353,8 +354,10 @@ impl<P> Network<P> {
     fn give_up(&mut self, now: Instant, id: ConnectionId, error: &ConnectionError, out: &mut Outbox) -> Arrival<P> {
         out.effects.push(Effect::Close { connection: id });
         let lost = self.drop_connection(now, id, &error.to_string(), out);
-        if let (ConnectionError::Login(_), Some(Completion::Unreachable { is_kept_out, .. })) =
-            (error, out.completions.last_mut())
+        if let (
+            ConnectionError::Login(_) | ConnectionError::ClientId(_),
+            Some(Completion::Unreachable { is_kept_out, .. }),
+        ) = (error, out.completions.last_mut())
         {
             *is_kept_out = true;
         }

@@ -56,7 +56,7 @@ pub enum MemberError {
     /// The client left, but its last commit failed, so other members will process those records again.
     #[error("the group rebalanced before the last offsets were committed; other members will read those records again")]
     NotCommitted,
-    /// The coordinator or another member sent an invalid message.
+    /// A request cannot be encoded, or the coordinator or another member sent an invalid message.
     #[error("{0}")]
     Senseless(String),
 }
@@ -236,12 +236,14 @@ impl Member {
         let Some(coordinator) = membership.coordinator else {
             if let Some(connection) = network.any_ready(now, out) {
                 let request = requests::find_coordinator(&membership.group);
-                let sent = connection
-                    .version_for(request.key())
-                    .is_ok_and(|version| connection.send(now, &request, version, Purpose::Member, out).is_ok());
-                match sent {
-                    true => membership.asked = Some(Asked::Coordinator),
-                    false => self.fail(now, "the broker does not support FindCoordinator"),
+                let version = connection.version_for(request.key()).map_err(|error| error.to_string());
+                let send = |version| connection.send(now, &request, version, Purpose::Member, out);
+                match version.map(send).and_then(|sent| sent.map_err(|error| error.to_string())) {
+                    Ok(()) => membership.asked = Some(Asked::Coordinator),
+                    Err(reason) => {
+                        membership.stop_reading(consumer);
+                        self.end(Err(MemberError::Senseless(reason)), out);
+                    }
                 }
             }
             return;

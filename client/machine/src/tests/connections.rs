@@ -84,3 +84,20 @@ fn what_a_closed_connection_still_says_is_ignored() {
     assert_eq!(script.frame(0, Bytes::from_static(&[0, 0, 0, 1])), [""; 0]);
     assert_eq!(script.disconnected(0), [""; 0]);
 }
+
+#[test]
+fn a_client_id_that_fits_no_request_is_reported() {
+    let mut script = Script::new(&ClientConfig { client_id: "x".repeat(40_000), ..config() });
+    script.assign(0, Position::Earliest);
+    let lines = script.connected(0);
+    assert!(lines[0] == "close 0" && lines[1].contains("no request can be sent with this client.id"), "{lines:?}");
+}
+
+#[test]
+fn a_transactional_id_that_fits_no_request_fails_the_first_step() {
+    let mut config = config();
+    let (id, timeout) = ("x".repeat(40_000), Duration::from_secs(60));
+    config.producer.transactional = Some(TransactionalConfig { id, timeout, bumps_epochs: true });
+    let lines = Script::with_topic(&config, 1).step(Input::Command(Command::Transact(TransactionStep::Start)));
+    assert!(matches!(&lines[..], [failed] if failed.contains("cannot encode FindCoordinator")), "{lines:?}");
+}

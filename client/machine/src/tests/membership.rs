@@ -208,3 +208,16 @@ fn leaving_after_a_rebalance_reports_the_lost_commit() {
     let lines = script.answer(0, committed(Some(ErrorCode::IllegalGeneration)));
     assert!(lines.len() == 1 && lines[0].contains("other members will read those records again"), "{lines:?}");
 }
+
+#[test]
+fn a_name_that_fits_no_request_ends_the_membership_at_once() {
+    let long = "x".repeat(40_000);
+    let from = Position::Earliest;
+    let mut script = Script::with_topic(&config(), 1);
+    let lines = script.step(Input::Command(Command::Join { group: long.clone(), topics: vec!["t".into()], from }));
+    assert!(matches!(&lines[..], [left] if left.starts_with("left cannot encode FindCoordinator")), "{lines:?}");
+
+    script.step(Input::Command(Command::Join { group: "g".into(), topics: vec![long], from }));
+    let lines = script.answer(0, coordinator(Ok(1)));
+    assert!(matches!(&lines[..], [left] if left.starts_with("left cannot encode")), "{lines:?}");
+}
