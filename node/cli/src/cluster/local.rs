@@ -88,12 +88,16 @@ impl LocalCluster {
     /// # Errors
     /// No port is free.
     pub fn add_broker(&mut self, port: u16) -> Result<(), CliError> {
-        let mut taken: Vec<u16> =
-            self.plan.brokers.iter().flat_map(|ports| [ports.port, ports.internal_port]).collect();
+        let mut taken = self.listener_ports();
         let port = if port == 0 { free_port(&taken)? } else { port };
         taken.push(port);
         self.plan.brokers.push(Ports { port, internal_port: free_port(&taken)? });
         Ok(())
+    }
+
+    /// The ports of all client and inter-node listeners.
+    pub fn listener_ports(&self) -> Vec<u16> {
+        self.plan.brokers.iter().flat_map(|ports| [ports.port, ports.internal_port]).collect()
     }
 
     /// Writes `cluster.json`.
@@ -214,7 +218,11 @@ fn absolute(dir: &Path) -> Result<PathBuf, CliError> {
     dir.canonicalize().map_err(|error| CliError::Failed(format!("cannot resolve {}: {error}", dir.display())))
 }
 
-fn free_port(taken: &[u16]) -> Result<u16, CliError> {
+/// A random port that is free and not among `taken`.
+///
+/// # Errors
+/// None is found.
+pub fn free_port(taken: &[u16]) -> Result<u16, CliError> {
     for _ in 0..FREE_PORT_ATTEMPTS_MAX {
         let drawn = u16::from_ne_bytes(random()?);
         let port = FREE_PORTS.start + drawn % (FREE_PORTS.end - FREE_PORTS.start);
@@ -265,7 +273,7 @@ mod tests {
     #[test]
     fn no_two_listeners_share_a_port() {
         let (_dir, cluster) = cluster(5);
-        let mut ports: Vec<u16> = cluster.plan.brokers.iter().flat_map(|p| [p.port, p.internal_port]).collect();
+        let mut ports: Vec<u16> = cluster.listener_ports();
         ports.sort_unstable();
         ports.dedup();
         assert_eq!(ports.len(), 10);

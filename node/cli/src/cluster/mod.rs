@@ -4,6 +4,7 @@ mod describe;
 mod health;
 mod invite;
 mod local;
+mod metrics;
 mod process;
 mod rebalance;
 mod start;
@@ -37,8 +38,8 @@ pub enum Command {
     /// Run a local cluster for development.
     ///
     /// Broker N listens on the N-th port counting from --port, and keeps its files in DIR/N: its process id in `pid`,
-    /// its log in `broker.log` and its data in `data`. If the cluster already exists, this starts the brokers that are
-    /// down.
+    /// its log in `broker.log`, the address of its metrics in `metrics` and its data in `data`. If the cluster already
+    /// exists, this starts the brokers that are down.
     Start(start::Args),
     /// Show the state of each broker of a local cluster. Exits 0 if all are serving, else 1.
     Status {

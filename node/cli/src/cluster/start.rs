@@ -10,13 +10,14 @@ use tokio::time::{Instant, sleep};
 use super::Location;
 use super::local::LocalCluster;
 use super::status::{self, State};
-use super::{process, stop};
+use super::{metrics, process, stop};
 use crate::error::CliError;
 use crate::options::usage;
 use crate::table::print_line;
 
 const NODES: usize = 3;
-const PORT: u16 = 9092;
+/// The default port of broker 1.
+pub const PORT: u16 = 9092;
 /// The number of voters that tolerates the loss of any one broker; the default.
 const VOTERS: usize = 3;
 const VOTER_KEYS: [&str; 2] = ["controller.quorum.voter.count=", "process.roles="];
@@ -52,7 +53,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     let cluster = plan(&args)?;
     let wanted = cluster.select(&args.only)?;
     let deadline = Instant::now() + Duration::from_secs(args.timeout);
-    let mut started = Started { deadline, children: Vec::new() };
+    let mut started = Started { deadline, any_port: args.port == Some(0), children: Vec::new() };
     if args.detach {
         return started.bring_up(&cluster, &wanted, &args.set).await;
     }
@@ -122,6 +123,8 @@ fn bootstraps(cluster: &LocalCluster, broker: usize) -> bool {
 /// The brokers that this process has started.
 struct Started {
     deadline: Instant,
+    /// Whether the operator has asked for any free ports.
+    any_port: bool,
     children: Vec<(usize, Child)>,
 }
 
@@ -157,7 +160,8 @@ impl Started {
         set: &[String],
     ) -> Result<(), CliError> {
         let mut flags = cluster.flags(broker, bootstraps);
-        flags.extend(set.iter().flat_map(|setting| ["--set".to_owned(), setting.clone()]));
+        let listener = metrics::assign(cluster, broker, set, self.any_port)?;
+        flags.extend(listener.iter().chain(set).flat_map(|setting| ["--set".to_owned(), setting.clone()]));
         let child = process::spawn(&cluster.broker_dir(broker), &cluster.data_dir(broker), &flags);
         let child = child.map_err(|error| CliError::Failed(format!("cannot start broker {broker}: {error}")))?;
         self.children.push((broker, child));

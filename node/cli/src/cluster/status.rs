@@ -1,5 +1,6 @@
 //! `cluster status`: the state of each broker of a local cluster.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use highwater_client::Session;
@@ -8,8 +9,8 @@ use highwater_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterRe
 use rustix::process::Pid;
 use serde::Serialize;
 
-use super::Location;
 use super::local::LocalCluster;
+use super::{Location, metrics};
 use crate::error::CliError;
 use crate::json;
 use crate::quorum;
@@ -117,6 +118,7 @@ struct BrokerRow {
     pid: Option<i32>,
     state: State,
     controller: bool,
+    metrics: Option<SocketAddr>,
 }
 
 fn print_json(
@@ -132,6 +134,7 @@ fn print_json(
             pid: broker_status.pid.map(|pid| pid.as_raw_nonzero().get()),
             state: broker_status.state,
             controller: controller == Some(id_of(broker_status.broker)),
+            metrics: metrics::address(cluster, broker_status.broker),
         })?;
     }
     Ok(())
@@ -143,7 +146,7 @@ fn print_text(
     controller: Option<i32>,
 ) -> Result<(), CliError> {
     print_line(&format!("Cluster {} in {}", cluster.id(), cluster.dir().display()))?;
-    let mut table = Table::new(&["BROKER", "PID", "ADDRESS", "STATE", "ROLE"]);
+    let mut table = Table::new(&["BROKER", "PID", "ADDRESS", "STATE", "ROLE", "METRICS"]);
     for broker_status in broker_statuses {
         let state = match broker_status.state {
             State::Down => "down",
@@ -158,6 +161,9 @@ fn print_text(
             cluster.address(broker_status.broker).to_string(),
             state.to_owned(),
             role.to_owned(),
+            metrics::address(cluster, broker_status.broker)
+                .map(|it| format!("http://{it}/metrics"))
+                .unwrap_or_default(),
         ]);
     }
     table.print("")?;
