@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use highwater_client::Session;
-use highwater_client_machine::Target;
+use highwater_client::{Session, SessionError};
+use highwater_client_machine::{CallError, Target};
 use highwater_metadata::METADATA_TOPIC;
 use highwater_wire::add_raft_voter::{self, AddRaftVoterRequest};
 use highwater_wire::describe_quorum::{
@@ -27,6 +27,13 @@ const ATTEMPTS_MAX: u32 = 50;
 
 /// The pause between two attempts.
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(100);
+
+/// How long a command that works without the active controller waits for it. Readiness probes often allow one second.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// What to say when [`controller_responds`] is false.
+pub(crate) const SILENT_CONTROLLER: &str =
+    "the active controller does not respond, so more brokers may be down (see `highwater cluster health`)";
 
 /// The subcommands of `quorum` for a running cluster.
 #[derive(Debug, Subcommand)]
@@ -165,12 +172,29 @@ pub(crate) async fn voter_count(session: &mut Session) -> Result<usize, CliError
     Ok(rows(&describe(session).await?).iter().filter(|row| row.role != Role::Learner).count())
 }
 
-async fn describe(session: &mut Session) -> Result<DescribeQuorumResponse, CliError> {
+/// Whether the active controller responds promptly. Without one, no broker is fenced and the dead ones look alive.
+pub(crate) async fn controller_responds(session: &mut Session) -> bool {
+    match tokio::time::timeout(PROBE_TIMEOUT, session.call(Target::Any, describe_request())).await {
+        Ok(Ok(response)) => {
+            !matches!(error_of(response.error_code), Some(ErrorCode::NotController | ErrorCode::RequestTimedOut))
+        }
+        // A broker without this API gives no reason for doubt.
+        Ok(Err(error)) => matches!(error, SessionError::Call(CallError::Unsupported(_))),
+        Err(_) => false,
+    }
+}
+
+/// The request that describes the metadata quorum.
+pub(crate) fn describe_request() -> DescribeQuorumRequest {
     let topic = TopicRequest {
         topic_name: METADATA_TOPIC.to_owned(),
         partitions: vec![PartitionRequest { partition_index: 0 }],
     };
-    let described = session.call(Target::Any, DescribeQuorumRequest { topics: vec![topic] }).await?;
+    DescribeQuorumRequest { topics: vec![topic] }
+}
+
+async fn describe(session: &mut Session) -> Result<DescribeQuorumResponse, CliError> {
+    let described = session.call(Target::Any, describe_request()).await?;
     check("describe the quorum", described.error_code, described.error_message.as_deref())?;
     Ok(described)
 }

@@ -14,6 +14,7 @@ use crate::admin::describe_cluster;
 use crate::block_on;
 use crate::options::parse_address;
 use crate::properties::PropertiesOption;
+use crate::quorum::{SILENT_CONTROLLER, controller_responds};
 
 /// The flags of `status`.
 #[derive(Clone, Debug, clap::Args)]
@@ -59,6 +60,7 @@ struct Ready {
     metadata: MetadataResponse,
     /// The fenced brokers. They do not make this broker any less ready.
     down: Vec<DescribeClusterBroker>,
+    controller_responds: bool,
 }
 
 /// Checks whether a broker is ready and prints one line about it.
@@ -77,7 +79,7 @@ pub fn run(args: &StatusArgs) -> Exit {
     exit
 }
 
-fn as_text(Ready { metadata: response, down }: &Ready) -> String {
+fn as_text(Ready { metadata: response, down, controller_responds }: &Ready) -> String {
     let brokers: Vec<String> = response
         .brokers
         .iter()
@@ -91,10 +93,11 @@ fn as_text(Ready { metadata: response, down }: &Ready) -> String {
         [broker] => format!("; broker {broker} is down (see `highwater cluster health`)"),
         brokers => format!("; brokers {} are down (see `highwater cluster health`)", brokers.join(", ")),
     };
-    format!("cluster {cluster}, controller {}, brokers {}{down}", response.controller_id, brokers.join(", "))
+    let doubt = if *controller_responds { String::new() } else { format!("; {SILENT_CONTROLLER}") };
+    format!("cluster {cluster}, controller {}, brokers {}{down}{doubt}", response.controller_id, brokers.join(", "))
 }
 
-fn as_json(bootstrap: &str, Ready { metadata: response, down }: &Ready) -> Value {
+fn as_json(bootstrap: &str, Ready { metadata: response, down, controller_responds }: &Ready) -> Value {
     let brokers = response.brokers.iter();
     let brokers: Vec<Value> = brokers
         .map(|broker| json!({ "id": broker.node_id, "host": broker.host, "port": broker.port, "rack": broker.rack }))
@@ -110,6 +113,7 @@ fn as_json(bootstrap: &str, Ready { metadata: response, down }: &Ready) -> Value
         "controller_id": response.controller_id,
         "brokers": brokers,
         "down_brokers": down,
+        "controller_responds": controller_responds,
     })
 }
 
@@ -127,10 +131,10 @@ async fn ask(args: &StatusArgs, config: &ClientConfig) -> Result<Ready, NotReady
     if response.error_code != ErrorCode::None as i16 || response.brokers.is_empty() || response.controller_id < 0 {
         return Err(NotReady::Leaderless(bootstrap));
     }
-    // Readiness does not depend on this request, which older Kafka brokers do not support.
+    // Readiness does not depend on these requests, which older Kafka brokers do not support.
     let mut down = describe_cluster(&mut session).await.map(|cluster| cluster.brokers).unwrap_or_default();
     down.retain(|broker| broker.is_fenced);
-    Ok(Ready { metadata: response, down })
+    Ok(Ready { metadata: response, down, controller_responds: controller_responds(&mut session).await })
 }
 
 fn client_config(args: &StatusArgs) -> ClientConfig {

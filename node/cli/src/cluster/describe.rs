@@ -7,6 +7,7 @@ use crate::admin::describe_cluster;
 use crate::error::{CliError, error_of};
 use crate::json;
 use crate::options::ClientOptions;
+use crate::quorum::{SILENT_CONTROLLER, controller_responds};
 use crate::table::{Table, print_line};
 
 #[derive(Serialize)]
@@ -16,6 +17,7 @@ struct ClusterRow<'a> {
     /// The brokers that are serving.
     brokers: Vec<BrokerRow<'a>>,
     down_brokers: Vec<BrokerRow<'a>>,
+    controller_responds: bool,
 }
 
 #[derive(Serialize)]
@@ -36,20 +38,26 @@ impl<'a> BrokerRow<'a> {
 
 /// Describes the cluster and prints the result.
 pub async fn run(options: &ClientOptions) -> Result<(), CliError> {
-    let response = describe_cluster(&mut options.session()).await?;
+    let mut session = options.session();
+    let response = describe_cluster(&mut session).await?;
     if let Some(code) = error_of(response.error_code) {
         return Err(CliError::rejected("describe the cluster", code, response.error_message.as_deref()));
     }
-    if options.json { print_json(&response) } else { print_text(&response) }
+    let controller_responds = controller_responds(&mut session).await;
+    if !controller_responds {
+        eprintln!("highwater: {SILENT_CONTROLLER}");
+    }
+    if options.json { print_json(&response, controller_responds) } else { print_text(&response) }
 }
 
-fn print_json(response: &DescribeClusterResponse) -> Result<(), CliError> {
+fn print_json(response: &DescribeClusterResponse, controller_responds: bool) -> Result<(), CliError> {
     let (down_brokers, brokers) = response.brokers.iter().map(BrokerRow::of).partition(|broker| broker.fenced);
     json::print(&ClusterRow {
         cluster_id: &response.cluster_id,
         controller: (response.controller_id >= 0).then_some(response.controller_id),
         brokers,
         down_brokers,
+        controller_responds,
     })?;
     Ok(())
 }

@@ -4,14 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client::SessionError;
 use highwater_client_machine::{CallError, Target, TopicPartition};
-use highwater_metadata::METADATA_TOPIC;
 use highwater_wire::ErrorCode;
-use highwater_wire::describe_quorum::{
-    DescribeQuorumRequest, PartitionData, PartitionRequest, ReplicaState, TopicRequest,
-};
+use highwater_wire::describe_quorum::{PartitionData, ReplicaState};
 
 use crate::admin::{Admin, Broker, Partition, Reassignment, Storage, topics_of};
 use crate::error::{CliError, check, error_of};
+use crate::quorum::describe_request;
 
 /// A voter that the active controller has not seen caught up for this long is out of sync.
 const VOTER_LAG_MAX_MS: i64 = 5000;
@@ -46,15 +44,12 @@ pub struct Quorum {
 impl Observation {
     pub async fn read(admin: &mut Admin) -> Result<Self, CliError> {
         let (cluster_id, brokers) = admin.cluster().await?;
-        let quorum = Quorum::read(admin).await?;
+        let mut quorum = Quorum::read(admin).await?;
         let storage = admin.storage(&brokers, None).await?;
-        // Listed before and after, so that a reassignment which starts or ends meanwhile is not taken for a lost replica.
-        let mut reassignments = if quorum.is_some() { admin.reassignments().await? } else { Vec::new() };
+        // Listed before and after, so that one which starts or ends meanwhile is not taken for a lost replica.
+        let mut reassignments = list_reassignments(admin, &mut quorum).await;
         let partitions = admin.partitions(None).await?;
-        if quorum.is_some() {
-            reassignments.extend(admin.reassignments().await?);
-        }
-        let reassignments = reassignments.into_iter().map(|it| (it.partition.clone(), it)).collect();
+        reassignments.extend(list_reassignments(admin, &mut quorum).await);
         let configs = admin.topic_configs(&topics_of(partitions.keys()), &[MIN_ISR_KEY]).await?;
         let min_isr = configs.into_iter().filter_map(|(topic, rows)| {
             Some((topic, rows.into_iter().find(|row| row.name == MIN_ISR_KEY)?.value?.parse().ok()?))
@@ -89,15 +84,24 @@ impl Observation {
     }
 }
 
+/// The reassignments in progress. A controller that has just lost its majority still describes the quorum, but fails
+/// this request; `quorum` is then cleared.
+async fn list_reassignments(admin: &mut Admin, quorum: &mut Option<Quorum>) -> BTreeMap<TopicPartition, Reassignment> {
+    if quorum.is_some()
+        && let Ok(reassignments) = admin.reassignments().await
+    {
+        return reassignments.into_iter().map(|it| (it.partition.clone(), it)).collect();
+    }
+    *quorum = None;
+    BTreeMap::new()
+}
+
 impl Quorum {
     async fn read(admin: &mut Admin) -> Result<Option<Self>, CliError> {
-        let partitions = vec![PartitionRequest { partition_index: 0 }];
-        let topics = vec![TopicRequest { topic_name: METADATA_TOPIC.to_owned(), partitions }];
-        let response =
-            match admin.call(Target::Any, DescribeQuorumRequest { topics }, |response| response.error_code).await {
-                Err(SessionError::Call(CallError::NotSent(_) | CallError::Unanswered(_))) => return Ok(None),
-                outcome => outcome?,
-            };
+        let response = match admin.call(Target::Any, describe_request(), |response| response.error_code).await {
+            Err(SessionError::Call(CallError::NotSent(_) | CallError::Unanswered(_))) => return Ok(None),
+            outcome => outcome?,
+        };
         if error_of(response.error_code) == Some(ErrorCode::ClusterAuthorizationFailed) {
             check("describe the quorum", response.error_code, &response.error_message)?;
         }

@@ -12,8 +12,8 @@ use crate::table::{counted, list};
 /// Partitions that one sentence names. The JSON form lists all.
 const NAMED_PARTITIONS_MAX: usize = 5;
 
-const NO_CONTROLLER: &str = "no active controller responds, so the metadata may be out of date; start a majority of the \
-                             voters";
+const NO_CONTROLLER: &str =
+    "no active controller responds, so the metadata may be out of date; start a majority of the voters";
 
 /// The health of a cluster.
 #[derive(Debug, Serialize)]
