@@ -1,4 +1,4 @@
-//! `broker drain|forget`.
+//! `broker drain|forget`, and the dispatch of its other subcommands.
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use highwater_wire::metadata::MetadataRequest;
 use highwater_wire::{DrainBrokerRequest, RevokeNodeRequest, UnregisterBrokerRequest};
 use serde::Serialize;
 
+use super::broker_config;
 use super::error::{CliError, error_of};
 use super::json;
 use super::options::ClientOptions;
@@ -19,9 +20,11 @@ use super::table::print_line;
 /// Interval between two checks of a drain's progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Drain and unregister brokers.
+/// Configure, drain and unregister brokers.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    #[command(flatten)]
+    Config(broker_config::Command),
     /// Reassign all partitions away from a broker: leadership at once, replicas a few at a time.
     ///
     /// Prints progress until no replica is left. Interrupting the command does not stop or undo the drain. A replica
@@ -53,6 +56,7 @@ pub enum Command {
 /// Runs a subcommand.
 pub async fn run(command: Command) -> Result<(), CliError> {
     match command {
+        Command::Config(command) => broker_config::run(command).await,
         Command::Drain { broker, undo, no_wait, client } => drain(&client, broker, undo, no_wait).await,
         Command::Forget { broker, force: false, client } => forget(&client, broker).await,
         Command::Forget { broker, force: true, client } => revoke(&client, broker).await,

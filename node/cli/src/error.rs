@@ -7,6 +7,9 @@ use highwater_client_machine::{CallError, ConsumeError, MemberError, ProduceErro
 use highwater_environment::exit::Exit;
 use highwater_wire::ErrorCode;
 
+/// The longest word that a message repeats in full.
+const WORD_CHARS_MAX: usize = 1000;
+
 /// Why a subcommand fails.
 #[derive(Debug, thiserror::Error)]
 pub enum CliError {
@@ -39,6 +42,15 @@ impl CliError {
             Self::Damaged(_) => Exit::Damaged,
             Self::No | Self::Failed(_) | Self::Output(_) => Exit::Failed,
         }
+    }
+
+    /// The message, with overlong names abbreviated so that they do not bury the reason.
+    pub fn message(&self) -> String {
+        let abbreviate = |word: &str| match word.chars().nth(WORD_CHARS_MAX) {
+            Some(_) => word.chars().take(40).chain("...".chars()).collect(),
+            None => word.to_owned(),
+        };
+        self.to_string().split(' ').map(abbreviate).collect::<Vec<String>>().join(" ")
     }
 
     /// A broker's rejection of `what`, with the broker's message if it sent one.

@@ -12,6 +12,7 @@ mod acl;
 mod admin;
 pub mod balance;
 mod broker;
+mod broker_config;
 mod cluster;
 mod configs;
 mod consume;
@@ -19,6 +20,7 @@ mod coordinator;
 mod delete_records;
 mod election;
 pub mod error;
+mod feature;
 mod format;
 mod group;
 pub mod json;
@@ -84,12 +86,15 @@ pub enum Command {
     /// Describe, check and rebalance a cluster, invite a node, or run a local cluster.
     #[command(subcommand)]
     Cluster(cluster::Command),
-    /// Drain and unregister brokers.
+    /// Configure, drain and unregister brokers.
     #[command(subcommand)]
     Broker(broker::Command),
     /// Move replicas to other brokers, or change a replication factor.
     #[command(subcommand)]
     Reassignment(reassignment::Command),
+    /// List and set feature levels.
+    #[command(subcommand)]
+    Feature(feature::Command),
 }
 
 /// Runs one subcommand to its exit code.
@@ -108,6 +113,7 @@ pub fn run(command: Command) -> Exit {
         Command::Cluster(command) => wait_for(cluster::run(command)),
         Command::Broker(command) => wait_for(broker::run(command)),
         Command::Reassignment(command) => wait_for(reassignment::run(command)),
+        Command::Feature(command) => wait_for(feature::run(command)),
     };
     report(result)
 }
@@ -120,7 +126,7 @@ pub fn report(result: Result<(), CliError>) -> Exit {
         Err(CliError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Exit::Ok,
         Err(CliError::No) => Exit::Failed,
         Err(error) => {
-            eprintln!("highwater: {error}");
+            eprintln!("highwater: {}", error.message());
             error.exit()
         }
     }

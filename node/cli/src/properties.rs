@@ -79,6 +79,9 @@ impl ClientProperties {
                 return Err(format!("{key} {reason}"));
             }
         }
+        if properties.get("client.id").is_some_and(|id| i16::try_from(id.len()).is_err()) {
+            return Err(format!("client.id must not be longer than {} bytes", i16::MAX));
+        }
         let tls = TlsConfig::of_client(properties).map_err(|error| error.to_string())?;
         let connector = tls.as_ref().map(Connector::tls).transpose().map_err(|error| error.to_string())?;
         Ok(Self {
@@ -104,13 +107,14 @@ fn bootstrap_servers(properties: &Configs) -> Result<Vec<Address>, String> {
 }
 
 /// Rewrites a client's `--config FILE` as `--command-config FILE`. The parser allows a flag only one meaning, and
-/// `topic` and `group` have `--config KEY=VALUE`.
+/// `topic`, `group` and `broker alter` have `--config KEY=VALUE`.
 pub fn spell_out_config(mut args: Vec<OsString>) -> Vec<OsString> {
     let subcommand = args.get(1).and_then(|arg| arg.to_str()).unwrap_or("serve").to_owned();
     if subcommand == "serve" || subcommand.starts_with('-') {
         return args;
     }
-    let has_pairs = matches!(subcommand.as_str(), "topic" | "group");
+    let has_pairs = matches!(subcommand.as_str(), "topic" | "group")
+        || subcommand == "broker" && args.get(2).is_some_and(|arg| arg == "alter");
     let is_file = |value: &str| !has_pairs || !value.contains('=') && Path::new(value).exists();
     let end = args.iter().position(|arg| arg == "--").unwrap_or(args.len());
     for at in 2..end {
@@ -135,6 +139,7 @@ mod tests {
             assert_eq!(args[1..].join(" ".as_ref()), expected);
         };
         check("consume t --config c.properties", "consume t --command-config c.properties");
+        check("broker alter 1 --config a=b --config /", "broker alter 1 --config a=b --command-config /");
         check("status --config=a=b", "status --command-config=a=b");
         check("topic create t --config a=b --config /", "topic create t --config a=b --command-config /");
         for same in ["serve --config /", "--config /", "topic create t --config retention.ms", "produce -- --config /"]

@@ -190,6 +190,59 @@ fn reading_begins_where_it_is_told_and_ends_when_it_is_told() {
 }
 
 #[test]
+fn several_topics_are_read_from_before_their_end() {
+    let fixture = Fixture::new();
+    assert_eq!(fixture.json(&["topic", "create", "a", "b"]).len(), 2);
+    fixture.produce("1\n2\n3\n", &["a"]);
+    fixture.produce("4\n", &["b"]);
+    let read = |flags: &[&str]| {
+        let mut lines = fixture.lines(&[&["consume", "a", "b", "--exit-at-end"], flags].concat());
+        lines.sort();
+        lines.concat()
+    };
+    assert_eq!(read(&["--from", "-2"]), "234");
+    assert_eq!(read(&["--from-beginning", "--group", "g"]), "1234");
+    assert_fails(&fixture.run(&["consume", "a", "--from", "-2", "--group", "g"]), USAGE, "reset-offsets");
+}
+
+#[test]
+fn records_are_deleted_only_after_every_offset_was_checked() {
+    let fixture = Fixture::new();
+    fixture.lines(&["topic", "create", "t", "--partitions", "2"]);
+    fixture.produce("1\n2\n3\n", &["t", "--partition", "0"]);
+    let delete = |flags: &[&str]| fixture.run(&[&["topic", "delete-records", "t", "--before"], flags].concat());
+    let left = || fixture.lines(&["consume", "t", "--exit-at-end"]).concat();
+    assert_fails(&delete(&["1"]), USAGE, "--partition");
+    assert_fails(&delete(&["1", "--partition", "0,1"]), FAILED, "t-1 ends at offset 0");
+    assert_eq!((delete(&["latest", "--dry-run"]).code, delete(&["@0"]).code, left().as_str()), (OK, OK, "123"));
+    assert_eq!((delete(&["1", "--partition", "0"]).code, left().as_str()), (OK, "23"));
+    let file = r#"{"version": 1, "partitions": [{"topic": "t", "partition": 0, "offset": -1}]}"#;
+    assert_eq!(finish(fixture.command(&["topic", "delete-records", "--file", "-"]), file).code, OK);
+    assert_eq!(left(), "");
+}
+
+#[test]
+fn brokers_and_features_are_configured_without_a_restart() {
+    let fixture = Fixture::new();
+    let id = fixture.json(&["cluster", "describe"])[0]["controller"].to_string();
+    let retention = || {
+        let row = fixture.json(&["broker", "describe", "--key", "log.retention.bytes"]).remove(0);
+        format!("{} {}", row["source"].as_str().unwrap(), row["value"].as_str().unwrap())
+    };
+    fixture.lines(&["broker", "alter", "--all", "--config", "log.retention.bytes=5000000"]);
+    fixture.lines(&["broker", "alter", &id, "--config", "log.retention.bytes=7000000"]);
+    assert_eq!(retention(), "broker 7000000");
+    fixture.lines(&["broker", "alter", &id, "--delete-config", "log.retention.bytes"]);
+    assert_eq!(retention(), "cluster 5000000");
+    assert_fails(&fixture.run(&["broker", "alter", &id, "--config", "node.id=5"]), FAILED, "read at startup");
+    assert_fails(&fixture.run(&["broker", "describe", "77"]), NOT_FOUND, "there is no broker 77");
+
+    fixture.lines(&["feature", "set", "transaction.version", "1"]);
+    let features = fixture.json(&["feature", "list"]);
+    assert!(features.iter().any(|row| row["feature"] == "transaction.version" && row["level"] == 1), "{features:?}");
+}
+
+#[test]
 fn a_reader_goes_on_when_its_broker_was_killed_and_comes_back() {
     let data = tempfile::tempdir().unwrap();
     let fixture = Fixture { broker: Broker::start(data.path()), data };
@@ -279,6 +332,9 @@ fn the_members_of_a_group_share_a_topic_and_cannot_be_moved() {
 #[test]
 fn errors_say_what_happened_to_what_and_what_to_do() {
     let fixture = Fixture::new();
+    fixture.produce("one\n", &["read"]);
+    let long = fixture.run(&["consume", "read", "--group", &"g".repeat(40_000)]);
+    assert_fails(&long, FAILED, "g... cannot encode");
     assert_fails(&fixture.run(&["consume", "nope"]), NOT_FOUND, "`highwater topic list`");
     assert_fails(&fixture.run(&["topic", "describe", "nope"]), NOT_FOUND, "cannot find topic nope");
     assert_fails(&fixture.run(&["topic", "create", "a/b"]), FAILED, "cannot create topic a/b");

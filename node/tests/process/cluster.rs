@@ -3,8 +3,8 @@
 mod operations;
 
 use std::fs;
-use std::io::Write as _;
-use std::net::TcpListener;
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Output, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
@@ -101,6 +101,11 @@ fn three_brokers_start_with_one_command_survive_one_and_stop_with_another() {
     for (row, broker) in rows.iter().zip(1..) {
         assert_eq!((&row["broker"], &row["state"]), (&json!(broker), &json!("serving")));
         assert_eq!(row["pid"], json!(fixture.pid(broker).unwrap().as_raw_nonzero().get()));
+        let mut metrics = TcpStream::connect(row["metrics"].as_str().unwrap()).unwrap();
+        metrics.write_all(b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+        let mut status_line = [0; 12];
+        metrics.read_exact(&mut status_line).unwrap();
+        assert_eq!(&status_line, b"HTTP/1.1 200", "every broker serves metrics");
     }
     fixture.client(&["topic", "create", "orders"], "");
     fixture.client(&["produce", "orders"], "one\ntwo\n");

@@ -147,8 +147,8 @@ impl Admin {
         Ok(reassignments)
     }
 
-    /// The storage of each of `brokers` that is not down, or why it did not respond. Lists the replicas of `partitions`,
-    /// or all.
+    /// The storage of each of `brokers` that is not down, or why it did not respond. Lists the replicas of
+    /// `partitions`, or all.
     pub async fn storage(
         &mut self,
         brokers: &[Broker],

@@ -69,7 +69,8 @@ pub struct StartArgs {
     /// The brokers that are to hold each of them, the preferred leader first.
     #[arg(long, short, value_name = "BROKER,...", value_delimiter = ',')]
     replicas: Vec<i32>,
-    /// A JSON file as for kafka-reassign-partitions, or from `cluster rebalance --dry-run --json`; `-` is standard input.
+    /// A JSON file as for kafka-reassign-partitions, or from `cluster rebalance --dry-run --json`; `-` is standard
+    /// input.
     #[arg(long, short, alias = "reassignment-json-file", conflicts_with_all = ["topic", "partition", "replicas"])]
     file: Option<PathBuf>,
     #[command(flatten)]

@@ -1,8 +1,8 @@
 //! Replication throttles for reassignments (KIP-73).
 //!
 //! A throttle consists of `partition:broker` entries in a topic's configuration, and a rate on each broker that they
-//! name. Entries are written before the rates and removed after them, so the cluster's configuration alone tells a later
-//! command what an interrupted one has left behind.
+//! name. Entries are written before the rates and removed after them, so the cluster's configuration alone tells a
+//! later command what an interrupted one has left behind.
 //!
 //! Never touched: a topic's `*`, the cluster-wide default rates, and the rates of brokers that no entry names.
 

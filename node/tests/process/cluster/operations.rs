@@ -53,8 +53,8 @@ impl Operator {
 
     /// Whether a topic or a broker has a throttle key.
     fn is_throttled(&self) -> bool {
-        let topics = self.json("topic describe", 0).iter().map(|topic| topic["config"].to_string()).collect::<String>();
-        topics.contains("throttled")
+        let rows = [self.json("topic describe", 0), self.json("broker describe", 0)].concat();
+        rows.iter().any(|row| row.to_string().contains("throttled"))
     }
 }
 
@@ -93,6 +93,13 @@ fn a_dead_broker_is_reported_and_no_second_one_may_be_stopped() {
     for partition in operator.json("topic describe orders", 0)[0]["partitions"].as_array().unwrap() {
         assert_eq!(partition["leader"], partition["replicas"][0]);
     }
+
+    // Without a majority nobody is fenced, so the metadata still lists all three.
+    fixture.kill(2);
+    fixture.kill(3);
+    let health = operator.json("cluster health --timeout 1", 1).remove(0);
+    assert_eq!((&health["status"], &health["quorum"]), (&json!("unavailable"), &Value::Null));
+    while operator.json("status", 0)[0]["controller_responds"] == true {}
 }
 
 #[test]
