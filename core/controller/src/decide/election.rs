@@ -79,7 +79,7 @@ fn elect(draft: &mut Draft, name: &str, index: i32, election: Election) -> Resul
     let (topic, before) = found.ok_or_else(unknown)?;
     let is_needed = match election {
         Election::Preferred => !has_preferred_leader(before),
-        Election::Unclean | Election::Keep => before.leader.is_none(),
+        Election::Unclean | Election::Keep | Election::Successor(_) => before.leader.is_none(),
     };
     if !is_needed {
         return Err(ErrorCode::ElectionNotNeeded.into());
@@ -88,7 +88,7 @@ fn elect(draft: &mut Draft, name: &str, index: i32, election: Election) -> Resul
     let after = after.unwrap_or_else(|| before.clone());
     let result = match election {
         Election::Preferred if !has_preferred_leader(&after) => Err(ErrorCode::PreferredLeaderNotAvailable.into()),
-        Election::Unclean | Election::Keep if after.leader.is_none() => {
+        Election::Unclean | Election::Keep | Election::Successor(_) if after.leader.is_none() => {
             Err(ErrorCode::EligibleLeadersNotAvailable.into())
         }
         _ => Ok(()),

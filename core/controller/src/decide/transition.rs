@@ -31,6 +31,8 @@ pub(super) enum Election {
     Preferred,
     /// As [`Election::Keep`], but elects any active replica if no complete one is available.
     Unclean,
+    /// Elects this ISR member if it is active; otherwise as [`Election::Keep`].
+    Successor(BrokerId),
 }
 
 /// A change of one partition, under construction.
@@ -204,6 +206,7 @@ impl<'a> Transition<'a> {
             let place = self.after.replicas.iter().position(|replica| replica == broker);
             (
                 Reverse(self.image.is_active(*broker)),
+                Reverse(self.election == Election::Successor(*broker)),
                 Reverse(is_wanted),
                 Reverse(is_preferred),
                 Reverse(is_leader),

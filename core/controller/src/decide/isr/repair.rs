@@ -5,7 +5,7 @@ use highwater_wire::ErrorCode;
 use highwater_wire::alter_partition::PartitionData;
 
 use super::members;
-use crate::decide::transition::Transition;
+use crate::decide::transition::{Election, Transition};
 
 /// Adds the requested change to a transition. It begins a new leader epoch.
 pub(super) fn with_repair<'a>(
@@ -15,6 +15,7 @@ pub(super) fn with_repair<'a>(
     let is_member = |id: i32| members(proposal).any(|member| member.0 == id);
     match (proposal.successor, proposal.evicted) {
         (..0, ..0) => Ok(transition),
+        (id, ..0) if is_member(id) => Ok(transition.electing(Election::Successor(BrokerId(id))).in_new_term()),
         (..0, id) if !is_member(id) => Ok(transition.without(BrokerId(id)).in_new_term()),
         _ => Err(ErrorCode::InvalidRequest),
     }
