@@ -3,6 +3,8 @@
 
 mod wait;
 
+mod integrity;
+
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +14,7 @@ use highwater_security::acl::{Operation, ResourceType};
 use highwater_security::sasl::Mechanism;
 use highwater_wire::ApiKey;
 
+pub use self::integrity::IntegrityEvent;
 pub use self::wait::Wait;
 use crate::controller::quorum::QuorumEvent;
 use crate::controller::{ControllerEvent, HostEvent};
@@ -182,6 +185,20 @@ pub enum Event {
         topic: String,
         /// What is wrong.
         reason: String,
+    },
+    /// Something about corruption in a replica.
+    Integrity {
+        /// The partition.
+        partition: PartitionId,
+        /// The topic's name.
+        topic: String,
+        /// What happened.
+        what: IntegrityEvent,
+    },
+    /// The background scrub has passed over all logs of a shard.
+    Scrubbed {
+        /// How many bytes it has verified.
+        bytes: u64,
     },
     /// A segment was closed and a new one opened.
     SegmentRolled {

@@ -28,6 +28,8 @@ pub struct Measures {
     pub syncs: Histogram,
     /// The same for WAL writes.
     pub wal_writes: Histogram,
+    /// Bytes that scrubs have verified.
+    pub scrubbed_bytes: u64,
     /// What clients have written to the topics and read of them here.
     pub traffic: BTreeMap<TopicId, Traffic>,
     /// The local replicas.
@@ -53,6 +55,10 @@ pub enum Gauge {
     UnderReplicated,
     /// Those of them with too few replicas in sync for `acks=all`.
     UnderMinIsr,
+    /// Replicas in which corruption was found.
+    DamagedReplicas,
+    /// Those of them that reject clients.
+    OfflineReplicas,
     /// 1 on the node that leads the metadata's quorum, else 0.
     ActiveController,
 }
@@ -123,6 +129,7 @@ impl Measures {
         self.requests.add(&other.requests);
         self.syncs.add(&other.syncs);
         self.wal_writes.add(&other.wal_writes);
+        self.scrubbed_bytes += other.scrubbed_bytes;
         other.traffic.into_iter().for_each(|(topic, traffic)| self.traffic.entry(topic).or_default().add(traffic));
         self.logs.append(&mut other.logs);
         self.groups.append(&mut other.groups);

@@ -264,6 +264,8 @@ pub enum Job {
     LoadTransactions(Vec<FileSlice>),
     /// A step of a log's compaction.
     Compact(crate::log::CompactionStep),
+    /// A step of a log's scrub.
+    Scrub(crate::log::ScrubStep),
     /// Hash a password, or check a signature.
     CheckCredentials(Check),
 }
@@ -279,6 +281,8 @@ pub enum JobOutput {
     TransactionsLoaded(Result<Replay<TxnRecord>, ReplayError>),
     /// The end of [`Job::Compact`].
     Compacted(crate::log::CompactionStepDone),
+    /// The end of [`Job::Scrub`].
+    Scrubbed(crate::log::ScrubStepDone),
     /// The response to [`Job::CheckCredentials`].
     CredentialsChecked(Step),
 }
@@ -291,6 +295,7 @@ impl Job {
             Self::LoadGroups(slices) => JobOutput::GroupsLoaded(Replay::read(&slices)),
             Self::LoadTransactions(slices) => JobOutput::TransactionsLoaded(Replay::read(&slices)),
             Self::Compact(step) => JobOutput::Compacted(step.run()),
+            Self::Scrub(step) => JobOutput::Scrubbed(step.run()),
             Self::CheckCredentials(check) => JobOutput::CredentialsChecked(check.run()),
         }
     }

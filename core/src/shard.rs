@@ -65,6 +65,7 @@ impl Shard {
             groups: Arc::clone(&config.groups),
             transactions: config.transactions,
             cleaner: config.cleaner(shards),
+            scrub: config.scrub(shards),
             fetcher: config.fetcher(),
             replica_lag_max: config.replica_lag_time_max,
             write_ahead_bytes: config.log_write_ahead_bytes,

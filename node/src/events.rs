@@ -2,6 +2,8 @@
 
 mod waits;
 
+mod integrity;
+
 use highwater_core::controller::ControllerEvent;
 use highwater_core::controller::quorum::{Member, QuorumEvent, Role};
 use highwater_core::event::{AccessEvent, Event};
@@ -108,6 +110,11 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
             error!(log, "cannot use what the leader has sent"; "topic" => topic, "partition" => partition.index.0,
                 "reason" => reason);
         }
+        Event::Integrity { partition, topic, what } => {
+            integrity::log(&log.new(slog::o!("topic" => topic.clone(), "partition" => partition.index.0)), what);
+        }
+        Event::Scrubbed { bytes: 0 } => {}
+        Event::Scrubbed { bytes } => info!(log, "scrub finished"; "bytes" => *bytes),
         Event::SegmentRolled { partition, base_offset } => {
             debug!(log, "segment rolled"; "partition" => %partition, "base_offset" => base_offset.0);
         }

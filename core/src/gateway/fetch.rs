@@ -449,6 +449,7 @@ fn session_request(version: i16, request: FetchRequest) -> SessionRequest {
                 last_fetched_epoch: partition.last_fetched_epoch,
                 log_start_offset: Offset(partition.log_start_offset),
                 high_watermark: Offset(partition.high_watermark),
+                damaged_in_epoch: partition.damaged_in_epoch,
             };
             match places.get(&key) {
                 Some(&place) => wanted[place] = (key, want),

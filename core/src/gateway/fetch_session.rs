@@ -29,6 +29,7 @@ pub(super) struct Wanted {
     pub(super) last_fetched_epoch: i32,
     pub(super) log_start_offset: Offset,
     pub(super) high_watermark: Offset,
+    pub(super) damaged_in_epoch: i32,
 }
 
 impl Wanted {
@@ -288,6 +289,7 @@ mod tests {
 
     fn wanted(offset: i64) -> Wanted {
         Wanted {
+            damaged_in_epoch: -1,
             offset: Offset(offset),
             bytes_max: 1,
             current_leader_epoch: -1,

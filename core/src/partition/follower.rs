@@ -75,6 +75,7 @@ impl Follower {
             last_fetched_epoch: last,
             log_start_offset: log.start_offset(),
             high_watermark: self.replica.high_watermark,
+            damaged_in: self.replica.damage().map(|damage| damage.found_in),
         })
     }
 

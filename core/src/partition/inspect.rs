@@ -23,6 +23,8 @@ pub struct ReplicaView<'a> {
     pub log: &'a Log,
     /// The end of what consumers may see.
     pub high_watermark: Offset,
+    /// Whether its broker has found corruption in it.
+    pub is_damaged: bool,
     /// Whether a truncation of its log is pending.
     pub awaits_truncation: bool,
     /// The ISR that its leader has proposed, with the members' broker epochs, while the outcome is unknown.
@@ -49,8 +51,14 @@ impl Partitions {
                 .map(Leader::high_watermark),
             bytes: replica.log.size_bytes(),
         };
+        let count = |is: fn(&Replica) -> bool| self.replicas.iter().filter(|(_, replica)| is(replica)).count();
+        let integrity = [
+            (Gauge::DamagedReplicas, count(|replica| replica.damage().is_some())),
+            (Gauge::OfflineReplicas, count(Replica::is_offline)),
+        ];
         Measures {
-            gauges: self.gauges().into(),
+            gauges: self.gauges().into_iter().chain(integrity).collect(),
+            scrubbed_bytes: self.scrubber.bytes(),
             syncs: self.replicas.lane.latencies().clone(),
             wal_writes: self.durability.wal().latencies().clone(),
             traffic: self.traffic.clone(),
@@ -80,6 +88,7 @@ impl Partitions {
                 state: &replica.state,
                 log: &replica.log,
                 high_watermark: replica.high_watermark,
+                is_damaged: replica.damage().is_some(),
                 awaits_truncation: self.durability.truncations().is_truncating(id),
                 proposed: leader.and_then(Leader::proposal).map(|proposal| &proposal.isr),
             }

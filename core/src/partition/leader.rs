@@ -15,6 +15,7 @@ mod isr;
 mod last_error;
 mod leadership_check;
 mod progress;
+pub(super) mod repair;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,11 +24,12 @@ use bytes::Bytes;
 use highwater_wire::ErrorCode;
 use highwater_wire::records::Codecs;
 use isr::Pending;
-pub(super) use isr::{Proposal, ProposalStatus};
+pub(super) use isr::{Proposal, ProposalStatus, Repair};
 use last_error::LastRetriableError;
 pub(super) use leadership_check::LeadershipCheck;
 use leadership_check::LeadershipChecks;
 use progress::Followers;
+use repair::Repairs;
 
 use super::replica::{Counting, PartitionState, Replica};
 use super::requests::ProduceId;
@@ -45,6 +47,7 @@ pub(super) struct Leader {
     pub(super) replica: Replica,
     pub(super) leadership_checks: LeadershipChecks,
     pub(super) last_retriable_error: LastRetriableError,
+    pub(super) repairs: Repairs,
     me: BrokerId,
     /// How long an ISR member may lag (`replica.lag.time.max.ms`).
     lag_max: Duration,
@@ -88,6 +91,7 @@ impl Leader {
             lag_max,
             leadership_checks: LeadershipChecks::default(),
             last_retriable_error: LastRetriableError::default(),
+            repairs: Repairs::default(),
             followers: Followers::default(),
             pending: Pending::default(),
             waiting_for_watermark: BTreeMap::new(),
@@ -131,6 +135,7 @@ impl Leader {
         if new_epoch {
             self.epoch_start = self.replica.log.end_offset();
             self.pending.clear();
+            self.repairs.begin_epoch();
             self.followers.reset(now, others);
         } else {
             self.pending.settle(state.partition_epoch);
@@ -426,7 +431,7 @@ impl Leader {
         let registered = |replica| image.broker(replica).map_or(-1, |broker| broker.epoch);
         let epoch_of = |replica| self.followers.broker_epoch_of(replica).unwrap_or_else(|| registered(replica));
         let isr = isr.into_iter().map(|replica| (replica, epoch_of(replica))).collect();
-        Proposal { isr, partition_epoch: self.state().partition_epoch, is_synced: false }
+        Proposal { isr, partition_epoch: self.state().partition_epoch, is_synced: false, repair: None }
     }
 
     /// The change of the ISR that is in flight.
@@ -473,7 +478,8 @@ impl Leader {
     /// Whether a consumer can read at `target` from this follower, too.
     pub(super) fn can_serve(&self, follower: BrokerId, target: &FetchTarget) -> bool {
         let has_it = self.followers.end_of(follower).is_some_and(|end| end >= target.offset);
-        has_it && self.state().isr.contains(&follower) && self.replica.position(target).is_ok()
+        let is_fit = self.state().isr.contains(&follower) && !self.repairs.is_damaged(follower);
+        has_it && is_fit && self.replica.position(target).is_ok()
     }
 
     /// The lowest log start offset of the replicas that are online (KIP-107) or electable. `None` until all have

@@ -9,6 +9,7 @@
 //! | `durability` | fsyncs, the WAL, recovery points, checkpoints, truncation |
 //! | `replication` | fetching from leaders, ISR changes, throttles |
 //! | `cleaning` | retention, compaction, and the clock that both use |
+//! | `scrubber` | reading the logs back to find corruption, which `damage` records |
 //! | `coordinators` | the group and transaction coordinators of the internal topics' partitions led here |
 //! | `requests` | produce, fetch, offset lookups, record deletion, transaction verification |
 //!
@@ -23,6 +24,7 @@ mod assignment;
 mod cleaning;
 mod commit;
 mod coordinators;
+mod damage;
 mod dispatch;
 mod durability;
 mod follower;
@@ -34,6 +36,7 @@ mod replica;
 mod replicas;
 mod replication;
 mod requests;
+mod scrubber;
 mod txn_rpc;
 
 use std::collections::BTreeMap;
@@ -55,9 +58,10 @@ use replicas::Replicas;
 use replication::Replication;
 pub use replication::{FetchNumber, ReplicaFetch, ThrottledSides};
 use requests::Requests;
+use scrubber::Scrubber;
 pub use txn_rpc::{TxnRpc, TxnRpcPurpose};
 
-use crate::config::{CleanerConfig, FetcherConfig, GroupConfig, TransactionConfig};
+use crate::config::{CleanerConfig, FetcherConfig, GroupConfig, ScrubConfig, TransactionConfig};
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::{Disk, LogPath};
 use crate::event::Event;
@@ -88,6 +92,8 @@ pub struct PartitionsConfig {
     pub transactions: TransactionConfig,
     /// The compaction settings, until the metadata overrides them.
     pub cleaner: CleanerConfig,
+    /// How the logs are scrubbed.
+    pub scrub: ScrubConfig,
     /// How followers fetch.
     pub fetcher: FetcherConfig,
     /// How long an ISR member may lag (`replica.lag.time.max.ms`).
@@ -106,6 +112,7 @@ pub struct Partitions {
     durability: Durability,
     replication: Replication,
     cleaning: Cleaning,
+    scrubber: Scrubber,
     coordinators: HostedCoordinators,
     requests: Requests,
     jobs: JobIds,
@@ -129,6 +136,7 @@ impl JobIds {
 enum Secret {
     Serials = 1,
     Salt = 2,
+    FirstScrubbed = 3,
 }
 
 impl Secret {
@@ -176,6 +184,7 @@ impl Partitions {
             durability,
             replication: Replication::new(&config),
             cleaning: Cleaning::new(&config, now.mono),
+            scrubber: Scrubber::new(config.scrub, Secret::FirstScrubbed.stream(seed).next_u64(), now.mono),
             coordinators: HostedCoordinators::new(Arc::clone(&config.groups), config.transactions, seed),
             requests: Requests::default(),
             jobs: JobIds::default(),
@@ -195,6 +204,7 @@ impl Partitions {
             self.durability.poll_timeout(&self.replicas.lane),
             self.replication.poll_timeout(is_ready),
             self.cleaning.poll_timeout(is_ready),
+            self.scrubber.poll_timeout(&self.replicas).filter(|_| is_ready),
             self.coordinators.poll_timeout().filter(|_| !self.is_stopping()),
             self.requests.poll_timeout(),
         ])
@@ -219,6 +229,7 @@ impl Partitions {
         self.run_coordinators(now, out);
         if self.readiness == Readiness::Ready {
             self.compaction().handle_timeout(now, out);
+            self.scrubber.handle_timeout(now.mono, &mut self.replicas, &mut self.jobs, out);
         }
         self.durability.submit_due(now.mono, &mut self.replicas, out);
         self.respond_to_changed_watches(now, out);

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use highwater_wire::{ErrorCode, Isolation};
 
+use super::damage::Damage;
 use super::replication::ThrottledSides;
 use super::requests::WatchId;
 use crate::disk::Disk;
@@ -79,13 +80,15 @@ pub(super) struct Replica {
     pub(super) high_watermark: Offset,
     /// Bytes appended since the last checkpoint.
     pub(super) bytes_since_checkpoint: u64,
+    /// The corruption that was found; read it through [`Self::damage`].
+    pub(super) damage: Option<Damage>,
 }
 
 impl Replica {
     /// A replica whose log has just been opened. Its high watermark begins at the log start offset.
     pub(super) fn new(log: Log, state: PartitionState) -> Self {
         let high_watermark = log.start_offset();
-        Self { log, state, watchers: Watchers::default(), high_watermark, bytes_since_checkpoint: 0 }
+        Self { log, state, watchers: Watchers::default(), high_watermark, bytes_since_checkpoint: 0, damage: None }
     }
 
     /// The end of what a consumer may see.

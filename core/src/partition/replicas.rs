@@ -1,10 +1,11 @@
 //! The open replicas of a shard, their disk, and the record of which of them need an fsync.
 //!
 //! Every part that works on logs borrows this store. It looks up a replica together with the disk, and decides whether
-//! a disk error is temporary or halts the broker.
+//! a disk error is temporary, damages one replica, or halts the broker.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 
 use highwater_wire::ErrorCode;
 use rand_chacha::ChaCha12Rng;
@@ -16,11 +17,11 @@ use super::leader::Leader;
 use super::replica::{PartitionState, Replica};
 use super::{Assignment, halt_of};
 use crate::disk::reserve::DiskWithReserve;
-use crate::disk::{Disk, LogPath, is_resource_exhausted};
+use crate::disk::{Disk, LogPath, is_corruption, is_resource_exhausted};
 use crate::encryption::{Encryptor, PartitionKeys};
 use crate::event::Event;
-use crate::ids::PartitionId;
-use crate::log::{self, Log, LogConfig};
+use crate::ids::{Offset, PartitionId};
+use crate::log::{Log, LogConfig};
 use crate::outbox::{Halt, Outbox};
 use crate::time::Now;
 
@@ -32,6 +33,10 @@ pub(super) struct Replicas {
     /// Partitions whose logs could not be opened for lack of disk space or file descriptors.
     pub(super) unopened: BTreeMap<PartitionId, Assignment>,
     pub(super) lane: SyncLane,
+    /// The offsets that are to be scrubbed at once.
+    pub(super) suspects: BTreeMap<PartitionId, Range<Offset>>,
+    /// The replicas whose leaders have yet to be told that damage was found, or is gone.
+    pub(super) damage_changed: BTreeSet<PartitionId>,
     /// The source of the first serial number for each encrypted log.
     serials: ChaCha12Rng,
     /// Whether the last write failed for lack of space.
@@ -42,7 +47,17 @@ impl Replicas {
     /// Creates a store with no open replica.
     pub(super) fn new(disk: DiskWithReserve, serials: ChaCha12Rng) -> Self {
         let (leaders, followers, lane) = (BTreeMap::new(), BTreeMap::new(), SyncLane::default());
-        Self { disk, leaders, followers, unopened: BTreeMap::new(), lane, serials, disk_is_full: false }
+        Self {
+            disk,
+            leaders,
+            followers,
+            unopened: BTreeMap::new(),
+            lane,
+            suspects: BTreeMap::new(),
+            damage_changed: BTreeSet::new(),
+            serials,
+            disk_is_full: false,
+        }
     }
 
     /// All replicas, the leaders first.
@@ -127,7 +142,7 @@ impl Replicas {
         }
     }
 
-    /// Reports a full disk, which is temporary. Any other disk error halts the broker.
+    /// Reports a full disk, which is temporary. Any other error goes to [`Self::handle_log_error`].
     pub(super) fn handle_io_error(
         &mut self,
         id: PartitionId,
@@ -138,7 +153,7 @@ impl Replicas {
         if is_resource_exhausted(&error) {
             self.report_disk_full(id, &error, out);
         } else {
-            out.halt(self.halt_of_log(action, id, error));
+            self.handle_log_error(id, action, error, out);
         }
     }
 
@@ -156,16 +171,28 @@ impl Replicas {
         }
     }
 
-    /// The halt for an error in a partition's log. Another replica may have the corrupt data intact, and lead instead.
-    pub(super) fn halt_of_log(&mut self, action: &'static str, id: PartitionId, error: io::Error) -> Halt {
-        let Some(dir) = self.get_mut(id).map(|replica| replica.log.dir().clone()) else {
-            return halt_of(action, &format!("partition {id}"), error);
-        };
-        match error.kind() {
-            io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
-                Halt::Damaged(format!("{action} {dir}: {error}; {}", log::remedy(&dir)))
+    /// Marks the replica as damaged if the error is corruption in its log. Any other error halts the broker.
+    pub(super) fn handle_log_error(
+        &mut self,
+        id: PartitionId,
+        action: &'static str,
+        error: io::Error,
+        out: &mut Outbox,
+    ) {
+        match self.get_mut(id).filter(|_| is_corruption(&error)) {
+            Some(replica) => {
+                let reason = format!("{action} {}: {error}", replica.log.dir());
+                self.mark_damaged(id, None, reason, out);
             }
-            _ => halt_of(action, dir.as_str(), error),
+            None => out.halt(self.halt_of_log(action, id, error)),
+        }
+    }
+
+    /// The halt for an I/O error in a partition's log.
+    pub(super) fn halt_of_log(&mut self, action: &'static str, id: PartitionId, error: io::Error) -> Halt {
+        match self.get_mut(id) {
+            Some(replica) => halt_of(action, replica.log.dir().as_str(), error),
+            None => halt_of(action, &format!("partition {id}"), error),
         }
     }
 

@@ -95,7 +95,10 @@ impl Writer {
         stream: &mut Stream,
         sent: &mut bool,
     ) -> Poll<Result<(), SendError>> {
-        let taken = self.poll_hand_over(cx, stream, sent)?;
+        let taken = self.poll_hand_over(cx, stream, sent).map_err(|error| match (error, self.parts.front()) {
+            (SendError::File(error), Some(Part::File(slice))) => SendError::File(slice.blame(error)),
+            (error, _) => error,
+        })?;
         // Flush even while a part waits for the disk: the responses before it need not wait.
         ready!(stream.poll_flush(cx)).map_err(SendError::Socket)?;
         taken.map(Ok)

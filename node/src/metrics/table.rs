@@ -181,6 +181,25 @@ pub const METRICS: &[Metric] = &[
         "{{ $labels.instance }} leads {{ $value }} partitions that reject writes with acks=all: too few replicas \
          are in sync. Restart the brokers that are down.",
     ),
+    gauge("highwater_damaged_replicas", &[], "Replicas on this broker in which corruption was found.", |it, out| {
+        it.gauge(out, Gauge::DamagedReplicas);
+    })
+    .alerts(
+        "ReplicasDamaged",
+        "$ > 0",
+        "15m",
+        "{{ $labels.instance }} has {{ $value }} corrupt replicas that have not been replaced. Search its log for \
+         'log is damaged', and check its disk.",
+    ),
+    gauge(
+        "kafka_server_replicamanager_offlinereplicacount",
+        &[],
+        "Damaged replicas on this broker that reject clients, because a consumer has needed their corrupt records.",
+        |it, out| it.gauge(out, Gauge::OfflineReplicas),
+    ),
+    counter("highwater_scrubbed_bytes_total", &[], "Bytes of record batches that scrubs have verified.", |it, out| {
+        out.put(&[], it.measures.scrubbed_bytes);
+    }),
     gauge(
         "kafka_controller_kafkacontroller_activecontrollercount",
         &[],

@@ -302,6 +302,8 @@ impl Simulation {
                 self.outcome.branch("compaction found corruption");
                 self.complain(index);
             }
+            CoreEvent::Integrity { .. } => self.complain(index),
+            CoreEvent::Scrubbed { .. } => self.outcome.branch("logs scrubbed"),
             CoreEvent::DiskFull { .. } => self.outcome.branch("disk full detected"),
             CoreEvent::TransactionTimedOut { .. } => self.outcome.branch("transaction timed out"),
             CoreEvent::DiskSpaceAvailable => self.outcome.branch("disk space available again"),

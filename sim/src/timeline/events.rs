@@ -2,7 +2,7 @@
 
 use highwater_core::controller::ControllerEvent;
 use highwater_core::controller::quorum::QuorumEvent;
-use highwater_core::event::Event as CoreEvent;
+use highwater_core::event::{Event as CoreEvent, IntegrityEvent};
 use highwater_core::group::GroupEvent;
 use highwater_core::ids::BrokerId;
 use highwater_jepsen::timeline::Kind;
@@ -63,6 +63,8 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
         CoreEvent::CompactionFailed { partition, reason, .. } => {
             note(format!("cannot compact: {reason}"), of(*partition))
         }
+        CoreEvent::Integrity { partition, what, .. } => note(integrity(what), of(*partition)),
+        CoreEvent::Scrubbed { bytes } => note(format!("has scrubbed {bytes} bytes"), None),
         CoreEvent::DiskFull { partition, .. } => note("detects a full disk".to_owned(), of(*partition)),
         CoreEvent::DiskSpaceAvailable => note("detects free disk space again".to_owned(), None),
         CoreEvent::SlowRequest { api, took, .. } => note(format!("responds to {} after {took:?}", api.name()), None),
@@ -143,4 +145,13 @@ fn of_quorum(event: &QuorumEvent) -> Option<String> {
         QuorumEvent::SnapshotInstalled { index } => format!("installs a metadata snapshot at index {index}"),
         QuorumEvent::MessageRefused { reason, .. } => format!("rejects a Raft message: {reason}"),
     })
+}
+
+fn integrity(what: &IntegrityEvent) -> String {
+    match what {
+        IntegrityEvent::Damaged { reason, .. } => format!("finds corruption: {reason}"),
+        IntegrityEvent::Offline => "takes its damaged replica offline".to_owned(),
+        IntegrityEvent::Intact => "finds its damaged replica intact".to_owned(),
+        IntegrityEvent::SnapshotUnusable { file } => format!("rebuilds the producer state without {file}"),
+    }
 }

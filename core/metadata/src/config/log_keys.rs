@@ -247,6 +247,24 @@ pub const LOG_KEYS: &[Key] = &[
         "The default for the topic key segment.ms: the age at which the active segment is rolled.",
     ),
     Key::new(
+        "log.scrub.bytes.per.second",
+        Kind::Long,
+        Some("4194304"),
+        Check::AtLeast(0),
+        "The maximum rate at which the broker reads its logs in the background to find corruption. The rate is \
+         divided evenly among the shards. 0 disables the background scrub. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "log.scrub.interval.ms",
+        Kind::Long,
+        Some("86400000"),
+        Check::Between(1, 365 * 86_400_000),
+        "The minimum time from the beginning of one background scrub of all logs to the beginning of the next. \
+         Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
         "log.segment.bytes",
         Kind::Int,
         Some("1073741824"),

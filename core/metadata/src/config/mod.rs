@@ -29,6 +29,7 @@ mod listener_keys;
 mod log_keys;
 mod machines;
 mod quorum;
+mod scrub;
 mod topic;
 mod topic_keys;
 
@@ -54,6 +55,7 @@ pub use machines::{
     MigrationPolicy, TransactionConfig,
 };
 pub use quorum::ListedNode;
+pub use scrub::ScrubConfig;
 pub use topic::{
     CleanupPolicy, CompressionType, Flush, ThrottledReplicas, TopicConfig, TopicDefaults, check_topic_configs,
     check_topic_value,

@@ -18,6 +18,7 @@ use crate::ids::{JobId, Offset, PartitionId};
 use crate::log::{Cleanable, Compacted, CompactionLimits, CompactionProgress, CompactionStep, CompactionStepDone};
 use crate::outbox::{Job, Outbox};
 use crate::partition::JobIds;
+use crate::partition::damage::WHOLE_LOG;
 use crate::partition::durability::Truncations;
 use crate::partition::replicas::Replicas;
 use crate::time::{Instant, Now, Reason};
@@ -218,6 +219,8 @@ impl Cleaner {
             Ok(CompactionProgress::Damaged(reason)) => {
                 let topic = replica.state.topic.to_string();
                 out.events.push(Event::CompactionFailed { partition: id, topic, reason });
+                // The cause may be in records that all replicas share, so a scrub decides whether this one is damaged.
+                resources.replicas.suspect(id, WHOLE_LOG);
             }
             Err(error) => resources.replicas.handle_io_error(id, "cannot compact", error, out),
         }

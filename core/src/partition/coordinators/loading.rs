@@ -1,4 +1,6 @@
 //! Starts a coordinator when its partition gets a leader here, and rebuilds its state from the log.
+//!
+//! A coordinator whose log is damaged keeps loading, and its partition is handed over to another replica.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -64,10 +66,10 @@ impl HostedCoordinators {
         }
         let replay = match loaded {
             Ok(replay) => replay,
-            Err(ReplayError::Io(error)) => return out.halt(host.replicas.halt_of_log("cannot read", id, error)),
+            Err(ReplayError::Io(error)) => return host.replicas.handle_log_error(id, "cannot load", error, out),
             Err(ReplayError::Batch(error)) => {
                 let damage = io::Error::new(io::ErrorKind::InvalidData, error);
-                return out.halt(host.replicas.halt_of_log("cannot read", id, damage));
+                return host.replicas.handle_log_error(id, "cannot load", damage, out);
             }
             Err(unusable @ ReplayError::Record { .. }) => {
                 return out.halt(Halt::Damaged(format!("cannot use partition {id} of {}: {unusable}", M::TOPIC)));
@@ -96,7 +98,7 @@ impl HostedCoordinators {
         let read = match leader.replica.log.read(&host.replicas.disk, from, *end, LOAD_BYTES, true) {
             Ok(read) => read,
             Err(ReadError::OutOfRange { .. }) => unreachable!("a leader's log does not shrink"),
-            Err(ReadError::Io(error)) => return out.halt(host.replicas.halt_of_log("cannot read", id, error)),
+            Err(ReadError::Io(error)) => return host.replicas.handle_log_error(id, "cannot load", error, out),
         };
         if read.slices.is_empty() {
             return self.go_live::<M>(now, id, skipped, host, out);

@@ -15,6 +15,9 @@ impl Partitions {
     /// [`Self::handle_fetch_failed`].
     pub fn poll_fetches(&mut self, now: Now) -> Vec<ReplicaFetch> {
         let Some(image) = self.image.as_ref().filter(|_| self.readiness == Readiness::Ready) else { return Vec::new() };
+        while let Some(id) = self.replicas.damage_changed.pop_first() {
+            self.replication.fetchers_mut().refresh(id);
+        }
         self.replication.poll_fetches(now, image, &self.replicas)
     }
 

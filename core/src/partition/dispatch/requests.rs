@@ -13,6 +13,8 @@ use crate::message::{
 };
 use crate::outbox::Outbox;
 use crate::partition::Partitions;
+use crate::partition::damage::WHOLE_LOG;
+use crate::partition::leader::repair::RepairStep;
 use crate::partition::requests::{self, Batch, Caller, ProduceId, TxnBatch, TxnWrite, Watch, respond};
 use crate::time::{Instant, Now};
 
@@ -162,6 +164,7 @@ impl Partitions {
         if let Some(FetchingReplica { broker, wall: Some(wall), .. }) = target.replica {
             self.cleaning.clocks_mut().record(now.mono, broker, wall);
         }
+        self.advance_repairs(now, target);
         if requests::must_start_over(target, self.image.as_deref(), &self.replicas) {
             return;
         }
@@ -174,6 +177,16 @@ impl Partitions {
         }
         self.advance_leader(now, id, out);
         self.respond_to_deletions(now, out);
+    }
+
+    fn advance_repairs(&mut self, now: Now, target: &FetchTarget) {
+        let id = target.partition;
+        let (Some(leader), Some(image)) = (self.replicas.leaders.get_mut(&id), &self.image) else { return };
+        match leader.handle_damage_report(now.mono, image, target) {
+            None => {}
+            Some(RepairStep::Verify) => self.replicas.suspect(id, WHOLE_LOG),
+            Some(RepairStep::Propose) => self.replication.isr_changes_mut().mark_due(id),
+        }
     }
 
     fn handle_delete_records(

@@ -63,6 +63,15 @@ impl Partitions {
                 self.requests.searches.handle_found(job, found, &mut self.replicas, out)
             }
             JobOutput::Compacted(done) => self.compaction().handle_step(now, job, done, out),
+            JobOutput::Scrubbed(done) => {
+                self.scrubber.handle_step(
+                    now.mono,
+                    (job, done),
+                    &mut self.replicas,
+                    self.durability.truncations(),
+                    out,
+                );
+            }
             JobOutput::TransactionsLoaded(loaded) => {
                 let (coordinators, mut host) = self.coordinators();
                 coordinators.handle_loaded::<TxnCoordinator>(now, job, loaded, &mut host, out);
@@ -84,6 +93,7 @@ impl Partitions {
     /// Closes a log and begins its removal.
     pub(super) fn remove_log(&mut self, id: PartitionId, log: Log, out: &mut Outbox) {
         self.cleaning.stop_compaction_of(id, &mut self.replicas, out);
+        self.scrubber.forget(id, &mut self.replicas);
         let path = log.dir().clone();
         log.close(&mut self.replicas.disk);
         self.durability.truncations_mut().retire_directory(id, &path, &mut self.replicas, out);
@@ -110,6 +120,8 @@ impl Partitions {
                 let replica = self.replicas.get_mut(id).expect("it was just truncated");
                 self.requests.watches.mark_changed(&replica.watchers);
                 self.replication.fetchers_mut().resume(id);
+            } else {
+                self.replication.fetchers_mut().back_off(now.mono, id);
             }
         }
         for (id, removal) in prepared.removals {

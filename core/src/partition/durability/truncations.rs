@@ -21,11 +21,11 @@ use std::time::Duration;
 
 use super::SyncLane;
 use crate::disk::{Disk, LogPath};
-use crate::event::Event;
+use crate::event::{Event, IntegrityEvent};
 use crate::ids::{Offset, PartitionId};
 use crate::outbox::Outbox;
 use crate::partition::replicas::Replicas;
-use crate::partition::{Assignment, directory, halt_of};
+use crate::partition::{Assignment, damage, directory, halt_of};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Reason};
 
@@ -232,15 +232,20 @@ impl Truncations {
 }
 
 impl Truncation {
-    /// Truncates the log. Returns false if it is no longer open, or if the broker halts.
+    /// Truncates the log. Returns false if it is no longer open, if it is damaged, or if the broker halts.
     pub(in crate::partition) fn apply(self, id: PartitionId, replicas: &mut Replicas, out: &mut Outbox) -> bool {
         let Some((replica, disk)) = replicas.on_disk(id) else { return false };
         let from = replica.log.end_offset();
-        if let Err(error) = replica.log.truncate_to(disk, self.offset) {
-            out.halt(replicas.halt_of_log("cannot truncate", id, error));
-            return false;
+        match replica.log.truncate_to(disk, self.offset) {
+            Ok(None) => {}
+            Ok(Some(file)) => out.events.push(damage::event(id, replica, IntegrityEvent::SnapshotUnusable { file })),
+            Err(error) => {
+                replicas.handle_log_error(id, "cannot truncate", error, out);
+                return false;
+            }
         }
         replica.lower_high_watermark();
+        replica.truncate_damage();
         let (to, topic) = (replica.log.end_offset(), replica.state.topic.to_string());
         out.events.push(Event::ReplicaTruncated { partition: id, topic, from, to });
         replicas.lane.mark_awaited(id);

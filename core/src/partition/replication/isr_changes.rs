@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_wire::alter_partition::{
-    AlterPartitionRequest, AlterPartitionResponse, BrokerState, PartitionData, TopicData,
+    AlterPartitionRequest, AlterPartitionResponse, BrokerState, PartitionData, PartitionResult, TopicData,
 };
 use highwater_wire::{ErrorCode, Uuid};
 
@@ -22,7 +22,7 @@ use crate::limits::ALTER_PARTITION_RETRY;
 use crate::message::{FetchTarget, ShardMessage};
 use crate::metadata::Image;
 use crate::outbox::Outbox;
-use crate::partition::leader::{Leader, ProposalStatus};
+use crate::partition::leader::{Leader, ProposalStatus, Repair};
 use crate::partition::replicas::Replicas;
 use crate::replicated::Asker;
 use crate::time::{Instant, Reason};
@@ -46,6 +46,7 @@ pub(in crate::partition) struct SentProposal {
     partition: PartitionId,
     leader_epoch: LeaderEpoch,
     partition_epoch: PartitionEpoch,
+    is_repair: bool,
 }
 
 impl IsrChanges {
@@ -129,6 +130,11 @@ impl IsrChanges {
         true
     }
 
+    /// Sends a proposal that a leader has made for a repair.
+    pub(in crate::partition) fn mark_due(&mut self, id: PartitionId) {
+        self.due.insert(id);
+    }
+
     /// The proposals of a request whose response has arrived. Each must be passed to [`Self::resolve`].
     pub(in crate::partition) fn take_in_flight(&mut self, ticket: Ticket) -> Vec<SentProposal> {
         self.in_flight.remove(&ticket).expect("a request gets one response")
@@ -142,8 +148,8 @@ impl IsrChanges {
         response: &AlterPartitionResponse,
         replicas: &mut Replicas,
     ) -> Option<PartitionId> {
-        let SentProposal { partition, leader_epoch, partition_epoch } = sent;
-        let code = error_code_for(response, partition);
+        let SentProposal { partition, leader_epoch, partition_epoch, .. } = sent;
+        let code = error_code_for(response, sent);
         let leader =
             replicas.leaders.get_mut(&partition).filter(|leader| leader.state().leader_epoch == leader_epoch)?;
         if leader.handle_isr_response(now, partition_epoch, code) == ProposalStatus::Unknown {
@@ -190,7 +196,7 @@ fn attempt(id: PartitionId, leader: &mut Leader) -> Option<(PartitionData, SentP
     let proposal = leader.take_attempt()?;
     let (leader_epoch, partition_epoch) = (leader.state().leader_epoch, proposal.partition_epoch);
     let member = |(broker, epoch): (&BrokerId, &i64)| BrokerState { broker_id: broker.0, broker_epoch: *epoch };
-    let data = PartitionData {
+    let mut data = PartitionData {
         partition_index: id.index.0,
         leader_epoch: leader_epoch.0,
         new_isr_with_epochs: proposal.isr.iter().map(member).collect(),
@@ -198,7 +204,12 @@ fn attempt(id: PartitionId, leader: &mut Leader) -> Option<(PartitionData, SentP
         is_synced: proposal.is_synced,
         ..PartitionData::default()
     };
-    Some((data, SentProposal { partition: id, leader_epoch, partition_epoch }))
+    match proposal.repair {
+        None => {}
+        Some(Repair::HandOver(successor)) => data.successor = successor.0,
+        Some(Repair::Evict(follower)) => data.evicted = follower.0,
+    }
+    Some((data, SentProposal { partition: id, leader_epoch, partition_epoch, is_repair: proposal.repair.is_some() }))
 }
 
 /// Adds a partition to the request. Partitions must be added in sorted order.
@@ -211,10 +222,18 @@ fn push(request: &mut AlterPartitionRequest, id: PartitionId, data: PartitionDat
 }
 
 /// The error code for one partition in the controller's response.
-fn error_code_for(response: &AlterPartitionResponse, id: PartitionId) -> ErrorCode {
+fn error_code_for(response: &AlterPartitionResponse, sent: SentProposal) -> ErrorCode {
+    let id = sent.partition;
     let mut code = Some(response.error_code).filter(|code| *code != 0);
     for topic in response.topics.iter().filter(|topic| TopicId(topic.topic_id.0) == id.topic) {
         let result = topic.partitions.iter().find(|result| PartitionIndex(result.partition_index) == id.index);
+        // A controller that does not know repairs accepts one without a change, so no metadata would end the wait.
+        let is_ignored = |result: &PartitionResult| {
+            sent.is_repair && result.error_code == 0 && result.partition_epoch == sent.partition_epoch.0
+        };
+        if code.is_none() && result.is_some_and(is_ignored) {
+            return ErrorCode::OperationNotAttempted;
+        }
         code = code.or(result.map(|result| result.error_code));
     }
     code.and_then(|code| ErrorCode::try_from(code).ok()).unwrap_or(ErrorCode::UnknownServerError)

@@ -56,6 +56,10 @@ impl Appender {
             // After a failed write the log's tail is unknown, so nothing may be appended to it.
             return Err(ErrorCode::KafkaStorageError.into());
         }
+        if leader.replica.is_offline() {
+            let message = Some("the partition is offline because its log is damaged".to_owned());
+            return Err(ProduceRejection { message, ..ErrorCode::KafkaStorageError.into() });
+        }
         let (codecs, end) = (&mut self.codecs, leader.replica.log.end_offset());
         let accepted = replicas.disk.growing(|disk| leader.append(disk, codecs, bytes, acks, waiter, now));
         let traffic = traffic.entry(id.topic).or_default();

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use highwater_wire::{ErrorCode, Isolation};
 
 use super::{Caller, Watch, respond};
-use crate::disk::Disk;
+use crate::disk::{Disk, FileSlice};
 use crate::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
 use crate::log::{History, ReadError};
 use crate::measure::Traffic;
@@ -82,6 +82,9 @@ impl<'a> Reader<'a> {
             None if !planted::is(Bug::FetchToLogEnd) => replica.visible_end(target.isolation),
             Some(_) | None => replica.log.end_offset(),
         };
+        if target.replica.is_none() && replica.is_offline() {
+            return Err(ErrorCode::KafkaStorageError);
+        }
         Ok((replica, end))
     }
 
@@ -132,12 +135,16 @@ impl<'a> Reader<'a> {
             Ok((replica, end)) => replica.read(&self.replicas.disk, target, end),
             Err(code) => Ok(ReadOutcome::refused(code)),
         };
-        match read {
+        let outcome = match read {
             Ok(outcome) => {
                 if let Some(reader) = target.replica {
                     if let Some(leader) = self.replicas.leaders.get_mut(&target.partition) {
                         self.throttles.record_sent(now.mono, &leader.replica, reader.broker, outcome.bytes());
                         leader.leadership_checks.mark_responded(reader.broker);
+                        if outcome.bytes() > 0 && leader.repairs.note_sent(reader.broker, target.offset) {
+                            let from = target.offset.max(leader.replica.log.start_offset());
+                            self.replicas.suspect(target.partition, from..from.advanced(1));
+                        }
                     }
                 } else if outcome.bytes() > 0 {
                     self.traffic.entry(target.partition.topic).or_default().bytes_out += outcome.bytes();
@@ -146,18 +153,24 @@ impl<'a> Reader<'a> {
             }
             Err(ReadError::OutOfRange { .. }) => unreachable!("the replica has validated the range"),
             Err(ReadError::Io(error)) => {
-                out.halt(self.replicas.halt_of_log("cannot read", target.partition, error));
+                self.replicas.handle_log_error(target.partition, "cannot read", error, out);
                 ReadOutcome::refused(ErrorCode::KafkaStorageError)
             }
+        };
+        if outcome.code == ErrorCode::KafkaStorageError && target.replica.is_none() {
+            self.replicas.take_offline(target.partition, out);
         }
+        outcome
     }
 }
 
-/// Whether a follower must discard its log, because the log may hold records whose tombstones have been dropped.
+/// Whether a follower must discard its log, because it is damaged or may hold records whose tombstones are gone.
 pub(in crate::partition) fn must_start_over(target: &FetchTarget, image: Option<&Image>, replicas: &Replicas) -> bool {
     let row = image.and_then(|image| image.partition(target.partition));
     let elr = row.map_or(&[][..], |partition| &partition.elr);
-    replicas.leaders.get(&target.partition).is_some_and(|leader| leader.must_start_over(target, elr))
+    replicas.leaders.get(&target.partition).is_some_and(|leader| {
+        leader.must_start_over(target, elr) || image.is_some_and(|image| leader.must_discard_damaged(image, target))
+    })
 }
 
 impl Replica {
@@ -199,12 +212,17 @@ impl Replica {
             Ok(()) if target.offset < end => {
                 // The batch that contains the log start offset is returned whole.
                 let from = target.offset.max(self.log.start_offset());
+                let end = match self.intact_end(from, end) {
+                    Ok(end) => end,
+                    Err(code) => return Ok(ReadOutcome::refused(code)),
+                };
                 let read = self.log.read(disk, from, end, target.bytes_max, target.at_least_one)?;
                 if target.isolation == Isolation::ReadCommitted && self.log.aborted_between(from, end).next().is_some()
                 {
                     outcome.aborted = self.log.aborted_between(from, self.log.end_of(disk, &read)?).collect();
                 }
-                outcome.records = read.slices;
+                let origin = Some((target.partition, from));
+                outcome.records = read.slices.into_iter().map(|slice| FileSlice { origin, ..slice }).collect();
                 if target.replica.is_some() {
                     outcome.history = self.log.history(target.offset, target.last_fetched_epoch);
                 }

@@ -45,7 +45,7 @@ impl Cluster {
         self.log(id).into_iter().filter(|value| !value.starts_with("busy")).collect()
     }
 
-    fn has_started_over(&mut self, id: i32) -> bool {
+    pub(super) fn has_started_over(&mut self, id: i32) -> bool {
         self.node(id).events.iter().any(|event| matches!(event, Event::ReplicaStartedOver { .. }))
     }
 }

@@ -5,7 +5,7 @@ use highwater_wire::Isolation;
 use super::*;
 
 /// Where a consumer reads.
-fn consumer(offset: i64) -> FetchTarget {
+pub(super) fn consumer(offset: i64) -> FetchTarget {
     FetchTarget {
         partition: PARTITION,
         offset: Offset(offset),

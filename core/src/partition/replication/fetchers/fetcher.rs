@@ -96,6 +96,10 @@ impl Fetcher {
         self.changed.insert(partition);
     }
 
+    pub(super) fn refresh(&mut self, partition: PartitionId) {
+        self.changed.insert(partition);
+    }
+
     /// When a pause or backoff of this loop ends.
     pub(super) fn resumes_at(&self) -> Option<Instant> {
         if self.in_flight.is_some() {
@@ -271,6 +275,7 @@ fn topics(named: Vec<(PartitionId, Position)>, bytes_max: i32) -> Vec<FetchTopic
             log_start_offset: position.log_start_offset.0,
             partition_max_bytes: bytes_max,
             high_watermark: position.high_watermark.0,
+            damaged_in_epoch: position.damaged_in.map_or(-1, |epoch| epoch.0),
             ..FetchPartition::default()
         });
     }

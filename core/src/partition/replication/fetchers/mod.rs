@@ -48,6 +48,8 @@ pub(in crate::partition) struct Position {
     pub(in crate::partition) last_fetched_epoch: Option<LeaderEpoch>,
     pub(in crate::partition) log_start_offset: Offset,
     pub(in crate::partition) high_watermark: Offset,
+    /// The leader epoch in which the log was found to be damaged, if it is.
+    pub(in crate::partition) damaged_in: Option<LeaderEpoch>,
 }
 
 /// The fetching broker.
@@ -119,6 +121,11 @@ impl ReplicaFetchers {
     /// Resumes a paused partition.
     pub(in crate::partition) fn resume(&mut self, partition: PartitionId) {
         self.with(partition, |fetcher| fetcher.resume(partition));
+    }
+
+    /// Makes the next request carry a partition's position, which has changed without a response from the leader.
+    pub(in crate::partition) fn refresh(&mut self, partition: PartitionId) {
+        self.with(partition, |fetcher| fetcher.refresh(partition));
     }
 
     fn with(&mut self, partition: PartitionId, change: impl FnOnce(&mut Fetcher)) {

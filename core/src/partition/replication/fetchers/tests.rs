@@ -20,6 +20,7 @@ fn partition(index: i32) -> PartitionId {
 
 fn at(offset: i64) -> Position {
     Position {
+        damaged_in: None,
         leader_epoch: LeaderEpoch(3),
         offset: Offset(offset),
         last_fetched_epoch: None,
