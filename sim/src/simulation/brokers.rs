@@ -302,7 +302,7 @@ impl Simulation {
                 self.outcome.branch("compaction found corruption");
                 self.complain(index);
             }
-            CoreEvent::Integrity { .. } => self.complain(index),
+            CoreEvent::Integrity { what, .. } => self.note_integrity(index, what),
             CoreEvent::Scrubbed { .. } => self.outcome.branch("logs scrubbed"),
             CoreEvent::DiskFull { .. } => self.outcome.branch("disk full detected"),
             CoreEvent::TransactionTimedOut { .. } => self.outcome.branch("transaction timed out"),

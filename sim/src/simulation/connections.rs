@@ -11,7 +11,6 @@ use highwater_core::outbox::{ConnectionInput, Flow, Part, Reply};
 use super::{Event, OnConnection, Simulation};
 use crate::client::ClientEvent;
 use crate::disk::is_flipped;
-use crate::faults::Death;
 use crate::network::Dialler;
 use crate::noise::{damage_answer, damage_request};
 use crate::rng::Stream;
@@ -134,7 +133,7 @@ impl Simulation {
     fn reply_arrives(&mut self, id: ConnectionId, reply: &Reply) {
         let bytes = match resolve(reply) {
             Ok(bytes) => bytes,
-            Err(_) if is_rotten(reply) => return self.meet_encrypted_damage(id),
+            Err(error) if is_rotten(reply) => return self.meet_encrypted_damage(id, &error),
             Err(error) => {
                 return self
                     .oracle
@@ -166,19 +165,6 @@ impl Simulation {
             self.oracle.set_answer_damaged(is_rotten || heard != bytes);
             self.notify(dialler, ClientEvent::Frame(id, heard.slice(4..)));
             self.oracle.set_answer_damaged(false);
-        }
-    }
-
-    /// Corrupt batches of an encrypted topic are never sent: the driver fails to decrypt them, which ends the
-    /// connection and the process.
-    fn meet_encrypted_damage(&mut self, id: ConnectionId) {
-        let Some((broker, accepted)) = self.network.find(id).map(|found| (found.broker, found.accepted)) else {
-            return;
-        };
-        self.complain(broker);
-        self.reset(id);
-        if accepted.is_some_and(|(incarnation, _)| self.is_running(broker, incarnation)) {
-            self.end_process(broker, Death::Kill);
         }
     }
 
@@ -276,7 +262,7 @@ fn resolve(reply: &Reply) -> std::io::Result<Bytes> {
     for part in &reply.parts {
         match part {
             Part::Bytes(bytes) => whole.extend_from_slice(bytes),
-            Part::File(slice) => whole.extend_from_slice(&slice.read()?),
+            Part::File(slice) => whole.extend_from_slice(&slice.read().map_err(|error| slice.blame(error))?),
         }
     }
     Ok(whole.into())

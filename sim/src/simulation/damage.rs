@@ -9,7 +9,8 @@ use std::time::Duration;
 use highwater_core::Disk;
 use highwater_core::controller::METADATA_LOG;
 use highwater_core::disk::LogPath;
-use highwater_core::ids::{Offset, PartitionId};
+use highwater_core::event::IntegrityEvent;
+use highwater_core::ids::{ConnectionId, Offset, PartitionId};
 use highwater_core::log::inspect::{self, Found, SegmentReader};
 use highwater_core::log::{RecoveryPoints, RecoveryPointsError};
 use highwater_core::metadata::METADATA_PARTITION;
@@ -73,6 +74,33 @@ impl Simulation {
             format!("broker {} has corruption in {damaged:?}, but reports: {reason}", index + 1)
         });
         named.inspect(|dir| self.move_away(index, dir)).is_some()
+    }
+
+    /// A broker reports something about corruption in one of its replicas.
+    pub(super) fn note_integrity(&mut self, index: usize, what: &IntegrityEvent) {
+        self.outcome.branch(match what {
+            IntegrityEvent::Damaged { .. } => "corruption found by its broker",
+            IntegrityEvent::Offline => "damaged replica offline",
+            IntegrityEvent::Intact => "damaged replica intact again",
+            IntegrityEvent::SnapshotUnusable { .. } => "producer snapshot unusable",
+        });
+        if matches!(what, IntegrityEvent::Damaged { offsets: Some(_), .. }) {
+            self.complain(index);
+        }
+    }
+
+    /// Corrupt batches of an encrypted topic are never sent: the driver fails to decrypt them, which ends the
+    /// connection and the process.
+    pub(super) fn meet_encrypted_damage(&mut self, id: ConnectionId, error: &std::io::Error) {
+        let Some((broker, accepted)) = self.network.find(id).map(|found| (found.broker, found.accepted)) else {
+            return;
+        };
+        self.trace.log(self.queue.now(), format_args!("broker {}", broker + 1), || error.to_string());
+        self.complain(broker);
+        self.reset(id);
+        if accepted.is_some_and(|(incarnation, _)| self.is_running(broker, incarnation)) {
+            self.end_process(broker, Death::Kill);
+        }
     }
 
     /// A reader got a batch with a bad checksum from a broker. Schedules a repair.
