@@ -25,11 +25,19 @@ pub enum Trigger {
     Controls,
     /// It waits for the sync that precedes a truncation.
     PreparesCut,
+    /// As a coordinator, it has appended the decision to commit or abort, which is not replicated yet.
+    DecidesTransaction,
+    /// As a coordinator, it sends transaction markers to another broker.
+    SendsMarkers,
+    /// As a leader, it has appended a transaction marker, which is not replicated yet.
+    AppendsMarker,
+    /// As a coordinator, it has appended that a transaction has all its markers, which is not replicated yet.
+    CompletesTransaction,
 }
 
 impl Trigger {
     /// All of them.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 13] = [
         Self::Leads,
         Self::Follows,
         Self::Truncates,
@@ -39,6 +47,10 @@ impl Trigger {
         Self::Rolls,
         Self::Controls,
         Self::PreparesCut,
+        Self::DecidesTransaction,
+        Self::SendsMarkers,
+        Self::AppendsMarker,
+        Self::CompletesTransaction,
     ];
 
     /// The moment that an event of the core reports, if any.
