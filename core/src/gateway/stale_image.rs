@@ -1,8 +1,8 @@
 //! Sends clients to other brokers while this one cannot apply the metadata that has replaced it.
 //!
 //! A broker applies a metadata change only after it has synced it. So a broker whose fsyncs hang never learns which
-//! brokers have taken over its partitions: it would keep their requests parked, and name itself as their leader. Closing
-//! the connection makes a client refresh its metadata elsewhere without waiting for its request timeout.
+//! brokers have taken over its partitions: it would keep their requests parked, and name itself as their leader.
+//! Closing the connection makes a client refresh its metadata elsewhere without waiting for its request timeout.
 //!
 //! Still served: other nodes, reads, and writes to partitions that have no other in-sync replica. Those wait for the
 //! disk, because a retry could only duplicate them.

@@ -68,7 +68,8 @@ class Client:
         assert response[8:].startswith(text(names[0]) + b"\0\0"), response
 
     def alter_topic(self, name: str) -> None:
-        configs = array([text("retention.ms") + b"\0" + text("9000000"), text("min.insync.replicas") + b"\0" + text("1")])
+        values = {"retention.ms": "9000000", "min.insync.replicas": "1"}
+        configs = array(text(key) + b"\0" + text(value) for key, value in values.items())
         response = self.call(INCREMENTAL_ALTER_CONFIGS, 0, array([b"\2" + text(name) + configs]) + b"\0")
         assert response[8:10] == b"\0\0", response
 

@@ -127,7 +127,8 @@ mod tests {
             for (members, first_growth, second_growth) in steps {
                 counts = [counts[0] + first_growth * 3, counts[1] + second_growth];
                 let ids = members.iter().map(|number| MemberId::from(format!("m{number}")));
-                let before: BTreeMap<_, _> = ids.map(|id| (id.clone(), targets.remove(&id).unwrap_or_default())).collect();
+                let before: BTreeMap<_, _> =
+                    ids.map(|id| (id.clone(), targets.remove(&id).unwrap_or_default())).collect();
                 let mut totals = Totals::default();
                 for (id, target) in &before {
                     totals.set_member(&ConsumerMember::new(id), target, true);
