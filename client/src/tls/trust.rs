@@ -303,7 +303,7 @@ mod tests {
             (IsCa::NoCa, &[], false),
         ] {
             for issuer in [None, Some(&other)] {
-                let listed = holder(1, is_ca.clone(), usages, issuer);
+                let listed = holder(1, is_ca, usages, issuer);
                 let (trust, signed) = (trust(&[&listed], Vec::new()), holder(2, IsCa::NoCa, &[], Some(&listed)));
                 assert!(accepts(&trust, &[&listed]));
                 let verdicts = [accepts(&trust, &[&signed]), accepts(&trust, &[&signed, &listed])];
