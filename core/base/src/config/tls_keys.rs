@@ -8,9 +8,8 @@ const fn optional(name: &'static str, kind: Kind, doc: &'static str) -> Key {
 }
 
 const fn store_type(name: &'static str) -> Key {
-    let doc = "The format of the store: PEM or PKCS12. The format is detected from the file's contents regardless of \
-               this key. The value JKS is accepted because Java also writes PKCS12 files under that name, but files in \
-               the JKS format are not supported.";
+    let doc = "The format of the store: PEM, PKCS12 or JKS. The format is detected from the file's contents \
+               regardless of this key.";
     Key::new(name, Kind::String, None, Check::With(is_store_type), doc).read_only()
 }
 
@@ -36,7 +35,8 @@ pub const TLS_KEYS: &[Key] = &[
         Some("none"),
         Check::OneOf(&["required", "requested", "none"]),
         "Whether a client certificate (mutual TLS, mTLS) is required, optional (requested) or not requested (none). An \
-         SSL inter-broker listener always requires one.",
+         SSL inter-broker listener always requires one. On a SASL_SSL listener it applies only with the prefix \
+         listener.name.NAME.",
     )
     .read_only(),
     Key::new(
@@ -64,7 +64,7 @@ pub const TLS_KEYS: &[Key] = &[
         "The timeout in milliseconds for the TLS handshake of a connection. Highwater's own key.",
     )
     .read_only(),
-    optional("ssl.key.password", Kind::Password, "The password of an encrypted private key in PEM format."),
+    optional("ssl.key.password", Kind::Password, "The password of an encrypted private key in PEM or JKS format."),
     optional("ssl.keymanager.algorithm", Kind::String, "In Kafka, the algorithm of Java's key manager factory.")
         .ignored(),
     optional(
@@ -76,10 +76,10 @@ pub const TLS_KEYS: &[Key] = &[
     optional(
         "ssl.keystore.location",
         Kind::String,
-        "The path of the keystore: a PEM or PKCS12 file with the private key and its certificate chain. The file is \
-         reloaded when it changes, so certificates can be rotated without a restart.",
+        "The path of the keystore: a PEM, PKCS12 or JKS file with the private key and its certificate chain. The file \
+         is reloaded when it changes, so certificates can be rotated without a restart.",
     ),
-    optional("ssl.keystore.password", Kind::Password, "The password of a PKCS12 keystore."),
+    optional("ssl.keystore.password", Kind::Password, "The password of a PKCS12 or JKS keystore."),
     store_type("ssl.keystore.type"),
     optional("ssl.protocol", Kind::String, "In Kafka, the protocol name with which Java creates its SSLContext.")
         .ignored(),
@@ -96,10 +96,10 @@ pub const TLS_KEYS: &[Key] = &[
     optional(
         "ssl.truststore.location",
         Kind::String,
-        "The path of the truststore: a PEM or PKCS12 file with the trusted CA certificates. The file is reloaded when \
-         it changes.",
+        "The path of the truststore: a PEM, PKCS12 or JKS file with the trusted CA certificates. A PEM file may also \
+         contain CRLs. The file is reloaded when it changes.",
     ),
-    optional("ssl.truststore.password", Kind::Password, "The password of a PKCS12 truststore."),
+    optional("ssl.truststore.password", Kind::Password, "The password of a PKCS12 or JKS truststore."),
     store_type("ssl.truststore.type"),
 ];
 
