@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_wire::describe_producers::ProducerState;
 use highwater_wire::fetch::AbortedTransaction;
-use highwater_wire::{AnyResponse, ErrorCode, Isolation, JoinQuorumRequest, RaftMessagesRequest};
+use highwater_wire::{AnyResponse, ErrorCode, Isolation, JoinQuorumRequest, ProbeNodeRequest, RaftMessagesRequest};
 
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::disk::{FileSlice, Space};
@@ -129,6 +129,8 @@ pub enum QuorumRequest {
     RaftMessages(RaftMessagesRequest),
     /// To become a member too.
     Join(JoinQuorumRequest),
+    /// To say who this node is.
+    Probe(ProbeNodeRequest),
 }
 
 /// When a produce request may be answered (the request's `acks`).

@@ -38,6 +38,7 @@ const BYTES_MAX: u64 = 4096;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Identity {
     pub format: u32,
+    /// Empty until a node that has none configured learns it.
     pub cluster_id: String,
     pub node_id: BrokerId,
     pub directory_id: u128,
@@ -98,7 +99,7 @@ impl Identity {
             return Err(IdentityError::OtherNode { found: self.node_id, wanted: node_id });
         }
         match cluster_id {
-            Some(wanted) if wanted != self.cluster_id => {
+            Some(wanted) if wanted != self.cluster_id && !self.cluster_id.is_empty() => {
                 Err(IdentityError::OtherCluster { found: self.cluster_id.clone(), wanted: wanted.to_owned() })
             }
             _ => Ok(()),

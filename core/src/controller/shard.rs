@@ -50,6 +50,10 @@ const MEMBERSHIP_LOST: &str = "the metadata log (cluster-metadata) is missing, a
     restore that directory from a backup, or set controller.quorum.bootstrap.servers to the internal listeners of the \
     other nodes to rejoin the cluster";
 
+/// Why a new node cannot join the nodes that its configuration lists.
+const NO_LISTENER: &str = "other nodes are listed, but this node has no listener for them; add one named INTERNAL to \
+    listeners, or name one in controller.listener.names";
+
 /// The controller's shard. See the module documentation.
 pub struct ControllerShard {
     disk: DiskWithReserve,
@@ -80,8 +84,8 @@ pub struct ControllerShard {
     roster_reported: i64,
     /// The value of the last [`ShardMessage::ImageStale`].
     is_image_stale: bool,
-    /// When the node bootstraps its cluster, unless an existing member contacts it first.
-    pending_bootstrap: Option<(Instant, Identity)>,
+    /// The contents of the identity file.
+    identity: Identity,
 }
 
 /// The state of the shard's syncs.
@@ -198,7 +202,11 @@ impl ControllerShard {
             ..Registration::new(&config, incarnation, identity.directory_id)
         };
         let raft_id = host.quorum().id();
-        let cluster = Cluster::new(&config, &identity.cluster_id, &registration, raft_id, random.next_u64(), now.mono);
+        let mut cluster =
+            Cluster::new(&config, &identity.cluster_id, &registration, raft_id, random.next_u64(), now.mono);
+        if was_member {
+            cluster.note_lost_membership();
+        }
         let mut shard = Self {
             disk,
             refill_at: now.mono,
@@ -219,9 +227,9 @@ impl ControllerShard {
             events,
             roster_reported: 0,
             is_image_stale: false,
-            pending_bootstrap: None,
+            identity,
         };
-        shard.bootstrap_or_check(now, found, &identity)?;
+        shard.bootstrap_or_check(now, found)?;
         shard.register(now, registration)?;
         Ok(shard)
     }
@@ -247,49 +255,80 @@ impl ControllerShard {
     }
 
     /// Reconciles the identity file with the log. Bootstraps a cluster if there is none to join.
-    fn bootstrap_or_check(&mut self, now: Now, found: Option<Identity>, identity: &Identity) -> Result<(), Halt> {
-        let image = Arc::clone(self.host.machine().image());
-        if found.as_ref() != Some(identity) {
-            let write = identity.write(&mut self.disk);
-            write.map_err(|error| Halt::Io { action: "cannot write to", path: "the data directory".into(), error })?;
+    fn bootstrap_or_check(&mut self, now: Now, found: Option<Identity>) -> Result<(), Halt> {
+        let (image, config) = (Arc::clone(self.host.machine().image()), Arc::clone(&self.config));
+        if found.as_ref() != Some(&self.identity) {
+            self.write_identity()?;
         }
-        if !self.host.quorum().is_member() && self.config.controller_quorum_bootstrap_servers.is_empty() {
-            let delay = self.config.controller_quorum_founding_delay;
-            // A configured cluster id suggests that other nodes exist, which may already form the cluster.
-            let is_shared = self.config.cluster_id.is_some() && self.config.internal_listener().is_some();
-            if is_shared && delay > Duration::ZERO && !planted::is(Bug::SecondClusterFounded) {
-                self.pending_bootstrap = Some((now.mono + delay, identity.clone()));
-                return Ok(());
+        if !self.host.quorum().is_member() {
+            let has_listener = config.internal_listener().is_some();
+            if !config.controller_quorum_bootstrap_servers.is_empty() {
+                return if has_listener { Ok(()) } else { Err(Halt::Refused(NO_LISTENER.into())) };
             }
-            return self.bootstrap(now, identity);
+            // A cluster id or a list suggests that other nodes exist, which may already form the cluster.
+            let is_shared = config.cluster_id.is_some() || !config.controller_quorum_nodes.is_empty();
+            let waits = is_shared && has_listener && config.controller_quorum_founding_delay > Duration::ZERO;
+            return if waits && !planted::is(Bug::SecondClusterFounded) { Ok(()) } else { self.bootstrap(now) };
         }
         if image.cluster_id().is_empty() && self.host.is_active_controller() {
-            self.name_cluster(now, identity)?;
-        } else if !image.cluster_id().is_empty() && image.cluster_id() != identity.cluster_id {
-            let (found, wanted) = (image.cluster_id().to_owned(), identity.cluster_id.clone());
+            self.name_cluster(now)?;
+        } else if !image.cluster_id().is_empty() && image.cluster_id() != self.identity.cluster_id {
+            let (found, wanted) = (image.cluster_id().to_owned(), self.identity.cluster_id.clone());
             return Err(IdentityError::OtherCluster { found, wanted }.into());
         }
         Ok(())
     }
 
-    /// Bootstraps the cluster if the delay has passed and no member has made contact.
-    fn maybe_bootstrap(&mut self, now: Now) -> Result<(), Halt> {
-        let Some((_, identity)) = self.pending_bootstrap.take_if(|(at, _)| *at <= now.mono) else { return Ok(()) };
-        let has_others = self.host.quorum().is_member() || self.cluster.was_contacted();
-        if has_others { Ok(()) } else { self.bootstrap(now, &identity) }
+    /// Bootstraps the cluster if that falls to this node. Returns whether it did.
+    fn maybe_bootstrap(&mut self, now: Now) -> Result<bool, Halt> {
+        let due = self.cluster.due_bootstrap(now, &self.host).filter(|_| self.stop == StopState::Serving);
+        let Some(cluster_id) = due else { return Ok(false) };
+        self.cluster.set_cluster_id(&cluster_id);
+        self.bootstrap(now).map(|()| true)
     }
 
-    fn bootstrap(&mut self, now: Now, identity: &Identity) -> Result<(), Halt> {
-        let member = self.as_member(identity);
+    fn bootstrap(&mut self, now: Now) -> Result<(), Halt> {
+        let member = self.as_member(&self.identity);
         self.host.bootstrap(&mut self.disk, now, member)?;
-        self.name_cluster(now, identity)
+        self.name_cluster(now)
     }
 
-    fn name_cluster(&mut self, now: Now, identity: &Identity) -> Result<(), Halt> {
-        let (cluster_id, founder) = (identity.cluster_id.clone(), Some(self.host.quorum().id()));
+    fn name_cluster(&mut self, now: Now) -> Result<(), Halt> {
+        if self.cluster.cluster_id().is_empty() {
+            self.cluster.set_cluster_id(&Uuid(draw_id(&mut self.random)).to_string());
+        }
+        self.store_cluster_id()?;
+        let (cluster_id, founder) = (self.identity.cluster_id.clone(), Some(self.host.quorum().id()));
         self.host.handle(&mut self.disk, now, Request::Bootstrap { cluster_id: cluster_id.clone(), founder })?;
         self.events.push(Event::ClusterBootstrapped { cluster_id });
         Ok(())
+    }
+
+    /// Writes the cluster id to the identity file, if it has just become known.
+    fn store_cluster_id(&mut self) -> Result<(), Halt> {
+        if self.identity.cluster_id == self.cluster.cluster_id() {
+            return Ok(());
+        }
+        self.cluster.cluster_id().clone_into(&mut self.identity.cluster_id);
+        self.directories.push(LogPath::root());
+        self.sync.is_due = true;
+        self.write_identity()
+    }
+
+    fn write_identity(&mut self) -> Result<(), Halt> {
+        let write = self.identity.write(&mut self.disk);
+        write.map_err(|error| Halt::Io { action: "cannot write to", path: "the data directory".into(), error })
+    }
+
+    /// Advances the communication with other nodes, which may end in the bootstrap of a cluster.
+    fn drive(&mut self, now: Now, out: &mut Outbox) -> Result<(), Halt> {
+        if self.is_silent {
+            return Ok(());
+        }
+        let (cluster, mut local) = self.split();
+        cluster.drive(now, &mut local, out)?;
+        self.store_cluster_id()?;
+        if self.maybe_bootstrap(now)? { self.drive(now, out) } else { Ok(()) }
     }
 
     /// This node as a member of the quorum.
@@ -340,6 +379,7 @@ impl ControllerShard {
                     QuorumRequest::RaftMessages(request) => {
                         cluster.handle_raft_messages(now, &mut local, request, out)?.into()
                     }
+                    QuorumRequest::Probe(request) => cluster.handle_probe(local.host, &request).into(),
                     QuorumRequest::Join(request) => cluster.handle_join(now, &mut local, &request, out)?.into(),
                 });
                 out.shards.push((from, ShardMessage::QuorumResponse { ticket, response }));
@@ -554,7 +594,7 @@ impl Machine for ControllerShard {
                     let (cluster, mut local) = self.split();
                     cluster.handle_timeout(now, &mut local, out)
                 });
-                let ticked = ticked.and_then(|()| self.maybe_bootstrap(now)).and_then(|()| self.maybe_refill(now));
+                let ticked = ticked.and_then(|()| self.maybe_refill(now));
                 self.maybe_sync(out);
                 ticked
             }
@@ -585,13 +625,7 @@ impl Machine for ControllerShard {
                 unreachable!("the controller has no connections, no jobs and no ring")
             }
         };
-        let driven = result.and_then(|()| {
-            if self.is_silent {
-                return Ok(());
-            }
-            let (cluster, mut local) = self.split();
-            cluster.drive(now, &mut local, out)
-        });
+        let driven = result.and_then(|()| self.drive(now, out));
         if let Err(halt) = driven.and_then(|()| self.maybe_stop(now, out)) {
             out.halt(halt);
         }
@@ -605,9 +639,8 @@ impl Machine for ControllerShard {
         let host = self.host.poll_timeout().map(|due| (due, "a tick of the metadata quorum"));
         let cluster = self.cluster.poll_timeout(&self.host).filter(|_| !self.is_silent);
         let cluster = cluster.map(|due| (due, "the other nodes"));
-        let pending_bootstrap = self.pending_bootstrap.as_ref().map(|(due, _)| (*due, "the founding of the cluster"));
         let refill = self.refill_due().map(|due| (due, "the reserve"));
-        host.into_iter().chain(cluster).chain(pending_bootstrap).chain(refill).min()
+        host.into_iter().chain(cluster).chain(refill).min()
     }
 }
 
@@ -633,7 +666,8 @@ impl From<IdentityError> for Halt {
     }
 }
 
-/// The directory's identity: from its file, else from its log, else a new one.
+/// The directory's identity: from its file, else from its log, else a new one. A node that has a list of nodes and no
+/// cluster id leaves the id open.
 fn load_or_create_identity(
     config: &BrokerConfig,
     host: &QuorumHost,
@@ -647,16 +681,17 @@ fn load_or_create_identity(
             "{METADATA_LOG} was written by a newer version of Highwater; use that version"
         )));
     }
-    if let Some(identity) = found {
+    if let Some(identity) = found.clone().filter(|identity| !identity.cluster_id.is_empty()) {
         return Ok(Identity { format: FORMAT, ..identity });
     }
-    if config.cluster_id.is_none() && !config.controller_quorum_bootstrap_servers.is_empty() {
-        let reason = "cluster.id is not set; set it to the id of the cluster to join";
-        return Err(Halt::Refused(reason.into()));
-    }
-    let drawn = draw_id(random);
-    let configured = config.cluster_id.clone().unwrap_or_else(|| Uuid(drawn).to_string());
+    let drawn = Some(draw_id(random)).filter(|_| config.controller_quorum_nodes.is_empty());
+    let configured = config.cluster_id.clone().or(drawn.map(|id| Uuid(id).to_string())).unwrap_or_default();
     let cluster_id = Some(image.cluster_id()).filter(|id| !id.is_empty()).map_or(configured, str::to_owned);
+    if let Some(identity) = found {
+        let identity = Identity { format: FORMAT, cluster_id, ..identity };
+        identity.check(config.node_id, config.cluster_id.as_deref())?;
+        return Ok(identity);
+    }
     let identity = match image.broker(config.node_id).or_else(|| image.brokers().next()) {
         Some(broker) => Identity { format: FORMAT, cluster_id, node_id: broker.id, directory_id: broker.directory_id },
         None => Identity { format: FORMAT, cluster_id, node_id: config.node_id, directory_id: draw_id(random) },

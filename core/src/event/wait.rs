@@ -34,6 +34,8 @@ pub enum Wait {
     },
     /// The list leads only to this node, by a name that other nodes may share.
     SharedName(Address),
+    /// This node would bootstrap the cluster, but its listener between nodes is unauthenticated and exposed.
+    Authentication,
     /// This node knows that a cluster has existed, and no member of it responds.
     LostCluster(BrokerId),
     /// The quorum has no leader. The addresses that do not respond come with the error.

@@ -85,6 +85,10 @@ impl Work {
                 context.ask_quorum(QuorumRequest::Join(request));
                 Self::Quorum(None)
             }
+            AnyRequest::ProbeNode(request) => {
+                context.ask_quorum(QuorumRequest::Probe(request));
+                Self::Quorum(None)
+            }
             AnyRequest::Envelope(request) => Self::Envelope(EnvelopeCall::begin(context, &request)?),
             AnyRequest::SaslHandshake(request) => return Err(authentication::handshake(context, &request)),
             AnyRequest::SaslAuthenticate(request) => Self::Login(AuthenticationCall::begin(context, &request)?),

@@ -91,6 +91,7 @@ macro_rules! with_apis {
             JoinQuorum = 10001, join_quorum, JoinQuorumRequest, JoinQuorumResponse, Brokers -> Broker;
             DrainBroker = 10002, drain_broker, DrainBrokerRequest, DrainBrokerResponse, Clients -> Controller;
             ExplainAccess = 10003, explain_access, ExplainAccessRequest, ExplainAccessResponse, Clients -> Broker;
+            ProbeNode = 10004, probe_node, ProbeNodeRequest, ProbeNodeResponse, Brokers -> Broker;
             InviteNode = 10010, invite_node, InviteNodeRequest, InviteNodeResponse, Clients -> Controller;
             AdmitNode = 10011, admit_node, AdmitNodeRequest, AdmitNodeResponse, Brokers -> Controller;
             RevokeNode = 10012, revoke_node, RevokeNodeRequest, RevokeNodeResponse, Clients -> Controller;

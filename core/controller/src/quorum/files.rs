@@ -18,7 +18,7 @@ use super::members::Member;
 use super::wire::{Configuration, Snapshot, SnapshotData, SnapshotMetadata};
 
 /// The snapshot's file.
-pub(super) const SNAPSHOT: &str = "quorum-snapshot";
+pub const SNAPSHOT: &str = "quorum-snapshot";
 
 /// The hard state's file.
 pub(super) const HARD_STATE: &str = "quorum-state";

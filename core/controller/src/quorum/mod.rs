@@ -45,6 +45,7 @@ use bytes::Bytes;
 pub use check::MessageError;
 use erasure::Erasure;
 pub use erasure::stored_payloads;
+pub use files::SNAPSHOT;
 use files::SavedSnapshot;
 use highwater_base::ids::{Offset, RaftId};
 use highwater_base::limits::{QUORUM_MESSAGE_BYTES, QUORUM_MESSAGES_IN_FLIGHT_MAX, QUORUM_UNCOMMITTED_BYTES_MAX};

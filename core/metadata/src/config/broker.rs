@@ -76,6 +76,9 @@ pub struct BrokerConfig {
     pub controller_quorum_nodes: Vec<ListedNode>,
     /// The addresses in both of those keys, without this node itself.
     pub controller_quorum_bootstrap_servers: Vec<Address>,
+    /// Whether the node must not bootstrap a cluster, even if it turns out to be listed first. The driver sets it for
+    /// a node whose listener between nodes is unauthenticated and exposed.
+    pub only_joins: bool,
     /// The name of the inter-broker listener: `controller.listener.names`, or else `inter.broker.listener.name`.
     pub inter_broker_listener_name: String,
     /// `unsafe.allow.unauthenticated.nodes`.
@@ -259,6 +262,7 @@ impl BrokerConfig {
             cluster_id: read.maybe_text("cluster.id"),
             listeners,
             controller_quorum_nodes,
+            only_joins: false,
             controller_quorum_bootstrap_servers,
             inter_broker_listener_name,
             allows_unauthenticated_nodes: read.boolean("unsafe.allow.unauthenticated.nodes"),

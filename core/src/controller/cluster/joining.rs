@@ -41,6 +41,16 @@ impl Joining {
         Self { request, whom: None, next_at: now, is_waiting: false, duplicate_id_timeout, taken: None, asked_at: now }
     }
 
+    /// Sets the cluster's id, which was unknown.
+    pub fn set_cluster_id(&mut self, cluster_id: &str) {
+        cluster_id.clone_into(&mut self.request.cluster_id);
+    }
+
+    /// Sends the next request to a node that is known to lead, and at `at` if that is given.
+    pub fn redirect(&mut self, leader: BrokerId, at: Option<Instant>) {
+        (self.whom, self.next_at) = (Some(Peer::Broker(leader)), at.unwrap_or(self.next_at));
+    }
+
     /// The next request, if one is due, and its recipient: the leader, or else `anyone`. `founder` is the first node of
     /// the cluster whose log this node has.
     pub fn next(

@@ -36,6 +36,8 @@ pub struct Lifecycle {
     epoch: Option<i64>,
     /// The last epoch of this incarnation that the controller rejected as stale.
     stale_epoch: Option<i64>,
+    /// The error in the last response to a registration.
+    last_rejection: Option<ErrorCode>,
     /// Whether a request is in flight.
     is_waiting: bool,
     next_at: Instant,
@@ -67,10 +69,26 @@ impl Lifecycle {
             is_replaced: false,
             epoch: None,
             stale_epoch: None,
+            last_rejection: None,
             is_waiting: false,
             next_at: now,
             leaving: Leaving::No,
         }
+    }
+
+    /// Sets the cluster's id, without which the broker does not register.
+    pub fn set_cluster_id(&mut self, cluster_id: &str) {
+        cluster_id.clone_into(&mut self.registration.cluster_id);
+    }
+
+    /// Whether `image` has this incarnation's registration, or the node needs none.
+    pub fn is_registered(&self, image: &Image) -> bool {
+        !self.is_broker || self.is_own(image)
+    }
+
+    /// The error in the last response to a registration.
+    pub fn last_rejection(&self) -> Option<ErrorCode> {
+        self.last_rejection
     }
 
     /// The next request, if one is due. `is_active` says whether this broker is the active controller. That one needs
@@ -111,14 +129,14 @@ impl Lifecycle {
         match response {
             ControllerResponse::BrokerRegistration(response) => match code_of(response.error_code) {
                 ErrorCode::None => {
-                    self.epoch = Some(response.broker_epoch);
+                    (self.epoch, self.last_rejection) = (Some(response.broker_epoch), None);
                     self.next_at = now;
                 }
                 ErrorCode::InconsistentClusterId => {
                     return Err("the controller belongs to another cluster; check cluster.id".into());
                 }
                 // A duplicate may be this broker's previous incarnation, whose session has not expired yet.
-                _ => {}
+                code => self.last_rejection = Some(code),
             },
             ControllerResponse::BrokerHeartbeat(response) => match code_of(response.error_code) {
                 ErrorCode::StaleBrokerEpoch => self.stale_epoch = self.epoch.take(),
@@ -218,7 +236,8 @@ impl Lifecycle {
             other.id.0 != self.registration.broker_id && !other.is_fenced && other.stopping_since.is_some()
         });
         let is_silent = is_active && is_up_to_date && !is_waited_for;
-        self.is_broker && !(is_silent && matches!(self.leaving, Leaving::No | Leaving::Reported))
+        let may_register = self.epoch.is_some() || !self.registration.cluster_id.is_empty();
+        self.is_broker && may_register && !(is_silent && matches!(self.leaving, Leaving::No | Leaving::Reported))
     }
 }
 
@@ -283,6 +302,7 @@ mod tests {
             BrokerRegistrationRequest { broker_id: 1, incarnation_id: Uuid(7), ..BrokerRegistrationRequest::default() };
         let config = Arc::new(BrokerConfig::default());
         let mut lifecycle = Lifecycle::new(registration, &config, Instant(0));
+        lifecycle.set_cluster_id("c");
         let mut image = Image::new(config);
         let mut register = |incarnation, epoch, is_fenced| {
             let incarnation = Id::new(incarnation);

@@ -1,13 +1,17 @@
-//! Shard 0's communication with other nodes: joining the quorum, Raft messages, broker heartbeats, and forwarding to
-//! the active controller.
+//! Shard 0's communication with other nodes: finding and joining the quorum, Raft messages, broker heartbeats, and
+//! forwarding to the active controller.
 //!
 //! Invariants:
 //! * Every request gets exactly one response: from this node, from a remote active controller, or an error.
 //! * A forwarded request is never forwarded again. If this node is not the active controller, the sender gets an error.
 
+mod addresses;
+mod discovery;
+mod formation;
 mod forward;
 mod joining;
 mod lifecycle;
+mod probes;
 mod raft_transport;
 
 use std::collections::BTreeMap;
@@ -21,6 +25,8 @@ use highwater_wire::{
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::Rng;
 
+use self::addresses::MovedMembers;
+use self::discovery::Discovery;
 use self::forward::{ForwardEvent, Forwarder};
 use self::joining::{Hint, Joining};
 use self::lifecycle::Lifecycle;
@@ -59,6 +65,9 @@ const REJOIN_SESSIONS: u32 = 4;
 /// The first connection id for forwarded requests. Raft connections have lower ids.
 const FIRST_REQUEST_CONNECTION: ConnectionId = ConnectionId(1 << 32);
 
+/// The first connection id for probes, which have the highest ids.
+const FIRST_PROBE_CONNECTION: ConnectionId = ConnectionId(2 << 32);
+
 /// Where this node's own requests come from.
 const OWN: Origin = Origin { shard: ShardId::CONTROLLER, asker: Asker::Node };
 
@@ -79,7 +88,10 @@ pub struct Cluster {
     node: BrokerId,
     /// The address of the inter-node listener, if there is one.
     address: Option<Address>,
+    /// Empty until a node that has none configured learns it.
     cluster_id: String,
+    discovery: Discovery,
+    moved: MovedMembers,
     raft: RaftTransport,
     forwarder: Forwarder,
     lifecycle: Lifecycle,
@@ -100,7 +112,7 @@ pub struct Cluster {
     /// The number of join requests sent.
     asked: usize,
     addresses: BTreeMap<BrokerId, Address>,
-    /// The leader named in a join response.
+    /// The leader named in the response to a join request or a probe.
     leader_hint: Option<(BrokerId, Address)>,
     /// Whether the node that received the last join request knows no leader.
     needs_other_peer: bool,
@@ -162,6 +174,8 @@ impl Cluster {
                 .internal_listener()
                 .map(|listener| Address { host: listener.advertised_host.clone(), port: listener.advertised_port }),
             cluster_id: cluster_id.to_owned(),
+            discovery: Discovery::new(config, peers(RAFT_TIMEOUT, FIRST_PROBE_CONNECTION, Vec::new()), now),
+            moved: MovedMembers::default(),
             raft: RaftTransport::new(peers(RAFT_TIMEOUT, ConnectionId(0), Vec::new())),
             forwarder: Forwarder::new(peers(REQUEST_TIMEOUT, FIRST_REQUEST_CONNECTION, bootstrap)),
             lifecycle: Lifecycle::new(registration.to_request(cluster_id), config, now),
@@ -214,14 +228,22 @@ impl Cluster {
         request: RaftMessagesRequest,
         out: &mut Outbox,
     ) -> Result<RaftMessagesResponse, Halt> {
-        let is_ours = request.cluster_id == self.cluster_id;
-        let is_own_id = RaftId(request.recipient_raft_id as u64) == local.host.quorum().id();
         let is_own_node = request.recipient_node_id < 0 || request.recipient_node_id == self.node.0;
-        self.is_displaced = is_ours && is_own_node && !is_own_id;
+        if is_own_node {
+            self.maybe_adopt_from_contact(&request.cluster_id);
+        }
+        let is_ours = request.cluster_id == self.cluster_id && !self.cluster_id.is_empty();
+        let is_own_id = RaftId(request.recipient_raft_id as u64) == local.host.quorum().id();
         let from = RaftId(request.sender_raft_id as u64);
         let port = u16::try_from(request.sender_port).ok().filter(|port| *port > 0);
         let address = port.map(|port| Address { host: request.sender_host, port });
         let sender = Sender { member: from, broker: BrokerId(request.sender_node_id), address };
+        if is_ours && !is_own_node {
+            // This node has the recipient's former address.
+            self.note_contact(local.host.quorum(), sender);
+            return Ok(RaftMessagesResponse::default());
+        }
+        self.is_displaced = is_ours && !is_own_id;
         if !is_ours || !is_own_id {
             if self.is_displaced && request.recipient_node_id == self.node.0 {
                 self.handle_unknown_sender(local, sender)?;
@@ -230,14 +252,15 @@ impl Cluster {
             out.events.push(Event::ForeignNodeRejected { node, cluster_id: request.cluster_id });
             return Ok(RaftMessagesResponse::default());
         }
+        // A leader knows all members. To any other node, an unknown sender may be one that has replaced a known one.
+        let quorum = local.host.quorum();
+        let is_trusted = quorum.leading_term().is_none() || quorum.members().member(from).is_some();
+        if let Some(address) = sender.address.as_ref().filter(|_| is_trusted) {
+            self.moved.note(quorum.members(), sender.broker, Some(from), address);
+        }
         (self.last_sender, self.contacted_at) = (Some(sender), now.mono);
         request.messages.into_iter().try_for_each(|message| local.host.step(local.disk, now, from, message))?;
         Ok(RaftMessagesResponse { messages: local.host.take_messages_for(from) })
-    }
-
-    /// Whether a member of this node's cluster has contacted it, under any Raft id.
-    pub fn was_contacted(&self) -> bool {
-        self.last_sender.is_some()
     }
 
     /// Handles a sender that knows this node by another Raft id. A node without a log joins the sender's cluster. The
@@ -307,6 +330,10 @@ impl Cluster {
         input: PeerInput,
         out: &mut Outbox,
     ) -> Result<(), Halt> {
+        if id >= FIRST_PROBE_CONNECTION {
+            self.discovery.probes.handle(now.mono, id, input, out);
+            return Ok(());
+        }
         if id < FIRST_REQUEST_CONNECTION {
             let events = self.raft.handle(now.mono, id, input, out);
             return handle_transport(now, local, events);
@@ -329,11 +356,15 @@ impl Cluster {
         handle_transport(now, local, events)?;
         let events = self.forwarder.handle_timeout(now.mono, out);
         self.handle_forwarded(now, local, events)?;
+        self.discovery.probes.handle_timeout(now.mono, out);
         if local.host.is_active_controller() && self.promotion_at <= now.mono {
             self.promotion_at = now.mono + PROMOTION_INTERVAL;
             let host = &*local.host;
             let (is_reachable, is_silent) = (|it| host.is_reachable(it, now), |it| host.is_silent(it, now));
-            let changes = decide_voters(host.quorum(), self.voters_wanted, is_reachable, is_silent);
+            let changes = match self.address_change(now, host) {
+                Some(change) => vec![change],
+                None => decide_voters(host.quorum(), self.voters_wanted, is_reachable, is_silent),
+            };
             if !changes.is_empty() {
                 let _ = local.host.propose_members(local.disk, now, &changes)?;
             }
@@ -344,12 +375,14 @@ impl Cluster {
     /// When [`handle_timeout`](Self::handle_timeout) or [`drive`](Self::drive) is due.
     pub fn poll_timeout(&self, host: &QuorumHost) -> Option<Instant> {
         let is_alone = host.quorum().members().iter().nth(1).is_none();
-        let promotion = (host.is_active_controller() && !is_alone).then_some(self.promotion_at);
+        let may_change = !is_alone || self.own_move(host.quorum()).is_some();
+        let promotion = (host.is_active_controller() && may_change).then_some(self.promotion_at);
         let lifecycle = self.lifecycle.poll_timeout(host.view(), host.is_active_controller());
         let joining = self.joining.as_ref().filter(|_| self.wants_to_join(host));
         let joining = joining.and_then(|joining| joining.poll_timeout(self.anyone()));
         let forgotten = self.leaderless_since.filter(|_| !self.may_be_removed).map(|since| since + self.rejoin_after);
-        [self.raft.poll_timeout(), self.forwarder.poll_timeout(), promotion, lifecycle, joining, forgotten]
+        let discovery = self.discovery_due(host);
+        [self.raft.poll_timeout(), self.forwarder.poll_timeout(), promotion, lifecycle, joining, forgotten, discovery]
             .into_iter()
             .flatten()
             .min()
@@ -365,6 +398,8 @@ impl Cluster {
             return Err(Halt::Refused(reason));
         }
         self.watch_leader(now.mono, local.host.quorum());
+        self.moved.prune(local.host.quorum().members());
+        self.discover(now, local.host, out);
         self.follow_quorum(now, local, out)?;
         self.join(now, local, out)?;
         if let Some(request) =
@@ -436,8 +471,7 @@ impl Cluster {
         let sender = self.last_sender.iter().filter(|sender| sender.broker != self.node);
         addresses.extend(sender.filter_map(|sender| Some((sender.broker, sender.address.clone()?))));
         for member in local.host.quorum().members().iter().filter(|member| member.broker() != self.node) {
-            let port = u16::try_from(member.port).unwrap_or_default();
-            addresses.insert(member.broker(), Address { host: member.host.clone(), port });
+            addresses.insert(member.broker(), self.moved.address_of(member));
         }
         let leader = self.leader_id(local.host).filter(|leader| *leader != self.node);
         let changed = (addresses != self.addresses).then(|| addresses.clone());
@@ -463,7 +497,8 @@ impl Cluster {
         let leads = quorum.leading_term().is_some();
         // A node that is removed while it runs may have applied its own removal, and received nothing since.
         let is_removed = quorum.members().member(quorum.id()).is_none();
-        !quorum.is_member() || (self.is_displaced || self.may_be_removed || is_removed) && !leads
+        let is_outside = !quorum.is_member() || (self.is_displaced || self.may_be_removed || is_removed) && !leads;
+        is_outside && !self.cluster_id.is_empty()
     }
 
     /// The recipient of a join request if no leader is known: the bootstrap servers, or else the known nodes in turn.
@@ -546,12 +581,20 @@ impl Cluster {
         let Some(joining) = &mut self.joining else { return Ok(()) };
         match joining.handle_response(now.mono, response) {
             // A later join request goes to this leader first.
-            Ok(Hint::Leader(broker, address)) => self.leader_hint = Some((broker, address)),
+            Ok(Hint::Leader(broker, address)) => self.note_leader(host.quorum(), broker, address),
             Ok(Hint::Elsewhere) if wants_to_join => self.needs_other_peer = true,
             Err(refusal) if wants_to_join => return Err(Halt::Refused(refusal)),
             Ok(Hint::None | Hint::Elsewhere) | Err(_) => {}
         }
         Ok(())
+    }
+
+    /// Records the recipient of join requests. A node that was removed may have an outdated address for it.
+    fn note_leader(&mut self, quorum: &Quorum, leader: BrokerId, address: Address) {
+        if self.may_be_removed {
+            self.moved.note(quorum.members(), leader, None, &address);
+        }
+        self.leader_hint = Some((leader, address));
     }
 
     fn leader_id(&self, host: &QuorumHost) -> Option<BrokerId> {
@@ -563,8 +606,13 @@ impl Cluster {
     fn leader(&self, host: &QuorumHost) -> Option<(BrokerId, Address)> {
         let quorum = host.quorum();
         let member = quorum.members().member(quorum.standing().leader?)?;
-        let port = u16::try_from(member.port).ok()?;
-        Some((member.broker(), Address { host: member.host.clone(), port }))
+        Some((member.broker(), self.address_of(quorum, member)))
+    }
+
+    /// The best known address of a member, which may be this node.
+    fn address_of(&self, quorum: &Quorum, member: &Member) -> Address {
+        let own = self.address.clone().filter(|_| member.id() == quorum.id());
+        own.unwrap_or_else(|| self.moved.address_of(member))
     }
 }
 

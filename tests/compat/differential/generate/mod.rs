@@ -198,6 +198,7 @@ impl Draw<'_> {
             | ApiKey::AllocateProducerIds
             | ApiKey::RaftMessages
             | ApiKey::JoinQuorum
+            | ApiKey::ProbeNode
             | ApiKey::DrainBroker
             | ApiKey::ExplainAccess
             | ApiKey::InviteNode
