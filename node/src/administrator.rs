@@ -17,6 +17,8 @@ use highwater_security::Secret;
 use highwater_security::sasl::{Credential, Hash, Login, Mechanism, Nonces, jaas_options};
 use slog::{Logger, info};
 
+use crate::listeners::listed;
+
 /// The file in the data directory.
 pub const FILE: &str = "admin.properties";
 
@@ -28,8 +30,8 @@ const USER: &str = "admin";
 /// # Errors
 /// The file cannot be written.
 pub fn prepare(config: &mut BrokerConfig, directory: &Path, authority: Option<&str>, log: &Logger) -> io::Result<()> {
-    let is_first_node = config.controller_quorum_bootstrap_servers.is_empty();
-    let Some((listener, mechanism)) = password_listener(config).filter(|_| is_first_node) else { return Ok(()) };
+    let listener = password_listener(config).filter(|_| listed::may_bootstrap(config));
+    let Some((listener, mechanism)) = listener else { return Ok(()) };
     let (path, mut nonces) = (directory.join(FILE), Nonces::new(&entropy::seed::<32>()?));
     if !path.exists() && !directory.join(META_FILE).exists() {
         let certificate = config.tls.get(&listener.name).and_then(|tls| match tls.keystore {

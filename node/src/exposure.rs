@@ -1,17 +1,23 @@
 //! Guards against exposing an unauthenticated inter-node listener.
 //!
-//! * A node with such a listener beyond loopback does not bootstrap a new cluster, unless
-//!   `unsafe.allow.unauthenticated.nodes` is set.
-//! * A node of an existing cluster starts anyway, with a warning: an upgrade must not stop it.
+//! * A node with such a listener beyond loopback does not form a new cluster, alone or with the nodes on a list that
+//!   names it, unless `unsafe.allow.unauthenticated.nodes` is set.
+//! * A node that has been part of a cluster, or can only join one, starts anyway, with a warning: an upgrade must not
+//!   stop it.
 //! * A node that has a node key does not fall back to such a listener because a flag was left out.
 
+use std::fs;
 use std::net::IpAddr;
 
 use highwater_core::config::{BrokerConfig, SecurityProtocol};
+use highwater_core::controller::METADATA_LOG;
+use highwater_core::controller::quorum::SNAPSHOT;
+use highwater_core::partition::directory::PARTITIONS;
 use slog::{Logger, info, warn};
 
 use crate::acceptor::Bound;
 use crate::data_dir::DataDir;
+use crate::listeners::listed;
 use crate::tls::cluster::{Files, Token};
 
 /// The key that allows it.
@@ -20,7 +26,7 @@ const KEY: &str = "unsafe.allow.unauthenticated.nodes";
 /// Why a broker refuses to start.
 #[derive(Debug, thiserror::Error)]
 pub enum Unsafe {
-    /// It would bootstrap a cluster that any host can join.
+    /// It would form a cluster that any host can join.
     #[error(
         "the inter-node listener {0} is unauthenticated: any host that reaches it could act as a node of the new \
          cluster. Start with --secure, or with --secure-nodes to leave client listeners unchanged; on a trusted \
@@ -36,7 +42,7 @@ pub enum Unsafe {
     /// It would create a node key that the cluster does not know.
     #[error(
         "a new node needs a token to join a cluster with cluster-managed certificates: run `highwater cluster \
-         invite` and pass its token to --join"
+         invite` and pass its token to --join. The first node of a new cluster starts without a list of other nodes"
     )]
     NoToken,
     /// The token would replace the key of another node.
@@ -51,7 +57,8 @@ pub enum Unsafe {
 }
 
 /// Restricts a plaintext inter-node listener to loopback if it advertises only loopback. Kafka's default
-/// `server.properties` has such a listener.
+/// `server.properties` has such a listener. If it stays exposed, a node that is not listed is restricted to joining: an
+/// address on the list may still lead to it, through NAT.
 pub fn narrow(config: &mut BrokerConfig, log: &Logger) {
     let is_open = config.internal_listener().is_some_and(|listener| listener.protocol == SecurityProtocol::Plaintext);
     let at = (0..config.listeners.len()).find(|at| config.is_internal(*at));
@@ -66,6 +73,7 @@ pub fn narrow(config: &mut BrokerConfig, log: &Logger) {
             listener.host
         );
     }
+    config.only_joins = !is_loopback(&config.listeners[at].host) && !listed::may_be_listed(config);
 }
 
 /// Applies the rules of this module: fails or warns.
@@ -80,10 +88,12 @@ pub fn check(config: &BrokerConfig, directory: &DataDir, bound: &[Bound], log: &
     }
     let is_exposed = |it: &&Bound| config.is_internal(it.listener) && !it.address.ip().to_canonical().is_loopback();
     let Some(address) = bound.iter().find(is_exposed).map(|bound| bound.address) else { return Ok(()) };
-    let bootstraps = directory.owner().is_none() && config.controller_quorum_bootstrap_servers.is_empty();
+    let may_form = !config.only_joins && !was_member(directory);
     match (protocol, is_allowed) {
         (SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl, _) | (SecurityProtocol::Ssl, false) => {}
-        (SecurityProtocol::Plaintext, false) if bootstraps => return Err(Unsafe::NewCluster(address.to_string())),
+        (SecurityProtocol::Plaintext, false) if may_form => {
+            return Err(Unsafe::NewCluster(address.to_string()));
+        }
         (SecurityProtocol::Ssl, true) => warn!(
             log,
             "the inter-node listener {} still accepts unauthenticated connections without TLS. Once all nodes \
@@ -116,10 +126,18 @@ pub fn check_token(config: &BrokerConfig, directory: &DataDir, token: Option<&To
     };
     let invited = (token.cluster_id.clone(), token.node_id);
     let configured = config.cluster_id.clone().map(|cluster| (cluster, config.node_id));
-    if owner.into_iter().chain(configured).any(|node| node != invited) {
+    // A directory has no cluster id until its node has learned one.
+    let is_other = |node: (String, _)| node.1 != invited.1 || !node.0.is_empty() && node.0 != invited.0;
+    if owner.into_iter().chain(configured).any(is_other) {
         return Err(Unsafe::OtherNode(token.node_id.0, token.cluster_id.clone()));
     }
     if config.has_own_certificates() { Ok(()) } else { Err(Unsafe::TokenUnused) }
+}
+
+/// Whether the directory has metadata or partitions. One in which a node has only waited for a cluster has neither.
+fn was_member(directory: &DataDir) -> bool {
+    let has_partitions = fs::read_dir(directory.path().join(PARTITIONS)).is_ok_and(|mut all| all.next().is_some());
+    has_partitions || directory.path().join(METADATA_LOG).join(SNAPSHOT).exists()
 }
 
 fn is_loopback(host: &str) -> bool {

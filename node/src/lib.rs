@@ -25,6 +25,7 @@ pub mod data_dir;
 pub mod disk;
 pub mod disk_watch;
 pub mod events;
+#[cfg(not(madsim))]
 pub mod exposure;
 #[cfg(not(madsim))]
 pub mod fatal;

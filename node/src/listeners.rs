@@ -3,12 +3,14 @@
 //! * A host name is bound at every address that it resolves to.
 //! * `127.0.0.1` is also bound at `::1` if available, because clients try that first for `localhost`.
 //! * A wildcard (`0.0.0.0`, `::` or empty) advertises this machine's outbound address, unless `advertised.listeners` is
-//!   set.
+//!   set. Without a default route, that is the address from which it reaches the other nodes.
+
+pub mod listed;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs as _, UdpSocket};
 
-use highwater_core::config::Listener;
+use highwater_core::config::{BrokerConfig, Listener};
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 
 use crate::acceptor::Bound;
@@ -71,6 +73,19 @@ pub fn bind(listeners: &mut [Listener]) -> Result<Vec<Bound>, BindError> {
         bound.extend(companion(&bound[at]));
     }
     Ok(bound)
+}
+
+/// Lets the wildcard listeners of a machine without a default route advertise its address towards the listed nodes.
+/// May block on DNS.
+pub fn advertise_towards_nodes(config: &mut BrokerConfig) {
+    let mut wildcards = config.listeners.iter_mut().filter(|listener| listener.advertised_host.is_empty()).peekable();
+    if wildcards.peek().is_none() || !own_address().is_loopback() {
+        return;
+    }
+    let servers = config.controller_quorum_bootstrap_servers.iter();
+    let mut others = servers.filter_map(|server| listed::resolve(&server.host)).flatten();
+    let Some(own) = others.find_map(address_towards) else { return };
+    wildcards.for_each(|listener| listener.advertised_host = own.to_string());
 }
 
 /// Why clients may be unable to reach a listener's advertised address. May block on DNS.
@@ -172,13 +187,15 @@ fn is_lacking(error: &io::Error) -> bool {
 
 /// This machine's outbound address; loopback if it has no route.
 fn own_address() -> IpAddr {
-    let address_towards = |elsewhere: IpAddr| {
-        let any = if elsewhere.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { IpAddr::V6(Ipv6Addr::UNSPECIFIED) };
-        let socket = UdpSocket::bind((any, 0)).ok()?;
-        socket.connect((elsewhere, 9)).ok()?;
-        Some(socket.local_addr().ok()?.ip())
-    };
     SOMEWHERE_ELSE.into_iter().find_map(address_towards).unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
+}
+
+/// The source address of this machine's route to another. No packet is sent.
+fn address_towards(elsewhere: IpAddr) -> Option<IpAddr> {
+    let any = if elsewhere.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { IpAddr::V6(Ipv6Addr::UNSPECIFIED) };
+    let socket = UdpSocket::bind((any, 0)).ok()?;
+    socket.connect((elsewhere, 9)).ok()?;
+    Some(socket.local_addr().ok()?.ip())
 }
 
 fn shown(host: &str, port: u16) -> String {

@@ -88,10 +88,13 @@ fn prepare(
         info!(log, "master key loaded"; "master_key" => %key.id());
     }
     let directory = DataDir::lock(Path::new(&config.log_dir))?;
+    listeners::listed::find_node_id(&mut config, directory.owner().map(|(_, node)| node), log)?;
+    listeners::advertise_towards_nodes(&mut config);
     exposure::narrow(&mut config, log);
     let is_plaintext_intended = config.allows_unauthenticated_nodes;
     // A flag that an image sets must not take a node that has a key back to plaintext.
     config.allows_unauthenticated_nodes |= allows_plaintext_nodes && !Files::of(directory.path()).has_node();
+    config.only_joins &= !config.allows_unauthenticated_nodes;
     let bound = listeners::bind(&mut config.listeners)?;
     exposure::check(&config, &directory, &bound, log)?;
     let metrics = metrics::bind(&config, log)?;

@@ -42,6 +42,10 @@ pub(super) fn warning(wait: &Wait) -> String {
             "waiting to form a cluster: {address} leads to this node, but may be a name that several nodes share. List \
              each node by its own name in {LIST}; for a single node, advertise that address in advertised.listeners"
         ),
+        Wait::Authentication => "waiting to form a cluster: the inter-node listener is unauthenticated, so any host \
+             that reaches it could act as a node. Secure it; on a trusted network, set \
+             unsafe.allow.unauthenticated.nodes=true"
+            .to_owned(),
         Wait::LostCluster(node) => format!(
             "waiting for a member of the existing cluster: node {node} knows of one, so no new cluster is formed, but \
              no member responds. Start the other nodes, or set {LIST} to their addresses. To begin anew, restart all \

@@ -10,6 +10,7 @@ mod cli;
 mod cluster;
 mod crash;
 mod descriptors;
+mod discovery;
 mod encryption;
 mod environment;
 mod formats;

@@ -14,7 +14,7 @@ use highwater_core::client::Address;
 use highwater_core::config::TlsConfig;
 use highwater_core::ids::BrokerId;
 use rcgen::KeyPair;
-use slog::{Logger, info};
+use slog::{Logger, info, warn};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -27,6 +27,8 @@ use super::{Files, ManagedCertError, NodeVerifier, Token, new_key};
 /// The overall timeout, and the retry interval.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY: Duration = Duration::from_millis(500);
+/// The time between two warnings while the node retries.
+const WARN_INTERVAL: Duration = Duration::from_secs(5);
 /// The largest response.
 const RESPONSE_BYTES_MAX: u32 = 1024 * 1024;
 
@@ -69,7 +71,7 @@ pub async fn join(token: &Token, files: &Files, config: &TlsConfig, log: &Logger
     let verifier = NodeVerifier::new(applicant(files)?, Roster { version: u64::MAX, keys: [token.key_hash].into() });
     let connector = Connector::with(Current::new(verifier.client_config(config).map_err(ManagedCertError::from)?));
     let begun = Instant::now();
-    let mut reason = "no response".to_owned();
+    let (mut reason, mut warn_at) = ("no response".to_owned(), begun + WARN_INTERVAL);
     while let Ok(response) = timeout(JOIN_TIMEOUT.saturating_sub(begun.elapsed()), ask(&connector, token)).await {
         reason = match response {
             Ok(JoinResponse::Admitted { vouchers, roster, authority, authority_key }) => {
@@ -87,6 +89,11 @@ pub async fn join(token: &Token, files: &Files, config: &TlsConfig, log: &Logger
             Ok(JoinResponse::Later) => "see that node's log for the reason".to_owned(),
             Err(error) => error.to_string(),
         };
+        if Instant::now() >= warn_at {
+            warn_at = Instant::now() + WARN_INTERVAL;
+            warn!(log, "waiting for the node at {} to admit this one. It must be running, and so must a majority of the \
+                 voters; if it has moved, create a new token", token.address; "reason" => &reason);
+        }
         if begun.elapsed() + RETRY >= JOIN_TIMEOUT {
             break;
         }
