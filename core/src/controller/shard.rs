@@ -167,7 +167,7 @@ impl ControllerShard {
             log_end_offset: host.quorum().end_offset(),
         }];
         let incarnation = Incarnation(draw(&mut random));
-        let mut identity = load_or_create_identity(&config, &host, &mut random, found.clone())?;
+        let mut identity = load_or_create_identity(&config, &host, &mut random, found.clone())?.upgraded(&config);
         let image = Arc::clone(host.machine().image());
         let is_new = found.is_none() && image.broker(config.node_id).is_none();
         let is_trusted = is_new || recovery_points.are_of(identity.directory_id);
@@ -682,13 +682,13 @@ fn load_or_create_identity(
         )));
     }
     if let Some(identity) = found.clone().filter(|identity| !identity.cluster_id.is_empty()) {
-        return Ok(Identity { format: FORMAT, ..identity });
+        return Ok(identity);
     }
     let drawn = Some(draw_id(random)).filter(|_| config.controller_quorum_nodes.is_empty());
     let configured = config.cluster_id.clone().or(drawn.map(|id| Uuid(id).to_string())).unwrap_or_default();
     let cluster_id = Some(image.cluster_id()).filter(|id| !id.is_empty()).map_or(configured, str::to_owned);
     if let Some(identity) = found {
-        let identity = Identity { format: FORMAT, cluster_id, ..identity };
+        let identity = Identity { cluster_id, ..identity };
         identity.check(config.node_id, config.cluster_id.as_deref())?;
         return Ok(identity);
     }

@@ -27,7 +27,7 @@ fn grep_finds(directory: &Path, text: &str) -> bool {
     Command::new("grep").args(["-rqF", "--", text]).arg(directory).status().unwrap().success()
 }
 
-fn partition_directory(data: &Path, topic: &str) -> PathBuf {
+pub fn partition_directory(data: &Path, topic: &str) -> PathBuf {
     let all = fs::read_dir(data.join("partitions")).unwrap().map(|entry| entry.unwrap().path());
     all.into_iter()
         .find(|path| path.file_name().unwrap().to_str().unwrap().starts_with(&format!("{topic}-0.")))

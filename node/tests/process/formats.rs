@@ -3,13 +3,14 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::cli::Fixture;
+use crate::cli::{DAMAGED, Fixture, assert_fails, log_command};
+use crate::encryption::partition_directory;
 
 /// The directories get older every day.
 const KEEP_OFFSETS: &[&str] = &["--set", "offsets.retention.minutes=100000000"];
 
 /// The master key of those with encrypted topics.
-pub const KEY: &str = "encryption.master.keys=AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
+const KEY: &str = "encryption.master.keys=AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
 
 fn read(fixture: &Fixture, topic: &str, format: &str) -> Vec<String> {
     fixture.lines(&["consume", topic, "--from", "earliest", "--exit-at-end", "--format", &format!("{format}\n")])
@@ -46,6 +47,37 @@ fn one_of_format_2_gets_its_last_records_back_from_its_wal() {
     }
 }
 
+/// The batches of 4bc98ba expose the checksum of their plaintext.
+#[test]
+fn reencryption_replaces_every_old_batch_and_keeps_the_records() {
+    let key = format!("echo {}", KEY.split_once('=').unwrap().1);
+    let (key, flags) = (["--keys-command", &key], ["--set", KEY]);
+    let has_old_batches = |data: &Path| log_command("verify", data, &key).stdout.contains("log reencrypt");
+
+    let crashed = copy_of("2-encrypted-written-ahead");
+    assert_fails(&log_command("reencrypt", crashed.path(), &key), 1, "did not shut down cleanly");
+    let fixture = Fixture::over(crashed, &flags);
+    fixture.produce("order 5\n", &["orders"]);
+    let data = fixture.stop();
+    assert!(has_old_batches(data.path()));
+    for expected in ["Re-encrypted 1 segments", "Re-encrypted 0 segments"] {
+        let done = log_command("reencrypt", data.path(), &key);
+        assert!(done.code == 0 && done.stdout.contains(expected) && !has_old_batches(data.path()), "{done:?}");
+    }
+    let orders: Vec<_> = (0..6).map(|offset| format!("{offset} order {offset}")).collect();
+    assert_eq!(read(&Fixture::over(data, &flags), "orders", "%o %v"), orders);
+
+    // Before this version has ever started on it, and with a segment that a power loss has torn.
+    let data = copy_of("2-encrypted");
+    let torn = partition_directory(data.path(), "orders").join("00000000000000000004.log");
+    std::fs::write(&torn, [std::fs::read(&torn).unwrap(), vec![0; 9]].concat()).unwrap();
+    assert_fails(&log_command("reencrypt", data.path(), &key), DAMAGED, "1 segments were left as they are");
+    assert!(std::fs::read_to_string(data.path().join("highwater.meta")).unwrap().starts_with("format=3\n"));
+    let data = Fixture::over(data, &[KEEP_OFFSETS, &flags].concat()).stop();
+    assert!(log_command("reencrypt", data.path(), &key).code == 0 && !has_old_batches(data.path()));
+    goes_on(data, &[KEEP_OFFSETS, &flags].concat());
+}
+
 pub fn copy_of(name: &str) -> tempfile::TempDir {
     let data = tempfile::tempdir().unwrap();
     let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/formats/{name}/."));
@@ -54,7 +86,11 @@ pub fn copy_of(name: &str) -> tempfile::TempDir {
 }
 
 fn opens_whole_and_goes_on(name: &str, flags: &[&str]) {
-    let fixture = Fixture::over(copy_of(name), flags);
+    goes_on(copy_of(name), flags);
+}
+
+fn goes_on(data: tempfile::TempDir, flags: &[&str]) {
+    let fixture = Fixture::over(data, flags);
     let topics: Vec<_> = fixture.json(&["topic", "list"]).iter().map(|row| row["topic"].clone()).collect();
     assert_eq!(topics, ["orders", "prices"]);
     assert_eq!(fixture.json(&["topic", "describe", "prices"])[0]["config"]["cleanup.policy"], "compact");
@@ -62,7 +98,8 @@ fn opens_whole_and_goes_on(name: &str, flags: &[&str]) {
 
     // The second start reads what this version has made of the files.
     let data = fixture.stop();
-    assert!(std::fs::read_to_string(data.path().join("highwater.meta")).unwrap().starts_with("format=2\n"));
+    let format = if flags.contains(&KEY) { "format=3\n" } else { "format=2\n" };
+    assert!(std::fs::read_to_string(data.path().join("highwater.meta")).unwrap().starts_with(format));
     let fixture = Fixture::over(data, flags);
     let keys = ["none", "gzip", "snappy", "lz4", "zstd", "last", "new"].iter().enumerate();
     let orders: Vec<_> = keys.map(|(offset, key)| format!("{offset} {key} order source=test")).collect();
