@@ -222,7 +222,10 @@ async fn list_running(options: &ClientOptions) -> Result<(), CliError> {
     let mut admin = Admin::new(options);
     let running = admin.reassignments().await?;
     if running.is_empty() {
-        return Ok(if options.json { Ok(()) } else { print_line("No reassignment is in progress") }?);
+        if !options.json {
+            print_line("No reassignment is in progress")?;
+        }
+        return Ok(());
     }
     let (brokers, partitions) = (admin.brokers().await?, running.iter().map(|it| &it.partition).collect::<Vec<_>>());
     let storage = admin.storage(&brokers, Some(&partitions)).await?;

@@ -1,6 +1,7 @@
 //! Carries out reassignments batch by batch, and reports their progress.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -26,10 +27,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a broker's metadata may lag behind the controller's.
 const METADATA_LAG_MAX: Duration = Duration::from_secs(5);
-
-/// What to do after an interruption.
-const RESUME: &str = "reassignments in progress continue, with their throttles. Run the command again to finish and \
-                      remove the throttles, or `highwater reassignment cancel --all`";
 
 /// How fast reassignments are carried out.
 #[derive(Clone, Copy, Debug, clap::Args)]
@@ -77,7 +74,7 @@ impl Run {
     /// Starts a batch and waits for it. Fails if another command cancels or replaces a part of it.
     pub async fn carry_out(&mut self, admin: &mut Admin, batch: &[Reassignment], rate: Rate) -> Result<(), CliError> {
         start(admin, batch, rate).await?;
-        self.wait(admin, batch).await?;
+        self.wait(admin, batch).await.map_err(unfinished)?;
         verify(admin, batch).await?;
         self.count_done(batch)
     }
@@ -185,7 +182,7 @@ pub async fn finish_running(admin: &mut Admin, rate: Option<Rate>, is_json: bool
             throttle::adjust(admin, &running, rate).await?;
         }
         let mut run = Run::new(admin, &running, is_json).await?;
-        run.wait(admin, &running).await?;
+        run.wait(admin, &running).await.map_err(unfinished)?;
         run.count_done(&running)?;
         has_waited = true;
     }
@@ -251,11 +248,19 @@ pub async fn until_interrupted(work: Pin<Box<dyn Future<Output = Result<(), CliE
         Signals::listen().map_err(|error| CliError::Failed(format!("cannot wait for signals: {error}")))?;
     let outcome = tokio::select! {
         outcome = work => outcome,
-        () = signals.next() => Err(CliError::Failed(format!("interrupted; {RESUME}"))),
+        () = signals.next() => Err(unfinished("interrupted")),
     };
     match outcome {
         // Elsewhere a closed pipe is a success, but here it leaves the work unfinished.
-        Err(error @ CliError::Output(_)) => Err(CliError::Failed(format!("{error}; {RESUME}"))),
+        Err(error @ CliError::Output(_)) => Err(unfinished(error)),
         outcome => outcome,
     }
+}
+
+/// The error of a command that ends while its reassignments go on.
+fn unfinished(cause: impl Display) -> CliError {
+    CliError::Failed(format!(
+        "{cause}; reassignments in progress continue, with their throttles. Run the command again to finish and remove \
+         the throttles, or `highwater reassignment cancel --all`"
+    ))
 }
