@@ -25,7 +25,7 @@ pub use broker::Broker;
 use highwater_base::ids::{BrokerId, Offset, PartitionId, PartitionIndex, RaftId, TopicId};
 use highwater_security::acl::Authorizer;
 use journal::{Journal, Touched};
-pub use partition::Partition;
+pub use partition::{Partition, ReportedLog};
 use rpds::RedBlackTreeMapSync as Map;
 use totals::Totals;
 

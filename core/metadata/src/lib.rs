@@ -22,7 +22,7 @@ mod roster;
 pub use coordinators::{coordinator_index, coordinator_partition, coordinator_topics};
 pub use counts::Counts;
 use highwater_base::ids::{PartitionId, PartitionIndex, TopicId};
-pub use image::{Access, Broker, Image, Partition, Topic};
+pub use image::{Access, Broker, Image, Partition, ReportedLog, Topic};
 pub use keys::{DataKeyRecord, KeysRetiredRecord, TopicKeys};
 pub use record::Endpoint;
 pub use roster::{Invitation, NodeKey, Roster};

@@ -231,6 +231,29 @@ pub struct PartitionRecord {
     /// Whether acknowledged records may still be only in the page cache, although the topic now has `flush=sync`.
     #[prost(bool, tag = "14")]
     pub is_cached: bool,
+    /// The eligible leader replicas that may have lost their last write.
+    #[prost(int32, repeated, tag = "15")]
+    pub unverified: Vec<i32>,
+    /// The logs that replicas have reported since the partition lost its leader.
+    #[prost(message, repeated, tag = "16")]
+    pub reported_logs: Vec<ReportedLogRecord>,
+}
+
+/// A replica's log, as reported for an election.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct ReportedLogRecord {
+    /// The replica's broker.
+    #[prost(int32, tag = "1")]
+    pub broker_id: i32,
+    /// The log start offset.
+    #[prost(int64, tag = "2")]
+    pub start_offset: i64,
+    /// The log end offset.
+    #[prost(int64, tag = "3")]
+    pub end_offset: i64,
+    /// The leader epoch of the last record, if there is one.
+    #[prost(int32, optional, tag = "4")]
+    pub last_epoch: Option<i32>,
 }
 
 /// Deletes a topic.

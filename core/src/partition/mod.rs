@@ -306,6 +306,9 @@ impl Partitions {
             self.readiness = Readiness::Ready;
             self.durability.wal_mut().set_enabled(true);
             out.events.push(Event::Ready);
+            let image = self.image.as_deref().expect("logs are recovered with the first image");
+            let closed = self.replicas.unopened.keys().copied().chain(self.durability.truncations().removals());
+            self.replication.isr_changes_mut().report_logs(self.replicas.ids().into_iter().chain(closed), image);
         }
     }
 

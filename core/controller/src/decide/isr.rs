@@ -1,14 +1,14 @@
-//! AlterPartition: a leader proposes a new ISR.
+//! AlterPartition: a leader proposes a new ISR, or a replica reports its log for an election.
 //!
 //! Sources: KIP-497, KIP-841 (ineligible replicas), KIP-903 (broker epochs). Unlike Kafka, the controller rejects a
 //! member without a broker epoch, so that check cannot be skipped.
 
 mod repair;
 
-use highwater_base::ids::{BrokerId, PartitionIndex, TopicId};
+use highwater_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use highwater_base::planted::{self, Bug, refuses};
 use highwater_metadata::record::Record;
-use highwater_metadata::{Image, Partition};
+use highwater_metadata::{Image, Partition, ReportedLog};
 use highwater_wire::ErrorCode;
 use highwater_wire::alter_partition::{
     AlterPartitionRequest, AlterPartitionResponse, BrokerState, PartitionData, PartitionResult, TopicResult,
@@ -30,7 +30,8 @@ pub(super) fn decide_alter(draft: &mut Draft, request: &AlterPartitionRequest) -
     for topic in &request.topics {
         let id = TopicId(topic.topic_id.0);
         let partitions = topic.partitions.iter().map(|proposal| {
-            let result = alter(draft, leader, id, proposal);
+            let decide = if proposal.log.end_offset >= 0 { note_log } else { alter };
+            let result = decide(draft, leader, id, proposal);
             result.unwrap_or_else(|code| PartitionResult {
                 partition_index: proposal.partition_index,
                 error_code: code.code(),
@@ -68,6 +69,30 @@ fn alter(
         draft.push(Record::Partition(record));
     }
     Ok(result)
+}
+
+/// Records a replica's log, and elects a leader if that was the last one needed.
+fn note_log(
+    draft: &mut Draft,
+    broker: BrokerId,
+    id: TopicId,
+    report: &PartitionData,
+) -> Result<PartitionResult, ErrorCode> {
+    let (image, index) = (draft.image(), PartitionIndex(report.partition_index));
+    let topic = image.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
+    let partition = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    if report.leader_epoch != partition.leader_epoch.0 {
+        return Err(ErrorCode::FencedLeaderEpoch);
+    }
+    if partition.awaits_log_of(broker) {
+        let (start, end) = (Offset(report.log.start_offset), Offset(report.log.end_offset));
+        let last_epoch = (report.log.last_epoch >= 0).then_some(LeaderEpoch(report.log.last_epoch));
+        let transition = Transition::new(image, topic, partition);
+        if let Some(after) = transition.with_log(ReportedLog { broker, start, end, last_epoch }).finish() {
+            draft.push(Record::Partition(after.to_record(id, index)));
+        }
+    }
+    Ok(PartitionResult { partition_index: index.0, ..Default::default() })
 }
 
 /// Checks that the proposal is based on the partition's current state.

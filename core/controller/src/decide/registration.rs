@@ -7,7 +7,7 @@ use highwater_base::limits::PRODUCER_IDS_PER_BLOCK;
 use highwater_base::planted::{self, Bug, refuses};
 use highwater_base::time::Instant;
 use highwater_metadata::config::{BrokerConfig, Flush};
-use highwater_metadata::features::{CapabilityLevel, SUPPORTED, TRANSACTION_VERSION};
+use highwater_metadata::features::{CapabilityLevel, SUPPORTED, TRANSACTION_VERSION, has_hardening};
 use highwater_metadata::record::{
     BrokerRecord, ClusterRecord, CredentialRecord, Endpoint, FeatureRecord, Id, ProducerIdsRecord, Record,
 };
@@ -270,13 +270,19 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
         master_keys: registration.master_keys.iter().map(|id| id.0).collect(),
     }));
     let loss = Loss::of(registration, before.as_ref());
+    let is_unverified =
+        loss == Loss::PageCache && has_hardening(draft.image()) && !planted::is(Bug::UnverifiedReplicaLeads);
     transition_each(
         draft,
         |_, partition| partition.replicas.contains(&id),
         |partition, transition| {
             let is_leader = transition.before().leader == Some(id);
             let is_lost = loss.concerns(&transition, registration, partition);
-            let transition = if is_lost { transition.without(id) } else { transition };
+            let transition = match is_lost {
+                true => transition.without(id),
+                false if is_unverified && transition.before().replicas.len() > 1 => transition.unverified(id),
+                false => transition,
+            };
             if is_leader && !planted::is(Bug::EpochResumed) { transition.in_new_term() } else { transition }
         },
     );
@@ -289,7 +295,7 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Loss {
     Nothing,
-    /// Data that was not fsynced.
+    /// Data that was not fsynced, and the last write of a log if it was damaged.
     PageCache,
     Everything,
 }

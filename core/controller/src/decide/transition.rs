@@ -6,18 +6,21 @@
 //! * A reassignment is complete once enough of its target replicas, including all added ones, are in sync.
 //! * A replica that leaves an ISR which is then below its minimum joins the ELR, unless it has lost data (KIP-966): the
 //!   high watermark cannot advance without it.
-//! * If a member of the ISR or ELR can lead, the partition has a leader. No other replica is elected, not even the last
-//!   leader, unless an unclean election is allowed.
+//! * If a member of the ISR or ELR can lead, the partition has a leader, unless logs must be compared first
+//!   (`comparison`). No replica that may be incomplete is elected, not even the last leader, unless an unclean election
+//!   is allowed.
 //!
 //! Sources: KIP-497, KIP-841, KIP-966, KIP-455 (reassignments). Unlike Kafka, a change of the minimum clears the ELR
 //! only if the ISR then reaches the minimum.
+
+mod comparison;
 
 use std::cmp::Reverse;
 
 use highwater_base::ids::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, PartitionIndex, TopicId};
 use highwater_base::planted::{self, Bug};
 use highwater_metadata::record::{PartitionRecord, Record};
-use highwater_metadata::{Image, Partition, Topic};
+use highwater_metadata::{Image, Partition, ReportedLog, Topic};
 
 use super::draft::Draft;
 use super::placement::SAFE_REPLICATION_FACTOR;
@@ -82,7 +85,24 @@ impl<'a> Transition<'a> {
     /// Removes a replica that has lost acknowledged data from the ISR and the ELR.
     pub fn without(mut self, lost: BrokerId) -> Self {
         self.after.isr.retain(|member| *member != lost);
+        self.after.reported_logs.retain(|log| log.broker != lost);
         self.lost = Some(lost);
+        self
+    }
+
+    /// Removes a replica that may have lost its last write from the ISR. If it is eligible, it must be verified.
+    pub fn unverified(mut self, replica: BrokerId) -> Self {
+        self.after.isr.retain(|member| *member != replica);
+        self.after.reported_logs.retain(|log| log.broker != replica);
+        if !self.after.unverified.contains(&replica) {
+            self.after.unverified.push(replica);
+        }
+        self
+    }
+
+    /// Adds the log that a replica has reported.
+    pub fn with_log(mut self, log: ReportedLog) -> Self {
+        self.after.reported_logs.push(log);
         self
     }
 
@@ -118,6 +138,9 @@ impl<'a> Transition<'a> {
         self.after.isr_min = minimum(self.image, self.topic, &self.after);
         let is_clean = self.elect();
         self.after.elr = if is_clean { self.eligible() } else { Vec::new() };
+        self.after.unverified.retain(|member| self.after.elr.contains(member));
+        let is_comparing = self.after.leader.is_none() && !self.after.unverified.is_empty();
+        self.after.reported_logs.retain(|log| is_comparing && self.after.replicas.contains(&log.broker));
         self.after.last_known_leader = match self.after.leader {
             Some(_) => None,
             // A replica that lost its log is elected last.
@@ -172,11 +195,9 @@ impl<'a> Transition<'a> {
         if self.after.leader.is_some() {
             return true;
         }
-        let eligible = self.candidates(&self.eligible());
-        let (leader, is_clean) = match self.best(&eligible) {
-            Some(leader) => (Some(leader), true),
-            None => (self.any(), false),
-        };
+        let eligible = self.eligible();
+        let is_clean = !self.candidates(&eligible).is_empty();
+        let leader = if is_clean { self.best(&self.verified(&eligible)) } else { self.any() };
         self.after.leader = leader;
         self.after.isr = leader.into_iter().collect();
         self.after.is_recovering |= leader.is_some() && !is_clean;
@@ -300,6 +321,8 @@ pub(super) fn first_state(
         isr_min: 1,
         is_recovering: false,
         is_cached: false,
+        unverified: Vec::new(),
+        reported_logs: Vec::new(),
     };
     partition.isr_min = minimum(image, topic, &partition);
     if partition.isr.len() < partition.isr_min {

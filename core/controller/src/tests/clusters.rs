@@ -1,5 +1,6 @@
 //! Scenarios of the controller's decisions about several brokers.
 
+mod comparisons;
 mod placement;
 mod repairs;
 mod upgrades;
@@ -39,6 +40,8 @@ struct Cluster {
     offset: i64,
     incarnations: u128,
     running: BTreeMap<i32, i64>,
+    /// The capability level of the brokers that register from now on.
+    knowledge: CapabilityLevel,
     /// The reported events.
     told: Vec<ControllerEvent>,
 }
@@ -69,6 +72,7 @@ impl Cluster {
             offset: -1,
             incarnations: 0,
             running: BTreeMap::new(),
+            knowledge: CapabilityLevel::Basics,
             told: Vec::new(),
         };
         cluster.decide(&Request::Bootstrap { cluster_id: "cluster".into(), founder: None });
@@ -112,6 +116,7 @@ impl Cluster {
             rack: rack.map(str::to_owned),
             previous_broker_epoch: if start == Start::Clean { epoch } else { -1 },
             page_cache_id: Uuid(if start == Start::Unclean { 1000 + self.incarnations } else { broker as u128 }),
+            knowledge: self.knowledge.code(),
             ..Default::default()
         };
         match self.ask(ControllerRequest::BrokerRegistration(request)) {

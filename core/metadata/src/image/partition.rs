@@ -5,10 +5,11 @@
 //! * The ISR, the ELR and the adding and removing replicas are subsets of the replicas, without duplicates.
 //! * No replica is in both the ISR and the ELR, or both added and removed.
 //! * The ELR is empty unless the ISR is below its minimum: otherwise the high watermark advances without the ELR.
+//! * Only members of the ELR are unverified, and logs are reported only while there is no leader.
 
-use highwater_base::ids::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, TopicId};
+use highwater_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TopicId};
 
-use crate::record::PartitionRecord;
+use crate::record::{PartitionRecord, ReportedLogRecord};
 
 /// The whole state of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,9 +41,38 @@ pub struct Partition {
     /// Whether acknowledged records may still be only in the page cache, although the topic now has `flush=sync`.
     /// Cleared when the leader reports that every ISR member has fsynced them.
     pub is_cached: bool,
+    /// The members of the ELR that have lost their page cache, and may have mistaken a damaged last write for a torn
+    /// one. They lead only after their logs were compared with others.
+    pub unverified: Vec<BrokerId>,
+    /// The logs that replicas have reported for that comparison.
+    pub reported_logs: Vec<ReportedLog>,
+}
+
+/// A replica's log, which does not change while the partition has no leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReportedLog {
+    /// The replica's broker.
+    pub broker: BrokerId,
+    /// The log start offset.
+    pub start: Offset,
+    /// The log end offset. Everything below it is durable.
+    pub end: Offset,
+    /// The leader epoch of the last record, if there is one.
+    pub last_epoch: Option<LeaderEpoch>,
 }
 
 impl Partition {
+    /// The log that a replica has reported.
+    pub fn reported_log(&self, broker: BrokerId) -> Option<&ReportedLog> {
+        self.reported_logs.iter().find(|log| log.broker == broker)
+    }
+
+    /// Whether a broker is to report its log for an election.
+    pub fn awaits_log_of(&self, broker: BrokerId) -> bool {
+        let is_comparing = self.leader.is_none() && !self.unverified.is_empty();
+        is_comparing && self.replicas.contains(&broker) && self.reported_log(broker).is_none()
+    }
+
     /// Whether a reassignment is in progress.
     pub fn is_reassigning(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
@@ -75,6 +105,8 @@ impl Partition {
             isr_min: u32::try_from(self.isr_min).expect("a minimum is read as 32 bits"),
             is_recovering: self.is_recovering,
             is_cached: self.is_cached,
+            unverified: numbers(&self.unverified),
+            reported_logs: self.reported_logs.iter().map(ReportedLogRecord::from).collect(),
         }
     }
 
@@ -92,6 +124,8 @@ impl Partition {
         assert_eq!(self.leader.is_none(), self.isr.is_empty(), "a non-empty ISR has a leader: {self:?}");
         assert!(are_disjoint(&self.isr, &self.elr), "the ELR is outside of the ISR: {self:?}");
         assert!(are_disjoint(&self.adding, &self.removing), "what is added is not removed: {self:?}");
+        assert!(self.unverified.iter().all(|member| self.elr.contains(member)), "only the ELR is unverified: {self:?}");
+        assert!(self.leader.is_none() || self.reported_logs.is_empty(), "logs change under a leader: {self:?}");
         assert!(self.isr_min >= 1, "the minimum ISR size is at least 1");
         assert!(self.elr.is_empty() || self.isr.len() < self.isr_min, "the ELR is empty at the minimum ISR: {self:?}");
     }
@@ -112,6 +146,30 @@ impl From<&PartitionRecord> for Partition {
             isr_min: record.isr_min.max(1) as usize,
             is_recovering: record.is_recovering,
             is_cached: record.is_cached,
+            unverified: brokers(&record.unverified),
+            reported_logs: record.reported_logs.iter().map(ReportedLog::from).collect(),
+        }
+    }
+}
+
+impl From<&ReportedLogRecord> for ReportedLog {
+    fn from(record: &ReportedLogRecord) -> Self {
+        Self {
+            broker: BrokerId(record.broker_id),
+            start: Offset(record.start_offset),
+            end: Offset(record.end_offset),
+            last_epoch: record.last_epoch.map(LeaderEpoch),
+        }
+    }
+}
+
+impl From<&ReportedLog> for ReportedLogRecord {
+    fn from(log: &ReportedLog) -> Self {
+        Self {
+            broker_id: log.broker.0,
+            start_offset: log.start.0,
+            end_offset: log.end.0,
+            last_epoch: log.last_epoch.map(|epoch| epoch.0),
         }
     }
 }

@@ -51,6 +51,7 @@ impl Partitions {
         }
         #[cfg(planted)]
         let assigned = crate::partition::planted::maybe_hashed(assigned);
+        let hosted: Vec<_> = assigned.keys().copied().collect();
         for (id, assignment) in assigned {
             if self.durability.truncations().is_removing(id) {
                 self.durability.truncations_mut().reassign(id, Some(assignment));
@@ -63,6 +64,9 @@ impl Partitions {
         if self.readiness == Readiness::Waiting {
             self.readiness = Readiness::Recovered;
             self.replicas.lane.mark_directory(LogPath::root().join(directory::PARTITIONS));
+        }
+        if self.readiness == Readiness::Ready {
+            self.replication.isr_changes_mut().report_logs(hosted.into_iter(), image);
         }
         self.replication.adopt_rates(image, &changed, &self.replicas, &mut self.requests.watches);
         self.cleaning.adopt(image.cleaner(self.config.shards), now.mono);

@@ -58,7 +58,7 @@ impl Partitions {
         let ControllerResponse::AlterPartition(response) = response else {
             unreachable!("partitions send the controller no other request")
         };
-        for sent in self.replication.isr_changes_mut().take_in_flight(ticket) {
+        for sent in self.replication.isr_changes_mut().take_in_flight(now.mono, ticket) {
             if let Some(id) = self.replication.isr_changes_mut().resolve(now.mono, sent, &response, &mut self.replicas)
             {
                 // The high watermark no longer waits for a member that the controller has rejected.

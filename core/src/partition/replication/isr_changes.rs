@@ -1,7 +1,7 @@
 //! The ISR changes that a shard's leaders request from the controller.
 //!
 //! Proposals for several partitions share a request. The response only decides whether to retry: leaders learn the ISR
-//! from the metadata.
+//! from the metadata. The reports of `log_report` travel the same way, and are repeated until the metadata has them.
 //!
 //! Invariants:
 //! * A proposal is due, in flight, or waiting for a retry.
@@ -16,6 +16,7 @@ use highwater_wire::alter_partition::{
 };
 use highwater_wire::{ErrorCode, Uuid};
 
+use super::log_report;
 use crate::controller::ControllerRequest;
 use crate::ids::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, PartitionIndex, ShardId, Ticket, TopicId};
 use crate::limits::ALTER_PARTITION_RETRY;
@@ -36,6 +37,8 @@ pub(in crate::partition) struct IsrChanges {
     lag_check_due: Option<Instant>,
     due: BTreeSet<PartitionId>,
     in_flight: BTreeMap<Ticket, Vec<SentProposal>>,
+    /// The partitions whose logs each request reports.
+    reports_in_flight: BTreeMap<Ticket, Vec<PartitionId>>,
     retries: BTreeSet<(Instant, PartitionId)>,
     next: Ticket,
 }
@@ -57,6 +60,7 @@ impl IsrChanges {
             lag_check_due: None,
             due: BTreeSet::new(),
             in_flight: BTreeMap::new(),
+            reports_in_flight: BTreeMap::new(),
             retries: BTreeSet::new(),
             next: Ticket::default(),
         }
@@ -113,6 +117,12 @@ impl IsrChanges {
         }
     }
 
+    /// Reports the logs of those of `partitions` whose elections wait for this broker.
+    pub(in crate::partition) fn report_logs(&mut self, partitions: impl Iterator<Item = PartitionId>, image: &Image) {
+        let is_awaited = |id: &PartitionId| image.partition(*id).is_some_and(|row| row.awaits_log_of(self.broker));
+        self.due.extend(partitions.filter(is_awaited));
+    }
+
     /// Records a follower's fetch, and proposes an ISR change if that allows one. Returns whether the fetch counts.
     pub(in crate::partition) fn handle_follower_fetch(
         &mut self,
@@ -136,7 +146,9 @@ impl IsrChanges {
     }
 
     /// The proposals of a request whose response has arrived. Each must be passed to [`Self::resolve`].
-    pub(in crate::partition) fn take_in_flight(&mut self, ticket: Ticket) -> Vec<SentProposal> {
+    pub(in crate::partition) fn take_in_flight(&mut self, now: Instant, ticket: Ticket) -> Vec<SentProposal> {
+        let reported = self.reports_in_flight.remove(&ticket).into_iter().flatten();
+        self.retries.extend(reported.map(|id| (now + ALTER_PARTITION_RETRY, id)));
         self.in_flight.remove(&ticket).expect("a request gets one response")
     }
 
@@ -170,22 +182,32 @@ impl IsrChanges {
         let retried = std::mem::replace(&mut self.retries, later);
         self.due.extend(retried.into_iter().map(|(_, id)| id));
         let Some(image) = image.filter(|_| !self.due.is_empty()) else { return };
-        let (mut request, mut proposals) = (AlterPartitionRequest::default(), Vec::new());
+        let (mut request, mut proposals, mut reports) = (AlterPartitionRequest::default(), Vec::new(), Vec::new());
         request.broker_id = self.broker.0;
         request.broker_epoch = image.broker(self.broker).map_or(-1, |broker| broker.epoch);
         for id in std::mem::take(&mut self.due) {
+            if let Some(partition) = image.partition(id).filter(|partition| partition.awaits_log_of(self.broker)) {
+                let Some(report) = log_report::report(self.broker, id, partition, replicas) else {
+                    self.retries.insert((now + ALTER_PARTITION_RETRY, id));
+                    continue;
+                };
+                push(&mut request, id, report);
+                reports.push(id);
+                continue;
+            }
             let Some((data, sent)) = replicas.leaders.get_mut(&id).and_then(|leader| attempt(id, leader)) else {
                 continue;
             };
             push(&mut request, id, data);
             proposals.push(sent);
         }
-        if proposals.is_empty() {
+        if request.topics.is_empty() {
             return;
         }
         let ticket = self.next;
         self.next = Ticket(ticket.0 + 1);
         self.in_flight.insert(ticket, proposals);
+        self.reports_in_flight.insert(ticket, reports);
         let (asker, request) = (Asker::Partitions(ticket), Box::new(ControllerRequest::AlterPartition(request)));
         out.shards.push((ShardId::CONTROLLER, ShardMessage::ControllerRequest { asker, request, is_forwarded: false }));
     }

@@ -3,6 +3,7 @@
 mod fetchers;
 mod follow;
 mod isr_changes;
+mod log_report;
 mod throttle;
 
 use std::collections::BTreeSet;

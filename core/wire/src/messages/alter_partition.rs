@@ -52,6 +52,22 @@ pub struct PartitionData {
     /// Highwater's own: the replica outside the proposed ISR that is about to discard its damaged log, -1 for none.
     #[field(tag = 10_011, default = -1, ignorable, own)]
     pub evicted: i32,
+    /// Highwater's own: instead of a proposal, the log of the asking broker while the partition has no leader.
+    #[field(tag = 10_020, ignorable, own)]
+    pub log: LogRange,
+}
+
+/// The offsets of a replica's log.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct LogRange {
+    /// The log start offset.
+    pub start_offset: i64,
+    /// The log end offset; -1 if no log is reported.
+    #[field(default = -1)]
+    pub end_offset: i64,
+    /// The leader epoch of the last record; -1 if there is none.
+    #[field(default = -1)]
+    pub last_epoch: i32,
 }
 
 /// A member of a proposed ISR.
