@@ -2,6 +2,11 @@
 
 use std::net::TcpStream;
 
+use highwater_tests::client::Client;
+use highwater_wire::Records;
+use highwater_wire::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use highwater_wire::records::{BatchBuilder, Compression, Record};
+
 use crate::broker::{Broker, Ended, highwater, run};
 
 const DESCRIPTORS: u32 = 256;
@@ -10,6 +15,31 @@ fn create_topic(broker: &Broker, name: &str, partitions: &str) -> Ended {
     let mut command = highwater();
     command.args(["topic", "create", name, "--partitions", partitions, "--bootstrap", &broker.address().to_string()]);
     run(command)
+}
+
+/// Appends one record to each partition of `big`, and returns their offsets.
+fn produce(broker: &Broker, partitions: i32) -> Vec<i64> {
+    let mut batch = BatchBuilder::new(Compression::None);
+    batch.push(&Record::default());
+    let records = Records::Inline(batch.build());
+    let partition_data =
+        (0..partitions).map(|index| PartitionProduceData { index, records: records.clone() }).collect();
+    let topic_data = vec![TopicProduceData { name: "big".into(), partition_data, ..Default::default() }];
+    let request = ProduceRequest { acks: -1, timeout_ms: 30_000, topic_data, ..Default::default() };
+    let response = Client::connect(broker.address()).unwrap().ask(&request, 9).unwrap();
+    response.responses[0].partition_responses.iter().map(|partition| partition.base_offset).collect()
+}
+
+/// WAL replay and log recovery write to every partition, and an unsynced file keeps its descriptor.
+#[test]
+fn a_killed_broker_recovers_more_partitions_than_it_has_descriptors() {
+    let root = tempfile::tempdir().unwrap();
+    let broker = Broker::start_with(root.path(), &["--set", "log.write.ahead.bytes=2097152"]);
+    assert_eq!(create_topic(&broker, "big", "300").code, Some(0));
+    (0..6).for_each(|offset| assert_eq!(produce(&broker, 300), [offset; 300]));
+    broker.kill();
+    let broker = Broker::start_with_descriptors(root.path(), DESCRIPTORS);
+    assert_eq!(produce(&broker, 100), [6; 100]);
 }
 
 /// The broker halted when it had no descriptor for the next log, and at every start from then on.
