@@ -12,13 +12,14 @@ use highwater_core::metadata::Image;
 use highwater_core::outbox::{Machine, Outbox, SyncRequest};
 use highwater_core::partition::Partitions;
 use highwater_core::time::Instant;
-use highwater_core::{Input, Now};
+use highwater_core::{Input, Now, wal};
 
 use crate::clock::{BrokerClock, SimTime};
 use crate::disk::{DiskFaults, Pace, SimDisk, SyncScope};
 use crate::faults::Death;
 use crate::options::BrokerOptions;
 use crate::rng::{Concern, Stream};
+use crate::wal_writes::WalWrites;
 
 /// A state machine of the core that can check its invariants.
 pub trait BrokerMachine: Machine {
@@ -52,6 +53,12 @@ pub struct Broker {
     pub disk: SimDisk,
     /// The current faults of the file system.
     pub disk_faults: DiskFaults,
+    /// The WAL writes of its latest process.
+    pub wal_writes: WalWrites,
+    /// A copy of its disk from before its WAL was damaged, until it has started or the WAL is restored.
+    pub intact_disk: Option<SimDisk>,
+    /// The disk space that was reserved at its latest start.
+    pub reserved: Reserved,
     /// Its clocks.
     pub clock: BrokerClock,
     /// The running process, if any.
@@ -100,6 +107,15 @@ pub struct Broker {
     pub dies_again: (u8, Option<Death>),
     /// The source of seeds for the core.
     pub seeds: Stream,
+}
+
+/// The disk space that was reserved when a process started.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Reserved {
+    /// Whether every shard had its whole reserve.
+    pub is_complete: bool,
+    /// The most that the WALs' ballast has held since the broker was last ready.
+    pub ballast_bytes: u64,
 }
 
 /// One incarnation of a broker.
@@ -162,6 +178,9 @@ impl Broker {
             shards: options.shards,
             disk: SimDisk::new(Stream::new(seed, Concern::Disk, number)),
             disk_faults: DiskFaults::default(),
+            wal_writes: WalWrites::default(),
+            intact_disk: None,
+            reserved: Reserved::default(),
             clock: BrokerClock {
                 mono_at_start: options.mono_at_start,
                 drift_ppm: options.drift_ppm,
@@ -211,10 +230,11 @@ impl Broker {
         self.stalled_until <= now && !is_slow && self.disk_faults == DiskFaults::default()
     }
 
-    /// The directories with corrupt or outdated contents.
+    /// The log directories with corrupt or outdated contents.
     pub fn damaged_directories(&self) -> Vec<LogPath> {
         let outdated = self.outdated.iter().filter(|dir| self.disk.has(dir)).cloned();
         let mut found: Vec<_> = self.disk.rotten().iter().filter_map(LogPath::parent).chain(outdated).collect();
+        found.retain(|dir| dir.as_str() != wal::DIRECTORY);
         found.dedup();
         found
     }

@@ -102,6 +102,8 @@ pub enum Fault {
     HungDisk(Hang, Duration),
     /// A bit flips in synced data.
     Rot(Rot),
+    /// The broker goes down, and its WAL is damaged.
+    Wal(WalDamage),
     /// A directory is gone when the broker comes back.
     LostDirectory(Directory),
     /// After this delay, the broker's disk or one directory is restored to its current state.
@@ -126,6 +128,17 @@ pub enum Copied {
     Disk,
     /// The directory of one partition.
     Partition,
+}
+
+/// How a WAL is damaged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WalDamage {
+    /// Power is lost, and a bit flips in a write before the last.
+    EarlierWrite,
+    /// The process is killed, and a bit flips in a write that is minutes old.
+    FlushedWrite,
+    /// Power is lost, and the file is gone.
+    File,
 }
 
 /// Where a bit flips.
@@ -163,7 +176,7 @@ impl Fault {
             Self::ClockStep(_) => FaultClass::ClockStep,
             Self::ClockLeap(..) => FaultClass::ClockLeap,
             Self::HungDisk(..) => FaultClass::HungDisk,
-            Self::Rot(_) => FaultClass::Rot,
+            Self::Rot(_) | Self::Wal(_) => FaultClass::Rot,
             Self::LostDirectory(_) => FaultClass::LostDirectory,
             Self::OldCopy(..) => FaultClass::OldCopy,
             Self::Partition(LinkSet { both_ways: true, .. }, _) => FaultClass::Partition,

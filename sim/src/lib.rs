@@ -31,5 +31,6 @@ mod simulation;
 pub mod timeline;
 mod topology;
 pub mod trace;
+mod wal_writes;
 
 pub use highwater_machine::{clock, digest, disk, rng};

@@ -81,6 +81,8 @@ classes! {
     Echo,
     /// Inter-broker requests are delivered twice.
     Repeat,
+    /// File descriptors run out.
+    FewDescriptors,
 }
 
 impl FaultClass {
@@ -107,7 +109,7 @@ impl FaultClass {
 
     /// Whether it is so rare that 500 seeds may pass without it.
     pub(crate) fn is_rare(self) -> bool {
-        self.is_unseen() || matches!(self, Self::NarrowLink | Self::Echo | Self::Repeat)
+        self.is_unseen() || matches!(self, Self::FewDescriptors | Self::NarrowLink | Self::Echo | Self::Repeat)
     }
 
     /// The minimum number of brokers for it to be injected.

@@ -16,6 +16,8 @@ pub(super) enum Measure {
     Room,
     /// Bytes per second.
     Rate,
+    /// A number of things.
+    Count,
 }
 
 /// The properties of one degradation.
@@ -82,6 +84,8 @@ rows! {
     Echo: PerMille 100 to 700, is_of_network: false, "{} of 1,000 requests are followed by a stale one";
     /// Raft's messages and proposals of ISRs arrive a second time, up to seconds later.
     Repeat: PerMille 100 to 700, is_of_network: true, "{} of 1,000 inter-broker requests are duplicated";
+    /// Only a few partition files can have unsynced writes at once, because each needs a descriptor.
+    FewDescriptors: Count 1 to 4, is_of_network: false, "only {} file descriptors are left for partitions";
 }
 
 impl Degradation {

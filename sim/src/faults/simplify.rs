@@ -111,7 +111,7 @@ impl Fault {
             | Self::HungDisk(_, lasting)
             | Self::OldCopy(_, lasting)
             | Self::Degraded(_, _, lasting) => Some(lasting),
-            Self::Resets | Self::ClockStep(_) | Self::Rot(_) | Self::LostDirectory(_) => None,
+            Self::Resets | Self::ClockStep(_) | Self::Rot(_) | Self::Wal(_) | Self::LostDirectory(_) => None,
         }
     }
 }

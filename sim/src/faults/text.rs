@@ -6,7 +6,7 @@ use std::fmt::{self, Debug, Display};
 use std::time::Duration;
 
 use super::degradation::{Degradation, Measure};
-use super::{Copied, Death, Directory, Fault, Rot, ScheduledFault, Target, Trigger};
+use super::{Copied, Death, Directory, Fault, Rot, ScheduledFault, Target, Trigger, WalDamage};
 use crate::clock::SimTime;
 use crate::disk::Hang;
 use crate::topology::{BROKERS_MAX, LinkSet, Node, Nodes};
@@ -119,6 +119,10 @@ impl Fault {
                 Self::HungDisk(fields.one_of("calls", &[Hang::Syncs, Hang::Changes, Hang::All])?, fields.lasting()?)
             }
             "Rot" => Self::Rot(fields.one_of("of", &[Rot::Batches, Rot::Derived, Rot::Marks, Rot::Metadata])?),
+            "Wal" => {
+                let all = [WalDamage::EarlierWrite, WalDamage::FlushedWrite, WalDamage::File];
+                Self::Wal(fields.one_of("damage", &all)?)
+            }
             "LostDirectory" => {
                 let all = [Directory::Partition, Directory::Metadata, Directory::RecoveryPoints];
                 Self::LostDirectory(fields.one_of("of", &all)?)
@@ -161,6 +165,7 @@ impl Display for Fault {
             }
             Self::HungDisk(hang, lasting) => write!(f, "HungDisk calls={hang:?} lasting={lasting:?}"),
             Self::Rot(rot) => write!(f, "Rot of={rot:?}"),
+            Self::Wal(damage) => write!(f, "Wal damage={damage:?}"),
             Self::LostDirectory(directory) => write!(f, "LostDirectory of={directory:?}"),
             Self::OldCopy(copied, lasting) => write!(f, "OldCopy of={copied:?} lasting={lasting:?}"),
         }
@@ -190,6 +195,7 @@ impl Measure {
             Self::Times => "times",
             Self::Rate => "rate",
             Self::Room => "room",
+            Self::Count => "count",
         }
     }
 }
@@ -231,6 +237,9 @@ impl Fields<'_> {
             Measure::Times => self.times().map(u64::from),
             Measure::Rate => self
                 .value(key, "a rate in bytes per second, above 0", |word| word.parse().ok().filter(|rate| *rate > 0)),
+            Measure::Count => {
+                self.value(key, TIMES, |word| word.parse().ok().filter(|count| (1..=1000).contains(count)))
+            }
             Measure::Room => self.value(key, "a number of bytes", |word| word.parse().ok()),
         }
     }
@@ -314,6 +323,7 @@ mod tests {
         for line in [
             "1.5s leader-of-topic-0/1 Isolation hears lasting=2.5s",
             "300ms everybody PowerLoss down=200ms again=2 silent",
+            "2s broker-3 Wal damage=File",
             "12.000000001s network SlowLinks from=b1,c11 to=b2,b8 both-ways times=3 lasting=1µs",
         ] {
             assert_eq!(ScheduledFault::parse(line).map(|scheduled| scheduled.to_string()), Ok(line.to_owned()));

@@ -33,11 +33,15 @@ pub enum Trigger {
     AppendsMarker,
     /// As a coordinator, it has appended that a transaction has all its markers, which is not replicated yet.
     CompletesTransaction,
+    /// It has begun a WAL write.
+    WritesWal,
+    /// It has requested a sync during its start.
+    Recovers,
 }
 
 impl Trigger {
     /// All of them.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 15] = [
         Self::Leads,
         Self::Follows,
         Self::Truncates,
@@ -51,6 +55,8 @@ impl Trigger {
         Self::SendsMarkers,
         Self::AppendsMarker,
         Self::CompletesTransaction,
+        Self::WritesWal,
+        Self::Recovers,
     ];
 
     /// The moment that an event of the core reports, if any.

@@ -1,5 +1,7 @@
 //! The size of the brokers' WALs. They are small, so that they wrap around many times in a run of a few seconds.
 
+mod restarts;
+
 use super::{Options, Variation};
 use crate::rng::{Concern, Stream};
 
@@ -7,7 +9,7 @@ use crate::rng::{Concern, Stream};
 const PER_MILLE: u32 = 700;
 
 impl Options {
-    /// Enables the WAL on all brokers, or on none.
+    /// Enables the WAL on all brokers, or on none, and adds the faults that test recovery.
     pub(super) fn with_write_ahead(mut self, seed: u64, variation: &Variation) -> Self {
         let rng = &mut Stream::new(seed, Concern::Options, 5);
         let is_drawn = rng.chance(PER_MILLE);
@@ -16,6 +18,6 @@ impl Options {
             let kib = if writes_ahead { *rng.pick(&[16, 32, 64, 256]) } else { 0 };
             broker.configs.push(("log.write.ahead.bytes", (kib * 1024).to_string()));
         }
-        self
+        self.with_hard_restarts(seed, variation)
     }
 }

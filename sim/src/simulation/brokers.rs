@@ -1,6 +1,7 @@
 //! Broker processes: each driver's loop, executed event by event.
 
-use std::io;
+mod starts;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,10 +19,10 @@ use super::{Event, Inside, Phase, Simulation};
 use crate::boot::boot;
 use crate::broker::Process;
 use crate::clock::SimTime;
-use crate::disk::INJECTED;
 use crate::faults::{Death, FaultClass, Trigger};
 use crate::options::GroupProtocol;
 use crate::oracle::{GroupHistory, Violation};
+use crate::wal_writes::WalWrites;
 
 /// How long after its start a broker that must die again does so at most.
 const DIES_AGAIN_WITHIN: Duration = Duration::from_millis(20);
@@ -44,6 +45,7 @@ impl Simulation {
             return;
         }
         self.maybe_give_new_master_key(index);
+        self.note_reserved(index);
         let broker = &mut self.brokers[index];
         if let Some(until) = broker.pace.hangs_until(now) {
             return self.queue.schedule(until, Event::Start { broker: index });
@@ -54,6 +56,7 @@ impl Simulation {
         broker.is_there = true;
         broker.started_at = now;
         broker.incarnation += 1;
+        broker.wal_writes = WalWrites::default();
         let faults_at_start = broker.disk.faults_fired();
         let booted = boot(broker, now);
         let fired = broker.disk.faults_fired() != faults_at_start;
@@ -70,7 +73,9 @@ impl Simulation {
             Err(error) => {
                 self.trace.log(now, format_args!("broker {}", index + 1), || format!("cannot start: {error}"));
                 self.trace.record(|recorder| recorder.note_of_broker(now, index, format!("cannot start: {error}")));
-                let excused = fired && is_of_the_disk(&error) || self.heed(index, &error.to_string());
+                let excused = fired && self.is_of_the_disk(index, &error)
+                    || self.maybe_restore_wal(index, &error.to_string())
+                    || self.heed(index, &error.to_string());
                 self.oracle
                     .require(excused, "Starts", || format!("a broker with a healthy disk cannot start: {error}"));
                 self.end_process(index, Death::Kill);
@@ -288,7 +293,10 @@ impl Simulation {
         }
         let Some(process) = &mut self.brokers[index].process else { return };
         match event {
-            CoreEvent::Ready => process.ready += 1,
+            CoreEvent::Ready => {
+                process.ready += 1;
+                self.note_ready(index);
+            }
             CoreEvent::LogRecovered { bytes_truncated, .. } if *bytes_truncated > 0 => {
                 self.outcome.branch("torn tail truncated");
             }
@@ -308,10 +316,10 @@ impl Simulation {
             CoreEvent::TransactionTimedOut { .. } => self.outcome.branch("transaction timed out"),
             CoreEvent::DiskSpaceAvailable => self.outcome.branch("disk space available again"),
             CoreEvent::WalReady => self.outcome.branch("WAL filled"),
-            CoreEvent::Restored { .. } => self.outcome.branch("records restored from the WAL"),
+            CoreEvent::Restored { bytes } => self.judge_replay(index, *bytes),
             CoreEvent::WalEndUnverified { is_torn: true } => self.outcome.branch("torn WAL write discarded"),
             CoreEvent::WalEndUnverified { is_torn: false } => self.outcome.branch("end of the WAL unverified"),
-            CoreEvent::WalDamaged { .. } => self.outcome.branch("damaged WAL replayed"),
+            CoreEvent::WalDamaged { reason } => self.judge_wal_damage(index, reason),
             CoreEvent::ConnectionClosed { .. } => self.outcome.branch("connection closed by the broker"),
             CoreEvent::ReplicaLost { partition, .. } => self.judge_loss(index, *partition),
             CoreEvent::DirectoryUntrusted => self.outcome.branch("data directory untrusted"),
@@ -424,7 +432,9 @@ impl Simulation {
             Halt::Stopped => true,
             Halt::Damaged(reason) => self.heed(index, reason),
             Halt::Refused(reason) => reason.contains("master key") && self.may_lack_master_key(index),
-            Halt::Io { .. } => broker.disk.faults_fired() != process.faults_at_start && is_of_the_disk(halt),
+            Halt::Io { .. } => {
+                broker.disk.faults_fired() != process.faults_at_start && self.is_of_the_disk(index, halt)
+            }
         };
         self.oracle
             .require(excused, "NoHalt", || format!("shard {shard} of a broker with a healthy disk halts: {halt}"));
@@ -480,9 +490,11 @@ impl Simulation {
             }
             Death::Kill | Death::Stop => broker.disk.kill(),
         };
-        if lost {
-            // After a sync that failed, a kill loses the page cache too.
+        if matches!(death, Death::PowerLoss | Death::Wipe) {
             self.brokers[index].reboot();
+        }
+        if lost {
+            // After a failed sync, the broker gives up what it had only in the page cache.
             self.oracle.power_lost(index);
         }
         self.trace.log(now, format_args!("broker {}", index + 1), || {
@@ -538,10 +550,4 @@ impl Simulation {
             }
         }
     }
-}
-
-/// Whether a halt was caused by an injected disk error, and not by a later failure.
-fn is_of_the_disk(halt: &Halt) -> bool {
-    let (reason, full) = (halt.to_string(), io::Error::from(io::ErrorKind::StorageFull).to_string());
-    reason.contains(INJECTED) || reason.contains(&full)
 }

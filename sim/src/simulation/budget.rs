@@ -61,6 +61,12 @@ impl Simulation {
         self.recovering.is_empty() && self.oracle.can_doubt(broker, self.brokers.len())
     }
 
+    /// Whether all earlier losses are repaired.
+    pub(super) fn is_nothing_lost(&mut self) -> bool {
+        self.review_losses();
+        self.recovering.is_empty()
+    }
+
     fn voters(&self) -> usize {
         self.brokers.iter().filter(|broker| broker.votes).count()
     }

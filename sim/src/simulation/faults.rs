@@ -1,5 +1,7 @@
 //! Injects the scheduled faults, and heals them.
 
+mod wal_damage;
+
 use std::time::Duration;
 
 use highwater_core::planted::{self, Bug};
@@ -37,7 +39,7 @@ impl Simulation {
             // Deaths are counted when they happen, which one death in a row may do several times.
             Fault::Death { .. } if scheduled.class() != FaultClass::Blackout => {}
             // Corruption is counted only if it finds a target.
-            Fault::Rot(_) | Fault::LostDirectory(_) | Fault::OldCopy(..) => {}
+            Fault::Rot(_) | Fault::Wal(_) | Fault::LostDirectory(_) | Fault::OldCopy(..) => {}
             _ => self.outcome.fault(scheduled.class()),
         }
         targets.iter().for_each(|broker| self.inject(index, *broker, fault));
@@ -76,6 +78,7 @@ impl Simulation {
                 self.begin_watch(broker);
             }
             Fault::Rot(rot) => self.rot(broker, rot),
+            Fault::Wal(damage) => self.damage_wal(broker, damage),
             Fault::LostDirectory(directory) => self.lose_directory(broker, directory),
             Fault::OldCopy(copied, after) => self.make_copy(broker, copied, after),
             Fault::Partition(links, lasting) | Fault::PartialPartition(links, lasting) => {
@@ -140,6 +143,7 @@ impl Simulation {
             Degradation::SyncErrors => broker.set_disk_faults(DiskFaults { sync_error_per_mille: times, ..disk }),
             Degradation::DiskFull => broker.set_disk_faults(DiskFaults { room: Some(amount), ..disk }),
             Degradation::DiskRefusals => broker.set_disk_faults(DiskFaults { full_per_mille: times, ..disk }),
+            Degradation::FewDescriptors => broker.set_disk_faults(DiskFaults { descriptors: Some(times), ..disk }),
             Degradation::SlowSync => broker.sync_slowness = times,
             Degradation::Noise => broker.noise_per_mille = times,
             Degradation::Echo => broker.echo_per_mille = times,
@@ -154,7 +158,11 @@ impl Simulation {
     fn restore(&mut self, index: usize, what: Degradation) {
         let broker = &mut self.brokers[index];
         match what {
-            Degradation::DiskErrors | Degradation::SyncErrors | Degradation::DiskFull | Degradation::DiskRefusals => {
+            Degradation::DiskErrors
+            | Degradation::SyncErrors
+            | Degradation::DiskFull
+            | Degradation::DiskRefusals
+            | Degradation::FewDescriptors => {
                 broker.set_disk_faults(DiskFaults::default());
             }
             Degradation::SlowSync => broker.sync_slowness = 1,

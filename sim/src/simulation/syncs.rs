@@ -5,6 +5,7 @@ use highwater_core::ids::{ShardId, SyncToken};
 use highwater_core::outbox::{Overwrite, SyncRequest};
 
 use super::{Event, Inside, Simulation};
+use crate::faults::Trigger;
 
 /// The token of a WAL write on the timeline, which no sync uses.
 const WAL_WRITE: SyncToken = SyncToken(u64::MAX);
@@ -19,6 +20,7 @@ impl Simulation {
         if process.shard(shard).submit(&broker.disk, request) {
             self.wait_for_medium(index, shard, Inside::SyncEnds);
         }
+        self.maybe_trigger_in_recovery(index);
     }
 
     /// The first sync of a lane ends, unless the disk hangs.
@@ -49,7 +51,9 @@ impl Simulation {
         self.trace.record(|recorder| recorder.sync_begins(self.queue.now(), index, (shard, WAL_WRITE)));
         let before = process.shard(shard).wal_write.replace(broker.disk.begin_overwrite(write));
         assert!(before.is_none(), "a shard has one WAL write in flight at most");
+        broker.wal_writes.begin(shard, write, self.queue.now());
         self.wait_for_medium(index, shard, Inside::WalWriteEnds);
+        self.maybe_trigger_fault(Trigger::WritesWal, index);
     }
 
     /// A WAL write completes, unless the disk hangs.
@@ -62,6 +66,9 @@ impl Simulation {
         let result =
             broker.disk.complete(&process.shard(shard).wal_write.take().expect("a WAL write that ends has begun"));
         let is_ok = result.is_ok();
+        if is_ok {
+            broker.wal_writes.complete(shard);
+        }
         self.trace.event(self.queue.now(), if is_ok { "written ahead" } else { "round failed" }, shard.0.into());
         self.trace.record(|recorder| recorder.sync_ends(self.queue.now(), index, (shard, WAL_WRITE), is_ok));
         self.push_input(index, shard, Input::Overwritten(result));

@@ -13,6 +13,9 @@ const SAME_WITHIN: Duration = Duration::from_millis(50);
 /// The delay after the trigger, for faults that are not injected at once.
 const AFTER_US: (u64, u64) = (100, 50_000);
 
+/// How often a sync of a starting broker releases a fault that waits for one.
+const RECOVERY_STEP_PER_MILLE: u32 = 250;
+
 /// The faults that wait, by their places in the schedule.
 #[derive(Debug, Default)]
 pub(super) struct TriggeredFaults {
@@ -37,6 +40,15 @@ impl TriggeredFaults {
 }
 
 impl Simulation {
+    /// A starting broker requests a sync. A fault that waits for that may let it pass, to meet a later step.
+    pub(super) fn maybe_trigger_in_recovery(&mut self, broker: usize) {
+        let is_awaited = self.triggered_faults.waiting.get(&Trigger::Recovers).is_some_and(|faults| !faults.is_empty());
+        if is_awaited && !self.brokers[broker].is_ready() && self.fault_rng.chance(RECOVERY_STEP_PER_MILLE) {
+            self.outcome.branch("fault during recovery");
+            self.maybe_trigger_fault(Trigger::Recovers, broker);
+        }
+    }
+
     /// A broker has come to a moment.
     pub(super) fn maybe_trigger_fault(&mut self, trigger: Trigger, broker: usize) {
         let now = self.queue.now();

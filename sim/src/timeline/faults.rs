@@ -22,7 +22,9 @@ pub fn of_death(death: Death, unsynced: u64) -> String {
 pub fn describe(fault: Fault, broker: usize, everybody: &[Node]) -> Vec<(Option<Node>, String)> {
     let here = |text: String| vec![(Some(Node::Broker(broker)), text)];
     match fault {
-        Fault::Death { .. } | Fault::Rot(_) | Fault::LostDirectory(_) | Fault::OldCopy(..) => Vec::new(),
+        Fault::Death { .. } | Fault::Rot(_) | Fault::Wal(_) | Fault::LostDirectory(_) | Fault::OldCopy(..) => {
+            Vec::new()
+        }
         Fault::Stall(_) => here("process is paused".to_owned()),
         Fault::Degraded(what, amount, _) if what.is_of_network() => vec![(None, what.describe(amount))],
         Fault::Degraded(what, amount, _) => here(what.describe(amount)),

@@ -4,9 +4,12 @@
 //! length, and a truncation or an overwrite keeps the bytes that it replaced. The durable image is built only when
 //! power is lost.
 //!
-//! Invariant: undoing every unsynced operation, newest first, gives the durable bytes.
+//! Invariant: undoing every unsynced operation, newest first, gives the durable bytes, except where a sync has failed
+//! (`unwritten`).
 //!
 //! Bit flips are stored beside the bytes: a process that reads the file sees them, the oracle sees what was written.
+
+mod unwritten;
 
 use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
@@ -15,6 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use highwater_storage::disk::{FileBytes, Pin};
 
+use self::unwritten::Unwritten;
 use super::InodeId;
 use crate::rng::Stream;
 
@@ -103,10 +107,10 @@ impl FileBytes for Content {
 /// A change to a file since its last sync.
 #[derive(Debug)]
 enum FileOp {
-    /// The file grew by `len` bytes.
-    Append { len: usize },
-    /// The file lost its tail.
-    Truncate { cut: Vec<u8> },
+    /// The file grew by `len` bytes from `at` on.
+    Append { at: usize, len: usize },
+    /// The file lost its tail from `at` on.
+    Truncate { at: usize, cut: Vec<u8> },
     /// Bytes from `at` on were others.
     Overwrite { at: usize, old: Vec<u8> },
 }
@@ -116,6 +120,7 @@ enum FileOp {
 pub(super) struct FileImage {
     content: Arc<Content>,
     unsynced: VecDeque<(u64, FileOp)>,
+    unwritten: Unwritten,
     /// Whether it has a name. Unlinked bytes use no space.
     pub(super) linked: bool,
 }
@@ -129,7 +134,8 @@ impl FileImage {
     /// The same, with bits that flipped long ago.
     pub(super) fn rotten(inode: InodeId, bytes: Vec<u8>, mut flipped: Flipped) -> Self {
         flipped.split_off(&bytes.len());
-        Self { content: Content::new(inode, bytes, flipped), unsynced: VecDeque::new(), linked: true }
+        let content = Content::new(inode, bytes, flipped);
+        Self { content, unsynced: VecDeque::new(), unwritten: Unwritten::default(), linked: true }
     }
 
     /// A bit is another one from now on.
@@ -145,7 +151,12 @@ impl FileImage {
 
     /// The bytes that survive any power loss.
     pub(super) fn durable(&self) -> Vec<u8> {
-        self.past(self.content.lock().bytes.clone()).state(0).to_vec()
+        self.unwritten.on_medium(self.past(self.content.lock().bytes.clone()).state(0).to_vec())
+    }
+
+    /// Whether it has changes that no sync has covered.
+    pub(super) fn is_dirty(&self) -> bool {
+        !self.unsynced.is_empty()
     }
 
     pub(super) fn content(&self) -> &Arc<Content> {
@@ -157,7 +168,7 @@ impl FileImage {
     }
 
     pub(super) fn unsynced_bytes(&self) -> u64 {
-        self.unsynced.iter().map(|(_, op)| if let FileOp::Append { len } = op { *len as u64 } else { 0 }).sum()
+        self.unsynced.iter().map(|(_, op)| if let FileOp::Append { len, .. } = op { *len as u64 } else { 0 }).sum()
     }
 
     pub(super) fn append(&mut self, seq: u64, parts: &[&[u8]]) -> u64 {
@@ -166,7 +177,7 @@ impl FileImage {
         parts.iter().for_each(|part| state.bytes.extend_from_slice(part));
         let len = state.bytes.len();
         drop(state);
-        self.unsynced.push_back((seq, FileOp::Append { len: len - before }));
+        self.unsynced.push_back((seq, FileOp::Append { at: before, len: len - before }));
         len as u64
     }
 
@@ -209,32 +220,45 @@ impl FileImage {
             let (kept, cut) = (kept.to_vec(), cut.to_vec());
             drop(state);
             self.content = Content::new(self.content.inode, kept, flipped);
-            return self.unsynced.push_back((seq, FileOp::Truncate { cut }));
+            return self.unsynced.push_back((seq, FileOp::Truncate { at: len, cut }));
         };
         drop(state);
-        self.unsynced.push_back((seq, FileOp::Truncate { cut }));
+        self.unsynced.push_back((seq, FileOp::Truncate { at: len, cut }));
     }
 
     /// Marks all changes up to an operation as durable.
     pub(super) fn make_durable(&mut self, upto: u64) {
-        while self.unsynced.front().is_some_and(|(seq, _)| *seq <= upto) {
-            self.unsynced.pop_front();
+        while let Some((_, op)) = self.unsynced.pop_front_if(|(seq, _)| *seq <= upto) {
+            match op {
+                FileOp::Append { at, len } => self.unwritten.written(at..at + len),
+                FileOp::Overwrite { at, old } => self.unwritten.written(at..at + old.len()),
+                FileOp::Truncate { at, .. } => self.unwritten.truncated(at),
+            }
         }
+    }
+
+    /// A sync of all changes up to an operation fails. They no longer count as unsynced all the same.
+    pub(super) fn fail_sync(&mut self, upto: u64, rng: &mut Stream) {
+        let medium = self.durable();
+        while self.unsynced.pop_front_if(|(seq, _)| *seq <= upto).is_some() {}
+        let past = self.past(self.content.lock().bytes.clone());
+        self.unwritten.truncated(past.state(0).len());
+        self.unwritten.add(&medium, past.state(0), rng);
     }
 
     /// The file as it is found after power was lost.
     pub(super) fn after_power_loss(&self, rng: &mut Stream) -> Vec<u8> {
         let live = self.content.lock().bytes.clone();
         if self.unsynced.is_empty() {
-            return live;
+            return self.unwritten.on_medium(live);
         }
         let past = self.past(live);
-        match rng.below(8) {
+        self.unwritten.on_medium(match rng.below(8) {
             0 => past.state(0).to_vec(),
             1 => past.state(past.states.len() - 1).to_vec(),
             2..=4 => past.torn_prefix(rng),
             _ => past.scattered(rng),
-        }
+        })
     }
 
     /// Undoes the unsynced operations.
@@ -243,8 +267,8 @@ impl FileImage {
         let mut past = Past { layers: vec![live], states: vec![(0, len)], overwritten_from: len };
         for (_, op) in self.unsynced.iter().rev() {
             match op {
-                FileOp::Append { len: added } => len -= added,
-                FileOp::Truncate { cut } => {
+                FileOp::Append { len: added, .. } => len -= added,
+                FileOp::Truncate { cut, .. } => {
                     let layer = [&past.layers[past.layers.len() - 1][..len], cut].concat();
                     len = layer.len();
                     past.layers.push(layer);
@@ -287,7 +311,9 @@ impl Past {
         let whole = rng.index(self.states.len() - 1);
         let (old, new) = (self.state(whole), self.state(whole + 1));
         if new.len() <= old.len() {
-            return old.to_vec();
+            let changed: Vec<_> = (0..new.len()).filter(|at| new[*at] != old[*at]).collect();
+            let tear = if changed.is_empty() { 0 } else { *rng.pick(&changed) };
+            return [&new[..tear], &old[tear..]].concat();
         }
         new[..rng.between(old.len() as u64, new.len() as u64) as usize].to_vec()
     }

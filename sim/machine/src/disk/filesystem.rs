@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 
 use highwater_base::ids::FileId;
+use highwater_storage::directory::PARTITIONS;
 use highwater_storage::disk::{DirEntry, LogPath, OpenMode, Pin, Space};
 
 use super::InodeId;
@@ -26,6 +27,9 @@ const BLOCK: u64 = 4096;
 /// The prefix of every injected I/O error.
 pub const INJECTED: &str = "injected";
 
+/// The message of the error for a reached descriptor limit.
+pub const OUT_OF_DESCRIPTORS: &str = "too many open files";
+
 /// The faults of a file system; none by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskFaults {
@@ -37,6 +41,8 @@ pub struct DiskFaults {
     pub full_per_mille: u32,
     /// The free space in bytes, counted from now.
     pub room: Option<u64>,
+    /// The file descriptors for partitions. An open file needs one only while it has unsynced writes.
+    pub descriptors: Option<u32>,
 }
 
 /// What a sync makes durable when it ends: each file and directory up to one of its operations.
@@ -149,6 +155,7 @@ impl FileSystem {
 
     pub(super) fn open(&mut self, path: &LogPath, mode: OpenMode) -> io::Result<FileId> {
         self.maybe_fail()?;
+        self.require_descriptor(path)?;
         let found = self.find(path);
         let inode = match (mode, found) {
             (OpenMode::Existing, Some(inode)) => inode,
@@ -365,6 +372,11 @@ impl FileSystem {
         if self.rng_chance(self.faults.sync_error_per_mille) {
             self.errors_fired += 1;
             self.sync_failed = true;
+            for (inode, upto) in &scope.inodes {
+                if let Some(Inode::File(file)) = self.inodes.get_mut(inode) {
+                    file.fail_sync(*upto, &mut self.rng);
+                }
+            }
             return Err(io::Error::other(format!("{INJECTED}: the device lost a write")));
         }
         scope.inodes.iter().for_each(|(inode, upto)| self.make_durable(*inode, *upto));
@@ -392,13 +404,8 @@ impl FileSystem {
     pub(super) fn kill(&mut self) -> bool {
         self.note(b"kill", &[]);
         self.open.clear();
-        let lossy = std::mem::take(&mut self.sync_failed);
-        if lossy {
-            self.lose_power();
-        } else {
-            self.undo_replacements();
-        }
-        lossy
+        self.undo_replacements();
+        std::mem::take(&mut self.sync_failed)
     }
 
     /// Of the files that were replaced since their directories were synced, some have the old contents.
@@ -459,6 +466,22 @@ impl FileSystem {
             return Err(io::Error::other(format!("{INJECTED}: the device failed")));
         }
         Ok(())
+    }
+
+    /// Fails if a partition's file is to be opened, and all descriptors for those are in use.
+    fn require_descriptor(&mut self, path: &LogPath) -> io::Result<()> {
+        let is_limited = |path: &LogPath| path.as_str().starts_with(PARTITIONS);
+        let Some(max) = self.faults.descriptors.filter(|_| is_limited(path) && !self.is_undisturbed) else {
+            return Ok(());
+        };
+        let is_dirty = |inode: &InodeId| matches!(&self.inodes[inode], Inode::File(file) if file.is_dirty());
+        let in_use: BTreeSet<_> = self.open.values().copied().filter(is_dirty).collect();
+        if self.walk().iter().filter(|(path, inode)| is_limited(path) && in_use.contains(*inode)).count() < max as usize
+        {
+            return Ok(());
+        }
+        self.refusals_fired += 1;
+        Err(io::Error::new(ErrorKind::QuotaExceeded, OUT_OF_DESCRIPTORS))
     }
 
     /// Fails if the bytes do not fit.

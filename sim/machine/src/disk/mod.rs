@@ -6,6 +6,8 @@
 //!   revert to its old contents until its directory is synced.
 //! * A power loss keeps what is durable and any subset of the rest: sectors survive, vanish or tear in any order,
 //!   lengths and truncations may be undone, and directory entries may or may not appear. Only `replace` is atomic.
+//! * A failed sync behaves as on Linux: the pages stay readable and count as clean, but reach the medium only if they
+//!   are written again. A kill keeps them, and a power loss reveals the medium.
 //! * A sync through a pin whose file has been truncated covers nothing after the truncation, because the real disk
 //!   continues with another file.
 //! * Every process reads a flipped bit until its file is removed or truncated. [`SimDisk::undisturbed`] shows what was
@@ -25,7 +27,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 pub use differential::differential;
 use file::{AsWritten, Content};
 use filesystem::FileSystem;
-pub use filesystem::{DiskFaults, INJECTED, SyncScope};
+pub use filesystem::{DiskFaults, INJECTED, OUT_OF_DESCRIPTORS, SyncScope};
 use highwater_base::ids::FileId;
 use highwater_base::planted::{self, Bug};
 use highwater_storage::disk::Disk;
@@ -73,14 +75,12 @@ impl SimDisk {
     /// A submitted sync ends.
     ///
     /// # Errors
-    /// As [`DiskFaults`] draws. Then nothing is durable, and the page cache holds what the disk may not: the next
-    /// [`kill`](Self::kill) loses power too.
+    /// As [`DiskFaults`] draws. Then the page cache holds what the disk may not, and no later sync writes it.
     pub fn complete(&self, scope: &SyncScope) -> io::Result<()> {
         self.lock().complete(scope)
     }
 
-    /// The process died: its open files are closed, the page cache stays, unless a sync has failed before. Returns
-    /// whether anything may be lost.
+    /// The process died: its open files are closed, and the page cache stays. Returns whether one of its syncs failed.
     pub fn kill(&self) -> bool {
         self.lock().kill()
     }
@@ -354,22 +354,25 @@ mod tests {
     }
 
     #[test]
-    fn a_kill_keeps_the_page_cache_unless_a_sync_has_failed() {
-        let mut lost = 0;
-        for seed in 0..100 {
-            let mut disk = disk(seed);
+    fn after_a_failed_sync_bytes_stay_readable_and_are_durable_only_if_they_are_written_again() {
+        let read = |disk: &mut SimDisk| highwater_storage::disk::read_file(disk, &path("f"), 9000).unwrap().unwrap();
+        for is_rewritten in [false, true] {
+            let mut disk = disk(1);
             let file = disk.open(&path("f"), OpenMode::New).unwrap();
-            disk.append(file, &[b"kept"]).unwrap();
-            disk.kill();
-            let mut out = [0; 4];
-            let file = disk.open(&path("f"), OpenMode::Existing).unwrap();
-            assert_eq!(disk.read_at(file, 0, &mut out).unwrap(), 4);
+            disk.append(file, &[&[7; 9000]]).unwrap();
             disk.set_faults(DiskFaults { sync_error_per_mille: 1000, ..DiskFaults::default() });
-            disk.complete(&disk.submit(&[disk.pin(file)], &[LogPath::root()])).unwrap_err();
-            disk.kill();
-            lost += usize::from(names(&disk).is_empty());
+            disk.complete(&disk.submit(&[disk.pin(file)], &[])).unwrap_err();
+            disk.set_faults(DiskFaults::default());
+            assert!(disk.kill());
+            assert_eq!(read(&mut disk), [7; 9000]);
+            let file = disk.open(&path("f"), OpenMode::Existing).unwrap();
+            if is_rewritten {
+                disk.overwrite(file, 0, &[7; 9000]).unwrap();
+            }
+            sync(&disk, &[disk.pin(file)], &[LogPath::root()]);
+            disk.lose_power();
+            assert_eq!(read(&mut disk) == [7; 9000], is_rewritten);
         }
-        assert!(lost > 10, "a failed sync lost the file {lost} times of 100");
     }
 
     #[test]

@@ -75,7 +75,7 @@ impl FileSystem {
     }
 
     /// All paths, with directories before their contents.
-    fn walk(&self) -> BTreeMap<LogPath, InodeId> {
+    pub(super) fn walk(&self) -> BTreeMap<LogPath, InodeId> {
         let mut found = BTreeMap::new();
         let mut pending = vec![(LogPath::root(), ROOT)];
         while let Some((path, inode)) = pending.pop() {

@@ -1,0 +1,69 @@
+//! What a broker's start may depend on.
+//!
+//! Properties:
+//! * **Starts**: neither the descriptor limit, nor a full disk while the reserve is complete, excuses a failed start.
+//! * **ReplayHasSpace**: a WAL replay writes no more than its ballast frees. A full disk does not show this, because
+//!   the WALs of a run are so small that the reserve would cover them.
+
+use std::io;
+
+use highwater_core::Disk;
+use highwater_core::disk::{LogPath, OpenMode};
+use highwater_core::limits::RESERVE_FILES;
+use highwater_core::outbox::Halt;
+use highwater_core::wal;
+
+use crate::disk::{INJECTED, OUT_OF_DESCRIPTORS, SimDisk};
+use crate::simulation::Simulation;
+
+impl Simulation {
+    /// Measures what a broker that is about to start has reserved.
+    pub(super) fn note_reserved(&mut self, index: usize) {
+        let broker = &mut self.brokers[index];
+        let (files, ballast_bytes) = broker.disk.undisturbed(measure_reserve);
+        broker.reserved.is_complete = files == RESERVE_FILES * (1 + usize::from(broker.shards));
+        broker.reserved.ballast_bytes = broker.reserved.ballast_bytes.max(ballast_bytes);
+    }
+
+    /// A broker has started, so its WAL is replayed.
+    pub(super) fn note_ready(&mut self, index: usize) {
+        let broker = &mut self.brokers[index];
+        (broker.reserved.ballast_bytes, broker.intact_disk) = (0, None);
+    }
+
+    /// Checks a replay that restores this many bytes.
+    pub(super) fn judge_replay(&mut self, index: usize, bytes: u64) {
+        self.outcome.branch("records restored from the WAL");
+        let ballast_bytes = self.brokers[index].reserved.ballast_bytes;
+        self.oracle.require(bytes <= ballast_bytes, "ReplayHasSpace", || {
+            format!("broker {} restores {bytes} bytes, but has reserved {ballast_bytes} for that", index + 1)
+        });
+    }
+
+    /// Whether a halt was caused by an injected disk error that the broker need not survive.
+    pub(super) fn is_of_the_disk(&self, index: usize, halt: &Halt) -> bool {
+        let (broker, reason) = (&self.brokers[index], halt.to_string());
+        if reason.contains(OUT_OF_DESCRIPTORS) {
+            return broker.process.as_ref().is_some_and(|process| process.ready > 0);
+        }
+        if reason.contains(&io::Error::from(io::ErrorKind::StorageFull).to_string()) {
+            let is_only_full = broker.disk_faults.room.is_some() && broker.disk_faults.full_per_mille == 0;
+            return broker.is_ready() || !(is_only_full && broker.reserved.is_complete);
+        }
+        reason.contains(INJECTED)
+    }
+}
+
+/// The number of reserve files, and the bytes of ballast.
+fn measure_reserve(disk: &SimDisk) -> (usize, u64) {
+    let (mut disk, directory) = (disk.clone(), LogPath::root().join("reserve"));
+    let entries = disk.list(&directory).unwrap_or_default().into_iter();
+    let (ballast, files): (Vec<_>, Vec<_>) = entries.partition(|entry| entry.name.starts_with(wal::DIRECTORY));
+    let len = |name: &str| {
+        let file = disk.open(&directory.join(name), OpenMode::Existing).expect("it was just listed");
+        let len = disk.len(file).expect("the disk is undisturbed");
+        disk.close(file);
+        len
+    };
+    (files.len(), ballast.iter().map(|entry| entry.name.as_str()).map(len).sum())
+}

@@ -1,0 +1,102 @@
+//! Damage to a WAL while its broker is down, and an operator who restores the file if the broker refuses to start.
+//!
+//! Property:
+//! * **NoFalseWalDamage**: a broker reports a damaged WAL only if a write that it may still need was damaged. No crash
+//!   looks like damage, and a write that was flushed long ago is not needed.
+
+use std::time::Duration;
+
+use highwater_core::disk::LogPath;
+use highwater_core::ids::{BrokerId, PartitionId};
+use highwater_core::limits::CHECKPOINT_INTERVAL;
+use highwater_core::metadata::METADATA_PARTITION;
+use highwater_core::wal;
+
+use crate::faults::{Death, FaultClass, WalDamage};
+use crate::simulation::Simulation;
+use crate::simulation::budget::Loss;
+use crate::simulation::damage::logs;
+use crate::wal_writes::WalWrite;
+
+/// The age from which a WAL write must be flushed, even if the disk has hung meanwhile.
+const FLUSHED_AFTER: Duration = CHECKPOINT_INTERVAL.saturating_mul(5);
+
+impl Simulation {
+    /// Takes a broker down and damages its WAL, if the fault budget allows it.
+    pub(super) fn damage_wal(&mut self, index: usize, damage: WalDamage) {
+        let Some(write) = self.draw_wal_write(index, damage) else { return };
+        let is_allowed = match damage {
+            WalDamage::FlushedWrite => true,
+            WalDamage::EarlierWrite | WalDamage::File => self.may_lose_wal(index),
+        };
+        if !is_allowed {
+            return;
+        }
+        if self.brokers[index].process.is_some() {
+            self.end_process(index, if damage == WalDamage::FlushedWrite { Death::Kill } else { Death::PowerLoss });
+        }
+        if damage != WalDamage::FlushedWrite {
+            self.recovering.insert(index, Loss::Directory { epoch: self.oracle.epoch_of(index), was_voter: false });
+        }
+        let broker = &mut self.brokers[index];
+        if matches!(damage, WalDamage::EarlierWrite | WalDamage::File) {
+            broker.intact_disk = Some(broker.disk.durable(self.damage_rng.clone()));
+        }
+        if damage == WalDamage::File {
+            broker.disk.take_away(&write.path);
+        } else {
+            let at = write.position + self.damage_rng.below(write.bytes.len() as u64);
+            broker.disk.flip(&write.path, at, self.damage_rng.below(8) as u8);
+        }
+        self.trace.log(self.queue.now(), "fault", || format!("the WAL of broker {} is damaged: {damage:?}", index + 1));
+        self.outcome.fault(FaultClass::Rot);
+    }
+
+    /// The operator reads why a broker does not start, and restores its WAL. Returns false if that is not the reason.
+    pub(in crate::simulation) fn maybe_restore_wal(&mut self, index: usize, reason: &str) -> bool {
+        let broker = &mut self.brokers[index];
+        let Some(intact) = broker.intact_disk.take_if(|_| reason.contains("restore the file")) else { return false };
+        broker.disk.put_back(&intact, &LogPath::root().join(wal::DIRECTORY));
+        self.outcome.branch("WAL restored");
+        true
+    }
+
+    /// Checks a broker's report of a damaged WAL.
+    pub(in crate::simulation) fn judge_wal_damage(&mut self, index: usize, reason: &str) {
+        self.outcome.branch("damaged WAL replayed");
+        self.oracle.require(self.brokers[index].intact_disk.is_some(), "NoFalseWalDamage", || {
+            format!("broker {} has all WAL writes that it needs, but reports: {reason}", index + 1)
+        });
+    }
+
+    /// A durable write of a WAL that is intact so far.
+    fn draw_wal_write(&mut self, index: usize, damage: WalDamage) -> Option<WalWrite> {
+        let (now, broker) = (self.queue.now(), &self.brokers[index]);
+        let (writes, rotten) = (&broker.wal_writes, broker.disk.rotten());
+        let is_fit = |write: &&WalWrite| match damage {
+            WalDamage::EarlierWrite => writes.has_successor(write),
+            WalDamage::FlushedWrite => broker.is_ready() && now.since(write.at) >= FLUSHED_AFTER,
+            WalDamage::File => true,
+        };
+        let is_intact = |write: &&WalWrite| broker.disk.has(&write.path) && !rotten.contains(&write.path);
+        let fit: Vec<_> = writes.durable().filter(is_fit).filter(is_intact).collect();
+        fit.get(self.damage_rng.index(fit.len().max(1))).copied().cloned()
+    }
+
+    /// Whether a broker either must refuse to start with a damaged WAL, or can replicate all its partitions again.
+    fn may_lose_wal(&mut self, index: usize) -> bool {
+        let Some(image) = self.oracle.newest_image() else { return false };
+        let (id, is_alone) = (BrokerId(index as i32 + 1), self.brokers.len() == 1);
+        // An internal topic gains replicas while the cluster forms.
+        let stays_sole = |partition: PartitionId| {
+            let is_internal = image.topic_by_id(partition.topic).is_none_or(|topic| topic.name.starts_with("__"));
+            image.partition(partition).is_some_and(|row| row.replicas == [id]) && (is_alone || !is_internal)
+        };
+        let on_disk = logs(&self.brokers[index].disk.durable(self.damage_rng.clone()));
+        let refuses = on_disk.iter().any(|(partition, _)| *partition != METADATA_PARTITION && stays_sole(*partition));
+        let hosted = image.partitions().filter(|(_, _, row)| row.replicas.contains(&id));
+        let hosted: Vec<_> = hosted.map(|(topic, index, _)| PartitionId { topic: topic.id, index }).collect();
+        let is_spare = hosted.into_iter().all(|partition| self.oracle.can_spare_replica(index, partition));
+        (refuses || is_spare) && self.is_nothing_lost()
+    }
+}
