@@ -60,7 +60,7 @@ impl Log {
                 break;
             }
             let begin = segment.locate(disk, from)?;
-            let limit = segment.locate(disk, end)?;
+            let limit = segment.locate_end(disk, end)?;
             let taken =
                 take_from(disk, segment, begin, limit, bytes_max - read.bytes, at_least_one && read.bytes == 0)?;
             if taken > begin {

@@ -8,7 +8,7 @@ use highwater_wire::records::{BatchHeader, verify_crc};
 use super::index::{Index, IndexEntry};
 use super::names::{self, Generation};
 use super::scan::Headers;
-use crate::disk::{Disk, LogPath, OpenMode};
+use crate::disk::{Disk, LogPath, OpenMode, is_corruption};
 
 /// One segment.
 #[derive(Debug)]
@@ -164,6 +164,19 @@ impl Segment {
             position += header.size_in_bytes() as u64;
         }
         Err(io::Error::new(io::ErrorKind::InvalidData, format!("no batch holds offset {offset}")))
+    }
+
+    /// Where a read up to `end` stops. As [`Self::locate`], but the batch that begins at `end` may be corrupt.
+    pub fn locate_end(&self, disk: &dyn Disk, end: Offset) -> io::Result<u64> {
+        self.locate(disk, end).or_else(|error| {
+            if !is_corruption(&error) {
+                return Err(error);
+            }
+            let position = self.locate(disk, end.advanced(-1))?;
+            let last = Headers::new(disk, self.file, self.size).at(position)?;
+            let last = last.filter(|header| header.next_offset() == end.0).ok_or(error)?;
+            Ok(position + last.size_in_bytes() as u64)
+        })
     }
 
     /// Checks the batch before a gap: if it is damaged, it may have held what seems to be missing, and readers would

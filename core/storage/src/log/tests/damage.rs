@@ -97,6 +97,8 @@ fn a_scrub_finds_every_flipped_bit_and_all_around_it_can_be_read() {
         let found = scrubbed(&log, &disk, [1, 250, 4096][at % 3]);
         let [Corruption { offsets, .. }] = &found[..] else { panic!("byte {at}: {found:?}") };
         assert!(offsets.contains(&Offset((at / batch_len * 2) as i64)), "byte {at}: {found:?}");
+        let before = resolve(&log.read(&disk, Offset(0), offsets.start, u64::MAX, true).unwrap());
+        assert_eq!(before.len(), usize::try_from(offsets.start.0).unwrap() / 2 * batch_len, "byte {at}");
         let behind = resolve(&log.read(&disk, offsets.end, end, u64::MAX, true).unwrap());
         assert!(SoundBatches(behind).all(|batch| batch.is_ok()), "byte {at}");
         disk.bytes_mut(&file).unwrap()[at] ^= 1 << (at % 7);
