@@ -11,9 +11,9 @@ use highwater_wire::fetch::AbortedTransaction;
 use highwater_wire::{AnyResponse, ErrorCode, Isolation, JoinQuorumRequest, ProbeNodeRequest, RaftMessagesRequest};
 
 use crate::controller::{ControllerRequest, ControllerResponse};
-use crate::disk::{FileSlice, Space};
+use crate::disk::{FileSlice, Space, Unreadable};
 use crate::group::{GroupClientRequest, GroupResponse};
-use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, Ticket};
+use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, ShardId, Ticket};
 use crate::log::{History, RecordError, TransactionEnd};
 use crate::metadata::Image;
 use crate::replicated::Asker;
@@ -175,6 +175,13 @@ pub enum PartitionRequest {
     },
     /// Forget the watch of the probe with the same ticket. Not answered.
     Unwatch,
+    /// Scrub a log at once, because a response could not be read from it. Not answered.
+    Scrub {
+        /// The partition.
+        partition: PartitionId,
+        /// Where the response began.
+        from: Offset,
+    },
     /// Read, and forget the watch of the probe with the same ticket.
     Read {
         /// Where each reader stands, `bytes_max` being what the gateway has granted.
@@ -330,6 +337,18 @@ pub struct FetchingReplica {
     pub high_watermark: Offset,
     /// What its wall clock shows, if it says so.
     pub wall: Option<WallMs>,
+    /// The leader epoch in which it found its log to be damaged, if it is.
+    pub damaged_in: Option<LeaderEpoch>,
+}
+
+impl ShardMessage {
+    /// What a driver sends, and to which of `shards` data shards, when it cannot read the file slices of a response.
+    /// `None` if the error concerns more than one log, so that the broker must halt.
+    pub fn of_read_failure(error: &std::io::Error, shards: u16) -> Option<(ShardId, Self)> {
+        let &Unreadable { partition, offset, .. } = error.get_ref()?.downcast_ref::<Unreadable>()?;
+        let request = PartitionRequest::Scrub { partition, from: offset };
+        Some((ShardId::owner_of(partition, shards), Self::PartitionRequest { ticket: Ticket::default(), request }))
+    }
 }
 
 /// What a probe found in one partition.

@@ -420,6 +420,7 @@ fn row(
             wall: Some(WallMs(state.wall_ms)).filter(|wall| wall.0 >= 0),
             log_start_offset: wanted.log_start_offset,
             high_watermark: wanted.high_watermark,
+            damaged_in: epoch(wanted.damaged_in_epoch),
         }),
         leader_only: context.version < FOLLOWER_VERSION,
         nearby: rack.and_then(|rack| nearby(context, partition, rack)),

@@ -21,6 +21,7 @@ use highwater_client::Clock;
 use highwater_core::event::Event;
 use highwater_core::ids::{JobId, ShardId};
 use highwater_core::measure::Measures;
+use highwater_core::message::ShardMessage;
 use highwater_core::outbox::{Halt, Job, Machine};
 use highwater_core::{Input, Outbox};
 use slog::Logger;
@@ -254,7 +255,18 @@ impl<M: Machine> Shard<M> {
         for event in std::mem::take(&mut self.out.events) {
             self.report_event(&event);
         }
-        self.out.halt.take().or_else(|| self.connections.take_failure())
+        self.out.halt.take().or_else(|| self.handle_read_failure())
+    }
+
+    /// A response could not be read from a log, which has closed its connection. Corruption goes to the shard that owns
+    /// the log; any other error halts the broker.
+    fn handle_read_failure(&self) -> Option<Halt> {
+        let halt = self.connections.take_failure()?;
+        let shards = u16::try_from(self.context.peers.len() - 1).expect("shard ids have 16 bits");
+        let Halt::Io { error, .. } = &halt else { return Some(halt) };
+        let Some((owner, message)) = ShardMessage::of_read_failure(error, shards) else { return Some(halt) };
+        self.context.peers[usize::from(owner.0)].send(Message::Input(Input::Shard(self.context.id, message)));
+        None
     }
 
     fn start_job(&self, id: JobId, job: Job) {

@@ -70,6 +70,8 @@ struct Seen {
     high_watermark: Offset,
     log_start: Offset,
     log_end: Offset,
+    /// Whether its broker has found corruption in it.
+    is_damaged: bool,
     /// The leader epoch in which its pending truncation was decided.
     truncation_asked_in: Option<LeaderEpoch>,
     /// The replicas that its high watermark waits for, if it leads.
@@ -384,6 +386,7 @@ impl Seen {
             high_watermark,
             log_start,
             log_end,
+            is_damaged: view.is_damaged,
             truncation_asked_in: view
                 .awaits_truncation
                 .then(|| before.truncation_asked_in.filter(|_| before.incarnation == incarnation).unwrap_or(epoch)),

@@ -116,7 +116,11 @@ impl Simulation {
     pub(super) fn repair(&mut self, index: usize) {
         self.brokers[index].is_complained_of = false;
         let is_over = matches!(self.phase, Phase::Stopping | Phase::Over);
-        if is_over || self.brokers[index].damaged_directories().is_empty() {
+        // The broker may have discarded the log meanwhile.
+        let is_there = |file: &LogPath| {
+            Rot::Batches.affects(file.name()) && file.parent().is_some_and(|dir| !directory::is_deleted(dir.name()))
+        };
+        if is_over || !self.brokers[index].disk.rotten().iter().any(is_there) {
             return;
         }
         if self.brokers[index].process.is_some() {

@@ -47,6 +47,7 @@ impl Partitions {
                 self.handle_probe(now, caller, Watch { targets, budget }, watch, out);
             }
             PartitionRequest::Unwatch => self.requests.watches.unwatch(caller, &mut self.replicas),
+            PartitionRequest::Scrub { partition, from } => self.replicas.suspect(partition, from..WHOLE_LOG.end),
             PartitionRequest::Read { targets } => {
                 self.requests.watches.unwatch(caller, &mut self.replicas);
                 let (_, mut reader) = self.watches();

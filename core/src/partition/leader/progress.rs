@@ -199,7 +199,7 @@ mod tests {
 
     fn replica() -> FetchingReplica {
         let (log_start_offset, high_watermark) = (Offset(0), Offset(0));
-        FetchingReplica { broker: TWO, broker_epoch: 7, log_start_offset, high_watermark, wall: None }
+        FetchingReplica { broker: TWO, broker_epoch: 7, log_start_offset, high_watermark, wall: None, damaged_in: None }
     }
 
     #[test]

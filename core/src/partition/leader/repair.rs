@@ -83,13 +83,13 @@ impl Leader {
     ) -> Option<RepairStep> {
         let follower = target.replica.as_ref()?;
         let is_damaged = self.replica.damage().is_some();
-        if reported_damage(target).is_none() && !is_damaged && self.repairs.damaged.is_empty() {
+        if follower.damaged_in.is_none() && !is_damaged && self.repairs.damaged.is_empty() {
             return None;
         }
         if !self.is_from_follower(image, target, follower) {
             return None;
         }
-        if reported_damage(target).is_none() {
+        if follower.damaged_in.is_none() {
             self.repairs.damaged.remove(&follower.broker);
             return (is_damaged && self.maybe_hand_over(now, image, follower.broker)).then_some(RepairStep::Propose);
         }
@@ -117,10 +117,9 @@ impl Leader {
 
     /// Whether a damaged follower is to discard its log now.
     pub(in crate::partition) fn must_discard_damaged(&self, image: &Image, target: &FetchTarget) -> bool {
-        let Some(follower @ FetchingReplica { broker, .. }) = &target.replica else {
+        let Some(follower @ FetchingReplica { broker, damaged_in: Some(found_in), .. }) = &target.replica else {
             return false;
         };
-        let Some(found_in) = &reported_damage(target) else { return false };
         let is_electable = self.state().isr.contains(broker)
             || self.pending.contains(*broker)
             || image.partition(target.partition).is_none_or(|partition| partition.elr.contains(broker));
@@ -161,9 +160,4 @@ impl Leader {
         }
         is_free
     }
-}
-
-/// The leader epoch in which a follower found damage. The gateway does not pass that on yet.
-fn reported_damage(_: &FetchTarget) -> Option<crate::ids::LeaderEpoch> {
-    None
 }

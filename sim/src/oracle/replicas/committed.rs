@@ -100,7 +100,8 @@ impl Committed {
         let same = (before.incarnation, before.leads, before.epoch) == (seen.incarnation, seen.leads, seen.epoch);
         // A follower that was down for longer than the tombstone retention refetches a compacted log from its start.
         let refetches = self.compacted.is_some() && seen.log_end == seen.log_start;
-        let begins_anew = !view.leads && (before.high_watermark <= self.start || refetches);
+        let is_replaced = before.is_damaged && seen.log_end == seen.log_start;
+        let begins_anew = !view.leads && (before.high_watermark <= self.start || refetches || is_replaced);
         if same && seen.high_watermark < before.high_watermark && !begins_anew {
             let witness = format!("the high watermark fell from {} to {}", before.high_watermark, seen.high_watermark);
             return Err(("WatermarkGrows", witness));
