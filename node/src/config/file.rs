@@ -64,9 +64,14 @@ fn parse_toml(text: &str) -> Result<toml::Table, (usize, String)> {
         let text = with_whole_names(text);
         text.parse().map_err(|error: toml::de::Error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-            // Of the values, the parser quotes only numbers that are too large.
-            let reason = error.message().replace(|letter: char| letter.is_ascii_digit(), "#");
-            (before.matches('\n').count() + 1, reason)
+            let index = before.matches('\n').count();
+            let is_odd_space = |letter: char| letter.is_whitespace() && !letter.is_ascii();
+            let reason = match text.lines().nth(index).is_some_and(|line| line.contains(is_odd_space)) {
+                true => "it contains a no-break space or a similar character; use plain spaces".to_owned(),
+                // Of the values, the parser quotes only numbers that are too large.
+                false => error.message().replace(|letter: char| letter.is_ascii_digit(), "#"),
+            };
+            (index + 1, reason)
         })
     })
 }
@@ -168,6 +173,11 @@ mod tests {
             assert!(error.contains(&format!("line {line}")), "{error}");
             assert!(!error.contains("hunter2") && !error.contains("1234567890"), "{error}");
         }
+    }
+
+    #[test]
+    fn a_space_that_cannot_be_seen_is_named() {
+        assert!(read("a.toml", "node.id =\u{a0}1\n").unwrap_err().contains("line 1: it contains a no-break space"));
     }
 
     #[test]

@@ -149,6 +149,7 @@ impl Loaded {
         pairs.extend(environment_pairs(environment.into_iter())?);
         let (config, foreign) = interpret(args, pairs)?;
         ignored.extend(config.ignored_keys().chain(foreign.ignored_keys()).map(str::to_owned));
+        warnings.extend(foreign.warnings);
         ignored.sort();
         ignored.dedup();
         if args.kafka_env && !config.settings.contains_key("log.dirs") {

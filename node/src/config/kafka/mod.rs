@@ -34,6 +34,8 @@ pub(super) struct Foreign {
     ignored: Vec<Pair>,
     /// Rejected.
     pub errors: Vec<ConfigError>,
+    /// About settings that were adjusted.
+    pub warnings: Vec<String>,
 }
 
 /// Whether Highwater has a key or knows it as Kafka's.
@@ -69,6 +71,7 @@ pub(super) fn translate(written: Vec<Pair>) -> (Vec<Pair>, Foreign) {
     foreign.derive_listeners(&mut pairs);
     foreign.derive_directory(&mut pairs);
     foreign.derive_mechanism(&mut pairs);
+    foreign.cap_batch_size(&mut pairs);
     (pairs, foreign)
 }
 
@@ -131,8 +134,8 @@ impl Foreign {
         }
     }
 
-    /// A controller's file often names only the directory of the metadata log. In Kafka `log.dirs` takes precedence over
-    /// `log.dir` wherever it stands, while here the later of two aliases does.
+    /// A controller's file often names only the directory of the metadata log. In Kafka `log.dirs` takes precedence
+    /// over `log.dir` wherever it stands, while here the later of two aliases does.
     fn derive_directory(&mut self, pairs: &mut Vec<Pair>) {
         match pairs.iter().rfind(|pair| matches!(pair.key.as_str(), "log.dirs" | "log.dir")) {
             None => pairs.extend(self.take(METADATA_DIRECTORY).map(|pair| Pair { key: "log.dirs".to_owned(), ..pair })),
@@ -143,6 +146,18 @@ impl Foreign {
                     self.errors.push(ConfigError { refusal, sources: vec![chosen.source.clone()] });
                 }
             }
+        }
+    }
+
+    /// Kafka allows batches larger than a request, although none can arrive.
+    fn cap_batch_size(&mut self, pairs: &mut Vec<Pair>) {
+        const REQUEST: &str = "socket.request.max.bytes";
+        let bytes = |text: &str| unquoted(text).trim().parse::<i32>().ok();
+        let request = last(pairs, REQUEST).map(|pair| pair.value.as_str()).or_else(|| key_of(REQUEST)?.default);
+        let Some((batch, request)) = last(pairs, "message.max.bytes").zip(request.and_then(bytes)) else { return };
+        if request > 0 && bytes(&batch.value).is_some_and(|batch| batch > request) {
+            self.warnings.push(format!("message.max.bytes is lowered to {request}, the value of {REQUEST}"));
+            pairs.push(Pair { value: request.to_string(), ..batch.clone() });
         }
     }
 
@@ -227,10 +242,12 @@ mod tests {
 
     #[test]
     fn another_spelling_has_its_effect() {
-        let controller = "controller.listener.names=C listeners=C://a:1 listener.security.protocol.map=C:SASL_PLAINTEXT \
-                          sasl.jaas.config=M\trequired\tusername=a\tpassword=b; sasl.mechanism.controller.protocol=PLAIN";
+        let controller = "controller.listener.names=C listeners=C://a:1 listener.security.protocol.map=C:SASL_SSL \
+                          sasl.jaas.config=M\trequired\tusername=a\tpassword=b; \
+                          sasl.mechanism.controller.protocol=PLAIN";
         for (settings, key, value) in [
             ("metadata.log.dir=/a", "log.dirs", "/a"),
+            ("message.max.bytes=200000000", "message.max.bytes", "104857600"),
             ("host.name=a port=1", "listeners", "PLAINTEXT://a:1"),
             ("advertised.host.name=b", "advertised.listeners", "PLAINTEXT://b:9092"),
             ("log.message.timestamp.difference.max.ms=5", "log.message.timestamp.before.max.ms", "5"),
