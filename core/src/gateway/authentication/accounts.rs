@@ -9,7 +9,6 @@ use highwater_security::sasl::{
 
 use crate::config::BrokerConfig;
 use crate::metadata::Image;
-use crate::planted::{self, Bug};
 use crate::time::WallMs;
 
 /// See the [module](self).
@@ -45,10 +44,7 @@ impl Accounts for ListenerAccounts<'_> {
     }
 
     fn newest_hash(&self, name: &str) -> Hash {
-        match self.image.access().newest_hash(name) {
-            Hash::Sha512 if planted::is(Bug::PlainTakesOldPassword) => Hash::Sha256,
-            newest => newest,
-        }
+        self.image.access().newest_hash(name)
     }
 
     fn token(&self, id: &str) -> Option<Account> {
