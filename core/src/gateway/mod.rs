@@ -77,6 +77,8 @@ pub struct Gateway {
     image: Arc<Image>,
     /// Whether the image is a committed one. Until then only other brokers are served.
     is_adopted: bool,
+    /// Whether this shard reports what concerns the whole node.
+    is_first_shard: bool,
     /// Whether other brokers have taken over from this one, and the image cannot show it.
     is_image_stale: bool,
     connections: BTreeMap<ConnectionId, Connection>,
@@ -125,6 +127,7 @@ impl Gateway {
             shards,
             image: Arc::new(Image::new(Arc::clone(&config))),
             is_adopted: false,
+            is_first_shard: shard == ShardId(1),
             is_image_stale: false,
             config,
             connections: BTreeMap::new(),
@@ -149,7 +152,7 @@ impl Gateway {
     /// Follows the metadata.
     pub fn adopt(&mut self, now: Now, image: Arc<Image>, out: &mut Outbox) {
         let has_other_quotas = !image.access().has_quotas_of(self.image.access());
-        if authorization::is_unenforced(&image) && !authorization::is_unenforced(&self.image) {
+        if self.is_first_shard && authorization::is_unenforced(&image) && !authorization::is_unenforced(&self.image) {
             out.events.push(Event::Access(AccessEvent::Unenforced));
         }
         self.image = image;
