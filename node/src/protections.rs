@@ -99,7 +99,7 @@ impl Protections {
     /// Records the protections of this start, and restricts the directories that hold secrets. A failure is only a
     /// warning: a node must start on a full disk, and on a volume that it does not own.
     pub fn record(&self, directory: &Path, log: &Logger) {
-        // Users can be created at any time, on any node, and snapshots of the metadata pass through the scratch directory.
+        // Users can be created at any time, and snapshots of the metadata pass through the scratch directory.
         let mut private = vec![directory.join(METADATA_LOG), directory.join(SCRATCH_DIRECTORY)];
         // Only when protections are added, so that an operator can open the records to a backup job.
         private.extend((!self.now.is_subset(&self.before)).then(|| directory.to_owned()));

@@ -1,8 +1,8 @@
 //! Re-encryption of a segment whose batches do not hide the checksum of their plaintext.
 //!
-//! The result has every batch at the same position, so it can replace the segment by a rename, and the log's indexes and
-//! checkpoint stay valid. Each batch keeps its data key: outside a running broker it is unknown whether the record of a
-//! newer key was committed.
+//! The result has every batch at the same position, so it can replace the segment by a rename, and the log's indexes
+//! and checkpoint stay valid. Each batch keeps its data key: outside a running broker it is unknown whether the record
+//! of a newer key was committed.
 
 use std::io;
 
