@@ -49,9 +49,9 @@ impl Partitions {
         {
             return out.halt(halt);
         }
+        let hosted: Vec<_> = assigned.keys().copied().collect();
         #[cfg(planted)]
         let assigned = crate::partition::planted::maybe_hashed(assigned);
-        let hosted: Vec<_> = assigned.keys().copied().collect();
         for (id, assignment) in assigned {
             if self.durability.truncations().is_removing(id) {
                 self.durability.truncations_mut().reassign(id, Some(assignment));
