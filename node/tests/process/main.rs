@@ -9,6 +9,7 @@ mod broker;
 mod cli;
 mod cluster;
 mod crash;
+mod damage;
 mod descriptors;
 mod discovery;
 mod encryption;
