@@ -43,7 +43,7 @@ enum Stage {
     /// A job is in flight.
     Job(JobId),
     /// The step may start at that time.
-    Pause(Instant, CompactionStep),
+    Pause(Instant, Box<CompactionStep>),
     /// The output is being fsynced.
     Sync,
 }
@@ -99,7 +99,7 @@ impl Cleaner {
                 self.early_checks = EARLY_CHECKS_MAX;
                 self.begin(now, resources, out);
             }
-            Some((id, Stage::Pause(_, step))) => self.submit_step(id, step, resources, out),
+            Some((id, Stage::Pause(_, step))) => self.submit_step(id, *step, resources, out),
             Some((_, Stage::Job(_) | Stage::Sync)) => unreachable!("neither is due at a time"),
         }
     }
@@ -210,7 +210,7 @@ impl Cleaner {
         let resume = now.mono + done.as_ref().map_or(Duration::ZERO, |done| self.config.pause(done.bytes()));
         match replica.log.continue_compaction(disk, done) {
             Ok(CompactionProgress::Step(step)) if resume > now.mono => {
-                self.running = Some((id, Stage::Pause(resume, step)));
+                self.running = Some((id, Stage::Pause(resume, Box::new(step))));
             }
             Ok(CompactionProgress::Step(step)) => self.submit_step(id, step, resources, out),
             Ok(CompactionProgress::Sync) => self.running = Some((id, Stage::Sync)),
