@@ -2,8 +2,8 @@
 //!
 //! Invariants:
 //! * If the issuer is down, brokers still start, and tokens signed by the last known keys still authenticate.
-//! * Anyone can present a token, so tokens cause at most one fetch per [`DEMAND_INTERVAL`], and delay other
-//!   authentications by at most [`DEMAND_WAIT_MAX`] in that time.
+//! * Anyone can present a token, so tokens cause at most one fetch per `DEMAND_INTERVAL`, and delay other
+//!   authentications by at most `DEMAND_WAIT_MAX` in that time.
 
 use std::error::Error;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
