@@ -144,6 +144,8 @@ pub fn variation_of(bug: Bug) -> Variation {
         | Bug::CommitWrittenAhead
         | Bug::LateRegistrationEvicts
         | Bug::RegistrationUnchecked => (3, Some(Kind::Replaced)),
+        Bug::EqualSizeUnchanged => (1, Some(Kind::Trimmed)),
+        Bug::EmptyLogCountsAsNew => (3, Some(Kind::Trimmed)),
         Bug::HungDiskIgnored => (3, Some(Kind::Lasting)),
         Bug::SilentVoterKept => (5, Some(Kind::Lasting)),
         _ => (3, None),

@@ -1,5 +1,7 @@
 //! Runs with silent corruption: bits flip on disks and on the wire, directories vanish, and old copies are restored.
 
+mod decaying;
+
 use super::{FAULTS_FROM, Options};
 use crate::faults::{FaultClass, draw_apart};
 use crate::rng::{Concern, Stream};

@@ -19,6 +19,10 @@ pub enum Kind {
     Replaced,
     /// Faults are triggered by broker events, such as becoming leader.
     Ambushed,
+    /// Records are deleted and markers compacted during transactions, while followers come and go.
+    Trimmed,
+    /// Bits flip on the disks of running brokers, directories vanish, and old copies are restored.
+    Decaying,
 }
 
 impl Options {

@@ -1,11 +1,13 @@
 //! Runs with transactional clients.
 
+mod trimmed;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Options, Range, Variation};
 use crate::clock::SimTime;
-use crate::faults::{Degradation, ScheduledFault, Target};
+use crate::faults::{Degradation, FaultClass, ScheduledFault, Target};
 use crate::rng::{Concern, Stream};
 
 /// Runs per mille.
@@ -30,6 +32,8 @@ pub struct TransactionOptions {
     pub mishap_per_mille: u32,
     /// How often a request arrives late and on another connection, while its own breaks.
     pub late_per_mille: u32,
+    /// What the configuration of the journalists' topic differs in, if there are any.
+    pub journal: Option<Vec<(&'static str, String)>>,
 }
 
 /// The role of a transactional client.
@@ -47,16 +51,23 @@ pub enum Transactor {
     },
     /// It aborts while its batch is still on the way.
     Straggler,
+    /// It writes records of a few bytes to a topic that is compacted and trimmed.
+    Journalist {
+        /// Whether it deletes all records during its transactions.
+        trims: bool,
+    },
 }
 
 impl Options {
-    /// Adds transactional clients to some runs. Not to ageing runs, nor with corruption: Highwater's client gives up on
-    /// a corrupt batch.
+    /// Adds transactional clients to some runs. Not where hours pass, nor with corruption on the network, against which
+    /// only batches have checksums.
     pub(super) fn with_transactions(mut self, seed: u64, variation: &Variation) -> Self {
+        self = self.with_decay(seed, variation).with_trimming(seed, variation);
         let rng = &mut Stream::new(seed, Concern::Transactions, 0);
         let is_drawn = rng.chance(PER_MILLE) && variation.kind.is_none();
-        let is_damaged = self.faults.iter().any(|scheduled| scheduled.class().is_unseen());
-        if self.is_ageing || is_damaged || !(is_drawn || variation.transactions) {
+        let is_wanted = variation.transactions || self.wants_journal(seed);
+        let is_noisy = self.faults.iter().any(|scheduled| scheduled.class() == FaultClass::Noise);
+        if self.is_ageing || is_noisy || !(is_drawn || is_wanted) {
             return self;
         }
         let mut clients: Vec<_> = (0..rng.between(1, 2)).map(|_| Transactor::Writer { id: rng.below(4) }).collect();
@@ -71,6 +82,7 @@ impl Options {
             think: Range::of_millis(10, rng.between(50, 200)),
             mishap_per_mille: *rng.pick(&[0, 10, 40]),
             late_per_mille: *rng.pick(&[0, 20, 100]),
+            journal: None,
         });
         self.configure_brokers(&[
             ("transaction.state.log.num.partitions", rng.between(1, 2)),
@@ -81,7 +93,7 @@ impl Options {
             let fault = Degradation::Repeat.draw(self.heal_at.since(SimTime(0)), rng);
             self.faults.insert(0, ScheduledFault { at: SimTime(0), target: Target::Broker(0), fault });
         }
-        self
+        self.with_journal(seed)
     }
 
     /// How many of them there are.

@@ -57,6 +57,11 @@ impl Oracle {
         lost.for_each(|(_, partition)| partition.begin_era());
     }
 
+    /// A bit has flipped in a replica's directory. `is_scrubbed` says that its broker must find a corrupt batch soon.
+    pub fn bit_flipped(&mut self, broker: usize, partition: PartitionId, is_scrubbed: bool) {
+        self.replicas.flips.note((broker, partition), is_scrubbed);
+    }
+
     /// Sets whether the next response is corrupt, which the client must detect.
     pub fn set_answer_damaged(&mut self, is_damaged: bool) {
         self.is_answer_damaged = is_damaged;

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use highwater_core::config::Flush;
 use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId};
 use highwater_core::metadata::record::Record;
-use highwater_core::metadata::{Broker, Image, OFFSETS_TOPIC, Partition, Topic};
+use highwater_core::metadata::{Broker, Image, OFFSETS_TOPIC, Partition, TRANSACTIONS_TOPIC, Topic};
 
 use super::Violation;
 
@@ -121,12 +121,13 @@ impl Images {
     }
 
     /// Whether each partition of a broker either has another complete replica or has no other replica at all. With
-    /// several `brokers` the offsets topic never counts as single: it may gain empty replicas before the broker is
+    /// several `brokers` an internal topic never counts as single: it may gain empty replicas before the broker is
     /// back.
     pub fn can_doubt(&self, broker: usize, brokers: usize) -> bool {
         let Some(newest) = self.newest() else { return false };
         let id = id_of(broker);
-        let is_alone = |topic: &str, row: &Partition| row.replicas == [id] && (topic != OFFSETS_TOPIC || brokers == 1);
+        let may_grow = |topic: &str| brokers > 1 && [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&topic);
+        let is_alone = |topic: &str, row: &Partition| row.replicas == [id] && !may_grow(topic);
         let has_others = |row: &Partition| row.isr.iter().chain(&row.elr).any(|member| *member != id);
         let mut rows = newest.partitions().filter(|(_, _, row)| row.replicas.contains(&id));
         rows.all(|(topic, _, row)| is_alone(&topic.name, row) || row.isr_min > 1 && has_others(row))

@@ -17,12 +17,15 @@
 //!   to follow its leader. Compacted replicas are not checked.
 //! * **DeletedEverywhere**: once a deletion is acknowledged, no in-sync replica has those records, nor does one that
 //!   joins the ISR.
+//! * Those of [`committed_view`].
 //!
 //! Under `flush=page-cache`, committed records may be lost, but only if all complete replicas lose power before one of
 //! them has caught up again. An unclean election loses records too. In both cases the partition starts a new era.
 
 mod committed;
+mod committed_view;
 mod compacted;
+mod flips;
 mod terms;
 
 use std::any::Any;
@@ -40,6 +43,7 @@ use highwater_core::partition::{Partitions, ReplicaView};
 use highwater_wire::records::Codecs;
 
 use self::committed::Committed;
+use self::flips::Flips;
 use self::terms::Terms;
 use super::Violation;
 use super::decisions::Decisions;
@@ -53,6 +57,7 @@ pub struct Replicas {
     committed: BTreeMap<PartitionId, Committed>,
     seen: BTreeMap<(usize, PartitionId), Seen>,
     terms: Terms,
+    pub flips: Flips,
     /// Triggers that brokers have reached and no event reports, until the simulation takes them.
     pub triggers: Vec<(Trigger, usize)>,
     clocks: Clocks,
@@ -70,6 +75,8 @@ struct Seen {
     high_watermark: Offset,
     log_start: Offset,
     log_end: Offset,
+    /// The bytes of its log, if that is compacted.
+    compacted_bytes: u64,
     /// Whether its broker has found corruption in it.
     is_damaged: bool,
     /// The leader epoch in which its pending truncation was decided.
@@ -81,6 +88,8 @@ struct Seen {
     /// Up to where its batches were compared, and in which era of the partition's history.
     compared: Offset,
     era: u32,
+    /// Up to where it was read as a `read_committed` consumer would.
+    stable_compared: Offset,
     /// Whether it is to be looked at, changed or not.
     is_due: bool,
 }
@@ -160,6 +169,7 @@ impl Replicas {
                 self.judge_joining((broker, member), &view, adopted)
                     .map_err(|failure| violation(member, view.partition, failure))?;
             }
+            self.flips.look(broker, &view, partitions).map_err(|failure| violation(broker, view.partition, failure))?;
             let seen = self.seen.entry((broker, view.partition)).or_default();
             let before = seen.turn_to(&view, incarnation, at);
             if *seen == before {
@@ -167,6 +177,14 @@ impl Replicas {
             }
             if before.truncation_asked_in.is_none() && view.awaits_truncation {
                 self.triggers.push((Trigger::PreparesCut, broker));
+            }
+            // Truncating the front of the journal counts too: trimmed runs take a follower down at that moment.
+            if !view.leads
+                && before.incarnation == incarnation
+                && before.log_start < seen.log_start
+                && &*view.state.topic == "journal"
+            {
+                self.triggers.push((Trigger::Truncates, broker));
             }
             self.terms
                 .look(&view, adopted, &before, seen)
@@ -321,14 +339,19 @@ impl Replicas {
         self.seen.values_mut().for_each(|seen| (seen.compared, seen.is_due) = (Offset(0), true));
     }
 
-    /// The first partition whose replicas differ in log end offset, or whose high watermarks have not reached it.
+    /// The first partition whose replicas differ in log end offset, or whose high watermarks have not reached it, or
+    /// which has a damaged replica that the brokers have yet to replace.
     pub fn differing(&self, newest: &Image) -> Option<String> {
         newest.partitions().find_map(|(topic, index, row)| {
             let partition = PartitionId { topic: topic.id, index };
             let seen = |broker: &BrokerId| self.seen.get(&(usize::try_from(broker.0 - 1).ok()?, partition));
             let known: Vec<&Seen> = row.replicas.iter().filter_map(seen).collect();
             let end = known.iter().map(|copy| copy.log_end).max()?;
-            let is_equal = |copy: &&Seen| copy.log_end == end && copy.high_watermark == end;
+            let is_equal = |copy: &&Seen| copy.log_end == end && copy.high_watermark == end && !copy.is_damaged;
+            if let Some(broker) = Brokers::of(&row.replicas).iter().find(|at| self.flips.awaits_scrub((*at, partition)))
+            {
+                return Some(format!("broker {} has a corrupt batch in {}/{index}", broker + 1, topic.name));
+            }
             (!known.iter().all(is_equal)).then(|| format!("the replicas of {}/{index} are {known:?}", topic.name))
         })
     }
@@ -386,6 +409,7 @@ impl Seen {
             high_watermark,
             log_start,
             log_end,
+            compacted_bytes: if view.log.config().compact { view.log.size_bytes() } else { 0 },
             is_damaged: view.is_damaged,
             truncation_asked_in: view
                 .awaits_truncation
@@ -394,6 +418,7 @@ impl Seen {
             retention: Retention::of(view.log.config()),
             compared,
             era: before.era,
+            stable_compared: before.stable_compared,
             is_due: false,
         };
         before

@@ -1,4 +1,4 @@
-//! Silent disk corruption, and an operator who repairs it according to `docs/recovery.md` once it is detected.
+//! Silent disk corruption, and an operator who follows `docs/recovery.md` where the brokers do not repair it.
 //!
 //! Properties:
 //! * **DamageIsNamed**: a broker that halts on corruption names the affected directory.
@@ -6,15 +6,16 @@
 
 use std::time::Duration;
 
-use highwater_core::Disk;
 use highwater_core::controller::METADATA_LOG;
 use highwater_core::disk::LogPath;
 use highwater_core::event::IntegrityEvent;
 use highwater_core::ids::{ConnectionId, Offset, PartitionId};
 use highwater_core::log::inspect::{self, Found, SegmentReader};
 use highwater_core::log::{RecoveryPoints, RecoveryPointsError};
+use highwater_core::message::ShardMessage;
 use highwater_core::metadata::METADATA_PARTITION;
 use highwater_core::partition::directory;
+use highwater_core::{Disk, Input};
 
 use super::budget::Loss;
 use super::{Event, Phase, Simulation};
@@ -23,6 +24,9 @@ use crate::faults::{Death, FaultClass, Rot};
 
 /// The operator's longest reaction time.
 const HEARD_WITHIN: Duration = Duration::from_secs(1);
+
+/// With a scrub interval up to this, the operator leaves corrupt batches to the brokers.
+const SCRUBBED_WITHIN: Duration = Duration::from_secs(5);
 
 /// Where a batch's length begins, behind its offset, and where its leader epoch lies. No checksum covers those two.
 const LENGTH_AT: u64 = 8;
@@ -39,6 +43,10 @@ impl Simulation {
         let now = self.queue.now();
         self.trace.log(now, "fault", || format!("bit {bit} of byte {at} of {path} flips on broker {}", index + 1));
         self.outcome.fault(FaultClass::Rot);
+        if let Some(partition) = path.parent().and_then(|dir| directory::parse(dir.name())) {
+            let is_scrubbed = self.is_scrubbed(index);
+            self.oracle.bit_flipped(index, partition, is_scrubbed);
+        }
         if rot != Rot::Derived {
             self.recovering.insert(index, Loss::Damage);
         }
@@ -84,32 +92,37 @@ impl Simulation {
             IntegrityEvent::Intact => "damaged replica intact again",
             IntegrityEvent::SnapshotUnusable { .. } => "producer snapshot unusable",
         });
-        if matches!(what, IntegrityEvent::Damaged { offsets: Some(_), .. }) {
-            self.complain(index);
-        }
+        self.trace.log(self.queue.now(), format_args!("broker {}", index + 1), || format!("{what:?}"));
     }
 
-    /// Corrupt batches of an encrypted topic are never sent: the driver fails to decrypt them, which ends the
-    /// connection and the process.
+    /// Corrupt batches of an encrypted topic are never sent: the driver fails to decrypt them, ends the connection, and
+    /// reports that to the shard that owns the log.
     pub(super) fn meet_encrypted_damage(&mut self, id: ConnectionId, error: &std::io::Error) {
         let Some((broker, accepted)) = self.network.find(id).map(|found| (found.broker, found.accepted)) else {
             return;
         };
-        self.trace.log(self.queue.now(), format_args!("broker {}", broker + 1), || error.to_string());
-        self.complain(broker);
         self.reset(id);
-        if accepted.is_some_and(|(incarnation, _)| self.is_running(broker, incarnation)) {
-            self.end_process(broker, Death::Kill);
+        let Some((_, shard)) = accepted.filter(|(incarnation, _)| self.is_running(broker, *incarnation)) else {
+            return;
+        };
+        let report = ShardMessage::of_read_failure(error, self.brokers[broker].shards);
+        self.oracle.require(report.is_some(), "NoHalt", || format!("broker {} halts on a fetch: {error}", broker + 1));
+        if let Some((owner, message)) = report {
+            self.push_input(broker, owner, Input::Shard(shard, message));
         }
     }
 
-    /// A reader got a batch with a bad checksum from a broker. Schedules a repair.
+    /// A reader got a batch with a bad checksum from a broker. Schedules a repair, unless a scrub comes soon.
     pub(super) fn complain(&mut self, index: usize) {
         self.outcome.branch("corruption found by a reader");
-        if !std::mem::replace(&mut self.brokers[index].is_complained_of, true) {
+        if !self.is_scrubbed(index) && !std::mem::replace(&mut self.brokers[index].is_complained_of, true) {
             let heard = self.queue.now() + Duration::from_nanos(self.damage_rng.below(HEARD_WITHIN.as_nanos() as u64));
             self.queue.schedule(heard, Event::Repair { broker: index });
         }
+    }
+
+    fn is_scrubbed(&self, index: usize) -> bool {
+        self.brokers[index].config.scrub(1).interval <= SCRUBBED_WITHIN
     }
 
     /// The operator stops a broker that served corrupt batches, verifies its logs, and removes the corrupt ones.

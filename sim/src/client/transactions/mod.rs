@@ -5,11 +5,13 @@
 
 mod auditor;
 mod copier;
+mod journal;
 mod late;
 mod membership;
 mod straggler;
 mod writer;
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
@@ -23,6 +25,7 @@ use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig};
 use highwater_wire::records::Record;
 use highwater_wire::{AnyRequest, ApiKey, CreateTopicsRequest, FindCoordinatorRequest};
 
+use self::journal::{JOURNAL, Journalist};
 use self::late::LateRequests;
 use super::process::Process;
 use super::{Action, Client, ClientEvent, Context};
@@ -109,6 +112,9 @@ pub fn transactional(seed: u64, brokers: usize, options: &TransactionOptions) ->
                 copier::Copier::new(number, is_classic),
                 Stage::Quiet,
             ),
+            Transactor::Journalist { trims } => {
+                Runner::new(format!("journalist {number}"), simulation, Journalist::new(number, trims), Stage::Healed)
+            }
             Transactor::Straggler => {
                 Runner::new("straggler".to_owned(), simulation, straggler::Straggler::Idle, Stage::Healed)
             }
@@ -164,7 +170,7 @@ impl<P: Program> Runner<P> {
         } else if context
             .oracle
             .newest_image()
-            .is_none_or(|image| TOPICS.iter().any(|topic| image.topic(topic).is_none()))
+            .is_none_or(|image| self.topics().any(|topic| image.topic(topic).is_none()))
         {
             vec![self.create_topics()]
         } else {
@@ -247,28 +253,34 @@ impl<P: Program> Runner<P> {
         act(program, &mut Scene { now: context.now, stage: *stage, options, oracle: context.oracle, rng, late })
     }
 
+    fn topics(&self) -> impl Iterator<Item = &'static str> {
+        TOPICS.into_iter().chain(self.options.journal.as_ref().map(|_| JOURNAL))
+    }
+
     /// With two or more brokers every committed record is on two disks, as the fault budget requires.
     fn create_topics(&self) -> Command {
-        let topics = TOPICS.map(|name| {
-            let configs = [
+        let topics = self.topics().map(|name| {
+            let mut configs = BTreeMap::from([
                 ("cleanup.policy", if name == BALANCES { "compact" } else { "delete" }.to_owned()),
                 ("delete.retention.ms", self.options.markers_stay_ms.to_string()),
                 ("internal.segment.bytes", self.options.segment_bytes.to_string()),
                 ("min.cleanable.dirty.ratio", "0".to_owned()),
                 ("min.insync.replicas", self.brokers.min(2).to_string()),
                 ("retention.ms", "-1".to_owned()),
-            ];
-            let configs =
-                configs.map(|(name, value)| CreatableTopicConfig { name: name.to_owned(), value: Some(value) });
+            ]);
+            configs.extend(self.options.journal.iter().flatten().filter(|_| name == JOURNAL).cloned());
+            let configs = configs
+                .into_iter()
+                .map(|(name, value)| CreatableTopicConfig { name: name.to_owned(), value: Some(value) });
             CreatableTopic {
                 name: name.to_owned(),
                 num_partitions: self.options.partitions,
                 replication_factor: self.brokers.min(3) as i16,
-                configs: configs.into(),
+                configs: configs.collect(),
                 ..Default::default()
             }
         });
-        unheeded(CreateTopicsRequest { topics: topics.into(), ..Default::default() })
+        unheeded(CreateTopicsRequest { topics: topics.collect(), ..Default::default() })
     }
 }
 

@@ -10,6 +10,7 @@ use highwater_core::partition::ReplicaView;
 use highwater_wire::records::{BatchHeader, Batches, Codecs};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::committed_view::Outcomes;
 use super::compacted::Compacted;
 use super::{Brokers, Failure, Retention, Seen};
 use crate::disk::{SimDisk, as_written};
@@ -21,6 +22,7 @@ pub struct Committed {
     batches: BTreeMap<i64, Batch>,
     /// Replaces `batches` for a compacted log, since each replica compacts on its own.
     compacted: Option<Compacted>,
+    transactions: Outcomes,
     /// The highest log start offset of any leader. Earlier records are gone for good.
     pub start: Offset,
     /// The highest offset of any `DeleteRecords` request.
@@ -88,7 +90,9 @@ impl Committed {
             }
             self.compacted = Some(Compacted::default());
         }
-        if seen.era != self.era {
+        // What a compaction has left of transactions is read before the next one can remove it.
+        let has_shrunk = seen.compacted_bytes < before.compacted_bytes && !self.transactions.is_empty();
+        if seen.era != self.era || has_shrunk || seen.log_end < seen.compared {
             (seen.era, seen.compared) = (self.era, Offset(0));
         }
         if view.leads {
@@ -127,7 +131,30 @@ impl Committed {
             (self.end, self.epoch) = (upto, seen.epoch);
         }
         seen.compared = upto;
-        Ok(())
+        self.check_transactions(view, from, seen, disk)
+    }
+
+    /// Checks what a `read_committed` consumer would get from a replica that was just compared from `from` on.
+    fn check_transactions(
+        &self,
+        view: &ReplicaView<'_>,
+        from: Offset,
+        seen: &mut Seen,
+        disk: &SimDisk,
+    ) -> Result<(), Failure> {
+        // After a legitimate loss, the markers of the earlier history are unknown.
+        if self.transactions.is_empty() || self.era > 0 {
+            return Ok(());
+        }
+        self.transactions.judge_open(view)?;
+        let from = seen.stable_compared.clamp(seen.log_start, from);
+        let upto = view.log.last_stable_offset(view.high_watermark).min(seen.compared);
+        seen.stable_compared = upto;
+        if from >= upto {
+            return Ok(());
+        }
+        let bytes = read(view, from, upto, disk).map_err(|error| ("LogMatching", error))?;
+        self.transactions.judge_view(view, bytes, (from, upto), self.end)
     }
 
     /// Checks that an advance of the log start offset is explained by retention as of `latest_ms`, by `DeleteRecords`,
@@ -162,6 +189,7 @@ impl Committed {
             }
             reached = Some(next);
             self.compare(&header, &bytes)?;
+            self.transactions.note(&header, &bytes);
         }
         match reached.is_none_or(|reached| reached < upto) {
             false => Ok(()),
@@ -184,7 +212,7 @@ impl Committed {
         let mut present = Vec::new();
         for batch in Batches(bytes) {
             let (header, bytes) = batch.map_err(|error| ("LogMatching", error.to_string()))?;
-            compacted.has_transactions |= header.is_transactional();
+            self.transactions.note(&header, &bytes);
             present.extend_from_slice(&compacted.compare(codecs, (Offset(header.base_offset), &bytes), is_news)?);
             self.batches.entry(header.base_offset).or_insert_with(|| Batch::of(&header, &bytes));
         }
@@ -192,8 +220,8 @@ impl Committed {
         let is_whole = from == seen.log_start && self.era == 0;
         // A follower that catches up fetches a log that was compacted against records it has not received yet.
         let compacted_by = seen.log_end.max(self.end);
-        if is_whole && !compacted.has_transactions {
-            compacted.judge((from, upto), compacted_by, &present)
+        if is_whole {
+            compacted.judge((from, upto), compacted_by, &present, |offset| self.transactions.is_void(offset))
         } else {
             Ok(())
         }

@@ -15,8 +15,6 @@ use crate::oracle::batches;
 /// Every record that was ever committed.
 #[derive(Debug, Default)]
 pub struct Compacted {
-    /// If so, the latest value of a key depends on aborts, which the [ledger](crate::oracle::ledger) checks.
-    pub has_transactions: bool,
     records: BTreeMap<i64, Entry>,
     /// Which of them a batch was found to hold, by its first offset and a hash of its bytes.
     known: BTreeMap<(i64, u64), Rc<[i64]>>,
@@ -68,16 +66,23 @@ impl Compacted {
 
     /// Checks that a replica with the records `present` has the latest value of each key between two offsets. A
     /// tombstone may be missing if all that it deleted is missing too. Records up to `end` may have superseded missing
-    /// ones.
+    /// ones. Markers and aborted records are void: they supersede nothing, and may be missing.
     ///
     /// # Errors
     /// It has an older value, or none.
-    pub fn judge(&self, (start, upto): (Offset, Offset), end: Offset, present: &[i64]) -> Result<(), Failure> {
-        let newer = self.records.range(upto.0..end.0.max(upto.0));
+    pub fn judge(
+        &self,
+        (start, upto): (Offset, Offset),
+        end: Offset,
+        present: &[i64],
+        is_void: impl Fn(i64) -> bool,
+    ) -> Result<(), Failure> {
+        let counts = |(offset, _): &(&i64, &Entry)| !is_void(**offset);
+        let newer = self.records.range(upto.0..end.0.max(upto.0)).filter(counts);
         let mut superseded: BTreeSet<u64> = newer.map(|(_, entry)| entry.key).collect();
         let mut deleted = BTreeSet::new();
         let mut present = present.iter().rev().peekable();
-        for (offset, entry) in self.records.range(start.0..upto.0).rev() {
+        for (offset, entry) in self.records.range(start.0..upto.0).rev().filter(counts) {
             while present.next_if(|there| *there > offset).is_some() {}
             let is_there = present.next_if_eq(&offset).is_some();
             let is_latest = superseded.insert(entry.key);
@@ -158,7 +163,10 @@ mod tests {
     fn of_each_key_the_latest_value_stays() {
         let compacted = learnt(&[("a", Some("1")), ("b", Some("2")), ("a", Some("3")), ("b", None)]);
         let judge = |upto, end, present: &[i64]| {
-            compacted.judge((Offset(0), Offset(upto)), Offset(end), present).err().map(|(property, _)| property)
+            compacted
+                .judge((Offset(0), Offset(upto)), Offset(end), present, |_| false)
+                .err()
+                .map(|(property, _)| property)
         };
         assert_eq!(judge(4, 4, &[0, 1, 2, 3]), None);
         assert_eq!(judge(4, 4, &[2, 3]), None);
