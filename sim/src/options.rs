@@ -265,6 +265,7 @@ impl Options {
             .with_damage(seed)
             .with_zombie(seed)
             .with_transactions(seed, variation)
+            .with_transaction_faults(seed)
     }
 
     /// Draws the options of a run with one broker and no faults.

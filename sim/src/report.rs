@@ -148,6 +148,8 @@ const EXPECTED: &[&str] = &[
     "ISR below its minimum",
     "ISR changed",
     "triggered fault injected",
+    "marker truncated",
+    "transaction completed by another coordinator",
     "leader changed",
     "broker unregistered",
     "classic group rebalances",

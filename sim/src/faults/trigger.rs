@@ -25,6 +25,14 @@ pub enum Trigger {
     Controls,
     /// It waits for the sync that precedes a truncation.
     PreparesCut,
+    /// As a coordinator, it has appended the decision to commit or abort, which is not replicated yet.
+    DecidesTransaction,
+    /// As a coordinator, it sends transaction markers to another broker.
+    SendsMarkers,
+    /// As a leader, it has appended a transaction marker, which is not replicated yet.
+    AppendsMarker,
+    /// As a coordinator, it has appended that a transaction has all its markers, which is not replicated yet.
+    CompletesTransaction,
     /// It has begun a WAL write.
     WritesWal,
     /// It has requested a sync during its start.
@@ -33,7 +41,7 @@ pub enum Trigger {
 
 impl Trigger {
     /// All of them.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 15] = [
         Self::Leads,
         Self::Follows,
         Self::Truncates,
@@ -43,6 +51,10 @@ impl Trigger {
         Self::Rolls,
         Self::Controls,
         Self::PreparesCut,
+        Self::DecidesTransaction,
+        Self::SendsMarkers,
+        Self::AppendsMarker,
+        Self::CompletesTransaction,
         Self::WritesWal,
         Self::Recovers,
     ];

@@ -3,6 +3,8 @@
 //! A run draws a few pairs of a trigger and a fault, and repeats them. For example, several new leaders in a row are
 //! partitioned, or a follower crashes each time it is about to join the ISR.
 
+mod transactions;
+
 use std::time::Duration;
 
 use super::{FAULTS_FROM, Kind, Options, Variation};

@@ -72,6 +72,7 @@ impl Oracle {
         let result =
             self.replicas.look(now, (broker, incarnation), partitions, self.images.newest(), &mut self.decisions);
         self.note(result);
+        self.follow_transactions((broker, incarnation), partitions);
     }
 
     /// Repeats the comparison of all replicas.

@@ -11,7 +11,10 @@
 //! * **ExactlyOnce**: the copies are the entries of the ledger, each exactly once.
 //! * **NewestCommittedKept**: the last balance of each key is that of its last committed transaction.
 //!
-//! A hanging transaction keeps readers from reaching the end, which violates Liveness.
+//! A hanging transaction keeps readers from reaching the end, which violates Liveness. [`logs`] checks the
+//! replicas themselves.
+
+mod logs;
 
 use std::collections::BTreeMap;
 
@@ -32,6 +35,7 @@ pub const TOPICS: [&str; 3] = [LEDGER, BALANCES, COPIES];
 #[derive(Debug, Default)]
 pub struct Ledger {
     transactions: Vec<Transaction>,
+    logs: logs::Logs,
     /// Up to where each partition of the ledger is copied.
     pub copied_to: BTreeMap<i32, i64>,
 }

@@ -10,6 +10,7 @@ use highwater_wire::ApiKey;
 
 use super::{Event, OnConnection, Simulation};
 use crate::client::ClientEvent;
+use crate::faults::Trigger;
 use crate::network::Dialler;
 
 impl Simulation {
@@ -27,6 +28,9 @@ impl Simulation {
             Effect::Send { connection, frame } => {
                 if let Some(id) = self.network.made_by(named(connection)) {
                     self.log_request(index, shard, id, &frame);
+                    if api_of(&frame) == Some(ApiKey::WriteTxnMarkers) {
+                        self.maybe_trigger_fault(Trigger::SendsMarkers, index);
+                    }
                     self.maybe_echo(index, id, &frame);
                     self.maybe_repeat(index, id, &frame);
                     self.send(id, frame);
