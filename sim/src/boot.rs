@@ -1,6 +1,6 @@
 //! The driver's work at the start of a broker process.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use highwater_core::config::BrokerConfig;
 use highwater_core::controller::ControllerShard;
@@ -11,10 +11,17 @@ use highwater_core::outbox::Halt;
 use highwater_core::partition::Partitions;
 use highwater_core::shard::Shard;
 use highwater_security::encryption::MasterKeys;
+use highwater_security::sasl::{Credential, Hash};
 
 use crate::broker::{Broker, BrokerMachine};
 use crate::clock::SimTime;
 use crate::options::MASTER_KEYS_LATER;
+use crate::oracle::access::{ADMINISTRATOR, Password};
+
+/// Those of the first administrator of a secured run.
+static FIRST_CREDENTIALS: LazyLock<[Credential; 2]> = LazyLock::new(|| {
+    Hash::ALL.map(|hash| Credential::of_password(hash, &Password::FIRST.secret(), Password::FIRST.salt()))
+});
 
 impl BrokerMachine for ControllerShard {
     fn check(&self) {
@@ -76,6 +83,9 @@ fn config_of_incarnation(broker: &Broker) -> Arc<BrokerConfig> {
     if broker.has_new_master_key {
         Arc::make_mut(&mut config).encryption.master_keys =
             MasterKeys::parse(MASTER_KEYS_LATER).expect("the master keys are valid");
+    }
+    if config.access.policy.is_some() {
+        Arc::make_mut(&mut config).access.administrator = Some((ADMINISTRATOR.to_owned(), FIRST_CREDENTIALS.to_vec()));
     }
     config
 }

@@ -27,6 +27,8 @@ pub struct Case {
     pub rng_seed: Option<u64>,
     /// The clients that are left out, by number.
     pub left_out: BTreeSet<usize>,
+    /// Whether it has users, ACLs and quotas.
+    pub is_secured: bool,
     /// When all faults are healed.
     pub heal_at: SimTime,
     /// The fault schedule.
@@ -44,6 +46,7 @@ impl Case {
             variation: variation.clone(),
             rng_seed: None,
             left_out: BTreeSet::new(),
+            is_secured: drawn.access.is_some(),
             heal_at: drawn.heal_at,
             schedule: drawn.faults,
             shows: None,
@@ -52,8 +55,7 @@ impl Case {
 
     /// The options of its run.
     pub fn options(&self) -> Options {
-        let drawn = Options::draw(self.seed, &self.variation);
-        let healed = Options { heal_at: self.heal_at, ..drawn };
+        let healed = Options { heal_at: self.heal_at, ..self.drawn() };
         healed.without_clients(&self.left_out).with_schedule(self.schedule.clone())
     }
 
@@ -81,7 +83,11 @@ impl Case {
 
     /// The clients that take part, by number.
     pub fn clients(&self) -> Vec<usize> {
-        let all = Options::draw(self.seed, &self.variation).all_clients();
+        let all = self.drawn().all_clients();
         (0..all).filter(|number| !self.left_out.contains(number)).collect()
+    }
+
+    fn drawn(&self) -> Options {
+        Options::draw(self.seed, &self.variation).with_access(self.seed, self.is_secured)
     }
 }

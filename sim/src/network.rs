@@ -38,6 +38,8 @@ pub struct Connection {
     pub dialler: Dialler,
     /// Which of the broker's listeners was dialled.
     pub listener: usize,
+    /// The subject of the client's certificate, if it has one.
+    pub certificate: Option<&'static str>,
     /// The broker at the other end.
     pub broker: usize,
     /// The incarnation and shard that accepted it; `None` before it is accepted and after it is closed.
@@ -119,6 +121,7 @@ impl Network {
         let connection = Connection {
             dialler,
             listener,
+            certificate: None,
             broker,
             accepted: None,
             reader: FrameReader::new(self.frame_bytes_max),

@@ -13,6 +13,7 @@ mod library;
 mod operators;
 mod overrides;
 mod replaced;
+mod secured;
 mod steady;
 mod transactions;
 mod triggered;
@@ -31,6 +32,7 @@ pub use self::judge::Judge;
 pub use self::kind::Kind;
 pub use self::library::LibraryOptions;
 pub use self::operators::Duty;
+pub use self::secured::AccessOptions;
 pub use self::transactions::{TransactionOptions, Transactor};
 pub use self::variation::{Variation, parse_brokers};
 use crate::clock::SimTime;
@@ -56,6 +58,8 @@ pub struct Options {
     pub library: Option<LibraryOptions>,
     /// The clients that write in transactions, if any do.
     pub transactions: Option<TransactionOptions>,
+    /// Users, ACLs and quotas, if the run is secured.
+    pub access: Option<AccessOptions>,
     /// Whether the admin keeps creating, altering and deleting topics.
     pub admin: bool,
     /// The admin's think time.
@@ -237,7 +241,7 @@ impl Options {
         };
         options.faults.retain(|scheduled| variation.allows(scheduled.class()));
         options.judge = variation.judge;
-        options.with_encryption(seed, variation).with_write_ahead(seed, variation)
+        options.with_encryption(seed, variation).with_write_ahead(seed, variation).maybe_with_access(seed, variation)
     }
 
     fn of_any(seed: u64, variation: &Variation) -> Self {
@@ -309,6 +313,7 @@ impl Options {
             groups: groups::draw(topics as usize, group_rng),
             library: None,
             transactions: None,
+            access: None,
             judge: Judge::Oracle,
         };
         let rng = |concern, index| Stream::new(seed, concern, index);

@@ -12,9 +12,10 @@
 //! * **LogStart**: nothing before the log start offset is read, and it advances only as far as requested.
 //! * **FetchFenced**: a broker rejects a fetch with a leader epoch that it knows to be stale (KIP-320).
 //! * **TimestampLookup**: a lookup finds the first record at or after a timestamp.
-//! * Those of [`availability`], [`decisions`], [`groups`], [`images`], [`ledger`], [`reassignments`], [`quorum`] and
+//! * Those of [`access`], [`availability`], [`decisions`], [`groups`], [`images`], [`ledger`], [`reassignments`], [`quorum`] and
 //!   [`replicas`].
 
+pub mod access;
 mod audit;
 mod availability;
 mod batches;
@@ -128,6 +129,7 @@ pub struct Oracle {
     /// Until when the clock of each broker was hours late, if it ever was.
     clocks_late: BTreeMap<usize, SimTime>,
     availability: Availability,
+    access: access::AccessHistory,
     /// The time that the cluster is allowed for failure detection.
     patience: Duration,
     /// Whether the response being read is corrupt.
@@ -180,6 +182,7 @@ impl Oracle {
             unclean: BTreeSet::new(),
             clocks_late: BTreeMap::new(),
             availability: Availability::default(),
+            access: access::AccessHistory::new(options),
             patience: Duration::MAX,
             is_answer_damaged: false,
             forgets: options.forgets,

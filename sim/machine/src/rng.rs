@@ -40,6 +40,8 @@ pub enum Concern {
     TriggeredFaults,
     /// Whether clients write in transactions, and what each of them does.
     Transactions,
+    /// Whether a run has users, ACLs and quotas, and what their clients do.
+    Access,
 }
 
 /// The number of streams reserved for one concern.

@@ -4,6 +4,7 @@
 //! # A comment starts with a hash.
 //! seed 158
 //! options --brokers 3
+//! secured
 //! without-clients 0 4 5
 //! dice 2
 //! heals 2.5s
@@ -14,7 +15,7 @@
 //! ```
 //!
 //! Only the seed is required. Anything not given is drawn from the seed, except the faults: a case has exactly those
-//! that its file lists.
+//! that its file lists. And it has users, ACLs and quotas only if it says `secured`.
 
 use std::fmt::{self, Display};
 use std::str::FromStr;
@@ -55,6 +56,7 @@ impl Case {
         let variation = lines.take("options", parse_flags)?.map(|(_, variation)| variation).unwrap_or_default();
         let mut case = Self::of_seed(seed.1, &variation);
         case.schedule = Vec::new();
+        case.is_secured = lines.take("secured", parse_nothing)?.is_some();
         case.rng_seed = lines.take("dice", parse_number)?.map(|(_, rng_seed)| rng_seed);
         case.shows = lines.take("shows", parse_name)?.map(|(_, property)| property);
         if let Some((_, heal_at)) = lines.take("heals", parse_time)? {
@@ -73,7 +75,7 @@ impl Case {
         let options = case.options();
         for (line, words) in lines.0 {
             if !words.starts_with(|letter: char| letter.is_ascii_digit()) {
-                let known = "a time, seed, options, without-clients, dice, heals or shows";
+                let known = "a time, seed, options, secured, without-clients, dice, heals or shows";
                 return Err(ParseError::at(line, format!("`{words}` begins with none of these: {known}")));
             }
             let scheduled = ScheduledFault::parse(words).map_err(|cause| ParseError::at(line, cause))?;
@@ -90,6 +92,9 @@ impl Display for Case {
         let flags = self.variation.to_string();
         if !flags.is_empty() {
             writeln!(f, "options{flags}")?;
+        }
+        if self.is_secured {
+            writeln!(f, "secured")?;
         }
         if !self.left_out.is_empty() {
             let numbers: Vec<String> = self.left_out.iter().map(usize::to_string).collect();
@@ -156,6 +161,10 @@ fn parse_number<T: FromStr>(word: &str) -> Result<T, String> {
     word.parse().map_err(|_| format!("`{word}` is not a valid number"))
 }
 
+fn parse_nothing(words: &str) -> Result<(), String> {
+    if words.is_empty() { Ok(()) } else { Err(format!("`{words}` is not expected here")) }
+}
+
 fn parse_numbers(words: &str) -> Result<Vec<usize>, String> {
     words.split_whitespace().map(parse_number).collect()
 }
@@ -182,7 +191,8 @@ fn parse_flags(words: &str) -> Result<Variation, String> {
 mod tests {
     use super::*;
 
-    const CASE: &str = "seed 158\noptions --brokers 3\nwithout-clients 0 2\ndice 7\nheals 2.5s\nshows StrongIsr\n
+    const CASE: &str =
+        "seed 158\noptions --brokers 3\nsecured\nwithout-clients 0 2\ndice 7\nheals 2.5s\nshows StrongIsr\n
 1.25s broker-2 Kill down=300ms\n";
 
     #[test]

@@ -7,13 +7,14 @@ use bytes::Bytes;
 use highwater_core::ids::ConnectionId;
 use highwater_wire::{AnyRequest, AnyResponse, ApiKey, RequestMessage};
 
-use super::{Action, Context};
+use super::{Action, Context, Entrance};
 use crate::clock::SimTime;
 
 /// One connection at a time, and its pending requests. `T` is the caller's context for a request.
 #[derive(Debug)]
 pub struct Link<T> {
     name: String,
+    entrance: Entrance,
     connection: Option<ConnectionId>,
     /// The broker of the last connection attempt, and its time.
     dialled: Option<(usize, SimTime)>,
@@ -48,8 +49,14 @@ const DIAL_PATIENCE: Duration = Duration::from_secs(2);
 impl<T> Link<T> {
     /// Not connected.
     pub fn new(name: String) -> Self {
+        Self::through(name, Entrance::Plaintext)
+    }
+
+    /// The same, for any listener.
+    pub fn through(name: String, entrance: Entrance) -> Self {
         Self {
             name,
+            entrance,
             connection: None,
             dialled: None,
             failures: 0,
@@ -75,7 +82,7 @@ impl<T> Link<T> {
                 context.actions.push(Action::Wake(before + rest));
             }
             _ => {
-                self.connection = Some(context.dial(broker));
+                self.connection = Some(context.dial_through(broker, self.entrance));
                 self.dialled = Some((broker, context.now));
             }
         }

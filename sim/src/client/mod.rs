@@ -5,6 +5,7 @@
 //! batches) and report the results to the oracle.
 
 mod absent;
+mod access;
 mod admin;
 mod auditor;
 mod consumer;
@@ -29,6 +30,7 @@ use bytes::Bytes;
 use highwater_core::ids::ConnectionId;
 
 pub use absent::Absent;
+pub use access::secured;
 pub use admin::Admin;
 pub use auditor::Auditor;
 pub use consumer::Consumer;
@@ -78,7 +80,7 @@ pub enum ClientEvent {
 #[derive(Debug)]
 pub enum Action {
     /// Connect to a broker.
-    Dial(ConnectionId, usize),
+    Dial(ConnectionId, usize, Entrance),
     /// Send bytes.
     Send(ConnectionId, Bytes),
     /// Close a connection.
@@ -87,6 +89,17 @@ pub enum Action {
     Abandon(ConnectionId, Duration),
     /// Be woken.
     Wake(SimTime),
+}
+
+/// The listener that a client connects to.
+#[derive(Clone, Copy, Debug)]
+pub enum Entrance {
+    /// The one that every run has.
+    Plaintext,
+    /// The SASL listener of a secured run.
+    Sasl,
+    /// Its TLS listener, with a certificate of this subject.
+    Tls(&'static str),
 }
 
 /// A client's view of the simulation.
@@ -112,9 +125,13 @@ impl Context<'_> {
     }
 
     fn dial(&mut self, broker: usize) -> ConnectionId {
+        self.dial_through(broker, Entrance::Plaintext)
+    }
+
+    fn dial_through(&mut self, broker: usize, entrance: Entrance) -> ConnectionId {
         *self.connections_made += 1;
         let id = ConnectionId(*self.connections_made);
-        self.actions.push(Action::Dial(id, broker));
+        self.actions.push(Action::Dial(id, broker, entrance));
         id
     }
 }

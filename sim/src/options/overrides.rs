@@ -11,13 +11,15 @@ const ADMIN: usize = 0;
 
 impl Options {
     /// The number of clients at the start. They are numbered in this order: those subject to network faults, the
-    /// availability probe, the users of Highwater's own client, the zombie, and the transactional ones.
+    /// availability probe, the users of Highwater's own client, the zombie, and the transactional ones. Those of
+    /// a secured run come last, and count as one.
     pub(crate) fn all_clients(&self) -> usize {
         self.clients()
             + usize::from(self.has_witness)
             + self.library_members()
             + usize::from(self.has_zombie)
             + self.transactors()
+            + usize::from(self.access.is_some())
     }
 
     /// Leaves clients out. The others keep their numbers, and so their random streams. The first client still creates
@@ -27,7 +29,9 @@ impl Options {
             self.admin = false;
             self.duties.clear();
         }
-        let first_transactor = self.all_clients() - self.transactors();
+        let first_secured = self.all_clients() - usize::from(self.access.is_some());
+        self.access = self.access.filter(|_| !numbers.contains(&first_secured));
+        let first_transactor = first_secured - self.transactors();
         self.transactions
             .iter_mut()
             .for_each(|options| options.clients.retain(|client, _| !numbers.contains(&(first_transactor + client))));
@@ -57,6 +61,7 @@ impl Options {
     pub(crate) fn with_schedule(mut self, schedule: Vec<ScheduledFault>) -> Self {
         if schedule.iter().any(|scheduled| scheduled.class().is_unseen()) {
             self.duties.clear();
+            self.access = None;
         }
         self.faults = schedule;
         self.with_unclean_elections()

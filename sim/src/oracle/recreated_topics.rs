@@ -115,6 +115,7 @@ impl Oracle {
     /// Records that a shard has adopted an image.
     pub fn image_adopted(&mut self, now: SimTime, shard: (usize, u64, ShardId), image: &Arc<Image>) {
         self.recreated_topics.adopt(now, shard, image);
+        self.access.adopt(shard, image.offset());
     }
 
     /// Whether this run has operators.

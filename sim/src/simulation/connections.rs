@@ -47,7 +47,8 @@ impl Simulation {
         }
         let shard = ShardId(self.process_rng.between(1, u64::from(self.brokers[broker].shards)) as u16);
         connection.accepted = Some((self.brokers[broker].incarnation, shard));
-        let opened = ConnectionInput::Opened { listener, peer: IpAddr::V4(Ipv4Addr::LOCALHOST), certificate: None };
+        let certificate = connection.certificate.map(str::to_owned);
+        let opened = ConnectionInput::Opened { listener, peer: IpAddr::V4(Ipv4Addr::LOCALHOST), certificate };
         self.push_input(broker, shard, Input::Connection(id, opened));
         self.say(id, OnConnection::Connected);
     }

@@ -4,6 +4,7 @@
 //! request must complete within a bound. Then every group must read to the end. Finally every acknowledged record is
 //! read back, all brokers restart, and every record is read back again.
 
+mod access;
 mod availability;
 mod brokers;
 mod budget;
@@ -39,11 +40,11 @@ use highwater_wire::ApiKey;
 use crate::broker::Broker;
 use crate::client::{
     Absent, Action, Admin, Client, ClientEvent, Consumer, Context, Garbage, LibraryMember, Member, Producer, Witness,
-    Zombie, transactional,
+    Zombie, secured, transactional,
 };
 use crate::clock::SimTime;
 use crate::faults::Death;
-use crate::network::{Dialler, Network};
+use crate::network::Network;
 use crate::notes::Notes;
 use crate::options::Options;
 use crate::oracle::{Oracle, Violation};
@@ -175,6 +176,7 @@ enum OnConnection {
 impl Simulation {
     /// The simulation of a seed, before its first event.
     pub fn new(seed: u64, options: Options, event_log: Option<EventLog>) -> Self {
+        let options = options.with_secured_brokers();
         let brokers: Vec<Broker> =
             options.brokers.iter().enumerate().map(|(index, drawn)| Broker::new(seed, index, drawn)).collect();
         let frame_bytes_max = brokers[0].config.socket_request_max_bytes;
@@ -261,6 +263,9 @@ impl Simulation {
             }
             Event::Inside { broker, incarnation, shard, what } => {
                 if self.is_running(broker, incarnation) {
+                    if let Inside::Message { message: ShardMessage::Image(image), .. } = &what {
+                        self.oracle.image_announced(broker, image);
+                    }
                     self.inside(broker, shard, what);
                 }
             }
@@ -323,12 +328,8 @@ impl Simulation {
     }
 
     fn act(&mut self, client: usize, action: Action) {
-        let now = self.queue.now();
         match action {
-            Action::Dial(id, broker) => {
-                let at = self.network.dial(id, Dialler::Client(client), (broker, 0), now);
-                self.queue.schedule(at, Event::Connection { id, what: OnConnection::Dialled });
-            }
+            Action::Dial(id, broker, entrance) => self.dial_as_client(client, id, broker, entrance),
             Action::Send(id, bytes) => self.send(id, bytes),
             Action::Close(id) => self.close_by_client(id, Duration::ZERO),
             Action::Abandon(id, after) => self.close_by_client(id, after),
@@ -402,6 +403,7 @@ fn clients(seed: u64, options: &Options) -> Vec<Box<dyn Client>> {
         clients.push(Box::new(Zombie::new(clients.len(), seed, options.producers.len())));
     }
     clients.extend(options.transactions.iter().flat_map(|options| transactional(seed, brokers, options)));
+    clients.extend(secured(seed, options));
     options.left_out.iter().for_each(|number| clients[*number] = Box::new(Absent));
     clients
 }

@@ -1,11 +1,17 @@
 //! The simulator over the regression seeds, and twice over the same seeds.
 
+use highwater_sim::case::Case;
 use highwater_sim::options::Variation;
 use highwater_sim::report::Outcome;
 use highwater_sim::runner::{Plan, run_many, run_seed};
 
 fn run(seed: u64) -> Outcome {
     run_seed(seed, &Variation::default(), None)
+}
+
+/// Without the clients of a secured run, which would change every later draw.
+fn holds_as_it_was(seed: u64, variation: &Variation) {
+    Case { is_secured: false, ..Case::of_seed(seed, variation) }.run(None).assert_holds(variation);
 }
 
 fn plan(from: u64, seeds: u64) -> Plan {
@@ -18,7 +24,7 @@ fn seeds_that_once_failed_hold() {
     let seeds: Vec<u64> = lines.filter_map(|line| line.split(' ').next()?.parse().ok()).collect();
     assert!(!seeds.is_empty(), "the corpus is read");
     let variation = Variation { encrypted: Some(false), ..Variation::default() };
-    seeds.into_iter().for_each(|seed| run_seed(seed, &variation, None).assert_holds(&variation));
+    seeds.into_iter().for_each(|seed| holds_as_it_was(seed, &variation));
 }
 
 /// These seeds exposed:
@@ -55,7 +61,7 @@ fn seeds_of_clusters_that_once_failed_hold() {
         (3, 2000303),
     ] {
         let variation = Variation { brokers: Some(brokers), encrypted: Some(false), ..Variation::default() };
-        run_seed(seed, &variation, None).assert_holds(&variation);
+        holds_as_it_was(seed, &variation);
     }
 }
 
