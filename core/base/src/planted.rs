@@ -65,6 +65,18 @@ bugs! {
     ReplayWithoutBallast = "replay-without-ballast",
     /// WAL writes stay needed until the WAL is half full, however long ago they were flushed.
     FlushedWalWritesNeeded = "flushed-wal-writes-needed",
+    /// A deleted ACL stays in effect.
+    DeletedAclKept = "deleted-acl-kept",
+    /// A metadata snapshot omits the ACLs that deny.
+    SnapshotWithoutDenyAcls = "snapshot-without-deny-acls",
+    /// Permission to describe a topic is enough to read it.
+    DescribeAllowsRead = "describe-allows-read",
+    /// Any principal with the first administrator's name is a super user.
+    AdministratorByName = "administrator-by-name",
+    /// PLAIN verifies the SHA-256 credential, although the SHA-512 one is newer.
+    PlainTakesOldPassword = "plain-takes-old-password",
+    /// A new connection does not wait for what its quota account owes.
+    QuotaEndsWithConnection = "quota-ends-with-connection",
     /// A group coordinator serves requests before it has loaded its log.
     ServeBeforeLoaded = "serve-before-loaded",
     /// A group coordinator responds before its records are committed.

@@ -10,6 +10,7 @@ use super::call::Context;
 use crate::event::AccessEvent;
 use crate::limits::REPORTED_DENIALS_MAX;
 use crate::metadata::Image;
+use crate::planted::{self, Bug};
 
 /// The codes of the kinds of resources that have a configuration.
 pub(super) const TOPIC_CONFIGS: i8 = 2;
@@ -21,7 +22,14 @@ impl Context<'_> {
     /// suffice.
     pub(super) fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let Some(authorizer) = self.image.authorizer() else { return true };
-        authorizer.decide(self.caller.principal(), self.caller.peer, operation, resource).is_allowed()
+        let who = self.caller.principal();
+        let allows = |operation| authorizer.decide(who, self.caller.peer, operation, resource).is_allowed();
+        allows(operation)
+            || cfg!(planted)
+                && operation == Operation::Read
+                && allows(Operation::Describe)
+                && planted::is(Bug::DescribeAllowsRead)
+            || who.name().map(|name| &**name) == authorizer.administrator && planted::is(Bug::AdministratorByName)
     }
 
     /// Whether the caller may write to any topic at all.

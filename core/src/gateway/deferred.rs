@@ -19,6 +19,7 @@ use super::call::Caller;
 use crate::ids::ConnectionId;
 use crate::limits::{DEFERRED_REQUEST_BYTES_MAX, DEFERRED_REQUEST_WAIT_MAX};
 use crate::outbox::{CloseReason, Outbox};
+use crate::planted::{self, Bug};
 use crate::time::Now;
 
 /// What a deferred request takes beside its own bytes, roughly.
@@ -59,7 +60,7 @@ impl Gateway {
     ) {
         let wait = self.throttle.inherited_wait(now.mono, self.image.access(), id, &caller);
         let is_behind = self.deferred.requests.contains_key(&id);
-        if wait.is_zero() && !is_behind {
+        if wait.is_zero() && !is_behind || planted::is(Bug::QuotaEndsWithConnection) {
             return self.serve(now, id, caller, request, out);
         }
         if is_full_fetch(&request) && !is_behind {

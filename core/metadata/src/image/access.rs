@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use highwater_security::acl::AclSet;
+use highwater_base::planted::{self, Bug};
+use highwater_security::acl::{Acl, AclSet, Permission};
 use highwater_security::sasl::{Credential, Hash};
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 
@@ -87,7 +88,9 @@ impl Access {
                 ..CredentialRecord::new(user, credential, self.administrator() == Some(user))
             })
         });
-        let acls = self.acls.iter().map(|acl| Record::Acl(AclRecord::new(acl, true)));
+        let is_omitted = |acl: &Acl| acl.permission == Permission::Deny && planted::is(Bug::SnapshotWithoutDenyAcls);
+        let acls =
+            self.acls.iter().filter(move |acl| !is_omitted(acl)).map(|acl| Record::Acl(AclRecord::new(acl, true)));
         let tokens = self
             .tokens()
             .map(|(id, token)| Record::Token(TokenRecord { id: id.to_owned(), token: Some(token.clone()) }));
@@ -112,7 +115,9 @@ impl Access {
     }
 
     pub(super) fn apply_acl(&mut self, record: &AclRecord) {
-        self.acls.set(&record.read().expect(KNOWN), record.holds);
+        if record.holds || !planted::is(Bug::DeletedAclKept) {
+            self.acls.set(&record.read().expect(KNOWN), record.holds);
+        }
     }
 
     pub(super) fn apply_token(&mut self, record: &TokenRecord) {

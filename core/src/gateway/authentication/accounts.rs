@@ -9,6 +9,7 @@ use highwater_security::sasl::{
 
 use crate::config::BrokerConfig;
 use crate::metadata::Image;
+use crate::planted::{self, Bug};
 use crate::time::WallMs;
 
 /// See the [module](self).
@@ -44,7 +45,10 @@ impl Accounts for ListenerAccounts<'_> {
     }
 
     fn newest_hash(&self, name: &str) -> Hash {
-        self.image.access().newest_hash(name)
+        match self.image.access().newest_hash(name) {
+            Hash::Sha512 if planted::is(Bug::PlainTakesOldPassword) => Hash::Sha256,
+            newest => newest,
+        }
     }
 
     fn token(&self, id: &str) -> Option<Account> {
