@@ -128,21 +128,32 @@ impl QuorumHost {
         if check_revoke(self.machine.image(), node).is_err() {
             return Ok(false);
         }
-        let others = self.quorum.members().voters().filter(|voter| voter.broker() != node);
-        let others: Vec<bool> = others.map(|voter| self.is_reachable(voter.id(), now)).collect();
-        let (left, reachable) = (others.len(), others.iter().filter(|is_reachable| **is_reachable).count());
-        let removed = if left > 0 && reachable <= left / 2 {
-            let message = format!(
-                "removing node {node} would leave no majority: only {reachable} of {left} other voters are reachable; \
-                 start or unregister the others first"
-            );
-            Err(ApiError::new(ErrorCode::InvalidRequest, message))
-        } else {
-            self.remove(disk, now, node)?
+        let removed = match self.check_majority_without(node, now) {
+            Ok(()) => self.remove(disk, now, node)?,
+            Err(error) => Err(error),
         };
         let Err(error) = removed else { return Ok(false) };
         self.released.push((origin, ControllerResponse::RevokeNode(reject_revoke(&error))));
         Ok(true)
+    }
+
+    /// Checks that a majority of the other voters is reachable, if there are any.
+    fn check_majority_without(&self, node: BrokerId, now: Now) -> Result<(), ApiError> {
+        let others = self.quorum.members().voters().filter(|voter| voter.broker() != node).map(Member::id);
+        let (reachable, unreached): (Vec<_>, Vec<_>) = others.partition(|voter| self.is_reachable(*voter, now));
+        if unreached.is_empty() || reachable.len() > unreached.len() {
+            return Ok(());
+        }
+        // A leader that has just taken over from the node has not heard from every voter yet, so the client retries.
+        let limit = self.config.controller_quorum_election_timeout;
+        let is_early = unreached.iter().any(|voter| self.followers.silence(*voter, now.mono) <= limit);
+        let message = format!(
+            "removing node {node} would leave no majority: only {} of {} other voters are reachable; start or \
+             unregister the others first",
+            reachable.len(),
+            reachable.len() + unreached.len()
+        );
+        Err(ApiError::new(if is_early { ErrorCode::NotController } else { ErrorCode::InvalidRequest }, message))
     }
 
     /// Proposes the removal of a node's members, if it has any.
