@@ -76,7 +76,8 @@ impl Inventory {
         if image.broker(broker).is_some_and(|broker| broker.directory_id == directory_id) {
             return BTreeSet::new();
         }
-        self.unreplicated(image, broker).take(SOLE_REPLICAS_MAX).collect()
+        let has_others = |id: &PartitionId| image.partition(*id).is_some_and(|row| row.replicas != [broker]);
+        self.present.iter().copied().filter(|id| !has_others(id)).take(SOLE_REPLICAS_MAX).collect()
     }
 
     /// Whether a directory that is otherwise trusted still is, given its WAL.
@@ -85,7 +86,10 @@ impl Inventory {
     /// The WAL is damaged, and a partition has no other replica.
     pub fn trusts_wal(&self, wal: &Findings, image: &Image, broker: BrokerId) -> Result<bool, Halt> {
         let Some(damage) = &wal.damage else { return Ok(true) };
-        match self.unreplicated(image, broker).count() {
+        // In a cluster the image may lack the newest topics, whose commit this node learns only from the others.
+        let is_alone = image.brokers().all(|other| other.id == broker);
+        let is_sole = |id: PartitionId| image.partition(id).map_or(is_alone, |row| row.replicas == [broker]);
+        match self.present.iter().filter(|id| is_sole(**id)).count() {
             0 => Ok(false),
             count => Err(Halt::Damaged(format!(
                 "{damage}; acknowledged records may be lost, and {count} of this broker's partitions have no other \
@@ -93,11 +97,6 @@ impl Inventory {
                  which replays the intact part of the WAL"
             ))),
         }
-    }
-
-    fn unreplicated(&self, image: &Image, broker: BrokerId) -> impl Iterator<Item = PartitionId> {
-        let has_others = move |id: &PartitionId| image.partition(*id).is_some_and(|row| row.replicas != [broker]);
-        self.present.iter().copied().filter(move |id| !has_others(id))
     }
 
     /// The warnings to report. `is_suspect` says that the directory's contents cannot be trusted.
