@@ -69,6 +69,8 @@ impl<'a> Transition<'a> {
     /// Sets the ISR that the leader proposes.
     pub fn with_isr(mut self, isr: Vec<BrokerId>, is_recovering: bool) -> Self {
         self.after.isr = isr;
+        // The leader is running, so it may have committed more without the replicas that are not eligible.
+        self.after.unverified.retain(|replica| self.before.elr.contains(replica));
         self.after.is_recovering = is_recovering;
         self
     }
@@ -90,11 +92,12 @@ impl<'a> Transition<'a> {
         self
     }
 
-    /// Removes a replica that may have lost its last write from the ISR. If it is eligible, it must be verified.
+    /// Removes a replica that may have lost its last write from the ISR, and marks it as unverified.
     pub fn unverified(mut self, replica: BrokerId) -> Self {
         self.after.isr.retain(|member| *member != replica);
         self.after.reported_logs.retain(|log| log.broker != replica);
-        if !self.after.unverified.contains(&replica) {
+        self.after.unverified.retain(|marked| *marked != replica);
+        if self.before.isr.contains(&replica) || self.before.elr.contains(&replica) {
             self.after.unverified.push(replica);
         }
         self
@@ -138,7 +141,7 @@ impl<'a> Transition<'a> {
         self.after.isr_min = minimum(self.image, self.topic, &self.after);
         let is_clean = self.elect();
         self.after.elr = if is_clean { self.eligible() } else { Vec::new() };
-        self.after.unverified.retain(|member| self.after.elr.contains(member));
+        self.after.unverified = self.still_unverified();
         let is_comparing = self.after.leader.is_none() && !self.after.unverified.is_empty();
         self.after.reported_logs.retain(|log| is_comparing && self.after.replicas.contains(&log.broker));
         self.after.last_known_leader = match self.after.leader {

@@ -5,7 +5,7 @@
 //! * The ISR, the ELR and the adding and removing replicas are subsets of the replicas, without duplicates.
 //! * No replica is in both the ISR and the ELR, or both added and removed.
 //! * The ELR is empty unless the ISR is below its minimum: otherwise the high watermark advances without the ELR.
-//! * Only members of the ELR are unverified, and logs are reported only while there is no leader.
+//! * No member of the ISR is unverified, and logs are reported only while there is no leader.
 
 use highwater_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TopicId};
 
@@ -41,8 +41,8 @@ pub struct Partition {
     /// Whether acknowledged records may still be only in the page cache, although the topic now has `flush=sync`.
     /// Cleared when the leader reports that every ISR member has fsynced them.
     pub is_cached: bool,
-    /// The members of the ELR that have lost their page cache, and may have mistaken a damaged last write for a torn
-    /// one. They lead only after their logs were compared with others.
+    /// The replicas that were in the ISR or ELR when they came back without their page cache. They may have mistaken a
+    /// damaged last write for a torn one, and lead only after their logs were compared with others.
     pub unverified: Vec<BrokerId>,
     /// The logs that replicas have reported for that comparison.
     pub reported_logs: Vec<ReportedLog>,
@@ -124,7 +124,7 @@ impl Partition {
         assert_eq!(self.leader.is_none(), self.isr.is_empty(), "a non-empty ISR has a leader: {self:?}");
         assert!(are_disjoint(&self.isr, &self.elr), "the ELR is outside of the ISR: {self:?}");
         assert!(are_disjoint(&self.adding, &self.removing), "what is added is not removed: {self:?}");
-        assert!(self.unverified.iter().all(|member| self.elr.contains(member)), "only the ELR is unverified: {self:?}");
+        assert!(are_disjoint(&self.isr, &self.unverified), "the ISR is verified: {self:?}");
         assert!(self.leader.is_none() || self.reported_logs.is_empty(), "logs change under a leader: {self:?}");
         assert!(self.isr_min >= 1, "the minimum ISR size is at least 1");
         assert!(self.elr.is_empty() || self.isr.len() < self.isr_min, "the ELR is empty at the minimum ISR: {self:?}");

@@ -7,8 +7,12 @@
 //!
 //! * Each member has a prefix of a complete log, so one that reaches as far as an intact member is complete. A member
 //!   may lead once `min.insync.replicas` members, and at least two, have reported logs that end no later than its own.
-//! * The only member of the ELR is compared with the other running replicas. They may have diverged, so one of them
-//!   leads instead only if its log continues the member's in the same leader epoch.
+//! * After a blackout, the first broker to register leaves an ISR that still counts the others, so it is not in the
+//!   ELR. Its replica stays marked as unverified and stands in for a member that is down, so that any two brokers
+//!   suffice. The mark ends with any sign that it was no blackout: a proposal of the leader, or a second power loss.
+//! * The only member of the ELR is compared with the other running replicas.
+//! * A replica outside the ELR may have diverged, so it leads only if its log continues that of the best member in the
+//!   same leader epoch.
 //!
 //! Sources: KIP-966 (unclean recovery); Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST
 //! 2018.
@@ -43,15 +47,32 @@ impl Transition<'_> {
         }
     }
 
-    /// The longest of the `running` members, if enough others have been compared with them.
+    /// The replicas that remain unverified, once the ISR and the ELR are decided.
+    pub(super) fn still_unverified(&self) -> Vec<BrokerId> {
+        let Self { before, after, .. } = self;
+        let is_outside = |replica: &BrokerId| after.replicas.contains(replica) && !after.isr.contains(replica);
+        let is_witness =
+            |replica: &BrokerId| is_outside(replica) && !before.elr.contains(replica) && self.lost != Some(*replica);
+        after.unverified.iter().copied().filter(|replica| after.elr.contains(replica) || is_witness(replica)).collect()
+    }
+
+    /// The longest of the `running` members or of their continuations, if enough others have been compared with them.
     fn long_enough(&self, elr: &[BrokerId], running: Vec<BrokerId>) -> Vec<BrokerId> {
+        let after = &self.after;
         let available = if self.topic.config.unclean_leader_election_enable { running.len() } else { elr.len() };
-        let needed = self.after.isr_min.max(COMPARED_MIN).min(available);
-        let end = |member: &BrokerId| self.after.reported_log(*member).map(|log| log.end);
-        let mut longest = longest(&self.after, running);
-        longest
-            .retain(|member| elr.iter().filter_map(end).filter(|other| Some(*other) <= end(member)).count() >= needed);
-        longest
+        let needed = after.isr_min.max(COMPARED_MIN).min(available);
+        let have_reported = running.iter().all(|member| after.reported_log(*member).is_some());
+        let is_compared = |broker| elr.contains(&broker) || have_reported && after.unverified.contains(&broker);
+        let logs: Vec<ReportedLog> =
+            after.reported_logs.iter().copied().filter(|log| is_compared(log.broker)).collect();
+        let members = longest(after, running);
+        let Some(best) = members.first().and_then(|member| after.reported_log(*member)) else { return Vec::new() };
+        let longer = logs.iter().filter(|log| continues(log, best)).map(|log| log.broker);
+        let longer = self.candidates(&longer.collect::<Vec<_>>());
+        let leaders = if longer.is_empty() { members } else { longest(after, longer) };
+        let end = leaders.first().and_then(|leader| after.reported_log(*leader)).map(|log| log.end);
+        let compared = logs.iter().filter(|log| Some(log.end) <= end).count();
+        if compared >= needed { leaders } else { Vec::new() }
     }
 
     /// The ELR's only member, or the running replicas with the longest logs that continue its own.

@@ -40,6 +40,54 @@ fn after_a_blackout_the_longest_of_two_replicas_leads() {
     assert!(cluster.partition("t").unverified.is_empty() && cluster.partition("t").reported_logs.is_empty());
 }
 
+/// The brokers register before the controller has fenced anybody, so the first of them is not in the ELR.
+#[test]
+fn after_a_blackout_any_two_replicas_suffice() {
+    for (end_offset, expected) in [(299, 3), (300, 3), (301, 1)] {
+        let mut cluster = cluster(&[1, 2, 3]);
+        [1, 3].into_iter().for_each(|broker| cluster.start(broker, Start::Unclean));
+        cluster.kill(&[2]);
+        assert_eq!(cluster.partition("t").elr, [3, 2].map(BrokerId));
+        report(&mut cluster, 3, 0, 300);
+        assert_eq!(leader(&cluster), None);
+        report(&mut cluster, 1, 0, end_offset);
+        assert_eq!(leader(&cluster), Some(expected));
+    }
+}
+
+/// The others may have committed records between its two power losses.
+#[test]
+fn a_replica_that_left_the_isr_before_the_blackout_verifies_no_other() {
+    let mut cluster = cluster(&[1, 2, 3]);
+    [1, 1, 3].into_iter().for_each(|broker| cluster.start(broker, Start::Unclean));
+    cluster.kill(&[2]);
+    report(&mut cluster, 1, 0, 100);
+    report(&mut cluster, 3, 0, 299);
+    assert_eq!(leader(&cluster), None);
+}
+
+#[test]
+fn a_replica_outside_the_elr_does_not_stand_in_for_a_running_member() {
+    let mut cluster = cluster(&[1, 2, 3]);
+    [1, 3, 2].into_iter().for_each(|broker| cluster.start(broker, Start::Unclean));
+    report(&mut cluster, 1, 0, 100);
+    report(&mut cluster, 3, 0, 299);
+    assert_eq!(leader(&cluster), None);
+    report(&mut cluster, 2, 0, 300);
+    assert_eq!(leader(&cluster), Some(2));
+}
+
+#[test]
+fn a_replica_that_was_out_of_sync_verifies_no_other() {
+    let mut cluster = cluster(&[1, 2, 3]);
+    cluster.kill(&[1]);
+    cluster.kill(&[2, 3]);
+    [1, 3].into_iter().for_each(|broker| cluster.start(broker, Start::Unclean));
+    report(&mut cluster, 1, 0, 100);
+    report(&mut cluster, 3, 0, 299);
+    assert_eq!(leader(&cluster), None);
+}
+
 #[test]
 fn a_replica_that_has_kept_its_page_cache_leads_without_a_comparison() {
     let mut cluster = cluster(&[1, 2, 3]);
