@@ -81,6 +81,8 @@ impl Followers {
                 broker.is_none_or(|it| it.epoch <= position.broker_epoch || planted::is(Bug::EarlierLifeCounts))
             });
             progress.is_eligible = progress.position.is_some() && image.is_active(replica);
+            // When it returns, the high watermark must not wait while it fetches what it has missed.
+            progress.caught_up_at.take_if(|_| !progress.is_eligible && !progress.is_in_sync);
         }
     }
 
@@ -230,6 +232,20 @@ mod tests {
         assert_eq!(followers.eligible().collect::<Vec<_>>(), [(TWO, Offset(3))]);
         followers.refresh(&image(true));
         assert_eq!(followers.eligible().count(), 0);
+    }
+
+    /// Regression: a stopping broker left the ISR and kept fetching. After its restart it seemed about to join, so
+    /// writes stalled until it had caught up.
+    #[test]
+    fn a_follower_that_was_away_is_not_about_to_join() {
+        let (mut followers, now, lag_max) = (Followers::default(), Instant::default(), Duration::from_secs(30));
+        followers.reset(now, [(TWO, false)].into_iter());
+        followers.note_fetch(now, &image(false), &replica(), Offset(3), Offset(3));
+        followers.refresh(&image(true));
+        followers.note_fetch(now, &image(false), &replica(), Offset(2), Offset(900));
+        assert!(!followers.is_caught_up(TWO, now, lag_max, Offset(900)));
+        followers.note_fetch(now, &image(false), &replica(), Offset(900), Offset(901));
+        assert!(followers.is_caught_up(TWO, now, lag_max, Offset(901)));
     }
 
     /// Regression: an eligible replica was offline while records were deleted, was elected, and exposed them again.
