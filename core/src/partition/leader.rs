@@ -289,7 +289,8 @@ impl Leader {
                 || self.pending.contains(replica) && !planted::is(Bug::ProposedNotWaitedFor))
     }
 
-    fn is_joining(&self, replica: BrokerId, now: Instant) -> bool {
+    /// Whether a follower may be in the ISR and has recently caught up.
+    pub(super) fn is_joining(&self, replica: BrokerId, now: Instant) -> bool {
         let is_eligible = self.followers.eligible().any(|(eligible, _)| eligible == replica);
         is_eligible && self.is_caught_up_with(replica, now)
     }

@@ -144,7 +144,8 @@ impl FetchApplier<'_> {
                 return None;
             }
         }
-        self.throttles.record_received(now.mono, id, records.len() as u64, self.replicas, self.fetchers);
+        let received = (records.len() as u64, Offset(data.high_watermark));
+        self.throttles.record_received(now.mono, id, received, self.replicas, self.fetchers);
         let follower = self.replicas.followers.get_mut(&id).expect("checked by the caller");
         if follower.follow_high_watermark(Offset(data.high_watermark)) {
             self.watches.mark_changed(&follower.replica.watchers);

@@ -1,10 +1,11 @@
 //! Replication throttles, which keep new or lagging replicas from using up the bandwidth.
 //!
 //! After a throttled transfer, the next one waits until the rate allows it. ISR members are never throttled, because
-//! that would delay `acks=all`.
+//! that would delay `acks=all`. Nor does a follower wait once it has caught up, since the high watermark then waits for
+//! it too.
 //!
 //! Invariants:
-//! * Over any period, throttled bytes exceed the rate by at most one response.
+//! * Over any period, the bytes for replicas that are behind exceed the rate by at most one response.
 //! * A changed rate applies at once.
 //!
 //! Source: KIP-73. Unlike in Kafka, the bytes of in-sync replicas do not count towards the rate.
@@ -13,8 +14,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::fetchers::ReplicaFetchers;
-use crate::ids::{BrokerId, PartitionId, PartitionIndex, ShardId, TopicId};
+use crate::ids::{BrokerId, Offset, PartitionId, PartitionIndex, ShardId, TopicId};
 use crate::metadata::{Image, Topic};
+use crate::partition::leader::Leader;
 use crate::partition::replica::Replica;
 use crate::partition::replicas::Replicas;
 use crate::partition::requests::Watches;
@@ -156,8 +158,10 @@ impl Throttles {
     }
 
     /// Whether the leader must send no records to the follower `reader` for now.
-    pub(in crate::partition) fn is_held_back(&self, replica: &Replica, reader: BrokerId) -> bool {
-        self.leading.is_closed && is_slowed(replica.state.throttled.leader, replica, reader)
+    pub(in crate::partition) fn is_held_back(&self, now: Instant, leader: &Leader, reader: BrokerId) -> bool {
+        self.leading.is_closed
+            && is_slowed(leader.state().throttled.leader, &leader.replica, reader)
+            && !leader.is_joining(reader, now)
     }
 
     /// Counts the bytes that the leader's `replica` sends to the follower `reader`.
@@ -172,7 +176,7 @@ impl Throttles {
         &mut self,
         now: Instant,
         id: PartitionId,
-        bytes: u64,
+        (bytes, leader_watermark): (u64, Offset),
         replicas: &Replicas,
         fetchers: &mut ReplicaFetchers,
     ) {
@@ -180,7 +184,7 @@ impl Throttles {
         let replica = &follower.replica;
         if bytes > 0 && is_slowed(replica.state.throttled.follower, replica, self.broker) {
             let must_wait = self.following.take(now, bytes);
-            if must_wait {
+            if must_wait && replica.log.end_offset() < leader_watermark {
                 fetchers.pause_until(id, self.following.free_at);
             }
         }

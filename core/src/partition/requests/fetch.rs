@@ -44,7 +44,7 @@ impl<'a> Reader<'a> {
 
     /// Responds with the available bytes, or with the records if the budget is met. Returns true in the latter case.
     pub(super) fn respond_to_probe(&mut self, now: Now, caller: Caller, watch: &Watch, out: &mut Outbox) -> bool {
-        let outcomes = self.probe(&watch.targets);
+        let outcomes = self.probe(now, &watch.targets);
         let bytes_max = watch.targets.iter().map(|target| target.bytes_max);
         let budget = watch.budget.filter(|budget| budget.is_met(bytes_max.zip(outcomes.iter().copied())));
         let Some(budget) = budget else {
@@ -65,7 +65,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The replica that serves `target`, and the offset up to which it may be read.
-    fn readable(&self, target: &FetchTarget) -> Result<(&Replica, Offset), ErrorCode> {
+    fn readable(&self, now: Now, target: &FetchTarget) -> Result<(&Replica, Offset), ErrorCode> {
         let id = target.partition;
         let replica = match (self.replicas.leaders.get(&id), self.replicas.followers.get(&id)) {
             (Some(leader), _) => &leader.replica,
@@ -76,9 +76,11 @@ impl<'a> Reader<'a> {
             }
             (None, None) => return Err(self.replicas.absent(id)),
         };
+        let is_held_back =
+            |reader| self.replicas.leaders.get(&id).is_some_and(|it| self.throttles.is_held_back(now.mono, it, reader));
         let end = match &target.replica {
             // A throttled follower gets the partition's offsets, but no records.
-            Some(reader) if self.throttles.is_held_back(replica, reader.broker) => target.offset,
+            Some(reader) if is_held_back(reader.broker) => target.offset,
             None if !planted::is(Bug::FetchToLogEnd) => replica.visible_end(target.isolation),
             Some(_) | None => replica.log.end_offset(),
         };
@@ -101,8 +103,8 @@ impl<'a> Reader<'a> {
         target.replica.is_some_and(is_due)
     }
 
-    fn probe(&self, targets: &[FetchTarget]) -> Vec<ProbeOutcome> {
-        let probe = |target: &FetchTarget| match self.readable(target) {
+    fn probe(&self, now: Now, targets: &[FetchTarget]) -> Vec<ProbeOutcome> {
+        let probe = |target: &FetchTarget| match self.readable(now, target) {
             // These responses must not wait for data.
             Ok(_) if self.preferred_replica(target).is_some() || must_start_over(target, self.image, self.replicas) => {
                 ProbeOutcome::Refused
@@ -127,7 +129,7 @@ impl<'a> Reader<'a> {
 
     fn read(&mut self, now: Now, target: &FetchTarget, out: &mut Outbox) -> ReadOutcome {
         let preferred_replica = self.preferred_replica(target);
-        let read = match self.readable(target) {
+        let read = match self.readable(now, target) {
             Ok((replica, _)) if preferred_replica.is_some() => {
                 Ok(ReadOutcome { preferred_replica, ..replica.empty_read() })
             }

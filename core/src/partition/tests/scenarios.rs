@@ -824,6 +824,33 @@ fn a_replica_outside_of_the_isr_catches_up_no_faster_than_the_throttle_of_either
     }
 }
 
+/// Regression: one response brought a restarted follower up to date, and it then paused for that response's size. The
+/// high watermark waited for it all that time.
+#[test]
+fn writes_do_not_wait_for_the_throttle_of_a_replica_that_is_about_to_join() {
+    for side in ["leader", "follower"] {
+        let mut cluster = Cluster::new(3, 1);
+        cluster.partitioned = vec![3];
+        cluster.fence(3);
+        (0..5).for_each(|record| cluster.produce(&format!("{record} {}", "x".repeat(100_000))));
+        cluster.controller.throttle(side, 10_000);
+        cluster.publish();
+        cluster.pass(3 * LAG_MAX);
+        cluster.partitioned.clear();
+        cluster.pass(Duration::from_secs(2));
+        assert_eq!(cluster.log(3).len(), 5);
+        cluster.produce("while it is fenced");
+        cluster.settle();
+        cluster.controller.unfence(3);
+        cluster.publish();
+        for value in ["first", "second"] {
+            cluster.produce(value);
+            cluster.pass(Duration::from_secs(1));
+        }
+        assert_eq!(cluster.acknowledged().len(), 8, "{side}");
+    }
+}
+
 /// Regression: a sole replica has no ISR to change, so it never reported that it had recovered.
 #[test]
 fn a_leader_says_that_it_serves_after_an_unclean_election() {
