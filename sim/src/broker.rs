@@ -19,7 +19,10 @@ use crate::disk::{DiskFaults, Pace, SimDisk, SyncScope};
 use crate::faults::Death;
 use crate::options::BrokerOptions;
 use crate::rng::{Concern, Stream};
+use crate::topology::node_address;
 use crate::wal_writes::WalWrites;
+
+const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
 
 /// A state machine of the core that can check its invariants.
 pub trait BrokerMachine: Machine {
@@ -45,6 +48,8 @@ pub struct Broker {
     pub config_after_loss: Arc<BrokerConfig>,
     /// The configuration after a lost disk if the operator has not changed it.
     pub config_forgotten: Arc<BrokerConfig>,
+    /// The host of its listener for other nodes.
+    pub host: usize,
     /// Whether an operator has put a new master key in front of its first one.
     pub has_new_master_key: bool,
     /// How many shards own partitions.
@@ -166,14 +171,16 @@ impl Broker {
     /// A machine with an empty disk.
     pub fn new(seed: u64, index: usize, options: &BrokerOptions) -> Self {
         let number = index as u64;
-        let founds = index == 0;
-        let others = [("controller.quorum.bootstrap.servers", options.others.as_str())];
-        let others: &[(&str, &str)] = if options.others.is_empty() { &[] } else { &others[..] };
-        let nobody = [("controller.quorum.founding.delay.ms", "0")];
+        let servers = options.bootstrap_servers.as_str();
+        let listed = (!servers.is_empty()).then_some((BOOTSTRAP_SERVERS, servers));
+        // The first node has a list only if that names it too.
+        let at_first = listed.filter(|_| index > 0 || servers.starts_with(&node_address(1)));
+        let no_delay = (index == 0).then_some(("controller.quorum.founding.delay.ms", "0"));
         Self {
-            config: config(index, options, if founds { &nobody } else { others }),
-            config_after_loss: config(index, options, others),
-            config_forgotten: config(index, options, if founds { &[] } else { others }),
+            config: config(index, options, at_first.into_iter().chain(no_delay)),
+            config_after_loss: config(index, options, listed),
+            config_forgotten: config(index, options, at_first),
+            host: index + 1,
             has_new_master_key: false,
             shards: options.shards,
             disk: SimDisk::new(Stream::new(seed, Concern::Disk, number)),
@@ -211,6 +218,21 @@ impl Broker {
             dies_again: (0, None),
             seeds: Stream::new(seed, Concern::Core, number),
         }
+    }
+
+    /// Rewrites its configuration for brokers on these hosts. From then on the first node has a list too.
+    pub fn readdress(&mut self, index: usize, options: &BrokerOptions, hosts: &[usize]) {
+        let moved = |item: &str| {
+            let mut addresses = (1..).map(node_address).zip(hosts);
+            let found = addresses.find_map(|(first, host)| Some((item.strip_suffix(&first)?, host)));
+            found.map_or_else(|| item.to_owned(), |(name, host)| format!("{name}{}", node_address(*host)))
+        };
+        let all_moved = |list: &str| list.split(',').map(moved).collect::<Vec<_>>().join(",");
+        let configs = options.configs.iter().map(|(key, value)| (*key, all_moved(value))).collect();
+        let servers = all_moved(&options.bootstrap_servers);
+        self.config = config(index, &BrokerOptions { configs, ..options.clone() }, [(BOOTSTRAP_SERVERS, &*servers)]);
+        (self.config_after_loss, self.config_forgotten) = (Arc::clone(&self.config), Arc::clone(&self.config));
+        self.host = hosts[index];
     }
 
     /// The current readings of its clocks.
@@ -252,11 +274,16 @@ impl Broker {
 }
 
 /// The configuration of a broker that finds the cluster according to `joins`.
-fn config(index: usize, options: &BrokerOptions, joins: &[(&'static str, &str)]) -> Arc<BrokerConfig> {
+fn config<'a>(
+    index: usize,
+    options: &'a BrokerOptions,
+    joins: impl IntoIterator<Item = (&'static str, &'a str)>,
+) -> Arc<BrokerConfig> {
     let node_id = (index + 1).to_string();
     let base = [("node.id", node_id.as_str()), ("auto.create.topics.enable", "false")];
     let drawn = options.configs.iter().map(|(key, value)| (*key, value.as_str()));
-    let pairs = base.into_iter().chain(drawn).chain(joins.iter().copied()).map(|(key, value)| (key, value, "drawn"));
+    let joins: Vec<_> = joins.into_iter().collect();
+    let pairs = base.into_iter().chain(drawn).chain(joins).map(|(key, value)| (key, value, "drawn"));
     Arc::new(BrokerConfig::from_pairs(pairs).expect("drawn options are valid"))
 }
 

@@ -108,6 +108,13 @@ pub enum Fault {
     LostDirectory(Directory),
     /// After this delay, the broker's disk or one directory is restored to its current state.
     OldCopy(Copied, Duration),
+    /// The broker is killed, and comes back on another address.
+    NewAddress {
+        /// For how long it is down.
+        down: Duration,
+        /// Whether it takes an address that another broker has left, if there is one.
+        is_reused: bool,
+    },
 }
 
 /// A directory that can be lost alone.
@@ -135,6 +142,8 @@ pub enum Copied {
 pub enum WalDamage {
     /// Power is lost, and a bit flips in a write before the last.
     EarlierWrite,
+    /// Power is lost, and a bit flips in the last write, which then looks torn.
+    LastWrite,
     /// The process is killed, and a bit flips in a write that is minutes old.
     FlushedWrite,
     /// Power is lost, and the file is gone.
@@ -158,7 +167,7 @@ impl Fault {
     /// The duration of a fault that lasts.
     pub(crate) fn lasting(mut self) -> Option<Duration> {
         match self {
-            Self::Death { .. } | Self::OldCopy(..) => None,
+            Self::Death { .. } | Self::OldCopy(..) | Self::NewAddress { .. } => None,
             _ => self.lasting_mut().copied(),
         }
     }
@@ -179,6 +188,7 @@ impl Fault {
             Self::Rot(_) | Self::Wal(_) => FaultClass::Rot,
             Self::LostDirectory(_) => FaultClass::LostDirectory,
             Self::OldCopy(..) => FaultClass::OldCopy,
+            Self::NewAddress { .. } => FaultClass::NewAddress,
             Self::Partition(LinkSet { both_ways: true, .. }, _) => FaultClass::Partition,
             Self::Partition(LinkSet { both_ways: false, .. }, _) => FaultClass::OneWayPartition,
             Self::PartialPartition(..) | Self::Apart(_) => FaultClass::PartialPartition,

@@ -1,5 +1,6 @@
 //! What one seed draws: topology, timing, workload and faults. `sim replay --full` prints it.
 
+mod addresses;
 mod ageing;
 mod cluster;
 mod damaged;
@@ -132,8 +133,8 @@ pub struct BrokerOptions {
     pub disk_call: Duration,
     /// Its configuration, beside what every broker needs.
     pub configs: Vec<(&'static str, String)>,
-    /// The addresses of the other brokers, if any.
-    pub others: String,
+    /// The addresses of the other brokers, or of all. Empty if there is only one.
+    pub bootstrap_servers: String,
 }
 
 /// One topic.
@@ -270,6 +271,7 @@ impl Options {
             .with_zombie(seed)
             .with_transactions(seed, variation)
             .with_transaction_faults(seed)
+            .with_addresses(seed, variation)
     }
 
     /// Draws the options of a run with one broker and no faults.
@@ -453,7 +455,7 @@ impl BrokerOptions {
             wall_offset_ms: rng.between(0, 20_000) as i64 - 10_000,
             disk_call: Duration::ZERO,
             configs: Vec::new(),
-            others: String::new(),
+            bootstrap_servers: String::new(),
         }
     }
 }

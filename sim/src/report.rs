@@ -147,6 +147,10 @@ const SEEDS_FOR_BRANCHES: u64 = 1000;
 const EXPECTED: &[&str] = &[
     "ISR below its minimum",
     "ISR changed",
+    "access denied",
+    "access granted",
+    "authentication failed",
+    "quota exceeded",
     "triggered fault injected",
     "marker truncated",
     "transaction completed by another coordinator",

@@ -31,6 +31,11 @@ pub struct LinkSet {
     pub both_ways: bool,
 }
 
+/// The address of the listener for other nodes on a host. Each broker begins on the host with its own number.
+pub fn node_address(host: usize) -> String {
+    format!("broker-{host}:9093")
+}
+
 impl Nodes {
     /// These nodes.
     pub fn of(nodes: impl IntoIterator<Item = Node>) -> Self {

@@ -91,8 +91,17 @@ pub fn variation_of(bug: Bug) -> Variation {
         Bug::AheadOfItsSegment
         | Bug::RingFreedBeforeSync
         | Bug::RingRemovedBeforeSync
+        | Bug::MissingWalIgnored
+        | Bug::ReplayKeepsSegmentsOpen
+        | Bug::ReplayWithoutBallast
         | Bug::TornSegmentNotRestored => {
             return Variation { brokers: Some(1), write_ahead: Some(true), ..Variation::default() };
+        }
+        Bug::FlushedWalWritesNeeded => {
+            return Variation { brokers: Some(1), ageing: true, write_ahead: Some(true), ..Variation::default() };
+        }
+        Bug::UnverifiedReplicaLeads => {
+            return Variation { kind: Some(Kind::Decaying), write_ahead: Some(true), ..of_three() };
         }
         Bug::CutWhileHeld => return Variation { kind: Some(Kind::Ambushed), write_ahead: Some(true), ..of_three() },
         Bug::CompletedTwice => {
@@ -108,6 +117,12 @@ pub fn variation_of(bug: Bug) -> Variation {
         | Bug::RecoveryWithoutChecksum
         | Bug::TornTailKept
         | Bug::RecoveredCountsAsSynced
+        | Bug::RecoveredNotRewritten
+        | Bug::DeletedAclKept
+        | Bug::DescribeAllowsRead
+        | Bug::AdministratorByName
+        | Bug::PlainTakesOldPassword
+        | Bug::QuotaEndsWithConnection
         | Bug::ServeBeforeLoaded
         | Bug::CommitAnsweredBeforeDurable
         | Bug::CompactionDropsNewest

@@ -83,6 +83,8 @@ classes! {
     Repeat,
     /// File descriptors run out.
     FewDescriptors,
+    /// A broker comes back on another address.
+    NewAddress,
 }
 
 impl FaultClass {
@@ -118,13 +120,13 @@ impl FaultClass {
             // Data is lost only where other replicas can restore it.
             Self::Wipe | Self::NarrowLink | Self::Echo | Self::Repeat => 3,
             Self::LostDirectory | Self::OldCopy => 2,
-            Self::Blackout => 2,
+            Self::Blackout | Self::NewAddress => 2,
             _ => 1,
         }
     }
 
     /// Draws one fault of the class, between nodes out of `nodes`.
-    pub(super) fn draw(self, nodes: Nodes, rng: &mut Stream) -> Fault {
+    pub(crate) fn draw(self, nodes: Nodes, rng: &mut Stream) -> Fault {
         let lasting = Duration::from_millis(rng.skewed(50, 2000));
         match self {
             Self::Kill => death(Death::Kill, rng),
@@ -152,6 +154,7 @@ impl FaultClass {
                 Fault::LostDirectory(*rng.pick(&[Directory::Partition, Directory::Metadata, Directory::RecoveryPoints]))
             }
             Self::OldCopy => Fault::OldCopy(*rng.pick(&[Copied::Disk, Copied::Partition]), lasting),
+            Self::NewAddress => Fault::NewAddress { down: lasting, is_reused: rng.chance(500) },
             Self::Partition => Fault::Partition(links(nodes, true, rng), lasting),
             Self::OneWayPartition => Fault::Partition(links(nodes, false, rng), lasting),
             Self::PartialPartition => {

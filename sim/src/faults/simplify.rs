@@ -101,6 +101,7 @@ impl Fault {
     pub(super) fn lasting_mut(&mut self) -> Option<&mut Duration> {
         match self {
             Self::Death { down: lasting, .. }
+            | Self::NewAddress { down: lasting, .. }
             | Self::Stall(lasting)
             | Self::Apart(lasting)
             | Self::Partition(_, lasting)

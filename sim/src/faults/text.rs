@@ -120,7 +120,7 @@ impl Fault {
             }
             "Rot" => Self::Rot(fields.one_of("of", &[Rot::Batches, Rot::Derived, Rot::Marks, Rot::Metadata])?),
             "Wal" => {
-                let all = [WalDamage::EarlierWrite, WalDamage::FlushedWrite, WalDamage::File];
+                let all = [WalDamage::EarlierWrite, WalDamage::LastWrite, WalDamage::FlushedWrite, WalDamage::File];
                 Self::Wal(fields.one_of("damage", &all)?)
             }
             "LostDirectory" => {
@@ -128,6 +128,10 @@ impl Fault {
                 Self::LostDirectory(fields.one_of("of", &all)?)
             }
             "OldCopy" => Self::OldCopy(fields.one_of("of", &[Copied::Disk, Copied::Partition])?, fields.lasting()?),
+            "NewAddress" => Self::NewAddress {
+                down: fields.value("down", DURATION, parse_duration)?,
+                is_reused: fields.mark("reused"),
+            },
             _ => match Degradation::ALL.iter().find(|what| format!("{what:?}") == name) {
                 Some(what) => Self::Degraded(*what, fields.amount(what.row().measure)?, fields.lasting()?),
                 None => return Err(format!("there is no fault `{name}`")),
@@ -168,6 +172,9 @@ impl Display for Fault {
             Self::Wal(damage) => write!(f, "Wal damage={damage:?}"),
             Self::LostDirectory(directory) => write!(f, "LostDirectory of={directory:?}"),
             Self::OldCopy(copied, lasting) => write!(f, "OldCopy of={copied:?} lasting={lasting:?}"),
+            Self::NewAddress { down, is_reused } => {
+                write!(f, "NewAddress down={down:?}{}", if *is_reused { " reused" } else { "" })
+            }
         }
     }
 }

@@ -29,6 +29,8 @@ pub enum Trigger {
     DecidesTransaction,
     /// As a coordinator, it sends transaction markers to another broker.
     SendsMarkers,
+    /// Those markers are on their way to it.
+    ReceivesMarkers,
     /// As a leader, it has appended a transaction marker, which is not replicated yet.
     AppendsMarker,
     /// As a coordinator, it has appended that a transaction has all its markers, which is not replicated yet.
@@ -37,11 +39,15 @@ pub enum Trigger {
     WritesWal,
     /// It has requested a sync during its start.
     Recovers,
+    /// As a follower, it has deleted old records.
+    MovesLogStart,
+    /// As a follower, it has deleted all records of a log in which a transaction is open.
+    EmptiesLog,
 }
 
 impl Trigger {
     /// All of them.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 18] = [
         Self::Leads,
         Self::Follows,
         Self::Truncates,
@@ -53,10 +59,13 @@ impl Trigger {
         Self::PreparesCut,
         Self::DecidesTransaction,
         Self::SendsMarkers,
+        Self::ReceivesMarkers,
         Self::AppendsMarker,
         Self::CompletesTransaction,
         Self::WritesWal,
         Self::Recovers,
+        Self::MovesLogStart,
+        Self::EmptiesLog,
     ];
 
     /// The moment that an event of the core reports, if any.

@@ -4,6 +4,7 @@ use super::{BrokerOptions, Options, TopicOptions};
 use crate::clock::SimTime;
 use crate::faults::{Death, Degradation, Fault, ScheduledFault};
 use crate::rng::{Concern, Stream};
+use crate::topology::node_address;
 
 /// Runs per mille with several brokers.
 const SEVERAL_PER_MILLE: u32 = 500;
@@ -135,13 +136,13 @@ impl BrokerOptions {
     /// The settings with which it finds the other brokers.
     fn among(mut self, index: usize, count: usize, common: &[(&'static str, String)], rack: u64) -> Self {
         let number = index + 1;
-        let listeners = format!("PLAINTEXT://broker-{number}:9092,INTERNAL://broker-{number}:9093");
+        let listeners = format!("PLAINTEXT://broker-{number}:9092,INTERNAL://{}", node_address(number));
         self.configs.extend_from_slice(common);
         self.configs.push(("advertised.listeners", listeners.clone()));
         self.configs.push(("listeners", listeners));
         self.configs.push(("broker.rack", format!("rack-{rack}")));
-        let others = (1..=count).filter(|other| *other != number).map(|other| format!("broker-{other}:9093"));
-        self.others = others.collect::<Vec<_>>().join(",");
+        let others = (1..=count).filter(|other| *other != number).map(node_address);
+        self.bootstrap_servers = others.collect::<Vec<_>>().join(",");
         self
     }
 }

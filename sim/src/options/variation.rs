@@ -26,7 +26,7 @@ pub struct Variation {
     /// The kind of every run that has enough brokers.
     #[arg(long, conflicts_with_all = ["story", "steady", "ageing"])]
     pub kind: Option<Kind>,
-    /// Add transactional clients to every run without corruption. With --kind, only this flag adds them.
+    /// Add transactional clients to every run without corruption on the network. With --kind, only this flag adds them.
     #[arg(long, conflicts_with_all = ["story", "steady", "ageing"])]
     pub transactions: bool,
     /// Whether topics are encrypted at rest, in every run.

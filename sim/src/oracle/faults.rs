@@ -57,6 +57,11 @@ impl Oracle {
         lost.for_each(|(_, partition)| partition.begin_era());
     }
 
+    /// A broker's last WAL write is damaged, which nobody can tell from a torn write.
+    pub fn last_write_damaged(&mut self, broker: usize) {
+        self.replicas.last_write_damaged(broker);
+    }
+
     /// A bit has flipped in a replica's directory. `is_scrubbed` says that its broker must find a corrupt batch soon.
     pub fn bit_flipped(&mut self, broker: usize, partition: PartitionId, is_scrubbed: bool) {
         self.replicas.flips.note((broker, partition), is_scrubbed);

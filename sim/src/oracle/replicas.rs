@@ -77,6 +77,8 @@ struct Seen {
     log_end: Offset,
     /// The bytes of its log, if that is compacted.
     compacted_bytes: u64,
+    /// Whether all its records are durably deleted, while a transaction is open.
+    is_emptied: bool,
     /// Whether its broker has found corruption in it.
     is_damaged: bool,
     /// The leader epoch in which its pending truncation was decided.
@@ -178,13 +180,9 @@ impl Replicas {
             if before.truncation_asked_in.is_none() && view.awaits_truncation {
                 self.triggers.push((Trigger::PreparesCut, broker));
             }
-            // Truncating the front of the journal counts too: trimmed runs take a follower down at that moment.
-            if !view.leads
-                && before.incarnation == incarnation
-                && before.log_start < seen.log_start
-                && &*view.state.topic == "journal"
-            {
-                self.triggers.push((Trigger::Truncates, broker));
+            if !view.leads && before.incarnation == incarnation {
+                self.triggers.extend((before.log_start < seen.log_start).then_some((Trigger::MovesLogStart, broker)));
+                self.triggers.extend((seen.is_emptied && !before.is_emptied).then_some((Trigger::EmptiesLog, broker)));
             }
             self.terms
                 .look(&view, adopted, &before, seen)
@@ -279,6 +277,11 @@ impl Replicas {
             }
         }
         lost
+    }
+
+    /// A broker's replicas may silently have lost committed records.
+    pub fn last_write_damaged(&mut self, broker: usize) {
+        self.committed.values_mut().for_each(|committed| _ = committed.shortened.insert(broker));
     }
 
     /// The partitions that were reduced to one replica whose loss of its page cache was not known yet.
@@ -410,6 +413,9 @@ impl Seen {
             log_start,
             log_end,
             compacted_bytes: if view.log.config().compact { view.log.size_bytes() } else { 0 },
+            is_emptied: log_start == log_end
+                && (view.log.is_start_synced() || before.is_emptied)
+                && view.log.describe_producers().iter().any(|producer| producer.current_txn_start_offset >= 0),
             is_damaged: view.is_damaged,
             truncation_asked_in: view
                 .awaits_truncation

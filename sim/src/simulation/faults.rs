@@ -1,5 +1,6 @@
 //! Injects the scheduled faults, and heals them.
 
+mod addresses;
 mod wal_damage;
 
 use std::time::Duration;
@@ -38,8 +39,9 @@ impl Simulation {
             Fault::Death { death: Death::Wipe, .. } if !self.may_wipe(targets) => return,
             // Deaths are counted when they happen, which one death in a row may do several times.
             Fault::Death { .. } if scheduled.class() != FaultClass::Blackout => {}
-            // Corruption is counted only if it finds a target.
-            Fault::Rot(_) | Fault::Wal(_) | Fault::LostDirectory(_) | Fault::OldCopy(..) => {}
+            // These are counted only if they find a target.
+            Fault::Rot(_) | Fault::Wal(_) | Fault::LostDirectory(_) | Fault::OldCopy(..) | Fault::NewAddress { .. } => {
+            }
             _ => self.outcome.fault(scheduled.class()),
         }
         targets.iter().for_each(|broker| self.inject(index, *broker, fault));
@@ -81,6 +83,7 @@ impl Simulation {
             Fault::Wal(damage) => self.damage_wal(broker, damage),
             Fault::LostDirectory(directory) => self.lose_directory(broker, directory),
             Fault::OldCopy(copied, after) => self.make_copy(broker, copied, after),
+            Fault::NewAddress { down, is_reused } => self.change_address(broker, down, is_reused),
             Fault::Partition(links, lasting) | Fault::PartialPartition(links, lasting) => {
                 self.network.clog(links, self.before_heal(now + lasting));
             }

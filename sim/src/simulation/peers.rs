@@ -30,6 +30,8 @@ impl Simulation {
                     self.log_request(index, shard, id, &frame);
                     if api_of(&frame) == Some(ApiKey::WriteTxnMarkers) {
                         self.maybe_trigger_fault(Trigger::SendsMarkers, index);
+                        let recipient = self.network.find(id).expect("it was just found").broker;
+                        self.maybe_trigger_fault(Trigger::ReceivesMarkers, recipient);
                     }
                     self.maybe_echo(index, id, &frame);
                     self.maybe_repeat(index, id, &frame);

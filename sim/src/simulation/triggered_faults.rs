@@ -20,7 +20,7 @@ const RECOVERY_STEP_PER_MILLE: u32 = 250;
 #[derive(Debug, Default)]
 pub(super) struct TriggeredFaults {
     waiting: BTreeMap<Trigger, VecDeque<usize>>,
-    sprung_at: BTreeMap<(Trigger, usize), SimTime>,
+    sprung_at: BTreeMap<(Trigger, Option<usize>), SimTime>,
 }
 
 impl TriggeredFaults {
@@ -30,6 +30,8 @@ impl TriggeredFaults {
     }
 
     fn spring(&mut self, now: SimTime, trigger: Trigger, broker: usize) -> Option<usize> {
+        // All followers reach these together, and the partition is to go on without one of them.
+        let broker = (!matches!(trigger, Trigger::MovesLogStart | Trigger::EmptiesLog)).then_some(broker);
         if self.sprung_at.get(&(trigger, broker)).is_some_and(|at| now.since(*at) < SAME_WITHIN) {
             return None;
         }

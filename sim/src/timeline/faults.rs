@@ -25,6 +25,7 @@ pub fn describe(fault: Fault, broker: usize, everybody: &[Node]) -> Vec<(Option<
         Fault::Death { .. } | Fault::Rot(_) | Fault::Wal(_) | Fault::LostDirectory(_) | Fault::OldCopy(..) => {
             Vec::new()
         }
+        Fault::NewAddress { .. } => here("gets another address".to_owned()),
         Fault::Stall(_) => here("process is paused".to_owned()),
         Fault::Degraded(what, amount, _) if what.is_of_network() => vec![(None, what.describe(amount))],
         Fault::Degraded(what, amount, _) => here(what.describe(amount)),

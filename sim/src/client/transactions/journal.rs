@@ -3,7 +3,7 @@
 //! Tombstones are frequent and keys rarely repeat, so a compaction adds about as many bytes in delete horizons as it
 //! removes. No client reads the topic: the oracle checks what one would get from each replica.
 
-use std::time::Duration;
+use std::ops::Range;
 
 use bytes::Bytes;
 use highwater_core::client::{Command, Completion, NewRecord, TransactionError, TransactionStep};
@@ -12,7 +12,6 @@ use highwater_wire::DeleteRecordsRequest;
 use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 
 use super::{Program, Scene, Stage, call};
-use crate::clock::SimTime;
 
 /// The topic. Only its first partition is written.
 pub const JOURNAL: &str = "journal";
@@ -20,28 +19,31 @@ pub const JOURNAL: &str = "journal";
 /// Records of one committed transaction at most.
 const RECORDS_MAX: u64 = 40;
 
-/// How long a trimmer rests after a transaction: at times longer than its marker stays.
-const RESTS_MS: (u64, u64) = (200, 6_000);
+/// A trimmer has one transaction in each period, and rests for longer than its marker stays.
+const PERIOD_MS: u64 = 4_000;
+
+/// When in a period a trimmer begins its transaction, and when the others begin none, so that the log stays empty.
+const TRIMMING_MS: Range<u64> = 1_000..1_300;
+const SILENCE_MS: Range<u64> = 700..1_600;
 
 #[derive(Clone, Debug)]
 pub struct Journalist {
     number: usize,
-    /// Whether it deletes all records of the partition during each of its transactions, and rests after it.
+    /// Whether it deletes all records of the partition during each of its transactions.
     trims: bool,
+    /// The period of its last deletion.
+    trimmed_in: Option<u64>,
     next: Next,
 }
 
 #[derive(Clone, Copy, Debug)]
 enum Next {
-    Write {
-        at: SimTime,
-    },
+    Write,
+    /// Records are added to the open transaction.
+    WriteMore,
     /// The transaction's records have yet to be acknowledged.
     Wait {
         records: u64,
-        commits: bool,
-    },
-    Trim {
         commits: bool,
     },
     End {
@@ -51,11 +53,12 @@ enum Next {
 
 impl Journalist {
     pub fn new(number: usize, trims: bool) -> Self {
-        Self { number, trims, next: Next::Write { at: SimTime(0) } }
+        Self { number, trims, trimmed_in: None, next: Next::Write }
     }
 
     fn write(&mut self, scene: &mut Scene<'_>) -> Vec<Command> {
-        let commits = scene.rng.chance(650);
+        // A marker goes only after the records of its transaction, so soonest if that has aborted.
+        let commits = scene.rng.chance(if self.trims { 300 } else { 650 });
         let records = scene.rng.between(1, if commits && !self.trims { RECORDS_MAX } else { 3 });
         self.next = Next::Wait { records, commits };
         (0..records).map(|_| Command::Produce { id: CommandId(0), record: record(scene) }).collect()
@@ -68,11 +71,18 @@ impl Program for Journalist {
     }
 
     fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Command> {
+        let now_ms = scene.now.0 / 1_000_000;
+        let (period, within_ms) = (now_ms / PERIOD_MS, now_ms % PERIOD_MS);
+        let is_trim_due = self.trims && self.trimmed_in != Some(period);
+        let may_begin =
+            if self.trims { is_trim_due && TRIMMING_MS.contains(&within_ms) } else { !SILENCE_MS.contains(&within_ms) };
         match self.next {
-            Next::Write { at } if at <= scene.now => self.write(scene),
-            Next::Write { .. } | Next::Wait { .. } => Vec::new(),
-            Next::Trim { commits } => {
-                self.next = Next::End { commits };
+            Next::Write if may_begin => self.write(scene),
+            Next::WriteMore => self.write(scene),
+            Next::Write | Next::Wait { .. } => Vec::new(),
+            Next::End { .. } if is_trim_due => {
+                // It writes again, since a marker that is the first batch of a log is never removed.
+                (self.trimmed_in, self.next) = (Some(period), Next::WriteMore);
                 trim(scene).into_iter().collect()
             }
             Next::End { commits: true } => vec![Command::Transact(TransactionStep::Commit(None))],
@@ -80,14 +90,10 @@ impl Program for Journalist {
         }
     }
 
-    fn take(&mut self, completion: Completion, scene: &mut Scene<'_>) -> Result<(), String> {
+    fn take(&mut self, completion: Completion, _: &mut Scene<'_>) -> Result<(), String> {
         self.next = match (completion, self.next) {
             (Completion::Transacted(Err(TransactionError::Failed(why))), _) => return Err(why),
-            (Completion::Transacted(_), _) if self.trims => {
-                Next::Write { at: scene.now + Duration::from_millis(scene.rng.between(RESTS_MS.0, RESTS_MS.1)) }
-            }
-            (Completion::Transacted(_), _) => Next::Write { at: scene.now },
-            (Completion::Produced { .. }, Next::Wait { records: 1, commits }) if self.trims => Next::Trim { commits },
+            (Completion::Transacted(_), _) => Next::Write,
             (Completion::Produced { .. }, Next::Wait { records: 1, commits }) => Next::End { commits },
             (Completion::Produced { .. }, Next::Wait { records, commits }) => {
                 Next::Wait { records: records - 1, commits }
@@ -98,7 +104,7 @@ impl Program for Journalist {
     }
 
     fn is_over(&self, scene: &Scene<'_>) -> bool {
-        scene.stage > Stage::Chaos && matches!(self.next, Next::Write { .. })
+        scene.stage > Stage::Chaos && matches!(self.next, Next::Write)
     }
 }
 

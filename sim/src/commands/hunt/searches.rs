@@ -31,6 +31,8 @@ const TOO_RARE: &[Bug] = &[
     Bug::ProducersCompactedAway,
     Bug::CutBelowStart,
     Bug::MarkersBeforeDecision,
+    Bug::MarkerAckedUnreplicated,
+    Bug::StaleCoordinatorAccepted,
 ];
 
 /// A search without one fault class takes this multiple of the median number of seeds.

@@ -19,8 +19,12 @@ const STREAM: u64 = 10;
 /// How long they last.
 const LASTS_MS: (u64, u64) = (6_000, 9_000);
 
-/// How long a follower is down.
-const AWAY_MS: (u64, u64) = (300, 4_000);
+/// When a follower goes down, and for how many milliseconds.
+const ABSENCES: [(Trigger, (u64, u64)); 3] = [
+    (Trigger::EmptiesLog, (1_500, 3_300)),
+    (Trigger::EmptiesLog, (1_500, 3_300)),
+    (Trigger::MovesLogStart, (300, 2_000)),
+];
 
 /// Decaying runs per mille that have journalists too.
 const DECAYING_PER_MILLE: u32 = 400;
@@ -36,13 +40,14 @@ impl Options {
         self.configure_brokers(&[("replica.lag.time.max.ms", rng.between(200, 800))]);
         // With fewer faults, transactions get on.
         self.faults.retain(|scheduled| rng.chance(400) || variation.with.contains(&scheduled.class()));
+        let (trigger, away_ms) = *rng.pick(&ABSENCES);
         let mut at = FAULTS_FROM;
         while self.brokers.len() > 1 && at < self.heal_at {
             let death = *rng.pick(&[Death::Kill, Death::Kill, Death::PowerLoss]);
-            let down = Duration::from_millis(rng.between(AWAY_MS.0, AWAY_MS.1));
+            let down = Duration::from_millis(rng.between(away_ms.0, away_ms.1));
             let fault = Fault::Death { death, down, again: 0, is_silent: false };
-            self.faults.push(ScheduledFault { at, target: Target::Next(Trigger::Truncates), fault });
-            at = at + down + Duration::from_millis(rng.between(500, 2_000));
+            self.faults.push(ScheduledFault { at, target: Target::Next(trigger), fault });
+            at = at + down;
         }
         self.faults.sort_by_key(|scheduled| scheduled.at);
         self.with_unclean_elections()
@@ -59,13 +64,13 @@ impl Options {
         let is_wanted = self.wants_journal(seed);
         let Some(options) = self.transactions.as_mut().filter(|_| is_wanted) else { return self };
         let rng = &mut Stream::new(seed, Concern::Ageing, STREAM + 2);
-        let roles = [Some(false), rng.chance(400).then_some(false), rng.chance(800).then_some(true)];
+        let roles = [Some(false), rng.chance(250).then_some(false), rng.chance(800).then_some(true)];
         for trims in roles.into_iter().flatten() {
             options.clients.insert(options.clients.len(), Transactor::Journalist { trims });
         }
         let mut journal = vec![
             ("cleanup.policy", "compact,delete".to_owned()),
-            ("delete.retention.ms", rng.between(1, 200).to_string()),
+            ("delete.retention.ms", rng.between(1, 100).to_string()),
             ("internal.segment.bytes", rng.between(1024, 1400).to_string()),
         ];
         journal.extend(rng.chance(400).then(|| ("segment.ms", rng.between(100, 1_000).to_string())));

@@ -10,8 +10,14 @@ use crate::rng::{Concern, Stream};
 /// Runs per mille of those with transactions and enough brokers.
 const PER_MILLE: u32 = 700;
 
-const STEPS: [Trigger; 4] =
-    [Trigger::DecidesTransaction, Trigger::SendsMarkers, Trigger::AppendsMarker, Trigger::CompletesTransaction];
+const STEPS: [Trigger; 6] = [
+    Trigger::DecidesTransaction,
+    Trigger::SendsMarkers,
+    Trigger::ReceivesMarkers,
+    Trigger::ReceivesMarkers,
+    Trigger::AppendsMarker,
+    Trigger::CompletesTransaction,
+];
 
 impl Options {
     /// Adds such faults to some runs with transactions. Other kinds, and runs with corruption, keep their schedules.
@@ -25,8 +31,10 @@ impl Options {
         let faults: [Draw; 7] = [kill, kill, power_loss, deposed, deposed, unheard, slow_disk];
         let mut at = FAULTS_FROM;
         while at < self.heal_at {
-            let target = Target::Next(*rng.pick(&STEPS));
-            self.faults.push(ScheduledFault { at, target, fault: rng.pick(&faults)(rng) });
+            let step = *rng.pick(&STEPS);
+            // A leader that appends the markers alone, and is replaced meanwhile, must truncate them.
+            let fault = if step == Trigger::ReceivesMarkers { deposed(rng) } else { rng.pick(&faults)(rng) };
+            self.faults.push(ScheduledFault { at, target: Target::Next(step), fault });
             at = at + Duration::from_millis(rng.between(300, 1_200));
         }
         self.faults.sort_by_key(|scheduled| scheduled.at);
@@ -36,5 +44,5 @@ impl Options {
 
 /// A network partition that often outlasts the broker's session, so that it returns with a stale role.
 fn deposed(rng: &mut Stream) -> Fault {
-    Fault::Apart(Duration::from_millis(rng.between(400, 2_500)))
+    Fault::Apart(Duration::from_millis(rng.between(800, 3_500)))
 }

@@ -22,6 +22,8 @@ const OLD_FLIPS: usize = 4;
 /// The delay of a fault that is to find its broker down.
 const WHILE_DOWN: Duration = Duration::from_millis(1);
 
+const DAMAGES: [WalDamage; 3] = [WalDamage::EarlierWrite, WalDamage::LastWrite, WalDamage::File];
+
 /// The faults of one hard restart of a broker, each with its delay.
 type Restart = Vec<(Duration, Target, Fault)>;
 
@@ -39,6 +41,12 @@ impl Options {
                 let mut restart = rng.pick(&RESTARTS)(Target::Broker(rng.index(self.brokers.len())), rng);
                 restart.extend(rng.chance(CRASHES_AGAIN_PER_MILLE).then(|| crash_in_recovery(rng)));
                 restarts.push(restart);
+            }
+        }
+        // Elsewhere a partition without a second replica often rules damage out.
+        if self.kind == Kind::Decaying {
+            for _ in 0..rng.between(0, 3) {
+                restarts.push(damaged_wal_in_blackout(Target::Broker(rng.index(self.brokers.len())), rng));
             }
         }
         if is_plain && self.is_ageing && self.duties.is_empty() {
@@ -68,13 +76,13 @@ fn torn_write(_: Target, rng: &mut Stream) -> Restart {
 }
 
 fn damaged_wal(broker: Target, rng: &mut Stream) -> Restart {
-    let damage = *rng.pick(&[WalDamage::EarlierWrite, WalDamage::File]);
+    let damage = *rng.pick(&DAMAGES);
     vec![(Duration::ZERO, broker, Fault::Wal(damage))]
 }
 
 /// The damage is tried on the leader first. The fault budget lets at most one attempt succeed.
 fn damaged_wal_in_blackout(broker: Target, rng: &mut Stream) -> Restart {
-    let damage = Fault::Wal(*rng.pick(&[WalDamage::EarlierWrite, WalDamage::File]));
+    let damage = Fault::Wal(*rng.pick(&DAMAGES));
     let blackout = (Duration::ZERO, Target::Everybody, death(Death::PowerLoss, rng));
     vec![blackout, (WHILE_DOWN, Target::LeaderOf(0, 0), damage), (WHILE_DOWN, broker, damage)]
 }

@@ -1,6 +1,6 @@
 //! The committed contents of one partition, which its replicas are checked against.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -40,6 +40,9 @@ pub struct Committed {
     /// Brokers that have lost their page cache, with their broker epochs. The controller may count them as complete
     /// until they register again.
     pub lossy: BTreeMap<BrokerId, i64>,
+    /// The brokers whose last WAL write was ever damaged. They may be in the ELR without being complete, as long as
+    /// they are marked as unverified.
+    pub shortened: BTreeSet<usize>,
 }
 
 /// What is remembered of a batch.
@@ -233,7 +236,8 @@ impl Committed {
     /// It lacks committed records, or as leader waits for too few replicas.
     pub fn judge(&self, broker: usize, seen: &Seen, row: &Partition) -> Result<(), Failure> {
         let (isr, elr) = (Brokers::of(&row.isr), Brokers::of(&row.elr));
-        let is_known_to_lack = Brokers::of(self.lossy.keys()).contains(broker);
+        let is_known_to_lack = Brokers::of(self.lossy.keys()).contains(broker)
+            || self.shortened.contains(&broker) && Brokers::of(&row.unverified).contains(broker);
         if isr.and(elr).contains(broker) && seen.log_end < self.end && !is_known_to_lack {
             let property = if isr.contains(broker) { "StrongIsr" } else { "LeaderCandidateCompleteness" };
             return Err((

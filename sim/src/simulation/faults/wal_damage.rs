@@ -28,6 +28,7 @@ impl Simulation {
         let is_allowed = match damage {
             WalDamage::FlushedWrite => true,
             WalDamage::EarlierWrite | WalDamage::File => self.may_lose_wal(index),
+            WalDamage::LastWrite => self.may_lose_wal(index) && self.are_compared(index),
         };
         if !is_allowed {
             return;
@@ -35,12 +36,18 @@ impl Simulation {
         if self.brokers[index].process.is_some() {
             self.end_process(index, if damage == WalDamage::FlushedWrite { Death::Kill } else { Death::PowerLoss });
         }
+        let is_in_cluster = self.brokers.len() > 1;
+        let broker = &mut self.brokers[index];
         if damage != WalDamage::FlushedWrite {
             self.recovering.insert(index, Loss::Directory { epoch: self.oracle.epoch_of(index), was_voter: false });
-        }
-        let broker = &mut self.brokers[index];
-        if matches!(damage, WalDamage::EarlierWrite | WalDamage::File) {
             broker.intact_disk = Some(broker.disk.durable(self.damage_rng.clone()));
+        }
+        if damage == WalDamage::LastWrite {
+            self.oracle.last_write_damaged(index);
+        }
+        // A topic that is just being created may get its only replica in a directory that is then untrusted.
+        if damage != WalDamage::FlushedWrite && is_in_cluster {
+            self.oracle.disk_lost();
         }
         if damage == WalDamage::File {
             broker.disk.take_away(&write.path);
@@ -75,6 +82,7 @@ impl Simulation {
         let (writes, rotten) = (&broker.wal_writes, broker.disk.rotten());
         let is_fit = |write: &&WalWrite| match damage {
             WalDamage::EarlierWrite => writes.has_successor(write),
+            WalDamage::LastWrite => !writes.has_successor(write),
             WalDamage::FlushedWrite => broker.is_ready() && now.since(write.at) >= FLUSHED_AFTER,
             WalDamage::File => true,
         };
@@ -83,17 +91,22 @@ impl Simulation {
         fit.get(self.damage_rng.index(fit.len().max(1))).copied().cloned()
     }
 
+    /// Whether each replica of a broker would be compared with a complete one before it leads; see
+    /// `docs/durability.md`.
+    fn are_compared(&self, index: usize) -> bool {
+        let Some(image) = self.oracle.newest_image() else { return false };
+        let mut hosted = image.partitions().filter(|(_, _, row)| row.replicas.contains(&BrokerId(index as i32 + 1)));
+        self.brokers.len() > 1
+            && hosted.all(|(topic, _, row)| !topic.config.unclean_leader_election_enable && row.unverified.is_empty())
+    }
+
     /// Whether a broker either must refuse to start with a damaged WAL, or can replicate all its partitions again.
     fn may_lose_wal(&mut self, index: usize) -> bool {
         let Some(image) = self.oracle.newest_image() else { return false };
-        let (id, is_alone) = (BrokerId(index as i32 + 1), self.brokers.len() == 1);
-        // An internal topic gains replicas while the cluster forms.
-        let stays_sole = |partition: PartitionId| {
-            let is_internal = image.topic_by_id(partition.topic).is_none_or(|topic| topic.name.starts_with("__"));
-            image.partition(partition).is_some_and(|row| row.replicas == [id]) && (is_alone || !is_internal)
-        };
+        let id = BrokerId(index as i32 + 1);
+        // In a cluster, the broker may not know yet that a partition has no other replica.
         let on_disk = logs(&self.brokers[index].disk.durable(self.damage_rng.clone()));
-        let refuses = on_disk.iter().any(|(partition, _)| *partition != METADATA_PARTITION && stays_sole(*partition));
+        let refuses = self.brokers.len() == 1 && on_disk.iter().any(|(partition, _)| *partition != METADATA_PARTITION);
         let hosted = image.partitions().filter(|(_, _, row)| row.replicas.contains(&id));
         let hosted: Vec<_> = hosted.map(|(topic, index, _)| PartitionId { topic: topic.id, index }).collect();
         let is_spare = hosted.into_iter().all(|partition| self.oracle.can_spare_replica(index, partition));
