@@ -10,7 +10,7 @@ use highwater_wire::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData, PartitionProduceResponse,
     ProduceRequest, ProduceResponse, TopicProduceResponse,
 };
-use highwater_wire::records::{BatchHeader, Compression};
+use highwater_wire::records::{BatchHeader, Compression, verify_crc};
 use highwater_wire::{ErrorCode, Records};
 
 use super::call::{Context, Outcome};
@@ -176,7 +176,12 @@ fn wait(timeout_ms: i32) -> Duration {
 /// A transactional batch needs permission on its transactional id, so the request must name one.
 fn require_transaction(context: &Context<'_>, request: &ProduceRequest) -> Result<(), ErrorCode> {
     let mut batches = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
-    let is_transactional = |data: &PartitionProduceData| matches!(&data.records, Records::Inline(batch) if BatchHeader::parse(batch).is_ok_and(|header| header.is_transactional()));
+    let is_transactional = |data: &PartitionProduceData| {
+        let Records::Inline(batch) = &data.records else { return false };
+        // Without an id, the flag may be a flipped bit. The partition rejects such a batch as corrupt.
+        BatchHeader::parse(batch).is_ok_and(|header| header.is_transactional())
+            && (request.transactional_id.is_some() || verify_crc(batch).is_ok())
+    };
     if context.image.authorizer().is_none() || !batches.any(is_transactional) {
         return Ok(());
     }

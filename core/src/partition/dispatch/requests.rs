@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use highwater_wire::ErrorCode;
-use highwater_wire::records::BatchHeader;
+use highwater_wire::records::{BatchHeader, verify_crc};
 
 use crate::disk::Disk;
 use crate::ids::{LeaderEpoch, Offset, PartitionId, Producer, ShardId, Ticket};
@@ -93,6 +93,7 @@ impl Partitions {
                 BatchHeader::parse(&bytes).ok().filter(|header| header.is_transactional() && header.has_producer_id());
             let outcome = match (header, transaction) {
                 (None, _) => self.append(now, Batch { partition, bytes: &bytes, acks, waiter }, out),
+                (Some(_), None) if verify_crc(&bytes).is_err() => Some(Err(ErrorCode::CorruptMessage.into())),
                 (Some(_), None) => Some(Err(ErrorCode::TransactionalIdAuthorizationFailed.into())),
                 (Some(header), Some(transaction)) => {
                     let producer = Producer::new(header.producer_id, header.producer_epoch);

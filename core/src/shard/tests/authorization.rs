@@ -267,6 +267,28 @@ fn an_idempotent_producer_needs_only_a_topic_to_write_to() {
     assert_eq!(ask!(world, InitProducerId, request, 4).error_code, 0);
 }
 
+/// Regression: a flipped bit made a batch look transactional. Clients retry a corrupt batch, but not a denied one.
+#[test]
+fn a_corrupt_batch_is_not_mistaken_for_an_unauthorized_transaction() {
+    const ATTRIBUTES_LOW_AT: usize = 22;
+    const TRANSACTIONAL: u8 = 0x10;
+    let build = |mut builder: BatchBuilder| {
+        builder.push(&Record::default());
+        builder.build().to_vec()
+    };
+    let builder = || BatchBuilder::new(Compression::None).producer(5, 0, 0);
+    let (intact, mut corrupt) = (build(builder().transactional()), build(builder()));
+    corrupt[ATTRIBUTES_LOW_AT] ^= TRANSACTIONAL;
+    let mut secured = World::secured(&[]);
+    secured.allow(&[(Write, Resource::topic("t"))]);
+    for mut world in [World::new(), secured] {
+        for (batch, expected) in [(&intact, TRANSACTION), (&corrupt, ErrorCode::CorruptMessage)] {
+            let response = ask!(world, Produce, produce(1, "t", 0, batch.clone().into()), 9);
+            assert_eq!(response.responses[0].partition_responses[0].error_code, expected.code());
+        }
+    }
+}
+
 #[test]
 fn a_verdict_is_explained_by_the_deciding_acl() {
     let mut world = World::secured(&[]);
