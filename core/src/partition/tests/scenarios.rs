@@ -851,6 +851,37 @@ fn writes_do_not_wait_for_the_throttle_of_a_replica_that_is_about_to_join() {
     }
 }
 
+/// Regression: a former leader returned with batches that no other replica had, at offsets that were deleted by then.
+/// It truncated only to the leader's log start offset, and kept the batches in its producer state. Once it led again,
+/// it acknowledged their retries as duplicates, and they were lost.
+#[test]
+fn a_replica_that_diverges_below_the_leaders_start_keeps_no_producer_state() {
+    for own_records in [2, 3] {
+        let mut cluster = Cluster::new(3, 2);
+        cluster.partitioned = vec![1];
+        let now = cluster.now;
+        for sequence in 0..own_records {
+            let mut builder = BatchBuilder::new(Compression::None).producer(5, 0, sequence);
+            builder.push(&KafkaRecord { value: Some("unreplicated".into()), ..KafkaRecord::default() });
+            cluster.node(1).append_unchecked(now, &builder.build());
+        }
+        cluster.settle();
+        cluster.kill(1, false);
+        cluster.fence(1);
+        cluster.settle();
+        ["a", "b", "c"].into_iter().for_each(|value| cluster.produce(value));
+        cluster.pass(Duration::from_secs(2));
+        let now = cluster.now;
+        cluster.node(2).delete_records(now, 2);
+        cluster.pass(Duration::from_secs(2));
+        cluster.partitioned.clear();
+        cluster.start(1);
+        cluster.pass(Duration::from_secs(5));
+        assert_eq!((cluster.isr().len(), cluster.high_watermark(1)), (3, 3));
+        assert_eq!(cluster.node(1).replica().log.describe_producers(), []);
+    }
+}
+
 /// Regression: a sole replica has no ISR to change, so it never reported that it had recovered.
 #[test]
 fn a_leader_says_that_it_serves_after_an_unclean_election() {

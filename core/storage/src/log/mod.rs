@@ -420,6 +420,11 @@ impl Log {
         self.epochs.end_offset(epoch, self.end_offset())
     }
 
+    /// Whether every epoch that the log knows is newer than `epoch`.
+    pub fn starts_after(&self, epoch: LeaderEpoch) -> bool {
+        self.epochs.after(None).next().is_some_and(|(first, _)| epoch < first)
+    }
+
     /// The newest epoch that the log knows.
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.latest()
