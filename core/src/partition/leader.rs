@@ -37,7 +37,7 @@ use crate::disk::Disk;
 use crate::ids::{BrokerId, Offset, PartitionEpoch};
 use crate::limits::TOMBSTONE_PATIENCE;
 use crate::log::{AppendError, Appended, DeleteRecordsError, TransactionEnd};
-use crate::message::{Acks, FetchTarget, Produced};
+use crate::message::{Acks, FetchTarget, FetchingReplica, Produced};
 use crate::metadata::Image;
 use crate::planted::{self, Bug, refuses};
 use crate::time::{Instant, Now, WallMs};
@@ -330,16 +330,32 @@ impl Leader {
         self.followers.lowest_end(now, timeout.max(self.lag_max))
     }
 
-    /// Whether a follower returns from before tombstones that have been dropped here, so that it may hold records which
-    /// they deleted. Electable replicas (`elr` and the ISR) have seen all committed tombstones.
+    /// Whether a follower may hold something wrong that this log has nothing left to correct with. Electable replicas
+    /// (`elr` and the ISR) never do, because the high watermark has waited for them.
     pub(super) fn must_start_over(&self, target: &FetchTarget, elr: &[BrokerId]) -> bool {
         let Some(reader) = &target.replica else { return false };
-        let is_behind = target.offset < self.replica.log.tombstones_from()
-            && self.replica.check_epoch(target.current_leader_epoch).is_ok()
-            && !self.followers.is_bootstrapping(reader, target.offset);
         let mut candidates = self.state().isr.iter().chain(elr);
         let counts = candidates.any(|&candidate| candidate == reader.broker) || self.pending.contains(reader.broker);
-        is_behind && !counts && !planted::is(Bug::TombstonesWaitForNobody)
+        !counts
+            && self.replica.check_epoch(target.current_leader_epoch).is_ok()
+            && (self.misses_tombstones(reader, target.offset) || self.ends_in_deleted_epoch(reader, target))
+    }
+
+    /// Whether a follower returns from before tombstones that have been dropped here, so that it may hold records which
+    /// they deleted.
+    fn misses_tombstones(&self, reader: &FetchingReplica, offset: Offset) -> bool {
+        offset < self.replica.log.tombstones_from()
+            && !self.followers.is_bootstrapping(reader, offset)
+            && !planted::is(Bug::TombstonesWaitForNobody)
+    }
+
+    /// Whether a follower would keep uncommitted batches of an epoch that this log has deleted. It would delete them
+    /// too, but its producer state would remember them.
+    fn ends_in_deleted_epoch(&self, reader: &FetchingReplica, target: &FetchTarget) -> bool {
+        let log = &self.replica.log;
+        let kept = target.last_fetched_epoch.filter(|last| log.starts_after(*last));
+        let kept = kept.and_then(|last| log.end_offset_for_epoch(last));
+        kept.is_some_and(|(_, end)| reader.high_watermark < end.min(target.offset))
     }
 
     /// Updates from the metadata which incarnations of the followers count.

@@ -166,7 +166,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Whether a follower must discard its log, because it is damaged or may hold records whose tombstones are gone.
+/// Whether a follower must discard its log, because it is damaged or may hold what the leader cannot correct.
 pub(in crate::partition) fn must_start_over(target: &FetchTarget, image: Option<&Image>, replicas: &Replicas) -> bool {
     let row = image.and_then(|image| image.partition(target.partition));
     let elr = row.map_or(&[][..], |partition| &partition.elr);
@@ -259,9 +259,6 @@ impl Replica {
         self.check_epoch(target.current_leader_epoch).map_err(InvalidPosition::Rejected)?;
         if let Some(last) = target.last_fetched_epoch {
             let (epoch, end) = self.log.end_offset_for_epoch(last).ok_or(InvalidPosition::OUT_OF_RANGE)?;
-            if target.replica.is_some_and(|follower| self.cannot_verify(&follower, last, end.min(target.offset))) {
-                return Err(InvalidPosition::OUT_OF_RANGE);
-            }
             let epoch = if epoch != last && planted::is(Bug::EpochEndWithoutEpoch) { last } else { epoch };
             if epoch < last || end < target.offset {
                 return Err(InvalidPosition::Diverges(epoch, end));
@@ -274,13 +271,6 @@ impl Replica {
             return Err(InvalidPosition::OUT_OF_RANGE);
         }
         Ok(())
-    }
-
-    /// Whether a follower would keep uncommitted batches below `kept`, which this log has deleted along with their
-    /// `epoch`. It would delete them too, but keep their producer state, and so it must start over.
-    fn cannot_verify(&self, follower: &FetchingReplica, epoch: LeaderEpoch, kept: Offset) -> bool {
-        // Records are deleted only below the high watermark, which has waited for the ISR.
-        follower.high_watermark < kept && !self.state.isr.contains(&follower.broker) && self.log.starts_after(epoch)
     }
 }
 
