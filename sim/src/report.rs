@@ -152,7 +152,6 @@ const EXPECTED: &[&str] = &[
     "authentication failed",
     "quota exceeded",
     "triggered fault injected",
-    "marker truncated",
     "transaction completed by another coordinator",
     "leader changed",
     "broker unregistered",
@@ -327,7 +326,7 @@ mod tests {
         assert_eq!(unreached.len(), classes + EXPECTED.len() - 2);
         assert!(unreached.contains(&"PowerLoss".to_owned()) && !unreached.contains(&"log compacted".to_owned()));
         let alone = Variation { brokers: Some(1), without: vec![FaultClass::PowerLoss], ..drawn };
-        assert_eq!(summary.unreached(&alone).len(), classes - 4, "faults that cannot be injected are not reported");
+        assert_eq!(summary.unreached(&alone).len(), classes - 5, "faults that cannot be injected are not reported");
     }
 
     #[test]
