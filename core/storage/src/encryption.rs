@@ -15,7 +15,7 @@
 //! count        4   batches in the segment up to here, so that two reads tell how long a run of them is once decrypted
 //! ```
 //!
-//! Batches in the [first layout](first_layout) are read, but not written.
+//! Batches in the first layout (`first_layout`) are read, but not written.
 //!
 //! Invariants:
 //! * Nothing that is computed from the bytes of keys, values or headers is stored unencrypted, except for their length.
