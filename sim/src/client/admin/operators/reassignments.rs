@@ -68,17 +68,19 @@ impl Reassignments {
             return false;
         }
         let (id, row) = *self.rng.pick(&all);
-        let target = self.target(row);
+        let target = self.target(&image, id, row);
         ask(&image, id, Some(target), link, context);
         true
     }
 
     /// Any brokers, as many as before, or others, but never so few that less than before must be in sync.
-    fn target(&mut self, row: &Partition) -> Vec<BrokerId> {
+    fn target(&mut self, image: &Image, id: PartitionId, row: &Partition) -> Vec<BrokerId> {
+        // Unless it is configured, a minimum of two takes three replicas.
+        let is_configured = image.topic_by_id(id.topic).is_some_and(|topic| image.min_insync_replicas(topic).is_some());
+        let least = row.isr_min + usize::from(!is_configured && row.isr_min > 1);
         let before = row.replicas_before().count();
         let most = REPLICAS_MAX.min(self.brokers).max(before);
-        let count =
-            if self.rng.chance(300) { self.rng.between(row.isr_min as u64, most as u64) as usize } else { before };
+        let count = if self.rng.chance(300) { self.rng.between(least as u64, most as u64) as usize } else { before };
         let mut brokers: Vec<_> = (1..=self.brokers as i32).map(BrokerId).collect();
         (0..count).map(|_| brokers.swap_remove(self.rng.index(brokers.len()))).collect()
     }
