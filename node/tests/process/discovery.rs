@@ -173,10 +173,14 @@ fn kafkas_files_for_separate_roles_form_a_cluster() {
     };
     let of_broker = "node.id=2\nlisteners=PLAINTEXT://localhost:0\ninter.broker.listener.name=PLAINTEXT\n\
         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL";
-    let _controller = launch("controller", &format!("node.id=1\nlisteners=CONTROLLER://:{port}"));
+    let controller = launch("controller", &format!("node.id=1\nlisteners=CONTROLLER://:{port}"));
     // Each start of the broker has another port for the controller.
-    for expected in ["x\n", "x\nx\n"] {
+    for (is_first, expected) in [(true, "x\n"), (false, "x\nx\n")] {
         let broker = launch("broker", of_broker);
+        if is_first {
+            // A topic is placed only on unfenced brokers.
+            controller.wait_for_log("broker unfenced");
+        }
         let Value::String(listening) = &broker.wait_for_log("serving on")["listening"] else { panic!("no address") };
         let run = |args: &[&str], input| {
             let mut command = highwater();
