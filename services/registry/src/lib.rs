@@ -1,0 +1,1 @@
+//! The schema registry as a state machine without input or output.
