@@ -1,1 +1,11 @@
 //! Schemas, values and their codecs: Avro, Protobuf, JSON Schema, JSON and delimited text.
+//!
+//! Schemas and payloads are foreign input. Nothing here reads a file or a URL, recursion is limited by [`DEPTH_MAX`],
+//! and a claimed length is checked against the remaining bytes before anything is allocated.
+
+mod definition;
+
+pub use self::definition::Incompatibility;
+pub use self::definition::{
+    CLOSURE_BYTES_MAX, DEPTH_MAX, Dependency, INCOMPATIBILITIES_MAX, SCHEMA_BYTES_MAX, SchemaError, SchemaType,
+};
