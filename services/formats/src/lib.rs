@@ -4,6 +4,7 @@
 //! and a claimed length is checked against the remaining bytes before anything is allocated.
 
 mod definition;
+pub mod json;
 pub mod model;
 
 pub use self::definition::Incompatibility;
