@@ -3,6 +3,7 @@
 //! Schemas and payloads are foreign input. Nothing here reads a file or a URL, recursion is limited by [`DEPTH_MAX`],
 //! and a claimed length is checked against the remaining bytes before anything is allocated.
 
+pub mod avro;
 mod definition;
 pub mod json;
 pub mod model;

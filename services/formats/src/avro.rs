@@ -1,0 +1,53 @@
+//! Apache Avro: schemas, their compatibility, and the binary encoding.
+//!
+//! What parses, and the text that is printed, follow Avro 1.11 for Java as Confluent's client uses it: clients look a
+//! schema up by that text.
+//!
+//! The crate `apache-avro` 0.23 cannot do this. It drops the properties of primitive types (`connect.name`, unknown
+//! logical types), sorts those of records, and refuses names such as `Größe` and defaults that Java accepts.
+
+mod compatibility;
+mod graph;
+mod parse;
+mod print;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use self::graph::Graph;
+use self::print::Form;
+use crate::{Dependency, Incompatibility, SchemaError};
+
+/// A parsed Avro schema with the types of its dependencies. It is cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Schema {
+    graph: Arc<Graph>,
+}
+
+impl Schema {
+    /// Parses `text`, which may use every named type that `dependencies` define. Defaults are not validated.
+    pub fn parse(text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
+        Ok(Self { graph: Arc::new(parse::parse(text, dependencies)?) })
+    }
+
+    /// The text without white space and comments, with Avro's own attributes in a fixed order.
+    pub fn canonical(&self) -> String {
+        print::print(&self.graph, Form::Canonical)
+    }
+
+    /// The canonical text with properties and aliases sorted, and with one spelling for each default.
+    pub fn normalized(&self) -> String {
+        print::print(&self.graph, Form::Normalized)
+    }
+
+    /// Why this schema cannot read all data of `writer`. Empty if it can.
+    pub fn check_reads(&self, writer: &Self) -> Vec<Incompatibility> {
+        compatibility::check(&self.graph, &writer.graph)
+    }
+
+    /// The full name of the outermost type, if it is a record, an enum or a fixed.
+    pub fn name(&self) -> Option<&str> {
+        self.graph[self.graph.root].named.as_ref().map(|named| named.name.full())
+    }
+}

@@ -1,0 +1,318 @@
+//! Whether a reader's schema resolves all data of a writer's, by the specification's "Schema Resolution".
+//!
+//! A *pair* is a type of the reader and a type of the writer. Every pair counts as compatible until it breaks a rule
+//! or a pair that it needs has failed, which settles recursive types. A work list takes the place of recursion, since
+//! chains of named types can be of any length. A pair is examined once, and a reader's union tries one branch at a
+//! time, the likeliest first.
+//!
+//! Rule names and paths are those of Java's `SchemaCompatibility`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::graph::{Field, Graph, Named, Node, NodeId, Primitive, Record, Shape, Union};
+use crate::{CLOSURE_BYTES_MAX, INCOMPATIBILITIES_MAX, Incompatibility};
+
+/// The budget of one comparison, in bytes of names looked up. Only types that meet many different types exhaust it.
+const COST_MAX: usize = 8 * CLOSURE_BYTES_MAX;
+/// What a look-up costs beyond the bytes of its name.
+const LOOKUP_COST: usize = 24;
+
+/// The reader's type, then the writer's.
+type Pair = (NodeId, NodeId);
+
+pub(super) fn check(reader: &Graph, writer: &Graph) -> Vec<Incompatibility> {
+    let mut comparison = Comparison { reader, writer, pairs: BTreeMap::new(), unions: BTreeMap::new(), cost: 0 };
+    let root = (reader.root, writer.root);
+    if comparison.settle(root) {
+        return comparison.report(root);
+    }
+    let message = "the schemas have too many combinations of types to compare".to_owned();
+    vec![Incompatibility { rule: "COMPARISON_TOO_COMPLEX", path: "/".to_owned(), message }]
+}
+
+/// One condition for the compatibility of a pair, and the path to it from that pair.
+struct Condition {
+    step: String,
+    need: Need,
+}
+
+enum Need {
+    /// This pair must be compatible.
+    Pair(Pair),
+    /// The rule is broken.
+    Broken(&'static str, String),
+}
+
+impl Condition {
+    fn pair(step: impl Into<String>, reader: NodeId, writer: NodeId) -> Self {
+        Self { step: step.into(), need: Need::Pair((reader, writer)) }
+    }
+
+    fn broken(step: impl Into<String>, rule: &'static str, message: String) -> Self {
+        Self { step: step.into(), need: Need::Broken(rule, message) }
+    }
+}
+
+#[derive(Default)]
+struct PairState {
+    failed: bool,
+    /// The pairs that need this one.
+    dependents: Vec<Pair>,
+    /// How many branches have failed, if the pair is a choice.
+    branches_failed: usize,
+}
+
+struct Comparison<'a> {
+    reader: &'a Graph,
+    writer: &'a Graph,
+    pairs: BTreeMap<Pair, PairState>,
+    /// For each of the reader's unions, the positions of its branches by every name under which they may be meant.
+    unions: BTreeMap<NodeId, BTreeMap<&'a str, Vec<usize>>>,
+    cost: usize,
+}
+
+impl<'a> Comparison<'a> {
+    /// Finds the pairs that fail. False if the budget ends first.
+    fn settle(&mut self, root: Pair) -> bool {
+        let mut unexamined = vec![root];
+        self.pairs.insert(root, PairState::default());
+        while let Some(pair) = unexamined.pop() {
+            for Condition { step, need } in self.conditions(pair) {
+                self.cost += LOOKUP_COST + step.len();
+                match need {
+                    Need::Pair(needed) if !self.has_failed(needed) => {
+                        unexamined.extend((!self.pairs.contains_key(&needed)).then_some(needed));
+                        self.pairs.entry(needed).or_default().dependents.push(pair);
+                    }
+                    Need::Pair(_) => self.fail(pair, true, &mut unexamined),
+                    Need::Broken(..) => self.fail(pair, false, &mut unexamined),
+                }
+            }
+            if self.cost > COST_MAX {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Fails `pair` and all that need it. A choice whose branch failed (`by_another`) tries its next branch instead.
+    fn fail(&mut self, pair: Pair, by_another: bool, unexamined: &mut Vec<Pair>) {
+        let mut failing = vec![(pair, by_another)];
+        while let Some((pair, by_another)) = failing.pop() {
+            let retry = by_another && self.choice(pair).is_some();
+            let state = self.pairs.entry(pair).or_default();
+            if retry {
+                state.branches_failed += 1;
+                unexamined.push(pair);
+            } else {
+                state.failed = true;
+                failing.extend(state.dependents.drain(..).map(|dependent| (dependent, true)));
+            }
+        }
+    }
+
+    /// Walks the failed pairs depth first, so that the reasons come in the order of the reader's text.
+    fn report(&mut self, root: Pair) -> Vec<Incompatibility> {
+        let (mut found, mut reported, mut path) = (Vec::new(), BTreeSet::new(), String::new());
+        let mut pending = vec![(0, Condition::pair("", root.0, root.1))];
+        while found.len() < INCOMPATIBILITIES_MAX
+            && let Some((parent_end, Condition { step, need })) = pending.pop()
+        {
+            path.truncate(parent_end);
+            path.push_str(&step);
+            match need {
+                Need::Broken(rule, message) => {
+                    found.push(Incompatibility {
+                        rule,
+                        path: if path.is_empty() { "/" } else { &path }.into(),
+                        message,
+                    });
+                }
+                Need::Pair(pair) if self.has_failed(pair) && reported.insert(pair) => {
+                    let reasons = self.reasons(pair, &reported);
+                    pending.extend(reasons.into_iter().rev().map(|reason| (path.len(), reason)));
+                }
+                Need::Pair(_) => {}
+            }
+        }
+        found
+    }
+
+    /// The conditions of a failed pair. A union that lacks a branch also says why its likeliest branch does not fit.
+    fn reasons(&mut self, pair: Pair, reported: &BTreeSet<Pair>) -> Vec<Condition> {
+        if let Some(union) = self.choice(pair) {
+            return self.choice_reasons(pair, union, String::new(), reported);
+        }
+        let (Shape::Union(ours), Shape::Union(theirs)) = (&self.reader[pair.0].shape, &self.writer[pair.1].shape)
+        else {
+            return self.conditions(pair);
+        };
+        let mut reasons = Vec::new();
+        for (position, &branch) in theirs.branches.iter().enumerate() {
+            if self.has_failed((pair.0, branch)) {
+                reasons.extend(self.choice_reasons((pair.0, branch), ours, format!("/{position}"), reported));
+            }
+        }
+        reasons
+    }
+
+    fn choice_reasons(&mut self, pair: Pair, union: &Union, step: String, reported: &BTreeSet<Pair>) -> Vec<Condition> {
+        let missing = Condition { step, ..self.missing_branch(pair.1) };
+        match self.candidate(pair, union, 0).map(|position| (position, union.branches[position])) {
+            None => vec![missing],
+            // Without this, every recursive field of a changed record would be listed too.
+            Some((_, branch)) if reported.contains(&(branch, pair.1)) => Vec::new(),
+            Some((position, branch)) => vec![missing, Condition::pair(format!("/{position}"), branch, pair.1)],
+        }
+    }
+
+    fn has_failed(&self, pair: Pair) -> bool {
+        self.pairs.get(&pair).is_some_and(|state| state.failed)
+    }
+
+    /// The reader's union, if the pair is a *choice*: one branch must read the writer's type, which is no union.
+    fn choice(&self, (reader, writer): Pair) -> Option<&'a Union> {
+        match (&self.reader[reader].shape, &self.writer[writer].shape) {
+            (Shape::Union(union), theirs) if !matches!(theirs, Shape::Union(_)) => Some(union),
+            _ => None,
+        }
+    }
+
+    fn conditions(&mut self, pair: Pair) -> Vec<Condition> {
+        let (reader, writer) = (&self.reader[pair.0], &self.writer[pair.1]);
+        let structure = match (&reader.shape, &writer.shape) {
+            (_, Shape::Union(union)) => {
+                return union.branches.iter().map(|&branch| Condition::pair("", pair.0, branch)).collect();
+            }
+            (Shape::Union(union), _) => return vec![self.next_branch(pair, union)],
+            (Shape::Primitive(ours), Shape::Primitive(theirs)) if readers(*theirs).contains(ours) => Vec::new(),
+            (Shape::Array(ours), Shape::Array(theirs)) => vec![Condition::pair("/items", *ours, *theirs)],
+            (Shape::Map(ours), Shape::Map(theirs)) => vec![Condition::pair("/values", *ours, *theirs)],
+            (Shape::Fixed(ours), Shape::Fixed(theirs)) => size(*ours, *theirs).into_iter().collect(),
+            (Shape::Enum { default: Some(_), .. }, Shape::Enum { .. }) => Vec::new(),
+            (Shape::Enum { symbols: ours, .. }, Shape::Enum { symbols: theirs, .. }) => {
+                self.symbols(ours, theirs).into_iter().collect()
+            }
+            (Shape::Record(ours), Shape::Record(theirs)) => ours
+                .fields
+                .iter()
+                .enumerate()
+                .filter_map(|(position, field)| self.field(position, field, theirs))
+                .collect(),
+            _ => return vec![type_mismatch(reader, writer)],
+        };
+        let names = reader.named.as_ref().zip(writer.named.as_ref());
+        names.and_then(|(ours, theirs)| self.name(ours, theirs)).into_iter().chain(structure).collect()
+    }
+
+    fn name(&mut self, reader: &Named, writer: &Named) -> Option<Condition> {
+        self.charge([&reader.name, &writer.name].into_iter().chain(&reader.aliases).map(|name| name.full()));
+        if reader.name.simple() == writer.name.simple() || reader.aliases.contains(&writer.name) {
+            return None;
+        }
+        let (ours, theirs) = (reader.name.full(), writer.name.full());
+        let message =
+            format!("the reader's {ours:.200} has neither the name nor an alias of the writer's {theirs:.200}");
+        Some(Condition::broken("/name", "NAME_MISMATCH", message))
+    }
+
+    fn symbols(&mut self, reader: &[String], writer: &[String]) -> Option<Condition> {
+        self.charge(reader.iter().chain(writer).map(String::as_str));
+        let known: BTreeSet<_> = reader.iter().collect();
+        let mut missing = writer.iter().filter(|symbol| !known.contains(symbol));
+        let listed: Vec<_> = missing.by_ref().take(10).map(|symbol| format!("{symbol:.200}")).collect();
+        let more = if missing.next().is_some() { " and more" } else { "" };
+        let message = format!("the reader's enum has no default and lacks {}{more}", listed.join(", "));
+        (!listed.is_empty()).then(|| Condition::broken("/symbols", "MISSING_ENUM_SYMBOLS", message))
+    }
+
+    fn field(&mut self, position: usize, field: &Field, writer: &Record) -> Option<Condition> {
+        let names = || [&field.name].into_iter().chain(field.aliases.iter().filter(|&alias| *alias != field.name));
+        self.charge(names().map(String::as_str));
+        let mut sources = names().filter_map(|name| writer.field(name));
+        let (name, step) = (&field.name, format!("/fields/{position}"));
+        match (sources.next(), sources.next()) {
+            (Some(source), None) => Some(Condition::pair(step + "/type", field.ty, source.ty)),
+            (Some(_), Some(_)) => {
+                let message = format!("the name and aliases of the reader's field {name:.200} match several fields");
+                Some(Condition::broken(step, "AMBIGUOUS_FIELD_ALIAS", message))
+            }
+            (None, _) if field.default.is_some() => None,
+            (None, _) => {
+                let message = format!("the reader's field {name:.200} has no default, and the writer lacks it");
+                Some(Condition::broken(step, "READER_FIELD_MISSING_DEFAULT_VALUE", message))
+            }
+        }
+    }
+
+    fn next_branch(&mut self, pair: Pair, union: &Union) -> Condition {
+        match self.candidate(pair, union, self.pairs[&pair].branches_failed) {
+            Some(position) => Condition::pair("", union.branches[position], pair.1),
+            None => self.missing_branch(pair.1),
+        }
+    }
+
+    fn missing_branch(&self, writer: NodeId) -> Condition {
+        let message = format!("no branch of the reader's union reads {:.200}", self.writer[writer].branch_name());
+        Condition::broken("", "MISSING_UNION_BRANCH", message)
+    }
+
+    /// The position of the branch that is the `rank`th likeliest to read the writer's type, going by names alone.
+    fn candidate(&mut self, pair: Pair, union: &Union, rank: usize) -> Option<usize> {
+        if !self.unions.contains_key(&pair.0) {
+            let index = self.index_branches(union);
+            self.unions.insert(pair.0, index);
+        }
+        let writer = &self.writer[pair.1];
+        let names = match (&writer.shape, &writer.named) {
+            (Shape::Primitive(primitive), _) => readers(*primitive).iter().map(|reader| reader.name()).collect(),
+            (_, Some(named)) => vec![named.name.full(), named.name.simple()],
+            (shape, None) => vec![shape.name()],
+        };
+        self.charge(names.iter().copied());
+        names.into_iter().filter_map(|name| self.unions[&pair.0].get(name)).flatten().nth(rank).copied()
+    }
+
+    fn index_branches(&mut self, union: &Union) -> BTreeMap<&'a str, Vec<usize>> {
+        let mut index: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (position, &branch) in union.branches.iter().enumerate() {
+            let node = &self.reader[branch];
+            let mut names = BTreeSet::from([node.branch_name()]);
+            if let Some(named) = &node.named {
+                names.extend(named.aliases.iter().map(|alias| alias.full()).chain([named.name.simple()]));
+            }
+            self.charge(names.iter().copied());
+            names.into_iter().for_each(|name| index.entry(name).or_default().push(position));
+        }
+        index
+    }
+
+    fn charge<'n>(&mut self, names: impl Iterator<Item = &'n str>) {
+        self.cost += names.map(|name| LOOKUP_COST + name.len()).sum::<usize>();
+    }
+}
+
+/// The type itself, and those to which it is promoted.
+fn readers(writer: Primitive) -> &'static [Primitive] {
+    use Primitive::{Boolean, Bytes, Double, Float, Int, Long, Null, String};
+    match writer {
+        Null => &[Null],
+        Boolean => &[Boolean],
+        Int => &[Int, Long, Float, Double],
+        Long => &[Long, Float, Double],
+        Float => &[Float, Double],
+        Double => &[Double],
+        Bytes => &[Bytes, String],
+        String => &[String, Bytes],
+    }
+}
+
+fn size(reader: usize, writer: usize) -> Option<Condition> {
+    let message = format!("the reader's size is {reader}, the writer's {writer}");
+    (reader != writer).then(|| Condition::broken("/size", "FIXED_SIZE_MISMATCH", message))
+}
+
+fn type_mismatch(reader: &Node, writer: &Node) -> Condition {
+    let message = format!("the reader's {} cannot read the writer's {}", reader.shape.name(), writer.shape.name());
+    Condition::broken("", "TYPE_MISMATCH", message)
+}
