@@ -7,6 +7,7 @@ pub mod avro;
 mod definition;
 pub mod json;
 pub mod model;
+pub mod protobuf;
 
 pub use self::definition::Incompatibility;
 pub use self::definition::{

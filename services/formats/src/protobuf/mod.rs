@@ -1,0 +1,85 @@
+//! Protocol Buffers: schemas in proto2 and proto3, and their compatibility.
+//!
+//! `protox` parses text and `prost-reflect` links the result; printing and the rules of compatibility are ours.
+//!
+//! Invariants:
+//! * Neither library sees input that has not passed `text` and `guard`.
+//! * Every [`Schema`] was compiled from text: a descriptor is printed first, so that what is stored can be read again.
+//! * Printing keeps the index of every message, by which records name their type.
+//!
+//! Deliberately absent: editions, which the libraries lack.
+
+mod builtin;
+mod compatibility;
+mod compile;
+mod descriptor;
+mod field;
+mod guard;
+mod layout;
+mod options;
+mod print;
+mod source;
+mod text;
+mod writer;
+
+use prost_reflect::FileDescriptor;
+
+use self::print::Form;
+use crate::{Dependency, Incompatibility, SchemaError};
+
+/// A `.proto` file, linked with its imports.
+#[derive(Clone, Debug)]
+pub struct Schema {
+    file: FileDescriptor,
+    imports: Vec<source::Import>,
+    canonical: String,
+    normalized: String,
+}
+
+impl Schema {
+    /// Compiles `.proto` text or a base64-encoded `FileDescriptorProto`. Dependencies may have either form too.
+    ///
+    /// An import is the last dependency of that name, or else a built-in file.
+    pub fn parse(text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
+        let (file, source) = compile::compile(text, dependencies)?;
+        let canonical = print::print(&file, &source, Form::Canonical)?;
+        if source.is_descriptor() {
+            let place = "the text of the descriptor".to_owned();
+            return Self::parse(&canonical, dependencies).map_err(|error| SchemaError { place, ..error });
+        }
+        let normalized = print::print(&file, &source, Form::Normalized)?;
+        Ok(Self { file, imports: source.imports, canonical, normalized })
+    }
+
+    /// The text without comments and in one layout. Declarations keep their order, and type names their spelling.
+    pub fn canonical(&self) -> String {
+        self.canonical.clone()
+    }
+
+    /// The text with qualified type names, and with everything sorted whose order has no meaning.
+    pub fn normalized(&self) -> String {
+        self.normalized.clone()
+    }
+
+    /// The base64-encoded `FileDescriptorProto`, which clients ask for with `format=serialized`.
+    pub fn serialized(&self) -> String {
+        descriptor::serialize(&self.file, &self.imports)
+    }
+
+    /// The reasons why this schema cannot read what `writer` allows; none if it is backward compatible.
+    pub fn check_reads(&self, writer: &Self) -> Vec<Incompatibility> {
+        compatibility::check(&self.file, &writer.file)
+    }
+}
+
+fn invalid(place: impl Into<String>, message: impl Into<String>) -> SchemaError {
+    SchemaError { place: place.into(), message: message.into() }
+}
+
+/// The full name of `name` in the package or message `scope`.
+fn qualify(scope: &str, name: &str) -> String {
+    if scope.is_empty() { name.to_owned() } else { format!("{scope}.{name}") }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,150 @@
+//! The limits on `.proto` text, checked before `protox` sees it.
+//!
+//! Its parser recurses once for each nested message, that of option values once for each `{` or `<`, and a value as
+//! deep as the option's dotted name is built and dropped recursively. Comments are blanked here, so that the two lexers
+//! cannot disagree on where one ends.
+
+use super::invalid;
+use crate::{SCHEMA_BYTES_MAX, SchemaError};
+
+/// The most open brackets, and the most dots in a name. `protoc` has the same limit on nested messages, and a
+/// descriptor with both at their limit is still within the 100 levels that decoders accept.
+pub(super) const NESTING_MAX: usize = 32;
+/// The longest name, with its package and enclosing messages. Everything declared in a scope holds a copy of its name.
+pub(super) const NAME_BYTES_MAX: usize = 512;
+/// The most ranges in an `extensions` statement with options, which `protox` copies for each.
+const RANGES_WITH_OPTIONS_MAX: usize = 16;
+
+pub(super) const NO_EDITIONS: &str = "editions are not supported: use the syntax proto2 or proto3";
+
+/// Checks the limits, and returns the text with spaces in the place of comments.
+pub(super) fn screen(text: &str) -> Result<String, SchemaError> {
+    if text.len() > SCHEMA_BYTES_MAX {
+        return Err(too_large());
+    }
+    let mut screened = String::with_capacity(text.len());
+    let mut limits = Limits::default();
+    let mut rest = text;
+    while !rest.is_empty() {
+        let at = |message| invalid(place_after(&text[..text.len() - rest.len()]), message);
+        let (token, after) = rest.split_at(token_length(rest).map_err(|message| at(message.to_owned()))?);
+        if token.starts_with('/') {
+            screened.extend(token.chars().map(|c| if c == '\n' { c } else { ' ' }));
+        } else {
+            limits.count(token).map_err(at)?;
+            screened.push_str(token);
+        }
+        rest = after;
+    }
+    Ok(screened)
+}
+
+pub(super) fn too_large() -> SchemaError {
+    invalid("", format!("the schema has more than {SCHEMA_BYTES_MAX} bytes"))
+}
+
+/// The place of a line and a column, both counted from 1.
+pub(super) fn place(line: usize, column: usize) -> String {
+    format!("line {line}, column {column}")
+}
+
+fn place_after(before: &str) -> String {
+    let column = before.chars().rev().take_while(|&c| c != '\n').count();
+    place(before.matches('\n').count() + 1, column + 1)
+}
+
+pub(super) fn is_word_char(c: char) -> bool {
+    c.is_ascii_alphanumeric() || c == '_'
+}
+
+/// The length of the comment, string, word or single character that `text` starts with.
+fn token_length(text: &str) -> Result<usize, &'static str> {
+    match text.as_bytes() {
+        [b'/', b'/', ..] => Ok(text.find('\n').unwrap_or(text.len())),
+        [b'/', b'*', ..] => text[2..].find("*/").map(|end| end + 4).ok_or("the comment is not closed"),
+        // The library would encode the maps in an expanded `Any` in the order of a hash table.
+        [b'/', ..] => Err("unexpected '/'; an Any in an option must be written as type_url and value"),
+        [b'#', ..] => Err("unexpected '#'; a comment starts with //"),
+        [b'"' | b'\'', ..] => string_length(text.as_bytes()).ok_or("the string is not closed"),
+        _ if text.starts_with(is_word_char) => Ok(text.find(|c| !is_word_char(c)).unwrap_or(text.len())),
+        _ => Ok(text.chars().next().map_or(0, char::len_utf8)),
+    }
+}
+
+fn string_length(text: &[u8]) -> Option<usize> {
+    let mut escaped = false;
+    for (index, &byte) in text.iter().enumerate().skip(1).take_while(|(_, byte)| **byte != b'\n') {
+        if byte == text[0] && !escaped {
+            return Some(index + 1);
+        }
+        escaped = byte == b'\\' && !escaped;
+    }
+    None
+}
+
+#[derive(Default)]
+struct Limits<'a> {
+    /// The closing brackets that are due. A wrong one closes nothing, so that depth is never underestimated.
+    open: Vec<&'static str>,
+    /// The first token of the current statement.
+    keyword: Option<&'a str>,
+    /// The commas in the current statement.
+    commas: usize,
+    /// The dots in the current name.
+    dots: usize,
+    /// The length of the current name, 0 between names.
+    name_bytes: usize,
+    after_dot: bool,
+}
+
+impl<'a> Limits<'a> {
+    fn count(&mut self, token: &'a str) -> Result<(), String> {
+        if token.trim().is_empty() {
+            return Ok(());
+        }
+        self.count_statement(token)?;
+        self.count_name(token)?;
+        match token {
+            "{" => self.open.push("}"),
+            "<" => self.open.push(">"),
+            _ if self.open.last() == Some(&token) => drop(self.open.pop()),
+            _ => {}
+        }
+        if self.open.len() > NESTING_MAX {
+            return Err(format!("the schema is nested more than {NESTING_MAX} levels deep"));
+        }
+        Ok(())
+    }
+
+    fn count_statement(&mut self, token: &'a str) -> Result<(), String> {
+        match (*self.keyword.get_or_insert(token), token) {
+            ("edition", _) if self.open.is_empty() => return Err(NO_EDITIONS.to_owned()),
+            ("extensions", "[") if self.commas >= RANGES_WITH_OPTIONS_MAX => {
+                return Err(format!("more than {RANGES_WITH_OPTIONS_MAX} extension ranges share these options"));
+            }
+            (_, ",") => self.commas += 1,
+            (_, ";" | "{" | "}") => (self.keyword, self.commas) = (None, 0),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn count_name(&mut self, token: &str) -> Result<(), String> {
+        match token {
+            // They are part of an option's name, as in `(a.b).c`.
+            "(" | ")" => return Ok(()),
+            "." => (self.dots, self.name_bytes) = (self.dots + 1, self.name_bytes + 1),
+            _ if !token.starts_with(is_word_char) => (self.dots, self.name_bytes) = (0, 0),
+            _ if self.after_dot => self.name_bytes += token.len(),
+            _ => (self.dots, self.name_bytes) = (0, token.len()),
+        }
+        self.after_dot = token == ".";
+        if self.dots > NESTING_MAX {
+            return Err(format!("a name has more than {NESTING_MAX} dots"));
+        }
+        if self.name_bytes > NAME_BYTES_MAX {
+            return Err(format!("a name has more than {NAME_BYTES_MAX} bytes"));
+        }
+        Ok(())
+    }
+}
