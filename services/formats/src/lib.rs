@@ -5,9 +5,11 @@
 
 pub mod avro;
 mod definition;
+pub mod framing;
 pub mod json;
 pub mod model;
 pub mod protobuf;
+mod zigzag;
 
 pub use self::definition::Incompatibility;
 pub use self::definition::{

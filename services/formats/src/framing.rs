@@ -1,0 +1,88 @@
+//! Confluent's wire format, which says which schema a key or value was written with.
+//!
+//! The prefix is a magic byte and the schema's id or GUID. For Protobuf the indexes of the message follow. It precedes
+//! the payload, or is the value of a record header, and then the key or value is the bare payload.
+
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+
+use crate::model::CodecError;
+use crate::{DEPTH_MAX, zigzag};
+
+/// The record header that has the prefix of the key.
+pub const KEY_HEADER: &str = "__key_schema_id";
+/// The record header that has the prefix of the value.
+pub const VALUE_HEADER: &str = "__value_schema_id";
+
+const MAGIC_ID: u8 = 0;
+const MAGIC_GUID: u8 = 1;
+
+/// How a record names its schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SchemaRef {
+    /// By the registry's id.
+    Id(i32),
+    /// By GUID.
+    Guid([u8; 16]),
+}
+
+impl SchemaRef {
+    /// Splits `framed` into the reference and what follows it.
+    pub fn split(framed: &[u8]) -> Result<(Self, &[u8]), CodecError> {
+        let split = match framed {
+            [] => None,
+            [MAGIC_ID, rest @ ..] => {
+                rest.split_first_chunk().map(|(id, rest)| (Self::Id(i32::from_be_bytes(*id)), rest))
+            }
+            [MAGIC_GUID, rest @ ..] => rest.split_first_chunk().map(|(guid, rest)| (Self::Guid(*guid), rest)),
+            [magic, ..] => return Err(CodecError::new(format!("unknown magic byte {magic}: there is no schema id"))),
+        };
+        split.ok_or_else(|| CodecError::new("the data ends before its schema id is complete"))
+    }
+
+    /// Appends the magic byte and the reference.
+    pub fn write(self, out: &mut Vec<u8>) {
+        match self {
+            Self::Id(id) => out.extend([MAGIC_ID].into_iter().chain(id.to_be_bytes())),
+            Self::Guid(guid) => out.extend([MAGIC_GUID].into_iter().chain(guid)),
+        }
+    }
+}
+
+/// The id or GUID as the registry's paths have it.
+impl fmt::Display for SchemaRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Id(id) => write!(f, "{id}"),
+            Self::Guid(guid) => guid.iter().enumerate().try_for_each(|(index, byte)| {
+                write!(f, "{}{byte:02x}", if matches!(index, 4 | 6 | 8 | 10) { "-" } else { "" })
+            }),
+        }
+    }
+}
+
+/// Splits what follows the reference to a Protobuf schema into the indexes of the message and the payload.
+///
+/// The first index counts the messages of the file, and each further one the messages nested in that one.
+pub fn split_message_indexes(mut bytes: &[u8]) -> Result<(Vec<usize>, &[u8]), CodecError> {
+    let mut read = || {
+        let number = zigzag::read(&mut bytes).ok().and_then(|number| usize::try_from(number).ok());
+        number.ok_or_else(|| CodecError::new("the message indexes are incomplete or negative"))
+    };
+    let indexes = match read()? {
+        0 => vec![0],
+        count @ ..=DEPTH_MAX => (0..count).map(|_| read()).collect::<Result<_, _>>()?,
+        count => return Err(CodecError::new(format!("{count} message indexes are more than {DEPTH_MAX}"))),
+    };
+    Ok((indexes, bytes))
+}
+
+/// Appends the indexes of a Protobuf message. Those of the first message shrink to one byte.
+pub fn write_message_indexes(indexes: &[usize], out: &mut Vec<u8>) {
+    let indexes = if indexes == [0] { &[] } else { indexes };
+    for &number in [indexes.len()].iter().chain(indexes) {
+        zigzag::write(number as i64, out);
+    }
+}
