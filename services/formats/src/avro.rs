@@ -7,7 +7,10 @@
 //! logical types), sorts those of records, and refuses names such as `Größe` and defaults that Java accepts.
 
 mod compatibility;
+mod decode;
+mod encode;
 mod graph;
+mod mapping;
 mod parse;
 mod print;
 #[cfg(test)]
@@ -17,6 +20,7 @@ use std::sync::Arc;
 
 use self::graph::Graph;
 use self::print::Form;
+use crate::model::{self, Codec, CodecError, Value};
 use crate::{Dependency, Incompatibility, SchemaError};
 
 /// A parsed Avro schema with the types of its dependencies. It is cheap to clone.
@@ -49,5 +53,37 @@ impl Schema {
     /// The full name of the outermost type, if it is a record, an enum or a fixed.
     pub fn name(&self) -> Option<&str> {
         self.graph[self.graph.root].named.as_ref().map(|named| named.name.full())
+    }
+}
+
+/// Avro's binary encoding of one schema.
+#[derive(Debug)]
+pub struct AvroCodec {
+    graph: Arc<Graph>,
+    schema: model::Schema,
+}
+
+impl AvroCodec {
+    /// The codec for payloads that were written with `schema`.
+    pub fn new(schema: &Schema) -> Self {
+        Self { graph: Arc::clone(&schema.graph), schema: mapping::model_schema(&schema.graph) }
+    }
+}
+
+impl Codec for AvroCodec {
+    fn schema(&self) -> &model::Schema {
+        &self.schema
+    }
+
+    fn decode(&self, payload: &[u8]) -> Result<Value, CodecError> {
+        decode::read::<true>(&self.graph, payload)
+    }
+
+    fn encode(&self, value: &Value, out: &mut Vec<u8>) -> Result<(), CodecError> {
+        encode::write(&self.graph, value, out)
+    }
+
+    fn validate(&self, payload: &[u8]) -> Result<(), CodecError> {
+        decode::read::<false>(&self.graph, payload).map(drop)
     }
 }

@@ -7,7 +7,10 @@ use std::collections::BTreeMap;
 use std::f64::consts::LOG10_2;
 use std::ops::Index;
 
+use bytes::Bytes;
+
 use crate::json::Json;
+use crate::model::{CodecError, DECIMAL_DIGITS_MAX, Decimal, Value};
 
 /// A position in [`Graph::nodes`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,6 +44,32 @@ pub(super) struct Node {
 }
 
 impl Node {
+    /// The precision and scale, if this is a decimal that the model can hold. A larger one is treated as bytes.
+    pub fn decimal(&self) -> Option<(u32, i32)> {
+        let Some(Logical::Decimal { precision, scale }) = self.logical else { return None };
+        let oversized = matches!(self.shape, Shape::Fixed(size) if size > DECIMAL_DIGITS_MAX as usize);
+        (precision <= DECIMAL_DIGITS_MAX && !oversized).then_some((precision, scale))
+    }
+
+    /// The model's value for an `int` or a `long` of this type, if it is in range.
+    pub fn integer(&self, number: i64) -> Option<Value> {
+        Some(match (&self.shape, self.logical) {
+            (_, Some(Logical::Date)) => Value::Date(number.try_into().ok()?),
+            (_, Some(Logical::TimeMillis)) => Value::Time(number.try_into().ok()?),
+            (_, Some(Logical::TimestampMillis)) => Value::Timestamp(number),
+            (Shape::Primitive(Primitive::Int), _) => Value::Int32(number.try_into().ok()?),
+            _ => Value::Int64(number),
+        })
+    }
+
+    /// The model's value for `bytes` or a `fixed` of this type.
+    pub fn binary(&self, bytes: &[u8]) -> Result<Value, CodecError> {
+        match self.decimal() {
+            Some((_, scale)) => Decimal::from_be_bytes(bytes, scale).map(Value::Decimal),
+            None => Ok(Value::Bytes(Bytes::copy_from_slice(bytes))),
+        }
+    }
+
     /// The name that must be unique in a union.
     pub fn branch_name(&self) -> &str {
         self.named.as_ref().map_or(self.shape.name(), |named| named.name.full())
@@ -111,6 +140,35 @@ impl Primitive {
 #[derive(Debug)]
 pub(super) struct Union {
     pub branches: Vec<NodeId>,
+    /// The position of the branch `null`.
+    pub null: Option<usize>,
+}
+
+impl Union {
+    /// Whether the model has just the type of the only branch that is not `null`, and no union.
+    pub fn is_transparent(&self) -> bool {
+        self.branches.len() == 1 + usize::from(self.null.is_some())
+    }
+
+    /// The model's value for `value` of the branch at `position`. The model does not count the branch `null`.
+    pub fn wrap(&self, position: usize, value: Value) -> Value {
+        if self.null == Some(position) || self.is_transparent() {
+            return value;
+        }
+        Value::Union(position - usize::from(self.null.is_some_and(|null| null < position)), Box::new(value))
+    }
+
+    /// The reverse of [`wrap`](Self::wrap).
+    pub fn select<'v>(&self, value: &'v Value) -> Option<(usize, &'v Value)> {
+        let (index, inner) = match value {
+            Value::Null => return Some((self.null?, value)),
+            _ if self.is_transparent() => (0, value),
+            Value::Union(index, inner) => (*index, &**inner),
+            _ => return None,
+        };
+        let position = index.checked_add(usize::from(self.null.is_some_and(|null| null <= index)))?;
+        (position < self.branches.len()).then_some((position, inner))
+    }
 }
 
 #[derive(Debug, Default)]

@@ -100,7 +100,8 @@ impl Parser {
                 return Err(under(index)(invalid(format!("the union has \"{:.200}\" twice", node.branch_name()))));
             }
         }
-        Ok(Union { branches })
+        let null = branches.iter().position(|id| matches!(self.nodes[id.0].shape, Shape::Primitive(Primitive::Null)));
+        Ok(Union { branches, null })
     }
 
     fn record(&mut self, json: &Json, enclosing: &str, is_error: bool) -> Parsed<NodeId> {

@@ -1,3 +1,4 @@
+mod binary;
 mod compatibility;
 mod text;
 

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use super::Value;
+use crate::DEPTH_MAX;
 
 /// Why a payload or a value does not fit its schema, and where in the value.
 ///
@@ -25,6 +26,11 @@ impl CodecError {
     /// The error for a value of the wrong type.
     pub fn mismatch(expected: impl Display, found: &Value) -> Self {
         Self::new(format!("expected {expected}, found {}", found.kind_name()))
+    }
+
+    /// The error for a value that is nested more deeply than [`DEPTH_MAX`].
+    pub fn too_deep() -> Self {
+        Self::new(format!("the value is nested more than {DEPTH_MAX} levels deep"))
     }
 
     /// The same error, seen from the struct or map that has the value under `name`.
