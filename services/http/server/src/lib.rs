@@ -1,1 +1,104 @@
-//! The HTTP server of every Highwater program, on Tokio.
+//! The HTTP server of every Highwater program, on Tokio: HTTP/1.1 and HTTP/2, with or without TLS.
+//!
+//! It turns bytes into a [`Request`] with an authenticated caller and a complete body, and passes that to a
+//! [`Service`]. It uses hyper directly: routes are values in `highwater-http`, so a framework would add nothing.
+//!
+//! Invariants:
+//! * Every request is authenticated, before its body is read.
+//! * A call to the service is never cancelled, and counts against the limits until it returns.
+//! * Every wait for a client has a timeout, and every buffer a maximum: see [`Config`].
+//!
+//! A request head that is malformed (400) or too large (431) is rejected by hyper, with an empty body.
+
+mod body;
+mod browser;
+mod config;
+mod connection;
+mod credentials;
+mod exchange;
+mod slots;
+#[cfg(test)]
+mod tests;
+
+use std::convert::Infallible;
+use std::io;
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_http::{Request, Response};
+use highwater_security::Principal;
+use tokio::net::TcpListener;
+
+use self::body::BodyReader;
+pub use self::config::{BrowserPolicy, Config};
+pub use self::credentials::{Authorization, Credentials, Rejection};
+use self::slots::Slots;
+
+/// The wait after a failed accept, as for want of file descriptors.
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
+/// What a program serves. Its futures run on the server's thread, so they need not be `Send`. They must finish in
+/// bounded time.
+pub trait Service: 'static {
+    /// The TLS configuration for a new connection, or none for plaintext.
+    fn tls(&self) -> Option<Arc<rustls::ServerConfig>> {
+        None
+    }
+
+    /// Identifies the caller. It is called for every request, so that a deleted user or a revoked certificate loses
+    /// access at once. The service caches what is expensive to check.
+    fn authenticate(
+        &self,
+        credentials: Credentials,
+        address: IpAddr,
+    ) -> impl Future<Output = Result<Principal, Rejection>>;
+
+    /// Responds to a request.
+    fn respond(&self, request: Request) -> impl Future<Output = Response>;
+
+    /// The response for an error that the server has found, in the shape of the service's own errors.
+    fn error(&self, status: u16, message: &str) -> Response;
+}
+
+/// Serves a listener for as long as the future is polled, which must be inside a [`tokio::task::LocalSet`].
+///
+/// # Errors
+/// The listener cannot be registered with the runtime.
+pub async fn serve(listener: std::net::TcpListener, config: Config, service: impl Service) -> io::Result<Infallible> {
+    listener.set_nonblocking(true)?;
+    let is_loopback = listener.local_addr()?.ip().to_canonical().is_loopback();
+    let listener = TcpListener::from_std(listener)?;
+    let mut slots = Slots::new(config.connections_max);
+    let server = Rc::new(Server { bodies: BodyReader::new(&config), config, is_loopback, service });
+    loop {
+        let Ok((stream, peer)) = listener.accept().await else {
+            tokio::time::sleep(ACCEPT_RETRY).await;
+            continue;
+        };
+        let slot = slots.acquire().await;
+        tokio::task::spawn_local(connection::serve(Rc::clone(&server), stream, peer.ip().to_canonical(), slot));
+    }
+}
+
+/// What the connections of one listener share.
+struct Server<S> {
+    config: Config,
+    is_loopback: bool,
+    bodies: BodyReader,
+    service: S,
+}
+
+/// An error that the server has found in a request.
+#[derive(Debug)]
+struct Failure {
+    status: u16,
+    message: String,
+}
+
+impl Failure {
+    fn new(status: u16, message: impl Into<String>) -> Self {
+        Self { status, message: message.into() }
+    }
+}

@@ -1,0 +1,88 @@
+//! Keeps foreign web pages out: any page that the operator opens can make the browser send requests to this server.
+//!
+//! A page of another origin is recognised by `Origin`. A page whose own name has been rebound to 127.0.0.1 has the
+//! server's origin, and is recognised by `Host`. Source for CORS: the Fetch standard.
+
+use std::net::IpAddr;
+
+use highwater_http::Response;
+use hyper::Method;
+use hyper::header::{ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, HOST, HeaderName, ORIGIN};
+use hyper::http::request::Parts;
+use hyper::http::uri::Authority;
+
+use crate::{BrowserPolicy, Failure};
+
+/// How long a browser may cache the result of a preflight request.
+const PREFLIGHT_SECONDS_MAX: u32 = 600;
+
+/// The origin of a request that is allowed.
+pub(crate) enum Origin {
+    /// The server's own, or the client is not a browser.
+    Own,
+    /// One that is configured by name.
+    Listed(String),
+    /// One that `*` allows.
+    Any,
+}
+
+impl Origin {
+    pub(crate) fn check(head: &Parts, policy: &BrowserPolicy, is_loopback: bool) -> Result<Self, Failure> {
+        let host = head.uri.authority().map(Authority::to_string).or_else(|| header(head, HOST));
+        if let Some(host) = host.as_ref().filter(|host| is_loopback && !is_allowed_on_loopback(host, policy)) {
+            return Err(Failure::new(403, format!("the host {host} is not allowed: this server listens on loopback")));
+        }
+        let Some(origin) = header(head, ORIGIN) else { return Ok(Self::Own) };
+        // The scheme is not compared, since a proxy may terminate TLS.
+        if origin.split_once("://").zip(host).is_some_and(|((_, authority), host)| host.eq_ignore_ascii_case(authority))
+        {
+            return Ok(Self::Own);
+        }
+        let is_listed = |origin: &str| policy.cors_origins.iter().any(|listed| listed.eq_ignore_ascii_case(origin));
+        if is_listed(&origin) {
+            Ok(Self::Listed(origin))
+        } else if is_listed("*") {
+            Ok(Self::Any)
+        } else {
+            Err(Failure::new(403, format!("cross-origin requests from {origin} are not allowed")))
+        }
+    }
+
+    /// The response to a preflight request, if this is one. It carries no credentials.
+    pub(crate) fn preflight(&self, head: &Parts) -> Option<Response> {
+        if head.method != Method::OPTIONS || matches!(self, Self::Own) {
+            return None;
+        }
+        let response = Response::empty(204)
+            .with_header("access-control-allow-methods", header(head, ACCESS_CONTROL_REQUEST_METHOD)?)
+            .with_header("access-control-max-age", PREFLIGHT_SECONDS_MAX.to_string());
+        Some(match header(head, ACCESS_CONTROL_REQUEST_HEADERS) {
+            Some(names) => response.with_header("access-control-allow-headers", names),
+            None => response,
+        })
+    }
+
+    /// Adds the headers that let this origin read a response.
+    pub(crate) fn share(self, response: Response) -> Response {
+        match self {
+            Self::Own => response,
+            Self::Listed(origin) => response
+                .with_header("access-control-allow-origin", origin)
+                .with_header("access-control-allow-credentials", "true")
+                .with_header("vary", "Origin"),
+            Self::Any => response.with_header("access-control-allow-origin", "*").with_header("vary", "Origin"),
+        }
+    }
+}
+
+fn is_allowed_on_loopback(authority: &str, policy: &BrowserPolicy) -> bool {
+    let Ok(authority) = authority.parse::<Authority>() else { return false };
+    let host = authority.host().trim_matches(['[', ']']);
+    host.eq_ignore_ascii_case("localhost")
+        || host.parse().is_ok_and(|address: IpAddr| address.to_canonical().is_loopback())
+        || policy.hosts.iter().any(|listed| listed.eq_ignore_ascii_case(host))
+}
+
+fn header(head: &Parts, name: HeaderName) -> Option<String> {
+    head.headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
+}
