@@ -211,3 +211,6 @@ fn describe(field: &Field) -> String {
     let repeated = if is_repeated(field) { "repeated " } else { "" };
     format!("{repeated}{}{}", if field.is_group() { "group " } else { "" }, type_name(&field.kind()))
 }
+
+#[cfg(test)]
+mod tests;
