@@ -1,4 +1,4 @@
-//! Protocol Buffers: schemas in proto2 and proto3, and their compatibility.
+//! Protocol Buffers: schemas in proto2 and proto3, their compatibility, and the binary encoding.
 //!
 //! `protox` parses text and `prost-reflect` links the result; printing and the rules of compatibility are ours.
 //!
@@ -10,6 +10,7 @@
 //! Deliberately absent: editions, which the libraries lack.
 
 mod builtin;
+mod codec;
 mod compatibility;
 mod compile;
 mod descriptor;
@@ -24,6 +25,7 @@ mod writer;
 
 use prost_reflect::FileDescriptor;
 
+pub use self::codec::MessageCodec;
 use self::print::Form;
 use crate::{Dependency, Incompatibility, SchemaError};
 

@@ -1,0 +1,72 @@
+//! The binary encoding of one message of a schema.
+//!
+//! A message is a struct, a oneof an optional union in the place of its first field, and a field with presence is
+//! optional. Unknown fields and extensions are skipped. A known field with the wrong wire type is an error.
+
+mod decode;
+mod encode;
+mod logical;
+mod plan;
+mod scalar;
+
+use prost_reflect::MessageDescriptor;
+
+use super::{Schema, qualify};
+use crate::model::{self, Codec, CodecError, Value};
+
+/// Converts between the payloads of one message and values.
+#[derive(Debug)]
+pub struct MessageCodec {
+    schema: model::Schema,
+    /// By the index of their struct. The first is that of the payload.
+    messages: Vec<plan::Message>,
+}
+
+impl Schema {
+    /// The codec of the message at these indexes: that of a top-level message, then those of nested ones.
+    pub fn codec(&self, indexes: &[usize]) -> Result<MessageCodec, CodecError> {
+        let find = || {
+            let (&first, nested) = indexes.split_first()?;
+            let top = self.file.messages().nth(first)?;
+            nested.iter().try_fold(top, |parent, &index| parent.child_messages().nth(index))
+        };
+        let message = find().ok_or_else(|| CodecError::new(format!("the schema has no message at {indexes:?}")))?;
+        let (schema, messages) = plan::compile(&message);
+        Ok(MessageCodec { schema, messages })
+    }
+
+    /// The indexes of the message with this name, which may lack the package.
+    pub fn message_indexes(&self, name: &str) -> Result<Vec<usize>, CodecError> {
+        let is_own = |message: &MessageDescriptor| message.parent_file() == self.file;
+        let find = |name: &str| self.file.parent_pool().get_message_by_name(name).filter(is_own);
+        let message = find(name).or_else(|| find(&qualify(self.file.package_name(), name)));
+        let message = message.ok_or_else(|| CodecError::new(format!("the schema has no message {name:?}")))?;
+        Ok(message.path().chunks(2).map(|step| step[1] as usize).collect())
+    }
+}
+
+impl Codec for MessageCodec {
+    fn schema(&self) -> &model::Schema {
+        &self.schema
+    }
+
+    fn decode(&self, payload: &[u8]) -> Result<Value, CodecError> {
+        decode::decode(&self.messages, payload)
+    }
+
+    fn encode(&self, value: &Value, out: &mut Vec<u8>) -> Result<(), CodecError> {
+        encode::encode(&self.messages, value, out)
+    }
+
+    /// Builds the value after all: a message may come in parts, and only their merge shows whether it is complete.
+    fn validate(&self, payload: &[u8]) -> Result<(), CodecError> {
+        self.decode(payload).map(drop)
+    }
+}
+
+fn too_deep() -> CodecError {
+    CodecError::new(format!("messages are nested more than {} levels deep", crate::DEPTH_MAX))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,86 @@
+//! Messages that stand for one value: timestamps, decimals and wrappers.
+
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+
+use crate::model::{self, CodecError, Decimal, Value};
+use crate::protobuf::field::present;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Logical {
+    Timestamp,
+    Decimal,
+    Wrapper,
+}
+
+impl Logical {
+    /// Checks the fields as well as the name, since a reference can replace a built-in file.
+    pub(super) fn of(message: &MessageDescriptor) -> Option<Self> {
+        let (logical, kinds): (_, &[Kind]) = match message.full_name() {
+            "google.protobuf.Timestamp" => (Self::Timestamp, &[Kind::Int64, Kind::Int32]),
+            "confluent.type.Decimal" => (Self::Decimal, &[Kind::Bytes, Kind::Uint32, Kind::Int32]),
+            "google.protobuf.DoubleValue" => (Self::Wrapper, &[Kind::Double]),
+            "google.protobuf.FloatValue" => (Self::Wrapper, &[Kind::Float]),
+            "google.protobuf.Int64Value" => (Self::Wrapper, &[Kind::Int64]),
+            "google.protobuf.UInt64Value" => (Self::Wrapper, &[Kind::Uint64]),
+            "google.protobuf.Int32Value" => (Self::Wrapper, &[Kind::Int32]),
+            "google.protobuf.UInt32Value" => (Self::Wrapper, &[Kind::Uint32]),
+            "google.protobuf.BoolValue" => (Self::Wrapper, &[Kind::Bool]),
+            "google.protobuf.StringValue" => (Self::Wrapper, &[Kind::String]),
+            "google.protobuf.BytesValue" => (Self::Wrapper, &[Kind::Bytes]),
+            _ => return None,
+        };
+        let declared =
+            message.descriptor_proto().field.iter().filter_map(|field| message.get_field(field.number() as u32));
+        let plain = declared.map(|field| (!field.supports_presence() && !field.is_list()).then(|| field.kind()));
+        plain.eq(kinds.iter().cloned().map(Some)).then_some(logical)
+    }
+
+    /// The value that the fields of the message stand for.
+    pub(super) fn value(self, mut fields: Vec<Value>) -> Result<Value, CodecError> {
+        match (self, fields.as_slice()) {
+            (Self::Timestamp, &[Value::Int64(seconds), Value::Int32(nanos @ 0..1_000_000_000)]) => {
+                let millis = i64::try_from(i128::from(seconds) * 1000 + i128::from(nanos / 1_000_000));
+                millis.map(Value::Timestamp).map_err(|_| CodecError::new("the timestamp is out of range"))
+            }
+            (Self::Timestamp, _) => Err(CodecError::new("the nanoseconds of the timestamp are out of range")),
+            (Self::Decimal, [Value::Bytes(unscaled), _, Value::Int32(scale)]) => {
+                Decimal::from_be_bytes(unscaled, *scale).map(Value::Decimal)
+            }
+            (Self::Decimal, _) => unreachable!("the fields of a decimal were checked"),
+            (Self::Wrapper, _) => Ok(fields.swap_remove(0)),
+        }
+    }
+
+    /// The fields of the message that stands for `value`.
+    pub(super) fn fields(self, value: &Value) -> Result<Vec<Value>, CodecError> {
+        match (self, value) {
+            (Self::Timestamp, Value::Timestamp(millis)) => Ok(vec![
+                Value::Int64(millis.div_euclid(1000)),
+                Value::Int32(millis.rem_euclid(1000) as i32 * 1_000_000),
+            ]),
+            (Self::Decimal, Value::Decimal(decimal)) => {
+                let unscaled = Value::Bytes(decimal.to_be_bytes().into());
+                Ok(vec![unscaled, Value::Int64(decimal.precision().into()), Value::Int32(decimal.scale())])
+            }
+            (Self::Wrapper, _) => Ok(vec![value.clone()]),
+            (Self::Timestamp, _) => Err(CodecError::mismatch("timestamp", value)),
+            (Self::Decimal, _) => Err(CodecError::mismatch("decimal", value)),
+        }
+    }
+}
+
+/// The type of a decimal field. Confluent's converters give its precision and scale as `params` of `field_meta`.
+pub(super) fn decimal_kind(field: &FieldDescriptor) -> model::Kind {
+    // Asked of the proto first: most fields have no options to decode.
+    let options = field.field_descriptor_proto().options.is_some().then(|| field.options());
+    let parameter = |name: &str| -> Option<String> {
+        let settings = present(options.as_ref()?);
+        let (_, meta) = settings.iter().find(|(option, _)| option.full_name() == "confluent.field_meta")?;
+        let params = meta.as_message()?.get_field_by_name("params")?;
+        Some(params.as_map()?.get(&prost_reflect::MapKey::String(name.to_owned()))?.as_str()?.to_owned())
+    };
+    model::Kind::Decimal {
+        precision: parameter("precision").and_then(|text| text.parse().ok()),
+        scale: parameter("scale").and_then(|text| text.parse().ok()).unwrap_or(0),
+    }
+}

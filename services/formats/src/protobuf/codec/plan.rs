@@ -1,0 +1,182 @@
+//! Compiles a message and those that it leads to into tables, so that a record needs no look-up by name.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+
+use super::logical::{Logical, decimal_kind};
+use super::scalar::{Scalar, Symbols};
+use crate::model::{self, SchemaBuilder, StructId, Type, Value};
+
+#[derive(Debug, Default)]
+pub(super) struct Message {
+    /// In the order of their numbers.
+    pub(super) fields: Vec<Field>,
+    /// The struct of an empty payload.
+    pub(super) blank: Vec<Value>,
+    /// The position in the struct, the name and the number of branches of each oneof.
+    pub(super) oneofs: Vec<(usize, String, usize)>,
+    pub(super) logical: Option<Logical>,
+}
+
+#[derive(Debug)]
+pub(super) struct Field {
+    pub(super) name: String,
+    pub(super) number: u32,
+    /// Its place in the struct, which the fields of a oneof share.
+    pub(super) position: usize,
+    pub(super) shape: Shape,
+    pub(super) element: Element,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Shape {
+    /// Without presence: zero is not written.
+    Implicit,
+    Optional,
+    Required,
+    /// This branch of a oneof.
+    Branch(usize),
+    Repeated,
+    Packed,
+    Map,
+}
+
+#[derive(Debug)]
+pub(super) enum Element {
+    Scalar(Scalar),
+    Message(usize),
+    Group(usize),
+}
+
+pub(super) fn compile(root: &MessageDescriptor) -> (model::Schema, Vec<Message>) {
+    let mut compiler = Compiler::default();
+    let root = compiler.declare(root);
+    let mut messages = Vec::new();
+    while let Some((id, descriptor)) = compiler.declared.get(messages.len()).cloned() {
+        messages.push(compiler.define(id, &descriptor));
+    }
+    (compiler.builder.finish(model::Kind::Struct(root)), messages)
+}
+
+#[derive(Default)]
+struct Compiler {
+    builder: SchemaBuilder,
+    declared: Vec<(StructId, MessageDescriptor)>,
+    ids: BTreeMap<String, StructId>,
+    enums: BTreeMap<String, Arc<Symbols>>,
+}
+
+impl Compiler {
+    fn declare(&mut self, message: &MessageDescriptor) -> StructId {
+        *self.ids.entry(message.full_name().to_owned()).or_insert_with(|| {
+            let id = self.builder.declare(message.full_name());
+            self.declared.push((id, message.clone()));
+            id
+        })
+    }
+
+    fn define(&mut self, id: StructId, descriptor: &MessageDescriptor) -> Message {
+        let mut message = Message { logical: Logical::of(descriptor), ..Message::default() };
+        let mut columns: Vec<model::Field> = Vec::new();
+        let mut oneofs: BTreeMap<String, (usize, Vec<model::Field>)> = BTreeMap::new();
+        let mut fields: Vec<_> = descriptor.fields().collect();
+        if !descriptor.is_map_entry() {
+            fields.sort_by_key(|field| field.path().last().copied());
+        }
+        for field in fields {
+            let (element, mut position, mut shape) = (self.element(&field), columns.len(), shape(&field));
+            if let Some(oneof) = field.containing_oneof().filter(|oneof| !oneof.is_synthetic()) {
+                let (place, branches) = oneofs.entry(oneof.name().to_owned()).or_insert_with(|| {
+                    columns.push(model::Field::new(oneof.name(), model::Kind::Any));
+                    message.blank.push(Value::Null);
+                    (position, Vec::new())
+                });
+                (position, shape) = (*place, Shape::Branch(branches.len()));
+                branches.push(model::Field::new(field.name(), self.element_kind(&field)));
+            } else {
+                columns.push(model::Field::new(field.name(), self.field_type(&field, shape)));
+                message.blank.push(blank(shape, &element));
+            }
+            message.fields.push(Field {
+                name: field.name().to_owned(),
+                number: field.number(),
+                position,
+                shape,
+                element,
+            });
+        }
+        for (name, (position, branches)) in oneofs {
+            message.oneofs.push((position, name, branches.len()));
+            columns[position].ty = Type::optional(model::Kind::Union(branches));
+        }
+        message.fields.sort_by_key(|field| field.number);
+        self.builder.define(id, columns);
+        message
+    }
+
+    fn element(&mut self, field: &FieldDescriptor) -> Element {
+        match field.kind() {
+            Kind::Message(group) if field.is_group() => Element::Group(self.declare(&group).index()),
+            Kind::Message(message) => Element::Message(self.declare(&message).index()),
+            kind => Element::Scalar(self.scalar(kind)),
+        }
+    }
+
+    fn scalar(&mut self, kind: Kind) -> Scalar {
+        let symbols = kind.as_enum().map(|enumeration| {
+            let known = self.enums.entry(enumeration.full_name().to_owned());
+            known.or_insert_with(|| Arc::new(Symbols::new(enumeration))).clone()
+        });
+        Scalar { kind, symbols }
+    }
+
+    fn field_type(&mut self, field: &FieldDescriptor, shape: Shape) -> Type {
+        match (shape, field.kind()) {
+            (Shape::Map, Kind::Message(entry)) => {
+                let sides = [entry.map_entry_key_field(), entry.map_entry_value_field()];
+                let [key, value] = sides.map(|side| Box::new(self.element_kind(&side).into()));
+                model::Kind::Map(key, value).into()
+            }
+            (Shape::Repeated | Shape::Packed, _) => {
+                model::Kind::Array(Box::new(self.element_kind(field).into())).into()
+            }
+            (Shape::Optional, _) => Type::optional(self.element_kind(field)),
+            (Shape::Implicit, kind) if kind.as_message().is_none() => {
+                let scalar = self.scalar(kind);
+                Type { default: Some(scalar.zero()), ..scalar.model().into() }
+            }
+            _ => self.element_kind(field).into(),
+        }
+    }
+
+    fn element_kind(&mut self, field: &FieldDescriptor) -> model::Kind {
+        let Kind::Message(message) = field.kind() else { return self.scalar(field.kind()).model() };
+        match (Logical::of(&message), message.fields().next()) {
+            (Some(Logical::Timestamp), _) => model::Kind::Timestamp,
+            (Some(Logical::Decimal), _) => decimal_kind(field),
+            (Some(Logical::Wrapper), Some(wrapped)) => self.scalar(wrapped.kind()).model(),
+            (Some(Logical::Wrapper) | None, _) => model::Kind::Struct(self.declare(&message)),
+        }
+    }
+}
+
+fn shape(field: &FieldDescriptor) -> Shape {
+    match field {
+        _ if field.is_map() => Shape::Map,
+        _ if field.is_packed() => Shape::Packed,
+        _ if field.is_list() => Shape::Repeated,
+        _ if field.is_required() => Shape::Required,
+        _ if field.supports_presence() && !field.parent_message().is_map_entry() => Shape::Optional,
+        _ => Shape::Implicit,
+    }
+}
+
+fn blank(shape: Shape, element: &Element) -> Value {
+    match (shape, element) {
+        (Shape::Repeated | Shape::Packed | Shape::Map, _) => Value::Array(Vec::new()),
+        (Shape::Implicit, Element::Scalar(scalar)) => scalar.zero(),
+        (Shape::Implicit | Shape::Optional | Shape::Required | Shape::Branch(_), _) => Value::Null,
+    }
+}
