@@ -7,6 +7,7 @@ pub mod avro;
 mod definition;
 pub mod framing;
 pub mod json;
+pub mod json_schema;
 pub mod model;
 pub mod protobuf;
 mod zigzag;

@@ -1,0 +1,47 @@
+//! Whether two subschemas have the same keywords throughout, annotations apart. It is how an unchanged subschema is
+//! compatible whatever it contains.
+
+use std::collections::BTreeMap;
+
+use super::{Bounded, Comparison};
+use crate::json_schema::graph::{Node, NodeId};
+
+impl Comparison<'_> {
+    /// Decides every pair that this one leads to, so that all calls together visit each pair once.
+    pub(super) fn equal(&mut self, reader: NodeId, writer: NodeId) -> Bounded<bool> {
+        let (readers, writers, swapped) = (self.reader, self.writer, self.swapped);
+        let key = |reader, writer| (swapped, readers.resolve(reader), writers.resolve(writer));
+        let first = key(reader, writer);
+        let (mut pending, mut different) = (vec![first], Vec::new());
+        let mut dependents: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        while let Some(pair) = pending.pop() {
+            self.charge(1)?;
+            if let Some(&equal) = self.equalities.get(&pair) {
+                different.extend((!equal).then_some(pair));
+                continue;
+            }
+            let (read, written) = (&readers[pair.1], &writers[pair.2]);
+            self.charge(read.weight.min(written.weight))?;
+            self.equalities.insert(pair, true);
+            if !same_keywords(read, written) {
+                different.push(pair);
+                continue;
+            }
+            for (read, written) in read.edges.iter().zip(&written.edges) {
+                let inner = key(read.target, written.target);
+                dependents.entry(inner).or_default().push(pair);
+                pending.push(inner);
+            }
+        }
+        while let Some(pair) = different.pop() {
+            self.equalities.insert(pair, false);
+            different.extend(dependents.remove(&pair).into_iter().flatten());
+        }
+        Ok(self.equalities[&first])
+    }
+}
+
+fn same_keywords(a: &Node, b: &Node) -> bool {
+    (a.types, &a.values, &a.assertions) == (b.types, &b.values, &b.assertions)
+        && a.edges.iter().map(|edge| (edge.role, &edge.name)).eq(b.edges.iter().map(|edge| (edge.role, &edge.name)))
+}

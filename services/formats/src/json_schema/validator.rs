@@ -1,0 +1,203 @@
+//! Validation by the `jsonschema` crate, within bounds.
+//!
+//! The crate is given the graph as one flat document of draft 2020-12 whose references are all local, so it has
+//! nothing to retrieve and compiles without deep recursion.
+
+use std::collections::BTreeSet;
+
+use jsonschema::error::ValidationErrorKind;
+use jsonschema::{Draft, Keyword, PatternOptions, ValidationError};
+use serde_json::{Map, Value, json};
+
+use super::excerpt;
+use super::graph::{Edge, Graph, NodeId, Role, Types};
+use crate::model::CodecError;
+
+/// The most subschemas that may be applied within each other. The crate recurses for each.
+const NESTING_MAX: usize = 500;
+/// The most different patterns of one validator, the longest one, and the memory that one and that all may take.
+const PATTERNS_MAX: usize = 1000;
+const PATTERN_BYTES_MAX: usize = 4096;
+const COMPILED_PATTERN_BYTES_MAX: usize = 1 << 20;
+const COMPILED_PATTERNS_BYTES_MAX: usize = 32 << 20;
+
+#[derive(Debug)]
+pub(super) struct Validator {
+    compiled: jsonschema::Validator,
+    /// The most arrays and objects that a value may have within each other.
+    depth_max: usize,
+}
+
+impl Validator {
+    /// Fails, with the reason, if the patterns that `root` reaches cannot be matched in linear time within the limits.
+    pub fn new(graph: &Graph, root: NodeId) -> Result<Self, String> {
+        let nodes = graph.reachable(root);
+        let patterns = patterns(graph, &nodes);
+        if patterns.len() > PATTERNS_MAX || patterns.iter().any(|pattern| pattern.len() > PATTERN_BYTES_MAX) {
+            return Err(format!("more than {PATTERNS_MAX} patterns, or one of more than {PATTERN_BYTES_MAX} bytes"));
+        }
+        let apart = nodes.iter().flat_map(|&id| graph[id].edges.iter().filter(move |edge| !is_inline(graph, id, edge)));
+        let apart: BTreeSet<NodeId> = apart.map(|edge| edge.target).chain([root]).collect();
+        let definitions: Value = apart.into_iter().map(|id| (id.0.to_string(), lower(graph, id))).collect();
+        let mut schema = json!({"$ref": pointer(root)});
+        schema["$defs"] = definitions;
+        let height = nodes.iter().map(|&id| graph[id].height).max().unwrap_or(0);
+        Ok(Self { compiled: compile(&schema, patterns.len())?, depth_max: NESTING_MAX / (height + 1) - 1 })
+    }
+
+    /// A validator of the strings that match `pattern`.
+    pub fn for_pattern(pattern: &str) -> Option<Self> {
+        let compiled = (pattern.len() <= PATTERN_BYTES_MAX).then(|| compile(&json!({"pattern": pattern}), 1))?;
+        Some(Self { compiled: compiled.ok()?, depth_max: 0 })
+    }
+
+    pub fn validate(&self, value: &Value) -> Result<(), CodecError> {
+        if depth(value) > self.depth_max {
+            let message = format!("nested more than {} levels deep, the limit for this schema", self.depth_max);
+            return Err(CodecError::new(message));
+        }
+        if self.compiled.is_valid(value) {
+            return Ok(());
+        }
+        self.compiled.validate(value).map_err(|error| explain(&error, value))
+    }
+}
+
+/// The different patterns of `nodes`.
+pub(super) fn patterns<'a>(graph: &'a Graph, nodes: &BTreeSet<NodeId>) -> BTreeSet<&'a str> {
+    let of_values = nodes.iter().filter_map(|&id| graph[id].assertions.get("pattern")?.as_str());
+    let of_names = nodes.iter().flat_map(|&id| graph[id].edges(Role::PatternProperties));
+    of_values.chain(of_names.map(|edge| edge.name.as_str())).collect()
+}
+
+fn compile(schema: &Value, patterns: usize) -> Result<jsonschema::Validator, String> {
+    let bytes_max = COMPILED_PATTERN_BYTES_MAX.min(COMPILED_PATTERNS_BYTES_MAX / patterns.max(1));
+    jsonschema::options()
+        .offline()
+        .with_draft(Draft::Draft202012)
+        .should_validate_formats(true)
+        .with_pattern_options(PatternOptions::regex().size_limit(bytes_max).dfa_size_limit(bytes_max))
+        .with_keyword("uniqueItems", |_, _, _| Ok(Box::new(UniqueItems)))
+        .build(schema)
+        .map_err(|error| match error.kind() {
+            ValidationErrorKind::Format { .. } => {
+                let pattern = excerpt(&error.instance().to_string());
+                format!("the pattern {pattern} is invalid or too large, or has a look-around or a backreference")
+            }
+            _ => excerpt(&error.to_string()),
+        })
+}
+
+fn pointer(id: NodeId) -> String {
+    format!("#/$defs/{}", id.0)
+}
+
+/// A leaf is written where it is used, which saves a reference for each field of a payload.
+fn is_inline(graph: &Graph, from: NodeId, edge: &Edge) -> bool {
+    let target = &graph[edge.target];
+    edge.role != Role::Reference && target.parent == Some(from) && target.edges.is_empty()
+}
+
+fn lower(graph: &Graph, id: NodeId) -> Value {
+    let node = &graph[id];
+    if node.types == Types::NONE {
+        return Value::Bool(false);
+    }
+    let mut schema = Value::Object(node.assertions.clone());
+    if let Some(values) = &node.values {
+        schema["enum"] = values.values().cloned().collect();
+    } else if node.types != Types::ALL {
+        schema["type"] = node.types.names().into();
+    }
+    let subschema = |edge: &Edge| {
+        if is_inline(graph, id, edge) { lower(graph, edge.target) } else { json!({"$ref": pointer(edge.target)}) }
+    };
+    let mut all_of = Vec::new();
+    for edges in node.edges.chunk_by(|a, b| a.role == b.role) {
+        let (role, subschemas) = (edges[0].role, edges.iter().map(subschema));
+        match role {
+            Role::Reference => schema["$ref"] = pointer(edges[0].target).into(),
+            Role::AllOf => all_of.extend(subschemas),
+            Role::AnyOf | Role::OneOf => all_of.extend(lower_union(graph, edges, subschemas.collect())),
+            Role::PrefixItems => schema[role.keyword()] = subschemas.collect(),
+            Role::Properties | Role::PatternProperties | Role::DependentSchemas => {
+                schema[role.keyword()] = edges.iter().map(|edge| edge.name.as_str()).zip(subschemas).collect();
+            }
+            Role::Not
+            | Role::If
+            | Role::Then
+            | Role::Else
+            | Role::PropertyNames
+            | Role::Contains
+            | Role::Items
+            | Role::AdditionalProperties
+            | Role::UnevaluatedProperties
+            | Role::UnevaluatedItems => {
+                schema[role.keyword()] = subschema(&edges[0]);
+            }
+        }
+    }
+    if !all_of.is_empty() {
+        schema["allOf"] = all_of.into();
+    }
+    schema
+}
+
+/// The error of an `anyOf` or `oneOf` holds the errors of all its branches, a tree that a recursive schema makes
+/// exponential. Under `if` none is built. Where the type selects the branch, the error is that branch's.
+fn lower_union(graph: &Graph, edges: &[Edge], branches: Vec<Value>) -> Vec<Value> {
+    let types: Vec<_> = edges.iter().map(|edge| graph[graph.resolve(edge.target)].types.names()).collect();
+    let all: Vec<&str> = types.concat();
+    let disjoint = all
+        .iter()
+        .try_fold(Types::NONE, |seen, name| (!seen.overlaps(Types::named(name))).then(|| seen | Types::named(name)));
+    if disjoint.is_none() || types.iter().any(Vec::is_empty) {
+        let union = Map::from_iter([(edges[0].role.keyword().to_owned(), branches.into())]);
+        return vec![json!({"if": union, "else": false})];
+    }
+    let selected = types.iter().zip(branches).map(|(names, branch)| json!({"if": {"type": names}, "then": branch}));
+    std::iter::once(json!({"type": all})).chain(selected).collect()
+}
+
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
+        Value::Object(members) => 1 + members.values().map(depth).max().unwrap_or(0),
+        _ => 0,
+    }
+}
+
+fn explain(error: &ValidationError<'_>, root: &Value) -> CodecError {
+    let mut keywords = error.schema_path().as_str().rsplit('/');
+    let message = match error.kind() {
+        ValidationErrorKind::FalseSchema if keywords.next() == Some("else") && keywords.nth(1) == Some("allOf") => {
+            "value matches no branch of an anyOf, or not exactly one of a oneOf".to_owned()
+        }
+        ValidationErrorKind::FalseSchema => "no value is allowed".to_owned(),
+        ValidationErrorKind::Not { .. } => "value matches the schema under `not`".to_owned(),
+        _ => excerpt(&error.masked().to_string()),
+    };
+    let (mut path, mut value) = (String::new(), root);
+    for step in error.instance_path().as_str().split('/').skip(1) {
+        let name = step.replace("~1", "/").replace("~0", "~");
+        let index = name.parse::<usize>().ok().filter(|_| value.is_array());
+        path += &index.map_or_else(|| format!(".{}", excerpt(&name)), |index| format!("[{index}]"));
+        value = index.map_or_else(|| &value[&name], |index| &value[index]);
+    }
+    CodecError { path, message }
+}
+
+/// The crate's own `uniqueItems` hashes an array without its length, so that arrays which differ only in their
+/// nesting all collide and take quadratic time.
+struct UniqueItems;
+
+impl<'i> Keyword<'i> for UniqueItems {
+    fn validate(&self, instance: &'i Value) -> Result<(), ValidationError<'i>> {
+        if self.is_valid(instance) { Ok(()) } else { Err(ValidationError::custom("value has non-unique elements")) }
+    }
+
+    fn is_valid(&self, instance: &'i Value) -> bool {
+        let mut seen = BTreeSet::new();
+        instance.as_array().into_iter().flatten().all(|item| seen.insert(item.to_string()))
+    }
+}
