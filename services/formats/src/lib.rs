@@ -10,6 +10,7 @@ pub mod json;
 pub mod json_schema;
 pub mod model;
 pub mod protobuf;
+pub mod registry_client;
 mod zigzag;
 
 pub use self::definition::Incompatibility;

@@ -1,0 +1,154 @@
+//! A client for any schema registry with Confluent's API. It does no I/O of its own: see [`Transport`].
+//!
+//! A registry's responses are foreign input: the number, depth and size of references are limited.
+
+mod cache;
+mod error;
+mod references;
+#[cfg(test)]
+mod tests;
+mod types;
+
+use highwater_http::percent::encode;
+use highwater_http::{Method, Response};
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::{Value, json};
+
+pub use self::cache::SchemaCache;
+pub use self::error::{ErrorCode, RegistryError};
+pub use self::references::Closure;
+pub use self::types::{Definition, Reference, SubjectVersion, Verdict, Version};
+use crate::framing::SchemaRef;
+
+/// The media type of requests and responses.
+pub const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+
+/// Carries requests to a registry. It knows the address and the credentials, and limits time and response size.
+pub trait Transport {
+    /// Sends a request. `target` is an encoded path with its query, and a body has the type [`MEDIA_TYPE`].
+    ///
+    /// # Errors
+    /// There is no response. A response with any status is not an error.
+    fn send(&self, method: Method, target: &str, body: Option<&[u8]>) -> Result<Response, String>;
+}
+
+/// The operations of a registry. Each fails with a [`RegistryError`].
+#[derive(Debug)]
+pub struct RegistryClient<T>(T);
+
+impl<T: Transport> RegistryClient<T> {
+    /// A client that uses this transport.
+    pub fn new(transport: T) -> Self {
+        Self(transport)
+    }
+
+    /// The names of the subjects, on request with the soft-deleted ones.
+    pub fn subjects(&self, deleted: bool) -> Result<Vec<String>, RegistryError> {
+        self.call(Method::Get, &format!("/subjects?deleted={deleted}"), None)
+    }
+
+    /// The versions of a subject, on request with the soft-deleted ones.
+    pub fn versions(&self, subject: &str, deleted: bool) -> Result<Vec<i32>, RegistryError> {
+        self.call(Method::Get, &format!("/subjects/{}/versions?deleted={deleted}", encode(subject)), None)
+    }
+
+    /// One version of a subject, on request also a soft-deleted one.
+    pub fn version(&self, subject: &str, version: Version, deleted: bool) -> Result<SubjectVersion, RegistryError> {
+        self.call(Method::Get, &format!("/subjects/{}/versions/{version}?deleted={deleted}", encode(subject)), None)
+    }
+
+    /// The schema with an id or a GUID.
+    pub fn schema(&self, schema: SchemaRef) -> Result<Definition, RegistryError> {
+        let target = match schema {
+            SchemaRef::Id(_) => format!("/schemas/ids/{schema}"),
+            SchemaRef::Guid(_) => format!("/schemas/guids/{schema}"),
+        };
+        self.call(Method::Get, &target, None)
+    }
+
+    /// Registers a schema unless the subject has it already, and returns its id.
+    pub fn register(&self, subject: &str, schema: &Definition, normalize: bool) -> Result<i32, RegistryError> {
+        #[derive(Deserialize)]
+        struct Registered {
+            id: i32,
+        }
+        let target = format!("/subjects/{}/versions{}", encode(subject), normalizing('?', normalize));
+        self.call(Method::Post, &target, Some(json!(schema))).map(|Registered { id }| id)
+    }
+
+    /// The version of a subject that has this schema.
+    pub fn look_up(
+        &self,
+        subject: &str,
+        schema: &Definition,
+        normalize: bool,
+    ) -> Result<SubjectVersion, RegistryError> {
+        let target = format!("/subjects/{}{}", encode(subject), normalizing('?', normalize));
+        self.call(Method::Post, &target, Some(json!(schema)))
+    }
+
+    /// Checks a schema against one version, or against those that registering it would.
+    pub fn check(
+        &self,
+        subject: &str,
+        version: Option<Version>,
+        schema: &Definition,
+        normalize: bool,
+    ) -> Result<Verdict, RegistryError> {
+        let (subject, version) = (encode(subject), version.map(|version| format!("/{version}")).unwrap_or_default());
+        let normalize = normalizing('&', normalize);
+        let target = format!("/compatibility/subjects/{subject}/versions{version}?verbose=true{normalize}");
+        self.call(Method::Post, &target, Some(json!(schema)))
+    }
+
+    /// Deletes one version or all, and returns their numbers. Only what is soft-deleted can be deleted permanently.
+    pub fn delete(&self, subject: &str, version: Option<i32>, permanent: bool) -> Result<Vec<i32>, RegistryError> {
+        let subject = encode(subject);
+        let Some(version) = version else {
+            return self.call(Method::Delete, &format!("/subjects/{subject}?permanent={permanent}"), None);
+        };
+        let target = format!("/subjects/{subject}/versions/{version}?permanent={permanent}");
+        self.call(Method::Delete, &target, None).map(|version| vec![version])
+    }
+
+    /// The compatibility level that applies to a subject, or the global one.
+    pub fn compatibility(&self, subject: Option<&str>) -> Result<String, RegistryError> {
+        #[derive(Deserialize)]
+        struct Config {
+            #[serde(rename = "compatibilityLevel")]
+            level: String,
+        }
+        let target = format!("{}?defaultToGlobal=true", config_path(subject));
+        self.call(Method::Get, &target, None).map(|Config { level }| level)
+    }
+
+    /// Sets the compatibility level of a subject, or the global one.
+    pub fn set_compatibility(&self, subject: Option<&str>, level: &str) -> Result<(), RegistryError> {
+        self.call(Method::Put, &config_path(subject), Some(json!({ "compatibility": level }))).map(|IgnoredAny| ())
+    }
+
+    /// Deletes the configuration of a subject, or the global one.
+    pub fn delete_config(&self, subject: Option<&str>) -> Result<(), RegistryError> {
+        self.call(Method::Delete, &config_path(subject), None).map(|IgnoredAny| ())
+    }
+
+    fn call<R: DeserializeOwned>(&self, method: Method, target: &str, body: Option<Value>) -> Result<R, RegistryError> {
+        let body = body.map(|body| body.to_string().into_bytes());
+        let response = self.0.send(method, target, body.as_deref()).map_err(RegistryError::Transport)?;
+        if !response.is_success() {
+            return Err(RegistryError::of(&response));
+        }
+        serde_json::from_slice(&response.body)
+            .map_err(|error| RegistryError::Malformed(format!("{method} {target}: {error}")))
+    }
+}
+
+fn config_path(subject: Option<&str>) -> String {
+    subject.map_or_else(|| "/config".to_owned(), |subject| format!("/config/{}", encode(subject)))
+}
+
+/// Nothing unless it is asked for, so that the subject's own `normalize` setting applies.
+fn normalizing(separator: char, normalize: bool) -> String {
+    if normalize { format!("{separator}normalize=true") } else { String::new() }
+}

@@ -1,0 +1,85 @@
+use std::cell::RefCell;
+
+use super::*;
+use crate::SchemaType;
+
+/// Responds by the target, and records each request.
+struct Mock<F>(F, RefCell<Vec<String>>);
+
+impl<F: Fn(&str) -> (u16, Value)> Transport for Mock<F> {
+    fn send(&self, method: Method, target: &str, body: Option<&[u8]>) -> Result<Response, String> {
+        let request = format!("{method} {target} {}", String::from_utf8_lossy(body.unwrap_or_default()));
+        self.1.borrow_mut().push(request.trim_end().to_owned());
+        let (status, body) = self.0(target);
+        Ok(Response::json(status, MEDIA_TYPE, &body))
+    }
+}
+
+fn client<F: Fn(&str) -> (u16, Value)>(respond: F) -> RegistryClient<Mock<F>> {
+    RegistryClient::new(Mock(respond, RefCell::default()))
+}
+
+/// Resolves a schema that refers to subject 0, where each subject is a number and refers to `next` of it.
+fn resolve(text_bytes: usize, next: impl Fn(u32) -> Vec<u32>) -> Result<Vec<String>, String> {
+    let version = |subjects: Vec<u32>| {
+        let reference =
+            |subject: u32| json!({ "name": format!("n{subject}"), "subject": subject.to_string(), "version": 1 });
+        let references: Value = subjects.into_iter().map(reference).collect();
+        json!({ "subject": "s", "version": 1, "id": 1, "schema": " ".repeat(text_bytes), "references": references })
+    };
+    let client = client(|target| (200, version(next(target.split('/').nth(2).unwrap().parse().unwrap()))));
+    let closure =
+        client.resolve(serde_json::from_value(version(vec![0])).unwrap()).map_err(|error| error.to_string())?;
+    Ok(closure.dependencies().iter().map(|dependency| dependency.name.to_owned()).collect())
+}
+
+#[test]
+fn a_subject_is_one_path_segment_and_a_missing_type_is_avro() {
+    let client =
+        client(|_| (200, json!({ "subject": "a/b", "version": 2, "id": 7, "schema": "x", "references": null })));
+    let schema = client.version("a/b", Version::Latest, false).unwrap().definition;
+    assert_eq!(schema, Definition { schema_type: SchemaType::Avro, text: "x".to_owned(), references: Vec::new() });
+    assert_eq!(client.register("a/b", &schema, true), Ok(7));
+    let expected = [
+        "GET /subjects/a%2Fb/versions/latest?deleted=false",
+        r#"POST /subjects/a%2Fb/versions?normalize=true {"schema":"x","schemaType":"AVRO"}"#,
+    ];
+    assert_eq!(*client.0.1.borrow(), expected);
+}
+
+#[test]
+fn errors_of_the_api_are_told_from_other_responses() {
+    let error = |status, body: Value| client(|_| (status, body.clone())).subjects(false).unwrap_err();
+    let missing = error(404, json!({ "error_code": 40401, "message": "Subject not found." }));
+    assert_eq!(missing.code(), Some(ErrorCode::SUBJECT_NOT_FOUND));
+    assert_eq!(missing.to_string(), "Subject not found. (error 40401)");
+    assert_eq!([ErrorCode(409), ErrorCode(40901)].map(ErrorCode::status), [409, 409]);
+    assert_eq!(error(502, json!("Bad Gateway")), RegistryError::Status(502));
+    assert!(matches!(error(200, json!({})), RegistryError::Malformed(_)));
+}
+
+#[test]
+fn a_shared_reference_is_fetched_once_and_precedes_its_users() {
+    let diamond = |subject| [vec![1, 2], vec![3], vec![3], vec![]][subject as usize].clone();
+    assert_eq!(resolve(1, diamond).unwrap(), ["n3", "n1", "n2", "n0"]);
+}
+
+#[test]
+fn references_that_are_circular_or_without_end_are_an_error() {
+    let error = |bytes, next: fn(u32) -> Vec<u32>| resolve(bytes, next).unwrap_err();
+    assert_eq!(error(1, |subject| vec![(subject + 1) % 3]), "the references are circular at version 1 of 0");
+    assert!(error(1, |subject| vec![subject + 1]).ends_with("schemas at version 1 of 100"));
+    assert!(error(1, |subject| (1..2000).filter(|_| subject == 0).collect()).ends_with("at version 1 of 1000"));
+    assert!(error(3 << 20, |subject| vec![subject + 1]).ends_with("bytes at version 1 of 1"));
+}
+
+#[test]
+fn the_cache_evicts_the_least_recently_used_schema() {
+    let client = client(|target| (200, json!({ "schema": target })));
+    let mut cache = SchemaCache::new(2 * 4096);
+    for id in [1, 2, 1, 3, 1, 2] {
+        let text = cache.get(&client, SchemaRef::Id(id), |closure| Ok(closure.definition.text.clone())).unwrap();
+        assert_eq!(*text, format!("/schemas/ids/{id}"));
+    }
+    assert_eq!(*client.0.1.borrow(), [1, 2, 3, 2].map(|id| format!("GET /schemas/ids/{id}")));
+}
