@@ -34,6 +34,8 @@ mod properties;
 pub mod quorum;
 mod quota;
 mod reassignment;
+mod registry;
+mod schema;
 mod size;
 mod status;
 pub mod table;
@@ -65,6 +67,9 @@ pub enum Command {
     Produce(produce::Args),
     /// Consume records and print them.
     Consume(consume::Args),
+    /// Register, inspect, compare and delete schemas in a schema registry.
+    #[command(subcommand)]
+    Schema(schema::Command),
     /// List, describe, configure and delete consumer groups, and reset their offsets.
     #[command(subcommand)]
     Group(group::Command),
@@ -104,6 +109,7 @@ pub fn run(command: Command) -> Exit {
         Command::Topic(command) => wait_for(topic::run(command)),
         Command::Produce(args) => wait_for(produce::run(args)),
         Command::Consume(args) => wait_for(consume::run(args)),
+        Command::Schema(command) => schema::run(&command),
         Command::Group(command) => wait_for(group::run(command)),
         Command::Transaction(command) => wait_for(transaction::run(command)),
         Command::User(command) => wait_for(user::run(command)),

@@ -27,6 +27,7 @@ pub struct ClientProperties {
     /// `client.id`.
     client_id: Option<String>,
     connector: Connector,
+    tls: Option<TlsConfig>,
     login: Option<Login>,
 }
 
@@ -62,6 +63,11 @@ impl PropertiesOption {
     pub fn connector(&self) -> Connector {
         self.command_config.as_ref().map(|file| file.connector.clone()).unwrap_or_default()
     }
+
+    /// The credentials and the TLS settings, each if `security.protocol` has them.
+    pub fn security(&self) -> (Option<&Login>, Option<&TlsConfig>) {
+        self.command_config.as_ref().map_or((None, None), |file| (file.login.as_ref(), file.tls.as_ref()))
+    }
 }
 
 impl ClientProperties {
@@ -88,6 +94,7 @@ impl ClientProperties {
             bootstrap: bootstrap_servers(properties).map_err(|reason| format!("bootstrap.servers: {reason}"))?,
             client_id: properties.get("client.id").cloned(),
             connector: connector.unwrap_or_default(),
+            tls,
             login: login::of_properties(properties)?,
         })
     }

@@ -1,7 +1,7 @@
-//! Fetches bearer tokens and their signing keys by URL.
+//! Fetches bearer tokens and their signing keys by URL, and sends requests to an [`Endpoint`].
 //!
-//! An attacker who can alter these in transit can authenticate, so plain `http:` is allowed only to loopback, and
-//! redirects are not followed.
+//! An attacker who can alter tokens or keys in transit can authenticate, so for those plain `http:` is allowed only to
+//! loopback. Redirects are never followed.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use highwater_base::config::TlsConfig;
 use highwater_client::tls::{self, TlsError};
 use highwater_security::Secret;
-use ureq::http::{Response, Uri};
+use ureq::http::{Request, Response, Uri};
 use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{ConnectProxyConnector, Connector as _, TcpConnector};
 use ureq::{Agent, Body};
@@ -23,6 +23,8 @@ use crate::text::{self, TextError};
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a response.
 const BODY_BYTES_MAX: u64 = 1024 * 1024;
+/// Maximum size of a response from an [`Endpoint`].
+const ENDPOINT_BODY_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// Why a URL cannot be fetched.
 #[derive(Debug, thiserror::Error)]
@@ -30,6 +32,9 @@ pub enum FetchError {
     /// The URL's scheme or host is not allowed.
     #[error("the URL must use file: or https:, or http: with a loopback host")]
     Unsafe,
+    /// The URL of an [`Endpoint`] is invalid.
+    #[error("the URL must start with http:// or https://, and must not contain credentials")]
+    NotHttp,
     /// The file cannot be read.
     #[error(transparent)]
     File(#[from] TextError),
@@ -65,19 +70,84 @@ pub fn post(url: &str, tls: &TlsConfig, authorization: &Secret, form: &[(&str, &
     text_of(agent(url, tls)?.post(url).header("Authorization", authorization.expose()).send_form(form.iter().copied())?)
 }
 
+/// A server that the user has named, such as a schema registry. It may use plain `http:` on any host.
+pub struct Endpoint {
+    url: String,
+    agent: Agent,
+    is_private: bool,
+}
+
+impl Endpoint {
+    /// The server at a base URL. `tls` applies to `https:`, with the defaults if there is none.
+    ///
+    /// # Errors
+    /// The URL or the TLS settings are invalid.
+    pub fn new(url: &str, tls: Option<&TlsConfig>, timeout: Duration) -> Result<Self, FetchError> {
+        let uri: Uri = url.parse().map_err(|_| FetchError::NotHttp)?;
+        let tls = match uri.scheme_str().filter(|_| uri.authority().is_some_and(|host| !host.as_str().contains('@'))) {
+            Some("https") => {
+                let default = TlsConfig::of_jaas_options(&Default::default()).expect("the default settings are valid");
+                Some(tls.cloned().unwrap_or(default))
+            }
+            Some("http") => None,
+            _ => return Err(FetchError::NotHttp),
+        };
+        let (agent, is_private) = (agent_for(&uri, tls.as_ref(), timeout)?, tls.is_some() || is_loopback(&uri));
+        Ok(Self { url: url.trim_end_matches('/').to_owned(), agent, is_private })
+    }
+
+    /// The base URL.
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// Whether requests are encrypted or stay on this machine.
+    pub fn is_private(&self) -> bool {
+        self.is_private
+    }
+
+    /// Sends a request for a path below the base URL, and returns the status and the body.
+    ///
+    /// # Errors
+    /// There is no complete response.
+    pub fn send(
+        &self,
+        method: &str,
+        target: &str,
+        headers: &[(&str, &str)],
+        body: Option<&[u8]>,
+    ) -> Result<(u16, Vec<u8>), FetchError> {
+        let request = Request::builder().method(method).uri(format!("{}{target}", self.url));
+        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+        let mut response = match body {
+            Some(body) => self.agent.run(request.body(body).map_err(ureq::Error::from)?),
+            None => self.agent.run(request.body(()).map_err(ureq::Error::from)?),
+        }?;
+        let body = response.body_mut().with_config().limit(ENDPOINT_BODY_BYTES_MAX).read_to_vec()?;
+        Ok((response.status().as_u16(), body))
+    }
+}
+
 fn agent(url: &str, tls: &TlsConfig) -> Result<Agent, FetchError> {
     let uri: Uri = url.parse().map_err(|_| FetchError::Unsafe)?;
-    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-    let is_here = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
-    let config = Agent::config_builder().timeout_global(Some(TIMEOUT)).max_redirects(0);
-    let config = if is_here { config.proxy(None) } else { config };
-    let tls = match uri.scheme_str() {
-        Some("https") => Some(Arc::new(tls::client_config(tls)?)),
-        Some("http") if is_here => None,
-        _ => return Err(FetchError::Unsafe),
-    };
+    match uri.scheme_str() {
+        Some("https") => agent_for(&uri, Some(tls), TIMEOUT),
+        Some("http") if is_loopback(&uri) => agent_for(&uri, None, TIMEOUT),
+        _ => Err(FetchError::Unsafe),
+    }
+}
+
+fn agent_for(uri: &Uri, tls: Option<&TlsConfig>, timeout: Duration) -> Result<Agent, FetchError> {
+    let config = Agent::config_builder().timeout_global(Some(timeout)).max_redirects(0).http_status_as_error(false);
+    let config = if is_loopback(uri) { config.proxy(None) } else { config };
+    let tls = tls.map(tls::client_config).transpose()?.map(Arc::new);
     let connector = ().chain(ConnectProxyConnector::default()).chain(TcpConnector::default()).chain(TlsConnector(tls));
     Ok(Agent::with_parts(config.build(), connector, DefaultResolver::default()))
+}
+
+fn is_loopback(uri: &Uri) -> bool {
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
 fn text_of(mut response: Response<Body>) -> Result<String, FetchError> {

@@ -1,0 +1,129 @@
+//! `highwater schema` against a broker's registry.
+
+use serde_json::{Value, json};
+
+use crate::broker::{Broker, free_port, highwater};
+use crate::cli::{Done, USAGE, assert_fails, finish};
+
+const FAILED: i32 = 1;
+const NOT_FOUND: i32 = 4;
+
+const V1: &str = r#"{"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"}]}"#;
+const V2: &str = r#"{"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"},
+    {"name": "note", "type": "string", "default": ""}]}"#;
+const INCOMPATIBLE: &str = r#"{"type": "record", "name": "Order", "fields": [{"name": "id", "type": "string"}]}"#;
+
+/// A broker, and a directory with schema files in which commands run.
+struct Fixture {
+    broker: Broker,
+    files: tempfile::TempDir,
+    _data: tempfile::TempDir,
+}
+
+impl Fixture {
+    fn new() -> Self {
+        let (data, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let broker = Broker::start_with(data.path(), &["--set", "http.listeners=http://127.0.0.1:0"]);
+        let fixture = Self { broker, files, _data: data };
+        for (name, text) in [("v1.avsc", V1), ("v2.avsc", V2), ("bad.avsc", INCOMPATIBLE)] {
+            fixture.write(name, text);
+        }
+        fixture
+    }
+
+    fn write(&self, name: &str, contents: impl AsRef<[u8]>) {
+        std::fs::write(self.files.path().join(name), contents).unwrap();
+    }
+
+    /// Runs a command line whose words are separated by spaces.
+    fn run(&self, line: &str, input: &str) -> Done {
+        let mut command = highwater();
+        command.args(line.split(' ')).current_dir(self.files.path());
+        command.env("HIGHWATER_BOOTSTRAP", self.broker.address().to_string());
+        command.env("HIGHWATER_REGISTRY", self.broker.registry_url());
+        finish(command, input)
+    }
+
+    fn text(&self, line: &str) -> String {
+        let done = self.run(line, "");
+        assert_eq!(done.code, 0, "{line}: {done:?}");
+        done.stdout
+    }
+
+    fn json(&self, line: &str) -> Value {
+        serde_json::from_str(&self.text(&format!("{line} --json"))).unwrap()
+    }
+}
+
+#[test]
+fn a_schema_is_registered_listed_printed_and_deleted() {
+    let fixture = Fixture::new();
+    assert_eq!(fixture.text("schema register a/🌊 v1.avsc"), "a/🌊 version 1 has id 1\n");
+    assert_eq!(fixture.json("schema register a/🌊 v2.avsc"), json!({ "subject": "a/🌊", "version": 2, "id": 2 }));
+    assert_eq!(fixture.text("schema list"), "a/🌊\n");
+    assert!(fixture.text("schema get a/🌊").contains("\n      \"name\": \"note\",\n"));
+    assert_eq!(fixture.text("schema get --id 1"), fixture.text("schema get a/🌊 --version 1"));
+
+    assert_eq!(fixture.text("schema delete a/🌊 --version 1"), "deleted version 1 of a/🌊\n");
+    assert_eq!(fixture.text("schema list a/🌊"), "2\n");
+    assert_eq!(fixture.text("schema list a/🌊 --deleted"), "1\n2\n");
+    fixture.text("schema delete a/🌊 --version 1 --permanent");
+    fixture.text("schema delete a/🌊 --permanent");
+    assert_eq!(fixture.text("schema list --deleted"), "");
+    assert_fails(&fixture.run("schema get a/🌊", ""), NOT_FOUND, "40401");
+}
+
+#[test]
+fn check_and_diff_follow_the_compatibility_level() {
+    let fixture = Fixture::new();
+    fixture.text("schema register s v1.avsc");
+    assert_eq!(fixture.text("schema check s v2.avsc"), "compatible\n");
+    let check = fixture.run("schema check s bad.avsc", "");
+    assert!(check.code == FAILED && check.stdout.contains("TYPE_MISMATCH"), "{check:?}");
+    assert_fails(&fixture.run("schema register s bad.avsc", ""), FAILED, "incompatible");
+
+    let diff = fixture.text("schema diff s bad.avsc");
+    assert!(diff.contains("-      \"type\": \"long\"\n+      \"type\": \"string\"\n"), "{diff}");
+    assert!(diff.contains("\nincompatible\n"), "{diff}");
+    assert!(fixture.text("schema diff s v1.avsc").contains("no differences"));
+    fixture.text("schema register s v2.avsc");
+    assert!(fixture.text("schema diff s").starts_with("--- s version 1\n+++ s version 2\n"));
+
+    assert_eq!(fixture.text("schema config s --compatibility none"), "NONE\n");
+    assert_eq!(fixture.json("schema check s bad.avsc")["compatible"], true);
+    assert_eq!(fixture.text("schema config s --reset"), "BACKWARD\n");
+}
+
+#[test]
+fn a_file_from_windows_is_the_same_schema() {
+    let fixture = Fixture::new();
+    let windows = format!("\u{feff}{}", V2.replace('\n', "\r\n"));
+    fixture.write("bom.avsc", &windows);
+    fixture.write("wide.AVSC", windows.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>());
+    for file in ["v2.avsc", "bom.avsc", "wide.AVSC"] {
+        assert_eq!(fixture.json(&format!("schema register s {file}"))["version"], 1, "{file}");
+    }
+}
+
+#[test]
+fn a_reference_names_the_latest_version_by_default() {
+    let fixture = Fixture::new();
+    fixture.write("money.proto", "syntax = \"proto3\"; message Money { int64 cents = 1; }");
+    fixture.write("order.proto", "syntax = \"proto3\"; import \"money.proto\"; message Order { Money total = 1; }");
+    fixture.text("schema register money money.proto");
+    fixture.text("schema register order order.proto --reference money.proto=money");
+    let references = json!([{ "name": "money.proto", "subject": "money", "version": 1 }]);
+    assert_eq!(fixture.json("schema get order")["references"], references);
+    assert!(fixture.text("schema diff order order.proto --reference money.proto=money:1").contains("no differences"));
+}
+
+#[test]
+fn mistakes_have_their_exit_codes() {
+    let fixture = Fixture::new();
+    assert_fails(&fixture.run("schema register s -", V1), USAGE, "--type");
+    assert_fails(&fixture.run("schema register s missing.avsc", ""), USAGE, "missing.avsc");
+    assert_fails(&fixture.run("schema register s - --type avro", "{"), FAILED, "42201");
+    assert_fails(&fixture.run("schema list --registry localhost:1", ""), USAGE, "http://");
+    let nobody = format!("schema list --registry http://127.0.0.1:{}", free_port());
+    assert_fails(&fixture.run(&nobody, ""), FAILED, "is a schema registry running there?");
+}
