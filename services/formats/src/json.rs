@@ -1,8 +1,83 @@
-//! JSON text: a tree that keeps what `serde_json::Value` loses.
+//! JSON text: a tree that keeps what `serde_json::Value` loses, and the codec of plain JSON.
 
-mod tree;
-
-pub use self::tree::{Json, JsonError, Number, Object};
-
+mod calendar;
+mod decode;
+mod encode;
+pub(crate) mod scalar;
+mod shape;
 #[cfg(test)]
 mod tests;
+mod tree;
+
+pub(crate) use self::decode::decode;
+pub(crate) use self::encode::encode;
+pub use self::tree::{Json, JsonError, Number, Object};
+use crate::model::{Codec, CodecError, Schema, Value};
+
+/// The parameter of a field that may be missing but not `null`. Its null is written by leaving the field out.
+pub(crate) const NEVER_NULL: &str = "json.never_null";
+
+/// JSON as a person would write it, for any schema of the model.
+///
+/// * A missing field has its default, or is null if it is optional. An unknown field is an error.
+/// * Integers and decimals are exact. Floats that are not finite are `"NaN"`, `"Infinity"` and `"-Infinity"`.
+/// * Bytes are base64. Dates and times are written in ISO 8601, and read from that or from numbers.
+/// * A map is an object, so its keys must be values without parts.
+/// * A union's value is written bare unless two branches look alike in JSON, and then as `{"branch": value}`. Both
+///   forms are read: a bare value goes to the first branch that fits, a bare array or object to the only one.
+#[derive(Clone, Debug)]
+pub struct JsonCodec {
+    schema: Schema,
+}
+
+impl JsonCodec {
+    /// The codec for values of `schema`.
+    pub fn new(schema: Schema) -> Self {
+        Self { schema }
+    }
+}
+
+impl Codec for JsonCodec {
+    fn schema(&self) -> &Schema {
+        &self.schema
+    }
+
+    fn decode(&self, payload: &[u8]) -> Result<Value, CodecError> {
+        decode(&self.schema, Dialect::Plain, payload)
+    }
+
+    fn encode(&self, value: &Value, out: &mut Vec<u8>) -> Result<(), CodecError> {
+        encode(&self.schema, Dialect::Plain, value, out)
+    }
+
+    fn validate(&self, payload: &[u8]) -> Result<(), CodecError> {
+        self.decode(payload).map(drop)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Dialect {
+    /// That of [`JsonCodec`].
+    Plain,
+    /// That of Connect's converters: dates and times are written as numbers, and unknown fields are skipped.
+    Connect,
+}
+
+impl From<JsonError> for CodecError {
+    fn from(error: JsonError) -> Self {
+        Self::new(error.to_string())
+    }
+}
+
+/// A payload as text, without its byte order mark.
+pub(crate) fn utf8(payload: &[u8]) -> Result<&str, CodecError> {
+    let text = std::str::from_utf8(payload).map_err(|error| CodecError::new(error.to_string()))?;
+    Ok(text.strip_prefix('\u{feff}').unwrap_or(text))
+}
+
+/// The start of a foreign text, short enough for a message.
+pub(crate) fn excerpt(text: &str) -> String {
+    const BYTES_MAX: usize = 200;
+    let end = text.floor_char_boundary(BYTES_MAX);
+    format!("{}{}", &text[..end], if end < text.len() { "..." } else { "" })
+}

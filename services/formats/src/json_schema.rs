@@ -4,6 +4,7 @@
 //! between drafts are gone. Compatibility is decided on that graph, and validators are compiled from it, so the two
 //! agree on what a schema means and the `jsonschema` crate never sees a foreign URI.
 
+mod codec;
 mod compatibility;
 mod graph;
 mod keywords;
@@ -15,6 +16,7 @@ mod validator;
 
 use std::sync::Arc;
 
+pub use self::codec::JsonSchemaCodec;
 use self::graph::Graph;
 use crate::json::Json;
 use crate::{CLOSURE_BYTES_MAX, Dependency, Incompatibility, SCHEMA_BYTES_MAX, SchemaError};
@@ -69,11 +71,4 @@ fn parse_document(text: &str) -> Result<Json, SchemaError> {
         return Err(SchemaError { place: String::new(), message });
     }
     Ok(Json::parse(text)?)
-}
-
-/// The start of a foreign text, short enough for a message.
-fn excerpt(text: &str) -> String {
-    const BYTES_MAX: usize = 200;
-    let end = text.floor_char_boundary(BYTES_MAX);
-    format!("{}{}", &text[..end], if end < text.len() { "..." } else { "" })
 }

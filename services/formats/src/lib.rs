@@ -5,6 +5,7 @@
 
 pub mod avro;
 mod definition;
+pub mod delimited;
 pub mod framing;
 pub mod json;
 pub mod json_schema;

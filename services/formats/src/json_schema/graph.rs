@@ -8,7 +8,7 @@ use std::ops::{BitAnd, BitOr, Index, Not};
 
 use serde_json::{Map, Value};
 
-use super::excerpt;
+use crate::json::{Object, excerpt};
 
 /// A position in [`Graph::nodes`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,6 +71,8 @@ pub(super) struct Node {
     pub values: Option<BTreeMap<String, Value>>,
     /// The other keywords that constrain a value without a subschema.
     pub assertions: Map<String, Value>,
+    /// The keywords that only the mapping to the model reads.
+    pub annotations: Object,
     /// Sorted by role and name. The elements of a list keep their order.
     pub edges: Vec<Edge>,
     /// The steps that one pass over the node's own keywords costs.
@@ -118,6 +120,11 @@ impl Node {
 
     pub fn required(&self) -> impl Iterator<Item = &str> {
         strings(self.assertions.get("required"))
+    }
+
+    pub fn requires(&self, name: &str) -> bool {
+        let sorted = self.assertions.get("required").and_then(Value::as_array);
+        sorted.is_some_and(|names| names.binary_search_by(|other| other.as_str().cmp(&Some(name))).is_ok())
     }
 }
 

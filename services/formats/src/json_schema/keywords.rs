@@ -29,6 +29,8 @@ const ASSERTIONS: [(&str, Draft); 17] = [
     ("minContains", Draft::Draft201909),
 ];
 
+const ANNOTATIONS: [&str; 4] = ["title", "connect.type", "connect.index", "connect.parameters"];
+
 /// The keywords that map names to subschemas.
 pub(super) const MAPS: [&str; 6] =
     ["properties", "patternProperties", "dependencies", "dependentSchemas", "definitions", "$defs"];
@@ -112,8 +114,9 @@ fn uses_dependencies(schema: &Json, draft: Draft) -> bool {
 
 /// The node for `schema`, without its place and its edges.
 pub(super) fn node(schema: &Json, draft: Draft) -> Node {
+    let annotations = ANNOTATIONS.into_iter().filter_map(|name| Some((name, schema.get(name)?.clone()))).collect();
     if is_only_reference(schema, draft) {
-        return Node::default();
+        return Node { annotations, ..Node::default() };
     }
     let mut types = declared_types(schema);
     let mut values = values(schema, draft);
@@ -124,7 +127,7 @@ pub(super) fn node(schema: &Json, draft: Draft) -> Node {
     let assertions = assertions(schema, draft);
     let value_texts = values.iter().flat_map(BTreeMap::keys).map(|text| 16 + text.len());
     let bytes: usize = value_texts.chain(assertions.values().map(|value| value.to_string().len())).sum();
-    Node { types, values, assertions, weight: 1 + bytes / 16, ..Node::default() }
+    Node { types, values, assertions, annotations, weight: 1 + bytes / 16, ..Node::default() }
 }
 
 fn declared_types(schema: &Json) -> Types {

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jsonschema::{Draft, Uri, uri};
+use serde_json::Value;
 
 use super::graph::{Edge, Graph, NodeId, Role, pointer_step};
-use super::{excerpt, keywords};
-use crate::json::Json;
+use super::keywords;
+use crate::json::{Json, excerpt};
 use crate::{CLOSURE_BYTES_MAX, DEPTH_MAX, SchemaError};
 
 /// The most subschemas in a schema and its dependencies. A node is some fifty times as large as the text `{}`.
@@ -266,10 +267,26 @@ fn check_meta_schema(schema: &Json, draft: Draft, place: &str) -> Result<(), Sch
         Draft::Draft201909 => jsonschema::draft201909::meta::validator(),
         _ => jsonschema::draft202012::meta::validator(),
     };
-    meta.validate(&keywords::to_value(schema)).map_err(|error| SchemaError {
+    let mut schema = keywords::to_value(schema);
+    clear_references(&mut schema);
+    meta.validate(&schema).map_err(|error| SchemaError {
         place: format!("{place}{}", excerpt(error.instance_path().as_str())),
         message: format!("the meta-schema is violated: {}", excerpt(&error.masked().to_string())),
     })
+}
+
+/// Meta-schemas want a `$ref` to be a URI, but generators write `#/definitions/List<Order>`, and that resolves well.
+fn clear_references(value: &mut Value) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(clear_references),
+        Value::Object(members) => {
+            if let Some(Value::String(reference)) = members.get_mut("$ref") {
+                reference.clear();
+            }
+            members.values_mut().for_each(clear_references);
+        }
+        _ => {}
+    }
 }
 
 /// The name, the step of the path and the text of each subschema in the value of `keyword`.

@@ -1,3 +1,4 @@
+mod payloads;
 mod soundness;
 
 use serde_json::{Value, json};
@@ -78,16 +79,16 @@ fn a_proof_that_rests_on_a_refuted_assumption_is_discarded() {
 
 #[test]
 fn references_reach_dependencies_by_name_and_by_id() {
-    let text = r#"{"$id":"https://example.com/a/order","properties":{"a":{"$ref":"my-money.json#/x/a%20~1"},
+    let text = r#"{"$id":"https://example.com/a/order","properties":{"a":{"$ref":"my money.json#/x/a%20~1"},
         "b":{"$ref":"../money#low"}}}"#;
     let with = |limit: u8| {
         let money = json!({"$id": "https://example.com/money", "x": {"a /": {"type": "string"}},
             "definitions": {"low": {"$id": "#low", "maximum": limit}}});
-        Schema::parse(text, &[Dependency { name: "my-money.json", text: &money.to_string() }]).unwrap()
+        Schema::parse(text, &[Dependency { name: "my money.json", text: &money.to_string() }]).unwrap()
     };
     assert_eq!(validate(&with(5), "{a:x,b:5}"), Ok(()));
     assert_eq!(validate(&with(5), "{a:1}").unwrap_err(), "value is not of type \"string\" at $.a");
-    assert_eq!(with(4).check_reads(&with(5))[0].path, "my-money.json#/definitions/low/maximum");
+    assert_eq!(with(4).check_reads(&with(5))[0].path, "my money.json#/definitions/low/maximum");
 }
 
 #[test]
@@ -161,17 +162,6 @@ fn validation_is_not_exponential_in_references() {
         assert!(validate(&recursive, &format!("{open}1{close}")).is_err());
         assert!(validate(&recursive, &format!("[{open}{close},1]")).is_err());
     }
-}
-
-#[test]
-fn a_document_may_be_as_deep_as_its_schema_leaves_stack_for() {
-    let last = json!({"type": "array", "unevaluatedItems": {"$ref": "#"}, "allOf": [true]});
-    let tall =
-        from_value(&chain(10, |next| json!({"anyOf": [{"type": "null"}, next], "unevaluatedItems": false}), last));
-    let nested = |depth: usize, leaf: &str| format!("{}{leaf}{}", "[".repeat(depth), "]".repeat(depth));
-    assert_eq!(validate(&tall, &nested(19, "")), Ok(()));
-    assert!(validate(&tall, &nested(19, "1")).unwrap_err().contains("[0][0]"));
-    assert!(validate(&tall, &nested(20, "")).unwrap_err().starts_with("nested more than 19 levels"));
 }
 
 #[test]

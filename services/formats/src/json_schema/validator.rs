@@ -9,8 +9,8 @@ use jsonschema::error::ValidationErrorKind;
 use jsonschema::{Draft, Keyword, PatternOptions, ValidationError};
 use serde_json::{Map, Value, json};
 
-use super::excerpt;
 use super::graph::{Edge, Graph, NodeId, Role, Types};
+use crate::json::excerpt;
 use crate::model::CodecError;
 
 /// The most subschemas that may be applied within each other. The crate recurses for each.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::{Bounded, Comparison, Findings, PATTERN_STEPS, Written};
-use crate::json_schema::excerpt;
+use crate::json::excerpt;
 use crate::json_schema::graph::{Edge, Node, NodeId, Role, Types, pointer_step, strings};
 use crate::json_schema::validator::Validator;
 

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{Findings, Written};
-use crate::json_schema::excerpt;
+use crate::json::excerpt;
 use crate::json_schema::graph::{Graph, Node, NodeId, Role, Types};
 use crate::model::Decimal;
 

@@ -1,0 +1,80 @@
+//! Dates, times and timestamps in ISO 8601, in the proleptic Gregorian calendar and UTC.
+
+pub(super) const DAY_MS: i64 = 86_400_000;
+/// The days from 0000-03-01 to 1970-01-01. A year that starts in March has its leap day last.
+const EPOCH_DAYS: i64 = 719_468;
+
+pub(super) fn print_date(days: i64) -> String {
+    let since_march = days + EPOCH_DAYS;
+    let estimate = (since_march * 400).div_euclid(146_097) + 1;
+    let year = (estimate - 2..=estimate).rfind(|&year| year_start(year) <= since_march).expect("the estimate is close");
+    let day_of_year = since_march - year_start(year);
+    let month = (5 * day_of_year + 2) / 153;
+    let day = day_of_year - month_start(month) + 1;
+    let (year, month) = if month < 10 { (year, month + 3) } else { (year + 1, month - 9) };
+    let year = if (0..=9999).contains(&year) { format!("{year:04}") } else { format!("{year:+05}") };
+    format!("{year}-{month:02}-{day:02}")
+}
+
+pub(super) fn print_time(ms: i64) -> String {
+    format!("{:02}:{:02}:{:02}.{:03}", ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60, ms % 1000)
+}
+
+pub(super) fn print_timestamp(ms: i64) -> String {
+    format!("{}T{}Z", print_date(ms.div_euclid(DAY_MS)), print_time(ms.rem_euclid(DAY_MS)))
+}
+
+pub(super) fn parse_date(text: &str) -> Option<i64> {
+    let mut parts = text.rsplitn(3, '-');
+    let (day, month) = (two_digits(parts.next()?, 32)?, two_digits(parts.next()?, 13)?);
+    let year = i64::from(parts.next()?.parse::<i32>().ok()?);
+    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
+    let days = year_start(year) + month_start(month) + day - 1 - EPOCH_DAYS;
+    // February 30 would be a day in March.
+    (print_date(days) == text).then_some(days)
+}
+
+/// Digits beyond milliseconds must be zeros.
+pub(super) fn parse_time(text: &str) -> Option<i64> {
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, "0"));
+    let (minutes, seconds) = whole.rsplit_once(':')?;
+    let digits = format!("{:0<3}", fraction.trim_end_matches('0'));
+    if fraction.is_empty() || digits.len() > 3 || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    Some(parse_minutes(minutes)? + two_digits(seconds, 60)? * 1000 + digits.parse::<i64>().ok()?)
+}
+
+/// A timestamp without an offset is in UTC.
+pub(super) fn parse_timestamp(text: &str) -> Option<i64> {
+    let (date, rest) = text.split_once(['T', 't', ' '])?;
+    let (time, zone) = rest.split_at(rest.find(['Z', 'z', '+', '-']).unwrap_or(rest.len()));
+    let offset = match zone.split_at_checked(1) {
+        None | Some(("Z" | "z", "")) => 0,
+        Some(("+", offset)) => parse_minutes(offset)?,
+        Some(("-", offset)) => -parse_minutes(offset)?,
+        Some(_) => return None,
+    };
+    (i128::from(parse_date(date)?) * i128::from(DAY_MS) + i128::from(parse_time(time)? - offset)).try_into().ok()
+}
+
+/// `HH:MM` in milliseconds.
+fn parse_minutes(text: &str) -> Option<i64> {
+    let (hours, minutes) = text.split_once(':')?;
+    Some((two_digits(hours, 24)? * 60 + two_digits(minutes, 60)?) * 60_000)
+}
+
+fn two_digits(text: &str, end: i64) -> Option<i64> {
+    let &[tens @ b'0'..=b'9', ones @ b'0'..=b'9'] = text.as_bytes() else { return None };
+    Some(i64::from((tens - b'0') * 10 + ones - b'0')).filter(|&number| number < end)
+}
+
+/// The days from 0000-03-01 to March 1 of `year`.
+fn year_start(year: i64) -> i64 {
+    year * 365 + year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400)
+}
+
+/// The days from March 1 to the month that is `month` later.
+fn month_start(month: i64) -> i64 {
+    (153 * month + 2) / 5
+}
