@@ -91,3 +91,20 @@ impl Case {
         Options::draw(self.seed, &self.variation).with_access(self.seed, self.is_secured)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Seed 401741 failed in `sim run` and held in `sim replay`: only the replay allowed for a power loss that was
+    /// drawn late.
+    #[test]
+    fn the_case_of_a_seed_has_the_options_of_that_seed() {
+        let variation = Variation::default();
+        let differs = |seed: &u64| {
+            let (drawn, replayed) = (Options::draw(*seed, &variation), Case::of_seed(*seed, &variation).options());
+            format!("{drawn:?}") != format!("{replayed:?}")
+        };
+        assert_eq!((401_700..402_300).filter(differs).collect::<Vec<_>>(), [0; 0]);
+    }
+}

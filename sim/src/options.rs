@@ -242,7 +242,13 @@ impl Options {
         };
         options.faults.retain(|scheduled| variation.allows(scheduled.class()));
         options.judge = variation.judge;
-        options.with_encryption(seed, variation).with_write_ahead(seed, variation).maybe_with_access(seed, variation)
+        let mut options = options
+            .with_encryption(seed, variation)
+            .with_write_ahead(seed, variation)
+            .maybe_with_access(seed, variation);
+        // As a replay does, so that the options allow for the faults that were drawn last too.
+        let schedule = std::mem::take(&mut options.faults);
+        options.with_schedule(schedule)
     }
 
     fn of_any(seed: u64, variation: &Variation) -> Self {
