@@ -138,7 +138,7 @@ impl QuorumHost {
     }
 
     /// Checks that a majority of the other voters is reachable, if there are any.
-    fn check_majority_without(&self, node: BrokerId, now: Now) -> Result<(), ApiError> {
+    pub(crate) fn check_majority_without(&self, node: BrokerId, now: Now) -> Result<(), ApiError> {
         let others = self.quorum.members().voters().filter(|voter| voter.broker() != node).map(Member::id);
         let (reachable, unreached): (Vec<_>, Vec<_>) = others.partition(|voter| self.is_reachable(*voter, now));
         if unreached.is_empty() || reachable.len() > unreached.len() {

@@ -161,6 +161,25 @@ fn the_active_controller_gives_the_lead_away_before_its_vote_goes() {
     assert_eq!((hosts.decides(), hosts.voters(0)), (next, vec![1, 2]));
 }
 
+/// An operator revokes the active controller, which hands over and has the client retry. The successor has not heard
+/// from the third voter yet, and must not reject the revocation for good.
+#[test]
+fn a_revocation_right_after_an_election_is_retried_until_the_other_voters_had_time_to_respond() {
+    let mut hosts = Hosts::new();
+    hosts.cut_off = vec![2];
+    hosts.pass(1500);
+    let now = hosts.now;
+    hosts.with(0, |disk, host| host.transfer(disk, now).unwrap());
+    assert_eq!(hosts.decides(), [1]);
+    let check = |hosts: &Hosts| hosts.hosts[1].1.check_majority_without(BrokerId(0), hosts.now).map_err(|it| it.code);
+    assert_eq!(check(&hosts), Err(ErrorCode::NotController));
+    hosts.pass(1500);
+    assert_eq!(check(&hosts), Err(ErrorCode::InvalidRequest));
+    hosts.cut_off.clear();
+    hosts.pass(500);
+    assert_eq!(check(&hosts), Ok(()));
+}
+
 /// The voter with the longest log has just failed. Leadership must not be offered to it again and again.
 #[test]
 fn the_lead_goes_to_somebody_who_lives() {
