@@ -126,3 +126,45 @@ pub(super) fn wal_events(wal: &Findings, has_kept_page_cache: bool) -> impl Iter
 fn is_placed(image: &Image, id: PartitionId, broker: BrokerId) -> bool {
     image.partition(id).is_some_and(|partition| partition.replicas.contains(&broker))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::config::BrokerConfig;
+    use crate::controller::{Controller, Registration, Request};
+    use crate::ids::{Incarnation, Offset, PartitionIndex, ShardId, TopicId};
+    use crate::replicated::StateMachine as _;
+    use crate::time::Now;
+    use crate::wal::Damage;
+
+    /// An image with these brokers and no topic.
+    fn image_of(brokers: &[i32]) -> Arc<Image> {
+        let config = Arc::new(BrokerConfig::default());
+        let mut controller = Controller::new(Arc::clone(&config));
+        let register = |id: &i32| {
+            Request::Register(Registration { broker: BrokerId(*id), ..Registration::new(&config, Incarnation(1), 1) })
+        };
+        let bootstrap = Request::Bootstrap { cluster_id: "test".to_owned(), founder: None };
+        let mut offsets = (0..).map(Offset);
+        for request in [bootstrap].into_iter().chain(brokers.iter().map(register)) {
+            for record in &controller.decide(Now::default(), &request).records {
+                controller.apply(offsets.next().unwrap(), record);
+            }
+        }
+        Arc::clone(controller.image())
+    }
+
+    /// A broker loses power before it knows that its newest topic is committed, and its WAL is damaged. It must not
+    /// take the topic for one without other replicas, and wait for an operator.
+    #[test]
+    fn a_topic_that_the_image_lacks_keeps_only_a_single_broker_from_starting_with_a_damaged_wal() {
+        let present = [PartitionId { topic: TopicId(7), index: PartitionIndex(0) }].into();
+        let inventory = Inventory { present, missing: BTreeSet::new(), set_aside: BTreeSet::new() };
+        let wal = Findings { damage: Some(Damage::Missing(ShardId(1))), ..Findings::default() };
+        let trusts = |brokers| inventory.trusts_wal(&wal, &image_of(brokers), BrokerId(1));
+        assert!(matches!(trusts(&[1, 2]), Ok(false)));
+        assert!(matches!(trusts(&[1]), Err(Halt::Damaged(_))));
+    }
+}
