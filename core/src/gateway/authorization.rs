@@ -29,7 +29,9 @@ impl Context<'_> {
                 && operation == Operation::Read
                 && allows(Operation::Describe)
                 && planted::is(Bug::DescribeAllowsRead)
-            || who.name().map(|name| &**name) == authorizer.administrator && planted::is(Bug::AdministratorByName)
+            || cfg!(planted)
+                && who.name().map(|name| &**name) == authorizer.administrator
+                && planted::is(Bug::AdministratorByName)
     }
 
     /// Whether the caller may write to any topic at all.
