@@ -10,6 +10,7 @@ pub mod framing;
 pub mod json;
 pub mod json_schema;
 pub mod model;
+mod parsed;
 pub mod protobuf;
 pub mod registry_client;
 mod zigzag;
@@ -18,3 +19,4 @@ pub use self::definition::Incompatibility;
 pub use self::definition::{
     CLOSURE_BYTES_MAX, DEPTH_MAX, Dependency, INCOMPATIBILITIES_MAX, SCHEMA_BYTES_MAX, SchemaError, SchemaType,
 };
+pub use self::parsed::ParsedSchema;
