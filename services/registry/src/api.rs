@@ -1,0 +1,205 @@
+//! Confluent's Schema Registry API as functions from a [`State`] to records and a response.
+//!
+//! A decision never changes the state. Its records must be appended atomically, and only if the log still ends where
+//! the state does; its response is sent once they are committed.
+//!
+//! Deliberately absent: exporters, key management for field-level encryption, and running rules, which clients do.
+
+mod access;
+mod body;
+mod changes;
+mod compatibility;
+mod deletion;
+mod failure;
+pub mod limits;
+mod loader;
+mod registration;
+mod routes;
+mod schemas;
+mod settings;
+mod shapes;
+mod subjects;
+mod view;
+
+use bytes::Bytes;
+use highwater_base::time::WallMs;
+use highwater_formats::SchemaType;
+use highwater_http::{Arguments, Caller, Request, Response};
+use highwater_security::acl::Authorizer;
+use serde::Serialize;
+use serde_json::json;
+
+use self::body::Body;
+use self::changes::Changes;
+use self::failure::Failure;
+pub use self::loader::Cache;
+use self::loader::Loader;
+use self::routes::{API, MEDIA_TYPES, Op};
+pub use crate::state::Compatibility;
+use crate::state::{State, Subject};
+
+/// What a call needs to know besides the state.
+#[derive(Clone, Copy, Debug)]
+pub struct Context<'a> {
+    /// The cluster's ACLs. `None` allows everything.
+    pub authorizer: Option<Authorizer<'a>>,
+    /// The id of the cluster.
+    pub cluster_id: &'a str,
+    /// The timestamp of a version that is registered.
+    pub now: WallMs,
+    /// The level where no configuration sets one.
+    pub default_compatibility: Compatibility,
+}
+
+/// The outcome of a call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Decision {
+    /// The keys and values to append to the topic in one batch. Empty for a read and for every error.
+    pub records: Vec<(Bytes, Option<Bytes>)>,
+    /// The response, once the records are committed.
+    pub response: Response,
+}
+
+/// A request that fits the API.
+#[derive(Clone, Debug)]
+pub struct Call {
+    operation: Op,
+    arguments: Arguments,
+    body: Body,
+    caller: Caller,
+    media_type: &'static str,
+}
+
+impl Call {
+    /// Checks a request's route, media types, parameters and body.
+    ///
+    /// # Errors
+    /// The response for a request that does not fit.
+    pub fn parse(request: Request) -> Result<Self, Response> {
+        let resolved = API
+            .resolve(&request)
+            .map_err(|failure| failure.response(|status, message| error(status, status.into(), message)))?;
+        let (operation, media_type) = (resolved.operation, resolved.media_type);
+        let body = Body::parse(operation, &request.body).map_err(|failure| failure.response(media_type))?;
+        Ok(Self { operation, arguments: resolved.arguments, body, caller: request.caller, media_type })
+    }
+
+    /// Whether a decision on this call can have records.
+    pub fn is_write(&self) -> bool {
+        self.operation.is_write()
+    }
+
+    /// The response, if it does not depend on the state being up to date: for a static route, a denial, and a look-up
+    /// by id or GUID that finds its schema.
+    pub fn respond_early(&self, state: &State, context: &Context<'_>) -> Option<Response> {
+        let handler = Handler { call: self, state, context };
+        if let Err(denial) = handler.authorize_named_subject() {
+            return Some(denial.response(self.media_type));
+        }
+        // Only `format=serialized` parses a schema, and clients cache what they fetch by id.
+        handler.is_answered_early().then(|| self.decide(state, &mut Cache::default(), context).response)
+    }
+
+    /// Decides the call on a state that is up to date.
+    pub fn decide(&self, state: &State, cache: &mut Cache, context: &Context<'_>) -> Decision {
+        let handler = Handler { call: self, state, context };
+        let mut changes = Changes::new(state);
+        let response = handler.handle(&mut Loader::new(state, cache), &mut changes);
+        response
+            .and_then(|response| Ok(Decision { records: changes.finish()?, response }))
+            .unwrap_or_else(|failure| Decision { records: Vec::new(), response: failure.response(self.media_type) })
+    }
+}
+
+/// An error in the API's shape.
+pub fn error(status: u16, error_code: u32, message: &str) -> Response {
+    Failure::new(status, error_code, message).response(MEDIA_TYPES[0])
+}
+
+type Outcome = Result<Response, Failure>;
+
+/// One call on one state. The modules beside this one add the operations.
+#[derive(Clone, Copy)]
+struct Handler<'a> {
+    call: &'a Call,
+    state: &'a State,
+    context: &'a Context<'a>,
+}
+
+impl Handler<'_> {
+    fn handle(self, loader: &mut Loader<'_>, changes: &mut Changes<'_>) -> Outcome {
+        self.authorize_named_subject()?;
+        match self.call.operation {
+            Op::Root | Op::PostRoot => self.ok(&json!({})),
+            Op::OpenApi => self.ok(&API.openapi()),
+            Op::ClusterId => self.cluster_id(),
+            Op::ServerVersion => self.ok(&json!({"version": env!("CARGO_PKG_VERSION"), "commitId": "unknown"})),
+            Op::SchemaTypes => self.ok(&SchemaType::ALL.map(SchemaType::name)),
+            Op::ListSchemas => self.list_schemas(),
+            Op::SchemaById => self.schema_by_id(loader),
+            Op::TextById => self.text(self.find_by_id()?, loader),
+            Op::SubjectsById => self.subjects_by_id(),
+            Op::VersionsById => self.versions_by_id(),
+            Op::SchemaByGuid => self.schema_by_guid(loader),
+            Op::IdsByGuid => self.ids_by_guid(),
+            Op::ListSubjects => self.list_subjects(),
+            Op::ListVersions => self.list_versions(),
+            Op::GetVersion => self.version(self.find_version()?, loader),
+            Op::GetVersionText => self.text(self.find_version()?, loader),
+            Op::ReferencedBy => self.referenced_by(),
+            Op::LatestWithMetadata => self.latest_with_metadata(loader),
+            Op::LookUp => self.look_up(loader),
+            Op::Register => self.register(loader, changes),
+            Op::DeleteSubject => self.delete_subject(changes),
+            Op::DeleteVersion => self.delete_version(changes),
+            Op::CheckSubject | Op::CheckVersion => self.check_compatibility(loader),
+            Op::GetGlobalConfig | Op::GetConfig => self.config(),
+            Op::SetGlobalConfig | Op::SetConfig => self.set_config(changes),
+            Op::DeleteGlobalConfig | Op::DeleteConfig => self.delete_config(changes),
+            Op::GetGlobalMode | Op::GetMode => self.mode(),
+            Op::SetGlobalMode | Op::SetMode => self.set_mode(changes),
+            Op::DeleteGlobalMode | Op::DeleteMode => self.delete_mode(changes),
+            Op::ListContexts => self.list_contexts(),
+            Op::DeleteContext => self.delete_context(changes),
+        }
+    }
+
+    fn is_answered_early(self) -> bool {
+        let operation = self.call.operation;
+        operation.is_static()
+            || (matches!(operation, Op::SchemaById | Op::TextById) && self.has_id_in_named_context())
+            || (operation == Op::SchemaByGuid && self.find_by_guid().is_ok())
+    }
+
+    fn cluster_id(self) -> Outcome {
+        let id = self.context.cluster_id;
+        let clusters = json!({"kafka-cluster": id, "schema-registry-cluster": "schema-registry"});
+        self.ok(&json!({"id": id, "scope": {"path": [], "clusters": clusters}}))
+    }
+
+    /// The subject or scope as the request names it; without one, the whole registry.
+    fn named_subject(self) -> Subject {
+        self.call.arguments.text("subject").map(Subject::parse).unwrap_or_default()
+    }
+
+    fn flag(self, name: &str) -> bool {
+        self.call.arguments.flag(name)
+    }
+
+    /// The items that `offset` and `limit` select. A negative limit is none.
+    fn page<T>(self, items: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+        let count = |name| self.call.arguments.integer(name).and_then(|count| usize::try_from(count).ok());
+        items.into_iter().skip(count("offset").unwrap_or(0)).take(count("limit").unwrap_or(usize::MAX))
+    }
+
+    fn ok_page<T: Serialize>(self, items: impl IntoIterator<Item = T>) -> Outcome {
+        self.ok(&self.page(items).collect::<Vec<_>>())
+    }
+
+    fn ok(self, body: &impl Serialize) -> Outcome {
+        Ok(Response::json(200, self.call.media_type, body))
+    }
+}
+
+#[cfg(test)]
+mod tests;

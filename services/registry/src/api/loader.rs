@@ -1,0 +1,166 @@
+//! Parses schemas with their dependencies, through a cache and within the budget of one call.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use highwater_formats::{CLOSURE_BYTES_MAX, Dependency, ParsedSchema, SchemaType};
+
+use super::Failure;
+use super::limits::{
+    CACHE_SCHEMAS_MAX, CACHE_TEXT_BYTES_MAX, CALL_TEXT_BYTES_MAX, DEPENDENCIES_MAX, REFERENCE_DEPTH_MAX,
+};
+use crate::state::{Schema, State, Subject, SubjectVersion};
+
+/// The most recently used parsed schemas. The key is the parser's whole input, so an entry is never stale.
+#[derive(Debug, Default)]
+pub struct Cache {
+    entries: BTreeMap<Arc<Source>, Entry>,
+    by_use: BTreeMap<u64, Arc<Source>>,
+    uses: u64,
+    text_bytes: usize,
+}
+
+#[derive(Debug)]
+struct Entry {
+    parsed: Arc<ParsedSchema>,
+    /// The canonical and the normalized text, once they were asked for.
+    printed: [OnceCell<Arc<str>>; 2],
+    last_use: u64,
+}
+
+impl Cache {
+    fn entry(&mut self, source: Source) -> Result<&Entry, Failure> {
+        self.uses += 1;
+        if let Some(entry) = self.entries.get_mut(&source) {
+            let key = self.by_use.remove(&entry.last_use).expect("every entry is listed by its last use");
+            entry.last_use = self.uses;
+            self.by_use.insert(self.uses, key);
+            return Ok(&self.entries[&source]);
+        }
+        let entry = Entry { parsed: Arc::new(source.parse()?), printed: Default::default(), last_use: self.uses };
+        self.text_bytes += source.bytes();
+        while (self.text_bytes > CACHE_TEXT_BYTES_MAX || self.entries.len() >= CACHE_SCHEMAS_MAX)
+            && let Some((_, oldest)) = self.by_use.pop_first()
+        {
+            self.text_bytes -= oldest.bytes();
+            self.entries.remove(&oldest);
+        }
+        let source = Arc::new(source);
+        self.by_use.insert(self.uses, Arc::clone(&source));
+        Ok(self.entries.entry(source).or_insert(entry))
+    }
+}
+
+/// The input of a parser.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Source {
+    kind: SchemaType,
+    text: Arc<str>,
+    /// Names and texts. Each follows its own dependencies.
+    dependencies: Vec<(String, Arc<str>)>,
+}
+
+impl Source {
+    fn bytes(&self) -> usize {
+        self.text.len() + self.dependencies.iter().map(|(name, text)| name.len() + text.len()).sum::<usize>()
+    }
+
+    fn parse(&self) -> Result<ParsedSchema, Failure> {
+        let dependencies: Vec<_> = self.dependencies.iter().map(|(name, text)| Dependency { name, text }).collect();
+        ParsedSchema::parse(self.kind, &self.text, &dependencies).map_err(Failure::invalid_schema)
+    }
+}
+
+/// The parsing of one call.
+pub(super) struct Loader<'a> {
+    state: &'a State,
+    cache: &'a mut Cache,
+    /// Cached schemas count as well, so that the cache never changes a result.
+    text_bytes: usize,
+}
+
+impl<'a> Loader<'a> {
+    pub(super) fn new(state: &'a State, cache: &'a mut Cache) -> Self {
+        Self { state, cache, text_bytes: 0 }
+    }
+
+    /// Parses a schema whose references are relative to `subject`.
+    pub(super) fn parse(&mut self, subject: &Subject, schema: &Schema) -> Result<Arc<ParsedSchema>, Failure> {
+        Ok(Arc::clone(&self.entry(subject, schema)?.parsed))
+    }
+
+    /// The canonical or the normalized text of a schema.
+    pub(super) fn print(&mut self, subject: &Subject, schema: &Schema, normalize: bool) -> Result<Arc<str>, Failure> {
+        let Entry { parsed, printed, .. } = self.entry(subject, schema)?;
+        let print = || if normalize { parsed.normalized().into() } else { parsed.canonical().into() };
+        Ok(Arc::clone(printed[usize::from(normalize)].get_or_init(print)))
+    }
+
+    /// Whether the call has used more than one of `parts` equal parts of its budget.
+    pub(super) fn has_used_one_in(&self, parts: usize) -> bool {
+        self.text_bytes > CALL_TEXT_BYTES_MAX / parts
+    }
+
+    fn entry(&mut self, subject: &Subject, schema: &Schema) -> Result<&Entry, Failure> {
+        let source = Source { kind: schema.kind, text: Arc::clone(&schema.text), dependencies: Vec::new() };
+        let mut walk = Walk { state: self.state, source, names: BTreeSet::new(), path: Vec::new() };
+        walk.visit(subject, schema)?;
+        let bytes = walk.source.bytes();
+        if bytes > CLOSURE_BYTES_MAX {
+            let limit = CLOSURE_BYTES_MAX;
+            return Err(Failure::too_large(format_args!("The schema and its dependencies exceed {limit} bytes")));
+        }
+        self.text_bytes += bytes;
+        if self.has_used_one_in(1) {
+            return Err(Failure::too_large(format_args!(
+                "The versions to compare with exceed {CALL_TEXT_BYTES_MAX} bytes: delete old ones, or use a level that \
+                 is not transitive"
+            )));
+        }
+        self.cache.entry(walk.source)
+    }
+}
+
+/// A depth-first walk of the references. A name is resolved once, by the first reference that has it.
+struct Walk<'a> {
+    state: &'a State,
+    source: Source,
+    names: BTreeSet<&'a str>,
+    path: Vec<&'a SubjectVersion>,
+}
+
+impl<'a> Walk<'a> {
+    fn visit(&mut self, subject: &Subject, schema: &'a Schema) -> Result<(), Failure> {
+        for reference in &schema.references {
+            let target = reference.target(subject);
+            let invalid =
+                |why| Failure::invalid_schema(format_args!("the reference '{}' to {target} {why}", reference.name));
+            if self.path.contains(&&target) {
+                return Err(invalid("is circular"));
+            }
+            if !self.names.insert(&reference.name) {
+                continue;
+            }
+            let (at, dependency) = self.state.version(&target).ok_or_else(|| invalid("is not found"))?;
+            if dependency.schema.kind != schema.kind {
+                return Err(invalid("has another schema type"));
+            }
+            self.check_limits()?;
+            self.path.push(at);
+            self.visit(&at.subject, &dependency.schema)?;
+            self.path.pop();
+            self.source.dependencies.push((reference.name.clone(), Arc::clone(&dependency.schema.text)));
+        }
+        Ok(())
+    }
+
+    fn check_limits(&self) -> Result<(), Failure> {
+        if self.names.len() > DEPENDENCIES_MAX || self.path.len() >= REFERENCE_DEPTH_MAX {
+            return Err(Failure::too_large(format_args!(
+                "The references exceed {DEPENDENCIES_MAX} schemas or a depth of {REFERENCE_DEPTH_MAX}"
+            )));
+        }
+        Ok(())
+    }
+}

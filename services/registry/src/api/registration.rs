@@ -1,0 +1,220 @@
+//! Registering a schema under a subject, and finding one that is registered.
+
+use highwater_security::acl::Operation;
+
+use super::body::check_contract_size;
+use super::limits::RESPELLED_VERSIONS_MAX;
+use super::{Changes, Failure, Handler, Loader, Outcome};
+use crate::state::{
+    Config, Found, Metadata, Mode, Reference, Registration, RuleSet, Schema, SchemaId, Subject, SubjectVersion, Version,
+};
+
+/// The schema in a request, resolved against its subject.
+pub(super) struct Candidate {
+    pub(super) subject: Subject,
+    pub(super) config: Config,
+    /// As the request has it, with the versions of its references as numbers.
+    sent: Schema,
+    /// As it would be stored: canonical or normalized, with the metadata and rules that it inherits.
+    pub(super) stored: Schema,
+    normalize: bool,
+}
+
+impl<'a> Handler<'a> {
+    pub(super) fn look_up(self, loader: &mut Loader<'_>) -> Outcome {
+        let candidate = self.candidate(self.existing_subject()?, loader)?;
+        let live = self.find_registered(&candidate, false, loader);
+        let found = live.or_else(|| self.flag("deleted").then(|| self.find_registered(&candidate, true, loader))?);
+        self.version(found.ok_or_else(Failure::no_schema)?, loader)
+    }
+
+    pub(super) fn register(self, loader: &mut Loader<'_>, changes: &mut Changes<'_>) -> Outcome {
+        let candidate = self.candidate(self.subject()?, loader)?;
+        let (request, subject) = (self.call.body.schema(), &candidate.subject);
+        let is_import = self.state.mode_in_effect(subject) == Mode::Import;
+        let existing = self.find_registered(&candidate, false, loader);
+        let existing = existing.filter(|(at, _)| request.version.is_none_or(|version| version == at.version));
+        if let Some(found @ (_, registered)) = existing {
+            match request.id.filter(|&id| id != registered.id) {
+                None => return self.version(found, loader),
+                Some(id) if !is_import => {
+                    let why = format!("Schema already registered with id {} instead of input id {id}", registered.id);
+                    return Err(Failure::id_mismatch(why));
+                }
+                Some(_) => {}
+            }
+        }
+        self.check_name(subject, true)?;
+        self.check_writable(subject)?;
+        self.check_references_are_live(&candidate)?;
+        let (at, registration) = match (request.id, is_import) {
+            (None, false) => self.decide_new_version(&candidate, loader)?,
+            (Some(id), true) => self.decide_import(&candidate, id, loader)?,
+            (None, true) => return Err(not_in_mode(subject, "read-write mode: in IMPORT mode a schema needs an id")),
+            (Some(_), false) => return Err(not_in_mode(subject, "import mode, which a given id needs")),
+        };
+        changes.put_version(&at, registration.clone());
+        self.version((&at, &registration), loader)
+    }
+
+    /// Resolves and validates the schema in the request.
+    pub(super) fn candidate(self, subject: Subject, loader: &mut Loader<'_>) -> Result<Candidate, Failure> {
+        let config = self.state.config_in_effect(&subject);
+        let normalize = self.flag("normalize") || config.normalize == Some(true);
+        let latest = self.state.live_versions(&subject).next_back().map(|(_, latest)| &*latest.schema);
+        let mut sent = self.call.body.schema().schema.clone();
+        for reference in &mut sent.references {
+            self.resolve_reference(&subject, reference)?;
+        }
+        if sent.text.is_empty() {
+            // New metadata or rules for the latest text.
+            let latest = latest.filter(|_| sent.metadata.is_some() || sent.rule_set.is_some());
+            let latest = latest.ok_or_else(|| Failure::invalid_schema("the request has no schema"))?;
+            sent = Schema { metadata: sent.metadata, rule_set: sent.rule_set, ..latest.clone() };
+        }
+        let stored = inherit(respell(&subject, &sent, normalize, loader)?, latest, &config);
+        Ok(Candidate { subject, config, sent, stored, normalize })
+    }
+
+    fn resolve_reference(self, subject: &Subject, reference: &mut Reference) -> Result<(), Failure> {
+        let target = reference.target(subject);
+        self.authorize(Operation::Describe, &target.subject)?;
+        if target.version == Version::LATEST
+            && let Some((latest, _)) = self.state.live_versions(&target.subject).next_back()
+        {
+            reference.version = latest.version;
+        }
+        Ok(())
+    }
+
+    /// The latest live, or soft-deleted, version of the subject that has the candidate: with the metadata and rules that
+    /// were sent, or else with those that it would inherit.
+    fn find_registered(self, candidate: &Candidate, is_deleted: bool, loader: &mut Loader<'_>) -> Option<Found<'a>> {
+        let Candidate { subject, sent, stored, normalize, .. } = candidate;
+        let plain = Schema { metadata: sent.metadata.clone(), rule_set: sent.rule_set.clone(), ..stored.clone() };
+        let counts = |(_, registration): &Found<'_>| registration.is_deleted == is_deleted;
+        let exactly = |schema: &Schema| {
+            let found = self.state.with_guid(schema.digest(), subject).take_while(|(at, _)| at.subject == *subject);
+            found.filter(counts).filter(|(_, registration)| *registration.schema == *schema).last()
+        };
+        if let Some(found) = [&plain, stored, sent].into_iter().find_map(exactly) {
+            return Some(found);
+        }
+        // Another registry prints a schema differently, and earlier versions may not be normalized.
+        let mut recent = self.state.versions(subject).rev().filter(counts).take(RESPELLED_VERSIONS_MAX);
+        recent.find(|(_, registration)| {
+            registration.schema.kind == stored.kind
+                && !loader.has_used_one_in(8)
+                && respell(subject, &registration.schema, *normalize, loader)
+                    .is_ok_and(|it| it == plain || it == *stored)
+        })
+    }
+
+    fn check_references_are_live(self, candidate: &Candidate) -> Result<(), Failure> {
+        let is_deleted = |target: &SubjectVersion| self.state.version(target).is_some_and(|(_, it)| it.is_deleted);
+        let deleted = candidate.stored.targets(&candidate.subject).find(is_deleted);
+        deleted
+            .map_or(Ok(()), |target| Err(Failure::invalid_schema(format_args!("the referenced {target} is deleted"))))
+    }
+
+    fn decide_new_version(
+        self,
+        candidate: &Candidate,
+        loader: &mut Loader<'_>,
+    ) -> Result<(SubjectVersion, Registration), Failure> {
+        let Candidate { subject, stored, .. } = candidate;
+        let version = self.next_version(subject)?;
+        if self.call.body.schema().version.is_some_and(|requested| requested != version) {
+            let why = format!("Version is not one more than previous version: the next version is {version}");
+            return Err(Failure::invalid_schema(why));
+        }
+        check_contract_size(&(&stored.metadata, &stored.rule_set))?;
+        let reasons = self.incompatibilities(candidate, self.versions_to_check(candidate), loader)?;
+        if !reasons.is_empty() {
+            return Err(Failure::incompatible(subject, &reasons));
+        }
+        let (id, guid) = match self.find_in_context(subject, stored) {
+            Some(same) => (same.id, Some(same.guid)),
+            None => (self.next_id(subject)?, None),
+        };
+        Ok((subject.at(version), Registration::new(id, guid, stored.clone(), Some(self.context.now))))
+    }
+
+    /// Keeps the text, metadata and rules as they were sent, so that the GUID is that of the registry they come from.
+    fn decide_import(
+        self,
+        candidate: &Candidate,
+        id: SchemaId,
+        loader: &mut Loader<'_>,
+    ) -> Result<(SubjectVersion, Registration), Failure> {
+        let Candidate { subject, sent, .. } = candidate;
+        let at = subject.at(self.call.body.schema().version.map_or_else(|| self.next_version(subject), Ok)?);
+        if let Some((_, other)) = self.state.version(&at).filter(|(_, other)| other.id != id) {
+            let why = format!("Overwrite of {at} is not permitted: it has the id {}", other.id);
+            return Err(Failure::not_permitted(why));
+        }
+        let now = Some(self.context.now);
+        let Some((_, holder)) = self.state.with_id(&subject.context, id).next() else {
+            return Ok((at, Registration::new(id, None, sent.clone(), now)));
+        };
+        let normalized = respell(subject, sent, true, loader)?;
+        if !respell(subject, &holder.schema, true, loader).is_ok_and(|held| held == normalized) {
+            return Err(Failure::not_permitted(format_args!("Overwrite new schema with id {id} is not permitted.")));
+        }
+        Ok((at, Registration::new(id, Some(holder.guid), Schema::clone(&holder.schema), now)))
+    }
+
+    /// A version in the subject's context whose id stands for this schema.
+    fn find_in_context(self, subject: &Subject, schema: &Schema) -> Option<&'a Registration> {
+        let context = &subject.context;
+        let found = self.state.with_guid(schema.digest(), &context.scope());
+        let mut found = found.take_while(|(at, _)| at.subject.context == *context).map(|(_, it)| it);
+        // In a topic that another registry has damaged, one id can have different schemas.
+        found.find(|it| {
+            *it.schema == *schema
+                && self.state.with_id(context, it.id).next().is_some_and(|(_, a)| a.schema == it.schema)
+        })
+    }
+
+    fn next_id(self, subject: &Subject) -> Result<SchemaId, Failure> {
+        let context = &subject.context;
+        let id = self.state.id_max(context).0.checked_add(1).map(SchemaId);
+        id.ok_or_else(|| Failure::not_permitted(format_args!("The ids of the context '{context}' are used up")))
+    }
+
+    fn next_version(self, subject: &Subject) -> Result<Version, Failure> {
+        let version = self.state.next_version(subject);
+        version.ok_or_else(|| Failure::not_permitted(format_args!("The versions of subject '{subject}' are used up")))
+    }
+}
+
+fn not_in_mode(subject: &Subject, mode: &str) -> Failure {
+    Failure::not_permitted(format_args!("Subject {subject} is not in {mode}"))
+}
+
+/// The schema in its canonical or normalized spelling.
+fn respell(subject: &Subject, schema: &Schema, normalize: bool, loader: &mut Loader<'_>) -> Result<Schema, Failure> {
+    let mut respelled = Schema { text: loader.print(subject, schema, normalize)?, ..schema.clone() };
+    if normalize {
+        respelled.references.sort_by(|a, b| (&a.subject, a.version, &a.name).cmp(&(&b.subject, b.version, &b.name)));
+        respelled.references.dedup();
+    }
+    Ok(respelled)
+}
+
+/// Takes what the schema leaves out from the latest version, and puts that between the defaults and the overrides.
+fn inherit(schema: Schema, latest: Option<&Schema>, config: &Config) -> Schema {
+    fn merged<T>(layers: [Option<Box<T>>; 3], merge: fn(T, T) -> T) -> Option<Box<T>> {
+        layers.into_iter().flatten().map(|layer| *layer).reduce(merge).map(Box::new)
+    }
+    let metadata = schema.metadata.or_else(|| latest?.metadata.clone());
+    let rule_set = schema.rule_set.or_else(|| latest?.rule_set.clone());
+    Schema {
+        metadata: merged(
+            [config.default_metadata.clone(), metadata, config.override_metadata.clone()],
+            Metadata::merge,
+        ),
+        rule_set: merged([config.default_rule_set.clone(), rule_set, config.override_rule_set.clone()], RuleSet::merge),
+        ..schema
+    }
+}

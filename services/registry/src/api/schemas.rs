@@ -1,0 +1,122 @@
+//! Reads under `/schemas`: by id, by GUID, and the list.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+
+use serde_json::json;
+
+use super::limits::{PAGE_SCHEMAS_MAX, PAGE_TEXT_BYTES_MAX};
+use super::view::View;
+use super::{Failure, Handler, Loader, Outcome};
+use crate::state::{ContextName, Found, Guid, SchemaId, Subject};
+
+impl<'a> Handler<'a> {
+    pub(super) fn schema_by_id(self, loader: &mut Loader<'_>) -> Outcome {
+        let found @ (at, _) = self.find_by_id()?;
+        let mut view = self.view(found, loader)?;
+        if at.subject != self.named_subject() {
+            view = view.without_version();
+        }
+        view.max_id = self.flag("fetchMaxId").then(|| self.state.id_max(&at.subject.context));
+        self.ok(&view)
+    }
+
+    pub(super) fn subjects_by_id(self) -> Outcome {
+        let context = &self.find_by_id()?.0.subject.context;
+        self.ok_page(self.listed_with_id(context).map(|(at, _)| &at.subject).collect::<BTreeSet<_>>())
+    }
+
+    pub(super) fn versions_by_id(self) -> Outcome {
+        let context = &self.find_by_id()?.0.subject.context;
+        self.ok_page(self.listed_with_id(context).map(|(at, _)| at))
+    }
+
+    pub(super) fn schema_by_guid(self, loader: &mut Loader<'_>) -> Outcome {
+        self.ok(&self.view(self.find_by_guid()?, loader)?.without_version())
+    }
+
+    pub(super) fn ids_by_guid(self) -> Outcome {
+        let found = self.state.with_guid(self.find_by_guid()?.1.guid, &Subject::default());
+        let visible = found.filter(|(at, _)| self.may_see(&at.subject));
+        let ids: BTreeSet<_> = visible.map(|(at, registration)| (&at.subject.context, registration.id)).collect();
+        self.ok_page(ids.into_iter().map(|(context, id)| json!({"context": context.to_string(), "id": id})))
+    }
+
+    pub(super) fn list_schemas(self) -> Outcome {
+        let rule_type = self.call.arguments.text("ruleType").filter(|it| !it.is_empty());
+        let versions = self.subjects_with_prefix("").flat_map(|(subject, _)| {
+            let latest = self.flag("latestOnly").then(|| self.listed_versions(subject).next_back()).flatten();
+            self.listed_versions(subject).filter(move |(at, _)| latest.is_none_or(|(latest, _)| latest == *at))
+        });
+        let selected = versions.filter(|(_, registration)| {
+            let mut rules = registration.schema.rule_set.iter().flat_map(|rule_set| rule_set.rules());
+            rule_type.is_none_or(|rule_type| rules.any(|rule| rule.executor == rule_type))
+        });
+        let page: Vec<_> = self.page(selected).take(PAGE_SCHEMAS_MAX).collect();
+        if page.iter().map(|(_, registration)| registration.schema.text.len()).sum::<usize>() > PAGE_TEXT_BYTES_MAX {
+            let limit = PAGE_TEXT_BYTES_MAX;
+            return Err(Failure::too_large(format_args!("The schemas exceed {limit} bytes: set a smaller limit")));
+        }
+        let aliases = self.requested_aliases();
+        let view = |found: Found<'a>| {
+            let mut view = View::new(found);
+            view.aliases = aliases.get(&found.0.subject).cloned().unwrap_or_default();
+            view
+        };
+        self.ok(&page.into_iter().map(view).collect::<Vec<_>>())
+    }
+
+    /// A version that has the id and that the caller may see. The parameter `subject` selects the context: its own if
+    /// it has the id, else that of a namesake in another context which has it, else its own again.
+    pub(super) fn find_by_id(self) -> Result<Found<'a>, Failure> {
+        let (id, hint) = (self.id(), self.named_subject());
+        let own = self.state.with_id_from(id, &hint).take_while(|(at, _)| at.subject == hint);
+        let may_be_elsewhere = hint.context.is_default() && !hint.name.is_empty();
+        let elsewhere = may_be_elsewhere.then_some(()).into_iter().flat_map(|()| {
+            self.state
+                .with_id_from(id, &hint.context.successor().scope())
+                .filter(|(at, _)| at.subject.name == hint.name)
+        });
+        let in_context = self.state.with_id_from(id, &hint.context.scope());
+        let in_context = in_context.take_while(|(at, _)| at.subject.context == hint.context);
+        self.first_visible(own.chain(elsewhere).chain(in_context), id)
+    }
+
+    /// Whether the id is found without falling back to another context, which only a current state may do.
+    pub(super) fn has_id_in_named_context(self) -> bool {
+        self.find_by_id().is_ok_and(|(at, _)| at.subject.context == self.named_subject().context)
+    }
+
+    pub(super) fn find_by_guid(self) -> Result<Found<'a>, Failure> {
+        let text = self.call.arguments.text("guid").expect("the path has a GUID");
+        let guid = Guid::parse(text).ok_or_else(|| Failure::no_schema_named(text))?;
+        self.first_visible(self.state.with_guid(guid, &Subject::default()), guid)
+    }
+
+    fn first_visible(self, found: impl Iterator<Item = Found<'a>>, name: impl Display) -> Result<Found<'a>, Failure> {
+        let mut found = found.peekable();
+        found.peek().ok_or_else(|| Failure::no_schema_named(&name))?;
+        found
+            .find(|(at, _)| self.may_see(&at.subject))
+            .ok_or_else(|| Failure::denied(format_args!("Describe on every subject that has schema {name}")))
+    }
+
+    fn id(self) -> SchemaId {
+        SchemaId(self.call.arguments.integer("id").expect("the path has an id"))
+    }
+
+    fn listed_with_id(self, context: &'a ContextName) -> impl Iterator<Item = Found<'a>> {
+        let found = self.state.with_id(context, self.id());
+        found.filter(move |(at, registration)| self.is_listed(!registration.is_deleted) && self.may_see(&at.subject))
+    }
+
+    fn requested_aliases(self) -> BTreeMap<Subject, Vec<&'a Subject>> {
+        let mut by_target = BTreeMap::<_, Vec<_>>::new();
+        if self.flag("aliases") {
+            for (alias, target) in self.state.aliases().filter(|(alias, _)| self.may_see(alias)) {
+                by_target.entry(target).or_default().push(alias);
+            }
+        }
+        by_target
+    }
+}

@@ -1,0 +1,93 @@
+//! A registry on a log in memory, for the tests beside this file.
+
+mod bad_input;
+mod compaction;
+mod docs;
+mod scripts;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use highwater_http::Method;
+use highwater_security::Principal;
+use highwater_security::acl::{AclSet, Policy};
+use serde_json::Value;
+
+use super::*;
+
+type Log = Vec<(Bytes, Option<Bytes>)>;
+
+#[derive(Default)]
+struct Registry {
+    log: Log,
+    state: State,
+    cache: Cache,
+    acls: AclSet,
+    /// The caller. Without one, there is no authorizer.
+    user: Option<Principal>,
+}
+
+impl Registry {
+    /// Decides a call and applies its records. Also returns whether it was answered early.
+    fn call(&mut self, method: &str, target: &str, body: &str) -> (Decision, bool) {
+        let mut request = Request::new(Method::parse(method), target).with_body("application/json", body.to_owned());
+        request.caller.principal = self.user.clone().unwrap_or(Principal::Node);
+        let call = match Call::parse(request) {
+            Ok(call) => call,
+            Err(response) => return (Decision { records: Vec::new(), response }, false),
+        };
+        let policy = Policy::default();
+        let context = Context {
+            authorizer: self.user.as_ref().map(|_| Authorizer {
+                policy: &policy,
+                administrator: None,
+                acls: &self.acls,
+            }),
+            cluster_id: "cluster",
+            now: WallMs(7),
+            default_compatibility: Compatibility::Backward,
+        };
+        let decision = call.decide(&self.state, &mut self.cache, &context);
+        assert_eq!(decision, call.decide(&self.state, &mut Cache::default(), &context), "the cache changes nothing");
+        assert!(decision.records.is_empty() || (call.is_write() && decision.response.is_success()));
+        let early = call.respond_early(&self.state, &context);
+        assert!(early.as_ref().is_none_or(|early| *early == decision.response && decision.records.is_empty()));
+        for (key, value) in &decision.records {
+            self.append(key, value.as_deref()).unwrap();
+        }
+        (decision, early.is_some())
+    }
+
+    /// The status and the body of the response.
+    fn json(&mut self, method: &str, target: &str, body: &Value) -> (u16, Value) {
+        let response = self.call(method, target, &body.to_string()).0.response;
+        (response.status, serde_json::from_slice(&response.body).unwrap_or_default())
+    }
+
+    fn append(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), crate::state::BadRecord> {
+        self.log.push((Bytes::copy_from_slice(key), value.map(Bytes::copy_from_slice)));
+        self.state.apply(Some(key), value)
+    }
+
+    /// Keeps the last record of each key unless it is a tombstone, and starts again from what remains.
+    fn compact_and_restart(&mut self) {
+        let mut seen = BTreeSet::new();
+        let last = std::mem::take(&mut self.log).into_iter().rev().filter(|(key, _)| seen.insert(key.clone()));
+        let kept: Log = last.filter(|(_, value)| value.is_some()).collect();
+        self.state = State::default();
+        for (key, value) in kept.iter().rev() {
+            _ = self.append(key, value.as_deref());
+        }
+    }
+}
+
+/// Compares a file with what it should hold, or writes it if the environment has `variable`.
+fn check_file(path: &Path, expected: &str, variable: &str) {
+    let found = std::fs::read_to_string(path).unwrap();
+    if std::env::var_os(variable).is_some() {
+        return std::fs::write(path, expected).unwrap();
+    }
+    let difference = found.lines().zip(expected.lines()).find(|(found, expected)| found != expected);
+    let advice = format!("`{variable}=1 cargo test -p highwater-registry` writes it");
+    assert!(found == expected, "{} is out of date; {advice}. First difference: {difference:#?}", path.display());
+}
