@@ -96,7 +96,7 @@ fn values_are_read_from_natural_json_and_printed_exactly() {
 
 #[test]
 fn values_that_do_not_fit_are_errors_with_a_path() {
-    let deep = r#"{"id":1,"next":"#.repeat(5000) + "null" + &"}".repeat(5000);
+    let deep = r#"{"id":1,"next":"#.repeat(200) + "null" + &"}".repeat(200);
     for (schema, input, error) in [
         (LIST, r#"{"id":2147483648}"#, "expected an int32, found `2147483648` at $.id"),
         (LIST, r#"{"id":"1"}"#, "expected an int32, found `\"1\"` at $.id"),

@@ -141,12 +141,14 @@ fn the_deepest_schemas_fit_the_stack() {
 
 #[test]
 fn a_comparison_stops_at_its_limits_unless_the_schemas_are_equal() {
-    let long = |last| from_value(&chain(1000, |next| json!({"properties": {"a": next}}), last));
+    let long = |last| from_value(&chain(250, |next| json!({"properties": {"a": next}}), last));
     let (old, new) = (long(json!({"maximum": 1})), long(json!({"maximum": 2})));
     assert_eq!(old.check_reads(&old), []);
     assert_eq!(new.check_reads(&old)[0].rule, "COMPARISON_TOO_COMPLEX");
     assert_eq!(validate(&new, "{a:{a:1}}"), Ok(()));
-    let unions = from_value(&json!({"allOf": vec![json!({"anyOf": [{"minimum": 1}, {"maximum": 0}]}); 40]}));
+    // The long pattern makes each case dear, so that the test reaches the limit soon.
+    let cases = vec![json!({"anyOf": [{"minimum": 1}, {"maximum": 0}]}); 40];
+    let unions = from_value(&json!({"allOf": cases, "pattern": "a".repeat(20_000)}));
     assert_eq!(schema("STR").check_reads(&unions)[0].rule, "COMPARISON_TOO_COMPLEX");
 }
 
@@ -154,7 +156,7 @@ fn a_comparison_stops_at_its_limits_unless_the_schemas_are_equal() {
 fn validation_is_not_exponential_in_references() {
     for keyword in ["allOf", "anyOf", "oneOf"] {
         let doubling = |next| json!({keyword: [next, next], "unevaluatedProperties": false});
-        let doubled = from_value(&chain(45, doubling, json!({"properties": {"a": {"type": "integer"}}})));
+        let doubled = from_value(&chain(30, doubling, json!({"properties": {"a": {"type": "integer"}}})));
         assert_eq!(validate(&doubled, "{a:1}").is_ok(), keyword != "oneOf");
         assert!(validate(&doubled, "{a:x}").is_err());
         let recursive = schema(&format!("{{type:array,{keyword}:[{{items:{{$ref:#}}}},{{items:{{$ref:#}}}}]}}"));

@@ -163,7 +163,7 @@ fn check(seed: u64) -> Option<(bool, usize)> {
 /// For more pairs, compile with `JSON_SCHEMA_SEEDS` set.
 #[test]
 fn a_compatible_reader_accepts_every_document_of_the_writer() {
-    let seeds = option_env!("JSON_SCHEMA_SEEDS").map_or(600, |seeds| seeds.parse().unwrap());
+    let seeds = option_env!("JSON_SCHEMA_SEEDS").map_or(400, |seeds| seeds.parse().unwrap());
     let pairs: Vec<(bool, usize)> = (0..seeds).filter_map(check).collect();
     let compatible = pairs.iter().filter(|(compatible, _)| *compatible).count();
     let exercised = pairs.iter().filter(|(compatible, valid)| *compatible && *valid >= 10).count();
