@@ -2,9 +2,11 @@
 
 /// Why text is not valid percent-encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum DecodeError {
+pub enum DecodeError {
+    /// An escape is incomplete.
     #[error("has a % without two hexadecimal digits")]
     Escape,
+    /// The decoded bytes are not text.
     #[error("is not UTF-8")]
     Utf8,
 }
@@ -25,7 +27,10 @@ pub fn encode(text: &str) -> String {
 }
 
 /// Decodes a path segment.
-pub(crate) fn decode(text: &str) -> Result<String, DecodeError> {
+///
+/// # Errors
+/// The text is not valid percent-encoding of UTF-8.
+pub fn decode(text: &str) -> Result<String, DecodeError> {
     let mut decoded = Vec::with_capacity(text.len());
     let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {

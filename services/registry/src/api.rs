@@ -24,7 +24,7 @@ mod view;
 use bytes::Bytes;
 use highwater_base::time::WallMs;
 use highwater_formats::SchemaType;
-use highwater_http::{Arguments, Caller, Request, Response};
+use highwater_http::{Arguments, Caller, Request, Response, percent};
 use highwater_security::acl::Authorizer;
 use serde::Serialize;
 use serde_json::json;
@@ -36,7 +36,7 @@ pub use self::loader::Cache;
 use self::loader::Loader;
 use self::routes::{API, MEDIA_TYPES, Op};
 pub use crate::state::Compatibility;
-use crate::state::{State, Subject};
+use crate::state::{ContextName, State, Subject};
 
 /// What a call needs to know besides the state.
 #[derive(Clone, Copy, Debug)]
@@ -65,6 +65,8 @@ pub struct Decision {
 pub struct Call {
     operation: Op,
     arguments: Arguments,
+    /// The scope that names are relative to: the context in a path that starts with `/contexts/NAME/`.
+    base: Subject,
     body: Body,
     caller: Caller,
     media_type: &'static str,
@@ -75,13 +77,14 @@ impl Call {
     ///
     /// # Errors
     /// The response for a request that does not fit.
-    pub fn parse(request: Request) -> Result<Self, Response> {
+    pub fn parse(mut request: Request) -> Result<Self, Response> {
+        let base = strip_context(&mut request.path).map_err(|failure| failure.response(MEDIA_TYPES[0]))?.scope();
         let resolved = API
             .resolve(&request)
             .map_err(|failure| failure.response(|status, message| error(status, status.into(), message)))?;
         let (operation, media_type) = (resolved.operation, resolved.media_type);
         let body = Body::parse(operation, &request.body).map_err(|failure| failure.response(media_type))?;
-        Ok(Self { operation, arguments: resolved.arguments, body, caller: request.caller, media_type })
+        Ok(Self { operation, arguments: resolved.arguments, base, body, caller: request.caller, media_type })
     }
 
     /// Whether a decision on this call can have records.
@@ -114,6 +117,19 @@ impl Call {
 /// An error in the API's shape.
 pub fn error(status: u16, error_code: u32, message: &str) -> Response {
     Failure::new(status, error_code, message).response(MEDIA_TYPES[0])
+}
+
+/// Removes `/contexts/NAME` from the start of a longer path. Clients select a context with such a base URL.
+fn strip_context(path: &mut String) -> Result<ContextName, Failure> {
+    let parts = path.strip_prefix("/contexts/").and_then(|rest| rest.split_once('/'));
+    let Some((name, rest)) = parts.filter(|(_, rest)| !rest.is_empty()) else { return Ok(ContextName::default()) };
+    let name = percent::decode(name).map_err(|error| Failure::new(400, 400, format_args!("the context {error}")))?;
+    *path = format!("/{rest}");
+    parse_context(&name)
+}
+
+fn parse_context(name: &str) -> Result<ContextName, Failure> {
+    ContextName::parse(name).ok_or_else(|| Failure::invalid_subject(format_args!("the context '{name}' has a colon")))
 }
 
 type Outcome = Result<Response, Failure>;
@@ -177,9 +193,9 @@ impl Handler<'_> {
         self.ok(&json!({"id": id, "scope": {"path": [], "clusters": clusters}}))
     }
 
-    /// The subject or scope as the request names it; without one, the whole registry.
+    /// The subject or scope as the request names it; without one, the context in its path, or the whole registry.
     fn named_subject(self) -> Subject {
-        self.call.arguments.text("subject").map(Subject::parse).unwrap_or_default()
+        self.call.base.resolve(self.call.arguments.text("subject").unwrap_or_default())
     }
 
     fn flag(self, name: &str) -> bool {

@@ -4,8 +4,8 @@
 
 use highwater_http::Response;
 
-use super::{Changes, Failure, Handler, Outcome};
-use crate::state::{ContextName, Key, SubjectVersion, Version};
+use super::{Changes, Failure, Handler, Outcome, parse_context};
+use crate::state::{Key, SubjectVersion, Version};
 
 impl Handler<'_> {
     pub(super) fn delete_subject(self, changes: &mut Changes<'_>) -> Outcome {
@@ -48,7 +48,7 @@ impl Handler<'_> {
     }
 
     pub(super) fn delete_context(self, changes: &mut Changes<'_>) -> Outcome {
-        let context = ContextName::parse(self.call.arguments.text("context").expect("the path has a context"));
+        let context = parse_context(self.call.arguments.text("context").expect("the path has a context"))?;
         if context.is_default() {
             return Err(Failure::not_permitted("The default context cannot be deleted"));
         }

@@ -87,8 +87,8 @@ impl<'a> Handler<'a> {
         Ok(())
     }
 
-    /// The latest live, or soft-deleted, version of the subject that has the candidate: with the metadata and rules that
-    /// were sent, or else with those that it would inherit.
+    /// The latest live, or soft-deleted, version of the subject that has the candidate: with the metadata and rules
+    /// that were sent, or else with those that it would inherit.
     fn find_registered(self, candidate: &Candidate, is_deleted: bool, loader: &mut Loader<'_>) -> Option<Found<'a>> {
         let Candidate { subject, sent, stored, normalize, .. } = candidate;
         let plain = Schema { metadata: sent.metadata.clone(), rule_set: sent.rule_set.clone(), ..stored.clone() };

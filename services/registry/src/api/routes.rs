@@ -108,7 +108,7 @@ routes! {
     SetMode needs AlterConfigs: Put "/mode/{subject}" [SCOPE, FORCE] <- "Mode" => ok("Mode"), "Sets the mode.";
     DeleteMode needs AlterConfigs: Delete "/mode/{subject}" [SCOPE] => ok("Mode"), "Removes the mode.";
 
-    ListContexts: Get "/contexts" [OFFSET, LIMIT] => ok("Names"), "Lists contexts.";
+    ListContexts: Get "/contexts" [CONTEXT_PREFIX, OFFSET, LIMIT] => ok("Names"), "Lists contexts.";
     DeleteContext needs Delete: Delete "/contexts/{context}" [CONTEXT]
         => Reply::status(204, "The context does not exist any more."), "Deletes an empty context.";
 }
@@ -151,6 +151,7 @@ const SUBJECT: Parameter = Parameter::new("subject", Text, "A subject: `name` or
 const SCOPE: Parameter = Parameter::new("subject", Text, "A subject, or `:.context:` for a whole context.");
 const HINT: Parameter = Parameter::new("subject", Text, "A subject that selects the context of the id.");
 const CONTEXT: Parameter = Parameter::new("context", Text, "A context, such as `.staging`.");
+const CONTEXT_PREFIX: Parameter = Parameter::new("contextPrefix", Text, "The start of the contexts, with its dot.");
 const VERSION: Parameter = Parameter::new("version", Text, "A number from 1, or `latest` or -1.");
 const PREFIX: Parameter = Parameter::new("subjectPrefix", Text, "The start of the subjects; `:*:` is any context.");
 const FORMAT: Parameter = Parameter::new("format", Text, "`serialized` returns Protobuf as a descriptor in Base64.");

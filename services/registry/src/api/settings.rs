@@ -12,7 +12,7 @@ impl Handler<'_> {
         let scope = self.named_subject();
         let in_effect = self.state.config_in_effect(&scope);
         let config = match self.state.config(&scope) {
-            _ if scope.is_global() || self.flag("defaultToGlobal") => &in_effect,
+            _ if self.asks_for_inherited() => &in_effect,
             Some(own) => own,
             None => return Err(Failure::no_config(&scope)),
         };
@@ -43,7 +43,7 @@ impl Handler<'_> {
         self.check_writable(&scope)?;
         if self.state.config(&scope).is_some() {
             changes.remove(&Key::Config(scope));
-        } else if !scope.is_global() {
+        } else if !self.asks_for_inherited() {
             return Err(Failure::no_subject(&scope));
         }
         self.config()
@@ -51,8 +51,8 @@ impl Handler<'_> {
 
     pub(super) fn mode(self) -> Outcome {
         let scope = self.named_subject();
-        let is_inherited = scope.is_global() || self.flag("defaultToGlobal");
-        let mode = if is_inherited { Some(self.state.mode_in_effect(&scope)) } else { self.state.mode(&scope) };
+        let mode =
+            if self.asks_for_inherited() { Some(self.state.mode_in_effect(&scope)) } else { self.state.mode(&scope) };
         self.ok(&json!({"mode": mode.ok_or_else(|| Failure::no_mode(&scope))?}))
     }
 
@@ -74,10 +74,15 @@ impl Handler<'_> {
         let scope = self.named_subject();
         if self.state.mode(&scope).is_some() {
             changes.remove(&Key::Mode(scope));
-        } else if !scope.is_global() {
+        } else if !self.asks_for_inherited() {
             return Err(Failure::no_subject(&scope));
         }
         self.mode()
+    }
+
+    /// The global routes always have an answer: the default, if nothing is set.
+    fn asks_for_inherited(self) -> bool {
+        self.named_subject() == self.call.base || self.flag("defaultToGlobal")
     }
 
     pub(super) fn check_writable(self, scope: &Subject) -> Result<(), Failure> {

@@ -10,13 +10,15 @@ const ANY_CONTEXT: &str = ":*:";
 
 impl<'a> Handler<'a> {
     pub(super) fn list_subjects(self) -> Outcome {
-        let subjects = self.subjects_with_prefix(ANY_CONTEXT);
+        let subjects = self.subjects_with_prefix(if self.call.base.is_global() { ANY_CONTEXT } else { "" });
         self.ok_page(subjects.filter(|&(_, is_live)| self.is_listed(is_live)).map(|(subject, _)| subject))
     }
 
     pub(super) fn list_contexts(self) -> Outcome {
         let contexts = self.state.contexts();
-        self.ok_page(contexts.iter().filter(|context| self.may_see_context(context)).map(ToString::to_string))
+        let prefix = self.call.arguments.text("contextPrefix").unwrap_or_default();
+        let visible = contexts.iter().filter(|context| self.may_see_context(context));
+        self.ok_page(visible.map(ToString::to_string).filter(|context| context.starts_with(prefix)))
     }
 
     pub(super) fn list_versions(self) -> Outcome {
@@ -81,7 +83,7 @@ impl<'a> Handler<'a> {
             let all = self.state.subjects_from(&Subject::default());
             return Box::new(all.filter(move |(subject, _)| subject.name.starts_with(prefix)).filter(is_visible));
         }
-        let first = Subject::parse(prefix);
+        let first = self.call.base.resolve(prefix);
         let later = self.state.subjects_from(&first);
         let matching =
             later.take_while(move |(it, _)| it.context == first.context && it.name.starts_with(&*first.name));

@@ -68,7 +68,9 @@ impl Key {
             }),
             "CONFIG" => Self::Config(scope.unwrap_or_default()),
             "MODE" => Self::Mode(scope.unwrap_or_default()),
-            "CONTEXT" => Self::Context(ContextName::parse(fields.context.as_ref().ok_or_else(|| lacks("a context"))?)),
+            "CONTEXT" => {
+                Self::Context(fields.context.as_deref().and_then(ContextName::parse).ok_or_else(|| lacks("a context"))?)
+            }
             "DELETE_SUBJECT" => Self::DeleteSubject(scope.ok_or_else(|| lacks("a subject"))?),
             "CLEAR_SUBJECT" => Self::ClearSubject(scope.unwrap_or_default()),
             "NOOP" => return Ok(scope.filter(|it| &*it.name == ID_MAX_SUBJECT).map(|it| Self::IdMax(it.context))),

@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize, Serializer};
 pub struct ContextName(Option<Arc<str>>);
 
 impl ContextName {
-    /// Reads `name`, `.name` or `:.name:`.
-    pub fn parse(text: &str) -> Self {
+    /// Reads `name`, `.name` or `:.name:`. A name has no colon, since one ends it in a subject.
+    pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim_matches(':');
-        Self::named(text.strip_prefix('.').unwrap_or(text))
+        (!text.contains(':')).then(|| Self::named(text.strip_prefix('.').unwrap_or(text)))
     }
 
     /// Whether this is `.`.

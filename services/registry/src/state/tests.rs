@@ -27,7 +27,7 @@ fn a_subject_is_read_back_from_its_text() {
     for text in ["a", ":.c:a", ":.c:", ":.c", ":.:a", ":.::.c:a", ":a", "a:b", ":.c:a:b", "", ":..:a"] {
         let subject = Subject::parse(text);
         assert_eq!(Subject::parse(&subject.to_string()), subject, "{text}");
-        assert_eq!(ContextName::parse(&subject.context.to_string()), subject.context, "{text}");
+        assert_eq!(ContextName::parse(&subject.context.to_string()), Some(subject.context), "{text}");
     }
 }
 
