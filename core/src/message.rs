@@ -158,6 +158,13 @@ pub enum PartitionRequest {
         /// The transaction that the client names.
         transaction: Option<InTransaction>,
     },
+    /// Like `Produce` with [`Acks::All`], but each batch only if its log ends at the given offset.
+    ProduceAt {
+        /// When to give up waiting for replication.
+        deadline: Instant,
+        /// Each partition's batch, and the offset that it must get.
+        batches: Vec<(PartitionId, Bytes, Offset)>,
+    },
     /// End a transaction in each; in this leader epoch only, where one is named.
     WriteMarkers(Vec<(PartitionId, Option<LeaderEpoch>, TransactionEnd)>),
     /// Say what each knows of its producers.
@@ -192,6 +199,8 @@ pub enum PartitionRequest {
         /// Each partition's question.
         targets: Vec<ListOffsetsTarget>,
     },
+    /// Look up the latest offset, after a leadership check. The response is that of `ListOffsets`.
+    ConfirmLatest(ListOffsetsTarget),
     /// Look up where leader epochs end (KIP-101, KIP-320).
     EpochEnds {
         /// Each partition's question.

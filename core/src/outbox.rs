@@ -99,6 +99,8 @@ pub enum ConnectionInput {
         /// connection with TLS is opened when its handshake has ended.
         certificate: Option<String>,
     },
+    /// A service of this process has connected. It is a node of the cluster, and authenticates only if nodes use SASL.
+    OpenedInProcess,
     /// One whole request frame, without its length prefix, and when its first byte was read, if the driver knows.
     Frame(Bytes, Option<Instant>),
     /// The connection was closed by either end. Nothing follows.

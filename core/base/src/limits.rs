@@ -176,6 +176,12 @@ pub const LOAD_BYTES: u64 = 1024 * 1024;
 /// Requests that wait in one group coordinator for other members, or for their commit.
 pub const COORDINATOR_REQUESTS_MAX: usize = 100_000;
 
+/// Lookups of one partition's end that wait for a leadership check.
+pub const CONFIRMATIONS_MAX: usize = 10_000;
+
+/// How long such a lookup waits.
+pub const CONFIRMATION_WAIT_MAX: Duration = Duration::from_secs(2);
+
 /// The delay before a group coordinator retries a failed write.
 pub const COORDINATOR_RETRY: Duration = Duration::from_millis(500);
 

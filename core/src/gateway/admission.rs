@@ -1,12 +1,13 @@
 //! Connection admission: accepts, throttles and closes connections, and decodes their frames into requests.
 
 use std::cell::{Cell, RefCell};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_security::Principal;
-use highwater_security::sasl::{SigningKeys, Step};
+use highwater_security::sasl::{Identity, SigningKeys, Step};
 use highwater_wire::api::Asker;
 use highwater_wire::frame::HeaderError;
 use highwater_wire::{AnyRequest, ApiKey, DecodeError, Decoder, RequestHeader, SaslAuthenticateRequest};
@@ -61,6 +62,20 @@ impl Gateway {
             Ok(wait) => self.mute(now.mono, id, wait, out),
             Err(reason) => self.close(id, reason, out),
         }
+    }
+
+    /// The connection counts as one of the inter-node listener. A single broker may have none.
+    pub(super) fn handle_opened_in_process(&mut self, now: Now, id: ConnectionId, out: &mut Outbox) {
+        let internal = (0..self.config.listeners.len()).find(|listener| self.config.is_internal(*listener));
+        let mut connection = Connection::new(id, internal.unwrap_or(0), Ipv4Addr::LOCALHOST.into());
+        if self.stopping || !self.is_adopted {
+            connection.close(CloseReason::Stopping, out);
+        } else if self.config.access.node_login.is_some() {
+            self.authenticator.open(now.mono, id);
+        } else {
+            connection.identity = Some(Identity::of(Principal::Node));
+        }
+        self.connections.insert(id, connection);
     }
 
     /// Identifies the client or begins authentication. Returns the delay that the quota of its address imposes.

@@ -44,8 +44,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use api_versions::{advertised, served};
-pub use authentication::AuthenticationFailure;
 use authentication::Authenticator;
+pub use authentication::{AuthenticationFailure, ListenerAccounts, identify};
 use call::{CallId, Caller, Context, Outcome, Tickets};
 use connection::{Connection, Slot};
 use deferred::Deferred;
@@ -185,6 +185,7 @@ impl Gateway {
             ConnectionInput::Opened { listener, peer, certificate } => {
                 self.handle_opened(now, Connection::new(id, listener, peer), certificate.as_deref(), out);
             }
+            ConnectionInput::OpenedInProcess => self.handle_opened_in_process(now, id, out),
             ConnectionInput::Frame(frame, since) => {
                 self.handle_frame(now, id, &frame, now.mono - since.unwrap_or(now.mono), out)
             }

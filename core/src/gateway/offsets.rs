@@ -8,7 +8,7 @@ use highwater_wire::delete_records::{
     DeleteRecordsTopicResult,
 };
 use highwater_wire::list_offsets::{
-    ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
+    CONFIRMED_LATEST, ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopicResponse,
 };
 use highwater_wire::offset_for_leader_epoch::{
@@ -57,6 +57,9 @@ impl OffsetsCall {
     pub(super) fn list(context: &mut Context<'_>, request: ListOffsetsRequest) -> Self {
         let (version, index_of) = (context.version, |partition: &ListOffsetsPartition| partition.partition_index);
         let isolation = Isolation::from_code(request.isolation_level);
+        let mut wanted = request.topics.iter().flat_map(|topic| &topic.partitions);
+        let is_confirmed = matches!((wanted.next(), wanted.next()), (Some(it), None) if it.timestamp == CONFIRMED_LATEST)
+            && context.caller.is_node();
         let topics = request.topics.into_iter().map(|topic| (topic.name, topic.partitions));
         let (topics, twice) = merged(topics, index_of);
         let asked = Asked::begin(
@@ -65,7 +68,7 @@ impl OffsetsCall {
             index_of,
             |context, name, partition| {
                 context.require(Operation::Describe, Resource::topic(name))?;
-                match is_known_timestamp(partition.timestamp, version) {
+                match is_confirmed || is_known_timestamp(partition.timestamp, version) {
                     _ if twice.contains(&(name.to_owned(), partition.partition_index)) => {
                         Err(ErrorCode::InvalidRequest)
                     }
@@ -77,7 +80,10 @@ impl OffsetsCall {
                 let current_leader_epoch = believed_epoch(wanted.current_leader_epoch);
                 Ok(ListOffsetsTarget { partition, timestamp: wanted.timestamp, current_leader_epoch, isolation })
             },
-            |targets| PartitionRequest::ListOffsets { targets },
+            |targets| match is_confirmed {
+                true => PartitionRequest::ConfirmLatest(targets[0]),
+                false => PartitionRequest::ListOffsets { targets },
+            },
         );
         Self(Kind::List(asked))
     }

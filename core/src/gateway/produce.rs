@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_security::acl::{Operation, Resource};
 use highwater_wire::produce::{
-    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData, PartitionProduceResponse,
-    ProduceRequest, ProduceResponse, TopicProduceResponse,
+    ACKS_ALL_AT_BASE_OFFSET, BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData,
+    PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
 };
 use highwater_wire::records::{BatchHeader, Compression, verify_crc};
 use highwater_wire::{ErrorCode, Records};
@@ -17,7 +17,7 @@ use super::call::{Context, Outcome};
 use super::gather::{Gather, by_owner};
 use super::new_leaders::NewLeaders;
 use super::topics::TopicRef;
-use crate::ids::{PartitionId, Ticket};
+use crate::ids::{Offset, PartitionId, Ticket};
 use crate::limits;
 use crate::log::RecordError;
 use crate::measure::Parts;
@@ -56,10 +56,12 @@ impl ProduceCall {
     /// Sends the batches to their owners. With an invalid `acks` nothing is sent, but unknown partitions still get
     /// their own error.
     pub(super) fn begin(context: &mut Context<'_>, request: ProduceRequest) -> Self {
+        let is_conditional = request.acks == ACKS_ALL_AT_BASE_OFFSET && context.caller.is_node();
         let (acks, is_valid) = match request.acks {
             0 => (Acks::None, true),
             1 => (Acks::Leader, true),
             -1 => (Acks::All, true),
+            _ if is_conditional => (Acks::All, request.transactional_id.is_none()),
             _ => (Acks::Leader, false),
         };
         let may_transact = require_transaction(context, &request);
@@ -86,9 +88,11 @@ impl ProduceCall {
         let adds_partition = context.version >= ADDS_PARTITIONS_VERSION;
         let transaction = request.transactional_id.map(|id| InTransaction { id: id.into(), adds_partition });
         for (shard, (indexes, batches)) in by_owner(batches, context.shards) {
-            let ticket = context
-                .ask(shard, PartitionRequest::Produce { acks, deadline, batches, transaction: transaction.clone() });
-            call.gather.expect(ticket, indexes);
+            let request = match is_conditional {
+                true => PartitionRequest::ProduceAt { deadline, batches: batches.into_iter().map(at_offset).collect() },
+                false => PartitionRequest::Produce { acks, deadline, batches, transaction: transaction.clone() },
+            };
+            call.gather.expect(context.ask(shard, request), indexes);
         }
         call
     }
@@ -208,6 +212,14 @@ fn batch_for(
             Err(ProduceRejection { message, ..ErrorCode::InvalidRecord.into() })
         }
         Records::Gap { .. } => unreachable!("decoding makes no gaps"),
+    }
+}
+
+/// Takes the base offset out of a batch, since the log expects 0 from a producer.
+fn at_offset((partition, batch): (PartitionId, Bytes)) -> (PartitionId, Bytes, Offset) {
+    match batch.split_first_chunk() {
+        Some((offset, rest)) => (partition, [&[0; 8], rest].concat().into(), Offset(i64::from_be_bytes(*offset))),
+        None => (partition, batch, Offset(-1)),
     }
 }
 

@@ -213,6 +213,7 @@ impl Partitions {
     /// Runs everything that is due.
     pub fn handle_timeout(&mut self, now: Now, out: &mut Outbox) {
         self.requests.produces.handle_timeout(now.mono, out);
+        self.requests.confirmations.handle_timeout(now.mono, out);
         if self.cleaning.maybe_check_retention(now, self.image.as_deref(), &mut self.replicas, out) {
             self.report_hanging(out);
         }

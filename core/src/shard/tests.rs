@@ -40,6 +40,7 @@ mod followers;
 mod full_disk;
 mod groups;
 mod groups_bad_input;
+mod in_process;
 mod internal_listener;
 mod new_leaders;
 mod quotas;

@@ -12,12 +12,17 @@ use crate::metadata::Image;
 use crate::planted::{self, Bug};
 use crate::time::WallMs;
 
-/// See the [module](self).
-pub(super) struct ListenerAccounts<'a> {
+/// The accounts that one listener can authenticate.
+pub struct ListenerAccounts<'a> {
+    /// The broker's configuration.
     pub config: &'a BrokerConfig,
+    /// The metadata, with users and delegation tokens.
     pub image: &'a Image,
+    /// The listener's index.
     pub listener: usize,
+    /// The keys that sign its bearer tokens.
     pub signing_keys: Option<Arc<dyn SigningKeys>>,
+    /// The time by which delegation tokens expire.
     pub now: WallMs,
 }
 

@@ -23,6 +23,7 @@ use highwater_security::Principal;
 use highwater_security::sasl::{Check, Exchange, Identity, Mechanism, Nonces, SigningKeys, USER_BYTES_MAX};
 use highwater_wire::ApiKey;
 
+pub use self::accounts::ListenerAccounts;
 pub(super) use self::call::{AuthenticationCall, handshake};
 use super::alarms::Alarms;
 use crate::config::BrokerConfig;
@@ -101,7 +102,7 @@ pub enum AuthenticationFailure {
 ///
 /// # Errors
 /// Its certificate is not accepted.
-pub(super) fn identify(
+pub fn identify(
     config: &BrokerConfig,
     listener: usize,
     certificate: Option<&str>,

@@ -24,6 +24,7 @@ impl Partitions {
         let (coordinators, mut host) = self.coordinators();
         host.commit.advance(now, id, host.replicas, out);
         coordinators.handle_commit(now, id, &mut host, out);
+        self.requests.confirmations.release(id, &self.replicas, out);
     }
 
     /// Starts to commit `bytes` that a leader has appended.

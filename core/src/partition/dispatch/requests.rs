@@ -9,7 +9,8 @@ use crate::ids::{LeaderEpoch, Offset, PartitionId, Producer, ShardId, Ticket};
 use crate::limits::TRANSACTION_WRITE_WAIT_MAX;
 use crate::log::TransactionEnd;
 use crate::message::{
-    Acks, FetchTarget, FetchingReplica, InTransaction, PartitionRequest, PartitionResponse, ProduceOutcome,
+    Acks, FetchTarget, FetchingReplica, InTransaction, ListOffsetsTarget, PartitionRequest, PartitionResponse,
+    ProduceOutcome,
 };
 use crate::outbox::Outbox;
 use crate::partition::Partitions;
@@ -35,6 +36,9 @@ impl Partitions {
             PartitionRequest::Produce { acks, deadline, batches, transaction } => {
                 self.handle_produce(now, caller, (acks, deadline), batches, transaction.as_ref(), out);
             }
+            PartitionRequest::ProduceAt { deadline, batches } => {
+                self.handle_produce_at(now, caller, deadline, &batches, out);
+            }
             PartitionRequest::WriteMarkers(markers) => self.handle_markers(now, caller, &markers, out),
             PartitionRequest::DescribeProducers(ids) => {
                 let describe = |id| {
@@ -56,6 +60,7 @@ impl Partitions {
             PartitionRequest::ListOffsets { targets } => {
                 self.requests.searches.handle_request(caller, &targets, &mut self.replicas, &mut self.jobs, out);
             }
+            PartitionRequest::ConfirmLatest(target) => self.handle_confirm_latest(now, caller, target, out),
             PartitionRequest::EpochEnds { targets } => {
                 let ends = targets.iter().map(|target| requests::epoch_end(target, &self.replicas)).collect();
                 respond(caller, PartitionResponse::EpochEnds(ends), out);
@@ -106,6 +111,38 @@ impl Partitions {
                 self.requests.produces.complete(produce, index, outcome, out);
             }
         }
+    }
+
+    fn handle_produce_at(
+        &mut self,
+        now: Now,
+        caller: Caller,
+        deadline: Instant,
+        batches: &[(PartitionId, Bytes, Offset)],
+        out: &mut Outbox,
+    ) {
+        let produce = self.requests.produces.begin(caller, batches.len(), Some(deadline));
+        for (index, &(partition, ref bytes, offset)) in batches.iter().enumerate() {
+            let outcome = match self.replicas.leader(partition) {
+                Ok(leader) if leader.replica.log.end_offset() != offset => {
+                    Some(Err(ErrorCode::OffsetOutOfRange.into()))
+                }
+                Ok(_) | Err(_) => {
+                    self.append(now, Batch { partition, bytes, acks: Acks::All, waiter: (produce, index) }, out)
+                }
+            };
+            if let Some(outcome) = outcome {
+                self.requests.produces.complete(produce, index, outcome, out);
+            }
+        }
+    }
+
+    fn handle_confirm_latest(&mut self, now: Now, caller: Caller, target: ListOffsetsTarget, out: &mut Outbox) {
+        self.requests.confirmations.begin(now.mono, caller, target, &mut self.replicas, out);
+        if let Ok(leader) = self.replicas.leader(target.partition) {
+            self.requests.watches.mark_appended(&leader.replica.watchers);
+        }
+        self.requests.confirmations.release(target.partition, &self.replicas, out);
     }
 
     /// Appends one batch. Returns `None` if its outcome has to wait.

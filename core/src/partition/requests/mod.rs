@@ -1,6 +1,7 @@
 //! Requests to a shard's partitions, and the queues in which they wait for their responses.
 
 mod append;
+mod confirmations;
 mod deletions;
 mod fetch;
 mod offsets;
@@ -9,6 +10,7 @@ mod verification;
 mod watches;
 
 pub(super) use append::{Appender, Batch, append_marker, finish_append};
+use confirmations::Confirmations;
 use deletions::Deletions;
 pub(super) use deletions::delete_records;
 pub(super) use fetch::{Reader, must_start_over};
@@ -35,13 +37,15 @@ pub(super) struct Requests {
     pub(super) verifications: Verifications,
     pub(super) watches: Watches,
     pub(super) searches: Searches,
+    pub(super) confirmations: Confirmations,
     pub(super) deletions: Deletions,
 }
 
 impl Requests {
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         let produce = self.produces.poll_timeout().map(|due| (due, "produce deadline"));
-        earliest(&[produce, self.deletions.poll_timeout()])
+        let confirmation = self.confirmations.poll_timeout().map(|due| (due, "leadership check deadline"));
+        earliest(&[produce, confirmation, self.deletions.poll_timeout()])
     }
 }
 

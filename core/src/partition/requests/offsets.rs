@@ -68,12 +68,7 @@ impl Leader {
             return Ok(Lookup::Done(Err(code)));
         }
         let found = match target.timestamp {
-            special::LATEST if !self.is_caught_up() => return Ok(Lookup::Done(Err(ErrorCode::OffsetNotAvailable))),
-            special::LATEST => {
-                let epoch = Some(self.state().leader_epoch);
-                let end = self.replica.visible_end(target.isolation);
-                return Ok(Lookup::Done(Ok(listed(end, epoch))));
-            }
+            special::LATEST => return Ok(Lookup::Done(self.latest_offset(target))),
             special::EARLIEST | special::EARLIEST_LOCAL => {
                 let start = self.replica.log.start_offset();
                 return Ok(Lookup::Done(Ok(listed(start, self.replica.log.epoch_at(start)))));
@@ -89,6 +84,15 @@ impl Leader {
             TimestampAnswer::Search(search) => Lookup::Search(search),
             TimestampAnswer::NotFound => Lookup::Done(self.visible(None, target.isolation)),
         })
+    }
+
+    /// The end of what the client may read, once that covers what earlier leaders may have exposed.
+    pub(super) fn latest_offset(&self, target: &ListOffsetsTarget) -> Listed {
+        self.replica.check_epoch(target.current_leader_epoch)?;
+        if !self.is_caught_up() {
+            return Err(ErrorCode::OffsetNotAvailable);
+        }
+        Ok(listed(self.replica.visible_end(target.isolation), Some(self.state().leader_epoch)))
     }
 
     /// The result for a record that was found. Records at or above the high watermark are hidden. Until the high

@@ -4,6 +4,10 @@
 
 use crate::{Message, Part};
 
+/// A special timestamp that is Highwater's own, and for nodes only: like -1, but the leader first confirms with its
+/// followers that it still leads. The request must name a single partition.
+pub const CONFIRMED_LATEST: i64 = -1000;
+
 /// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=11, flexible = 6..)]

@@ -5,6 +5,11 @@
 
 use crate::{Message, Part, Records, Uuid};
 
+/// A value of `acks` that is Highwater's own, and for nodes only: like -1, but a batch is appended only if its base
+/// offset is the log end offset (as KIP-27 proposed), and fails with OFFSET_OUT_OF_RANGE otherwise. Brokers that do not
+/// know it return INVALID_REQUIRED_ACKS, so none can ignore the condition.
+pub const ACKS_ALL_AT_BASE_OFFSET: i16 = -1000;
+
 /// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 3..=13, flexible = 9..)]
