@@ -15,6 +15,7 @@ use super::encryption::EncryptionConfig;
 use super::error::invalid;
 use super::error::{ConfigError, ConfigErrors, Refusal, nearest};
 use super::group::check_group_defaults;
+use super::http::HttpConfig;
 use super::key::{Key, Value};
 use super::layers::{Layers, effective};
 use super::listener::Listener;
@@ -135,6 +136,8 @@ pub struct BrokerConfig {
     pub log_retention_check_interval: Duration,
     /// `log.write.ahead.bytes`.
     pub log_write_ahead_bytes: u64,
+    /// The HTTP listeners and the schema registry.
+    pub http: HttpConfig,
     /// `metrics.listener`; `None` if it is disabled.
     pub metrics_listener: Option<SocketAddr>,
     /// `request.slow.ms`.
@@ -255,6 +258,7 @@ impl BrokerConfig {
             tls,
             access: AccessConfig::read(&read, &settings, &listeners, &inter_broker_listener_name)?,
             encryption: EncryptionConfig::read(&read)?,
+            http: HttpConfig::read(&read, &listeners, &inter_broker_listener_name)?,
             node_id: BrokerId(read.integer("node.id")),
             rack: read.maybe_text("broker.rack"),
             is_broker: read.list("process.roles").iter().any(|role| role == "broker"),

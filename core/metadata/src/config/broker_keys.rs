@@ -2,6 +2,7 @@
 
 mod controller;
 mod fetch;
+mod http;
 mod network;
 mod node;
 mod replication;
@@ -22,7 +23,7 @@ const TABLES: [&[Key]; 6] = [BROKER_KEYS, LOG_KEYS, COORDINATOR_KEYS, TLS_KEYS, 
 
 /// The general broker keys, by subject.
 const SUBJECTS: &[&[Key]] =
-    &[controller::KEYS, fetch::KEYS, network::KEYS, node::KEYS, replication::KEYS, topics::KEYS];
+    &[controller::KEYS, fetch::KEYS, http::KEYS, network::KEYS, node::KEYS, replication::KEYS, topics::KEYS];
 
 /// The general broker keys, sorted by name: lookups use binary search, and DescribeConfigs lists them in this order.
 pub const BROKER_KEYS: &[Key] = &sorted_by_name::<{ key_count(SUBJECTS) }>(SUBJECTS);

@@ -34,10 +34,10 @@ impl Listener {
 
 /// A name, host and port, as one element of `listeners` and `advertised.listeners` has them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Address {
-    name: String,
-    host: String,
-    port: u16,
+pub(super) struct Address {
+    pub name: String,
+    pub host: String,
+    pub port: u16,
 }
 
 /// Parses `listeners`, `advertised.listeners` and `listener.security.protocol.map`.
@@ -100,7 +100,7 @@ fn parse_advertised(elements: &[String]) -> Result<BTreeMap<String, Address>, St
 }
 
 /// Parses `NAME://HOST:PORT`; an IPv6 address is in brackets.
-fn parse_address(element: &str) -> Result<Address, String> {
+pub(super) fn parse_address(element: &str) -> Result<Address, String> {
     let malformed = || format!("contains {element:?}, which is not NAME://HOST:PORT");
     let (name, rest) = element.split_once("://").ok_or_else(malformed)?;
     let (host, port) = rest.rsplit_once(':').ok_or_else(malformed)?;

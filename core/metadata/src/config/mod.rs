@@ -22,6 +22,7 @@ pub mod describe;
 mod encryption;
 mod group;
 mod group_keys;
+mod http;
 mod ignored_keys;
 mod layers;
 mod listener;
@@ -46,6 +47,7 @@ pub use highwater_base::config::{
     Synonym, TLS_KEYS, TlsConfig, Update, Value,
 };
 use highwater_base::config::{error, key, reader};
+pub use http::{HTTP_PORT, HttpConfig, HttpListener, SCHEMAS_TOPIC};
 pub use ignored_keys::IGNORED_KEYS;
 pub use layers::{Layers, Setting, Source};
 pub use listener::Listener;

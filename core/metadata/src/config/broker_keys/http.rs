@@ -1,0 +1,73 @@
+//! The broker keys for the HTTP listeners and the schema registry behind them.
+
+use crate::config::key::{Check, Key, Kind};
+
+/// The values of `schema.compatibility.level`.
+const LEVELS: &[&str] =
+    &["NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"];
+
+pub(super) const KEYS: &[Key] = &[
+    Key::new(
+        "http.allowed.hosts",
+        Kind::List,
+        Some(""),
+        Check::Any,
+        "The host names besides localhost that an HTTP listener on loopback accepts in the Host header, such as that \
+         of a reverse proxy. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "http.cors.origins",
+        Kind::List,
+        Some(""),
+        Check::Any,
+        "The origins whose web pages may call the HTTP listeners, such as https://ui.example.com. Highwater's own \
+         key.",
+    )
+    .read_only(),
+    Key::new(
+        "http.listeners",
+        Kind::List,
+        None,
+        Check::Any,
+        "The addresses of the schema registry, as http://HOST:PORT or https://HOST:PORT. Without a scheme, TLS is \
+         used if the shared listener has it (http.security.listener.name). An empty value disables the registry. \
+         If unset, a broker with a new data directory listens on 127.0.0.1:8081 provided that the port is free, and \
+         one with a directory of an earlier release does not listen. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "http.security.listener.name",
+        Kind::String,
+        None,
+        Check::Any,
+        "The Kafka listener whose certificates and authentication the HTTP listeners share. If unset, the most secure \
+         client listener is used: SASL_SSL, SASL_PLAINTEXT, SSL, then PLAINTEXT. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "schema.compatibility.level",
+        Kind::String,
+        Some("BACKWARD"),
+        Check::With(level),
+        "The compatibility level of the schema registry until one is set through its API. It should be the same on \
+         all brokers. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "schema.topic.replication.factor",
+        Kind::Short,
+        Some("3"),
+        Check::AtLeast(1),
+        "The replication factor of the topic _schemas. In a smaller cluster, replicas are added as brokers join. \
+         Highwater's own key.",
+    )
+    .read_only(),
+];
+
+fn level(text: &str) -> Result<(), String> {
+    match LEVELS.iter().any(|level| level.eq_ignore_ascii_case(text)) {
+        true => Ok(()),
+        false => Err(format!("is not one of {}", LEVELS.join(", "))),
+    }
+}
