@@ -1,9 +1,9 @@
-//! Raises the replication factor of the internal topics as brokers join.
+//! Raises the replication factor of the coordinators' topics and of `_schemas` as brokers join.
 //!
-//! Each of these topics is created when a client first looks for a coordinator, possibly long before the second broker
-//! starts.
+//! Each of these topics is created on first use, possibly long before the second broker starts.
 
 use highwater_base::limits::MOVED_PARTITIONS_MAX;
+use highwater_metadata::config::SCHEMAS_TOPIC;
 use highwater_metadata::coordinator_topics;
 use highwater_metadata::record::Record;
 
@@ -18,6 +18,8 @@ pub(super) fn advance(draft: &mut Draft) {
     for (topic, config) in coordinator_topics(draft.image().broker_config()) {
         grow(draft, topic, usize::try_from(config.replication_factor).unwrap_or(1));
     }
+    let wanted = draft.image().broker_config().http.schemas_replication_factor;
+    grow(draft, SCHEMAS_TOPIC, wanted.into());
 }
 
 fn grow(draft: &mut Draft, topic: &str, wanted: usize) {

@@ -1,6 +1,7 @@
 //! Replica placement and reassignment.
 
 use highwater_metadata::OFFSETS_TOPIC;
+use highwater_metadata::config::SCHEMAS_TOPIC;
 
 use super::*;
 
@@ -235,6 +236,17 @@ fn fenced_brokers_are_avoided_but_not_at_the_price_of_a_replica() {
     let (code, message) = cluster.create_topic(wanted("none", 1, 1));
     assert_eq!(code, ErrorCode::InvalidReplicationFactor.code());
     assert_eq!(message, "all brokers are fenced or shutting down");
+}
+
+#[test]
+fn the_schemas_topic_gets_up_to_three_replicas_when_brokers_come() {
+    let mut cluster = Cluster::new(1);
+    cluster.create(SCHEMAS_TOPIC, &[1]);
+    for (broker, replicas) in [(2, &[1, 2][..]), (3, &[1, 2, 3]), (4, &[1, 2, 3])] {
+        cluster.start(broker, Start::Clean);
+        assert_eq!(cluster.partition(SCHEMAS_TOPIC).replicas.len(), replicas.len());
+        assert_eq!(cluster.alter(SCHEMAS_TOPIC, replicas), ErrorCode::None);
+    }
 }
 
 #[test]
