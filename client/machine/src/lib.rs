@@ -46,6 +46,7 @@ pub use self::calls::{CallError, Target};
 pub use self::config::{Acks, ClientConfig, ConsumerConfig, OutOfRange, ProducerConfig, TransactionalConfig};
 pub use self::connection::Unsupported;
 use self::consumer::Consumer;
+pub use self::consumer::decode::{Decoded, decode as decode_fetched};
 use self::member::Member;
 pub use self::member::MemberError;
 use self::metadata::Metadata;

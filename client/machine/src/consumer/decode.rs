@@ -13,14 +13,18 @@ use crate::boundary::ConsumeError;
 
 /// One partition's part of a fetch response.
 #[derive(Debug, PartialEq)]
-pub(super) struct Decoded {
+pub struct Decoded {
+    /// The records that the isolation level shows.
     pub records: Vec<Record>,
     /// The next fetch offset: after the last whole batch, even if that had no visible record.
     pub next_offset: Offset,
 }
 
 /// Decodes the records from `from` on. An incomplete last batch is left for the next fetch.
-pub(super) fn decode(
+///
+/// # Errors
+/// A batch is corrupt.
+pub fn decode(
     bytes: Bytes,
     from: Offset,
     isolation: Isolation,

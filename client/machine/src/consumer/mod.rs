@@ -8,7 +8,7 @@
 //! Sources: KIP-227 (sessions), KIP-320 (leader epochs in fetches), KIP-98 (aborted transactions).
 //! Deliberately absent: reading from followers, looking for truncation by OffsetForLeaderEpoch.
 
-mod decode;
+pub(crate) mod decode;
 mod lookup;
 mod session;
 
