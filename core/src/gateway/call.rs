@@ -240,7 +240,8 @@ impl<'a> Context<'a> {
     /// Asks the controller. The response comes to this call.
     pub(super) fn ask_controller(&mut self, request: ControllerRequest) {
         let ticket = self.tickets.issue(self.call);
-        let is_forwarded = self.caller.is_node();
+        // A client's API that arrives on the inter-node listener without an envelope has not been forwarded yet.
+        let is_forwarded = self.caller.is_node() && (self.caller.api == ApiKey::Envelope || !request.is_client_api());
         let asker = Asker::Gateway(ticket);
         let message = ShardMessage::ControllerRequest { asker, request: Box::new(request), is_forwarded };
         self.out.shards.push((ShardId::CONTROLLER, message));

@@ -70,6 +70,8 @@ struct World {
     held_jobs: Option<Vec<(JobId, Job)>>,
     /// Whether no controller is active.
     lacks_controller: bool,
+    /// Whether the last request to the controller claimed to be forwarded by another broker.
+    was_forwarded: Option<bool>,
 }
 
 impl World {
@@ -107,6 +109,7 @@ impl World {
             halt: None,
             held_jobs: None,
             lacks_controller: false,
+            was_forwarded: None,
         }
     }
 
@@ -184,9 +187,9 @@ impl World {
     fn deliver_messages(&mut self) {
         for (to, message) in std::mem::take(&mut self.out.shards) {
             assert_eq!(to, ShardId::CONTROLLER, "there is one data shard");
-            if let ShardMessage::ControllerRequest { asker, request, .. } = message
-                && !self.lacks_controller
-            {
+            let ShardMessage::ControllerRequest { asker, request, is_forwarded } = message else { continue };
+            self.was_forwarded = Some(is_forwarded);
+            if !self.lacks_controller {
                 self.answer_as_controller(asker, *request);
             }
         }

@@ -58,3 +58,13 @@ fn what_brokers_say_to_each_other_is_not_heard_from_clients() {
         assert!(is_closed(&world, CLIENT), "{api:?}");
     }
 }
+
+/// An admin tool is pointed at the inter-node listener of a broker that is not the active controller. Its request was
+/// taken for a forwarded one, which only an envelope can reject, and the broker crashed.
+#[test]
+fn an_admin_request_without_an_envelope_is_forwarded_like_a_clients() {
+    let mut world = world();
+    world.connect(1, None);
+    world.create_topic("t", 1);
+    assert_eq!(world.was_forwarded, Some(false));
+}
