@@ -2,12 +2,11 @@
 //!
 //! A denial depends only on names that the caller has sent, so it does not reveal what exists.
 
+use highwater_metadata::config::SCHEMAS_TOPIC;
 use highwater_security::acl::{Operation, Resource};
 
 use super::{Failure, Handler};
 use crate::state::{ContextName, Subject};
-
-const SCHEMAS_TOPIC: &str = "_schemas";
 
 impl Handler<'_> {
     /// Checks the permission on what the path names. Lists and look-ups by id filter their results instead.

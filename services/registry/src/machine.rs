@@ -1,0 +1,374 @@
+//! One broker's registry: queues calls, keeps up with the topic `_schemas`, and appends what calls decide.
+//!
+//! There is no leader among the registries. Each decides a write on its own state, and the partition's leader appends
+//! the records only if its log ends where that state does. A registry that loses such a race reads the winner's records
+//! and decides again. So every record in the log was decided with knowledge of all records before it.
+//!
+//! Invariants:
+//! * The state is the result of the committed records below [`Replica::end`].
+//! * A call is answered from a state that has every write which was acknowledged before the call arrived. The exception
+//!   is a lookup by id that finds its schema: it needs no leader, and may miss the latest permanent deletions.
+//! * Every call gets exactly one response, within [`CALL_TIMEOUT`].
+//!
+//! Deliberately absent: appending several decisions in one batch.
+
+mod link;
+mod replica;
+mod steps;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_base::Address;
+use highwater_base::ids::{BrokerId, ConnectionId, Offset, TopicId};
+use highwater_base::time::{Instant, Now};
+use highwater_client_machine::Effect;
+use highwater_http::{Request, Response};
+use highwater_metadata::config::{BrokerConfig, SCHEMAS_TOPIC};
+use highwater_metadata::{Image, Topic, features};
+
+use self::link::Link;
+use self::replica::{Append, Replica};
+use self::steps::Step;
+use crate::api::{self, Cache, Call, Context, Decision};
+use crate::state::{Compatibility, State};
+
+/// How long a call may wait for the topic.
+pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The most calls that wait at once.
+const CALLS_MAX: usize = 4096;
+/// How often an idle registry looks for new records, so that lookups by id find them and miss deleted ones.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Confluent's error codes for a failing store, a timeout, and a write that is not permitted.
+const STORE_ERROR: u32 = 50001;
+const TIMED_OUT: u32 = 50002;
+const NOT_PERMITTED: u32 = 42205;
+
+/// Identifies a request among those that have no response yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RequestId(pub u64);
+
+/// Everything that can happen to a registry.
+#[derive(Debug)]
+pub enum Input {
+    /// A request, which ends in one of [`Outbox::responses`].
+    Request(RequestId, Box<Request>),
+    /// The broker has adopted newer metadata.
+    Image(Arc<Image>),
+    /// Something happened on a connection that an [`Effect::Connect`] asked for.
+    Connection(ConnectionId, ConnectionInput),
+    /// The time of [`Registry::poll_timeout`] has come.
+    Timeout,
+}
+
+/// What happens on a connection to a broker.
+#[derive(Debug)]
+pub enum ConnectionInput {
+    /// It is open.
+    Connected,
+    /// One whole response frame, without its length prefix.
+    Frame(Bytes),
+    /// Part of a frame has been sent or received.
+    Progress,
+    /// It is gone, or could not be made, for this reason.
+    Disconnected(String),
+}
+
+/// The effects of a batch of inputs. The driver owns and reuses it.
+#[derive(Debug, Default)]
+pub struct Outbox {
+    /// Operations on connections, to perform in this order. They authenticate as a node of the cluster.
+    pub effects: Vec<Effect>,
+    /// Responses to requests.
+    pub responses: Vec<(RequestId, Response)>,
+    /// What an operator should know.
+    pub events: Vec<Event>,
+}
+
+/// What an operator should know.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Event {
+    /// The topic has been read to its end for the first time.
+    Loaded {
+        /// The offset up to which it was read.
+        end: Offset,
+    },
+    /// A record of the topic is invalid, and is skipped.
+    BadRecord {
+        /// Its offset.
+        offset: Offset,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// The state is discarded, and the topic is read again.
+    Reloading {
+        /// Why.
+        reason: &'static str,
+    },
+}
+
+/// The schema registry of one broker.
+pub struct Registry {
+    image: Arc<Image>,
+    default_compatibility: Compatibility,
+    link: Link,
+    replica: Replica,
+    cache: Cache,
+    /// Oldest first, so their numbers and deadlines ascend.
+    calls: VecDeque<Pending>,
+    next_call: u64,
+    /// The state is new enough for the calls with a number below this.
+    confirmed_calls: u64,
+    /// The batch whose outcome is not known yet.
+    append: Option<Append>,
+    /// The brokers that have no group of another registry, as of an end of the log.
+    cleared_brokers: (Offset, Vec<BrokerId>),
+    refresh_at: Instant,
+}
+
+struct Pending {
+    id: RequestId,
+    number: u64,
+    call: Call,
+    deadline: Instant,
+    /// Whether it is a write that needs records, for all that is known.
+    may_append: bool,
+}
+
+impl Registry {
+    /// A registry that knows no schema yet. It reaches its own broker at `own_address`, and the others at their
+    /// inter-broker listeners. The seed differs at every start.
+    pub fn new(image: Arc<Image>, own_address: Address, seed: u64) -> Self {
+        let config: &BrokerConfig = image.broker_config();
+        Self {
+            default_compatibility: Compatibility::parse(&config.http.compatibility_level).expect("it passed its check"),
+            link: Link::new(config, own_address, seed),
+            replica: Replica::new(seed),
+            cache: Cache::default(),
+            calls: VecDeque::new(),
+            next_call: 0,
+            confirmed_calls: 0,
+            append: None,
+            cleared_brokers: (Offset(0), Vec::new()),
+            refresh_at: Instant::default(),
+            image,
+        }
+    }
+
+    /// Handles one input and adds its effects to `out`. The first should be [`Input::Timeout`].
+    pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        match input {
+            Input::Request(id, request) => {
+                if let Some(response) = self.accept(now, id, *request) {
+                    return out.responses.push((id, response));
+                }
+            }
+            Input::Image(image) => self.image = image,
+            Input::Connection(connection, input) => self.link.handle(now.mono, connection, input),
+            Input::Timeout => {}
+        }
+        self.advance(now, out);
+    }
+
+    /// When [`Input::Timeout`] is due next; `None` if only another input can bring work.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        let refresh = Some(self.refresh_at).filter(|_| self.link.is_idle() && self.topic().is_some());
+        let call = self.calls.front().map(|pending| pending.deadline);
+        [self.link.poll_timeout(), refresh, call].into_iter().flatten().min()
+    }
+
+    /// The schemas and subjects, once the topic has been read.
+    pub fn state(&self) -> Option<&State> {
+        self.replica.loaded_state()
+    }
+
+    /// Asserts the invariants.
+    pub fn check(&self) {
+        self.link.check();
+        self.replica.state().check();
+        assert!(self.calls.iter().is_sorted_by_key(|pending| pending.number), "calls wait in their order");
+        let is_at_end = |append: &Append| append.base_offset == self.replica.end();
+        assert!(self.append.as_ref().is_none_or(is_at_end), "reading past an append tells its outcome");
+    }
+
+    /// Returns the response if the request need not wait.
+    fn accept(&mut self, now: Now, id: RequestId, request: Request) -> Option<Response> {
+        let call = match Call::parse(request) {
+            Ok(call) => call,
+            Err(response) => return Some(response),
+        };
+        let (empty, context) = (State::default(), context(&self.image, self.default_compatibility, now));
+        if let Some(response) = call.respond_early(self.state().unwrap_or(&empty), &context) {
+            return Some(response);
+        }
+        if let Some(problem) = self.problem(call.is_write()) {
+            return Some(api::error(500, STORE_ERROR, &problem));
+        }
+        if self.calls.len() >= CALLS_MAX {
+            return Some(api::error(503, 503, &format!("{CALLS_MAX} requests are waiting already; try again later")));
+        }
+        let (number, deadline) = (self.next_call, now.mono + CALL_TIMEOUT);
+        self.next_call += 1;
+        self.calls.push_back(Pending { id, number, may_append: call.is_write(), call, deadline });
+        None
+    }
+
+    /// What keeps the topic from being used until an operator acts.
+    fn problem(&self, is_write: bool) -> Option<String> {
+        if !features::has_hardening(&self.image) {
+            return Some("the schema registry is available once all brokers are upgraded".to_owned());
+        }
+        let topic = self.image.topic(SCHEMAS_TOPIC)?;
+        if topic.partition_count() != 1 {
+            let count = topic.partition_count();
+            return Some(format!("the topic {SCHEMAS_TOPIC} has {count} partitions, and must have one"));
+        }
+        (is_write && topic.config.cleanup_policy.delete).then(|| {
+            format!("retention would delete schemas from the topic {SCHEMAS_TOPIC}; set its cleanup.policy to compact")
+        })
+    }
+
+    fn topic(&self) -> Option<&Topic> {
+        self.image.topic(SCHEMAS_TOPIC).filter(|_| self.problem(false).is_none())
+    }
+
+    /// Takes the response that has arrived, responds to what can be answered, and sends the next request.
+    fn advance(&mut self, now: Now, out: &mut Outbox) {
+        let topic = self.topic().map(|topic| topic.id);
+        if topic != self.replica.topic() {
+            self.link.cancel(now.mono);
+            self.restart(now.mono, topic, "the topic was deleted", out);
+        }
+        self.link.follow(now.mono, &self.image);
+        if let Some((step, answer)) = self.link.take_answer() {
+            self.finish(now.mono, step, &answer, out);
+        }
+        self.expire(now.mono, out);
+        self.respond_to_reads(now, out);
+        if self.link.can_send(now.mono)
+            && let Some(step) = self.next_step(now, out)
+        {
+            self.send(now.mono, step);
+        }
+        self.link.drive(now.mono, &mut out.effects);
+    }
+
+    /// Discards the state. The outcome of an append in progress stays unknown, and its call is decided again.
+    fn restart(&mut self, now: Instant, topic: Option<TopicId>, reason: &'static str, out: &mut Outbox) {
+        if self.replica.end() > Offset(0) {
+            out.events.push(Event::Reloading { reason });
+        }
+        self.replica.reset(now, topic);
+        (self.append, self.confirmed_calls, self.refresh_at) = (None, 0, now);
+        self.cleared_brokers.1.clear();
+    }
+
+    fn expire(&mut self, now: Instant, out: &mut Outbox) {
+        while let Some(pending) = self.calls.pop_front_if(|pending| pending.deadline <= now) {
+            let doubt = if pending.call.is_write() { "; the change may still take effect" } else { "" };
+            let cause = self.link.last_error().unwrap_or("its leader is slow");
+            let message = format!("The topic {SCHEMAS_TOPIC} is not available: {cause}{doubt}");
+            out.responses.push((pending.id, api::error(500, TIMED_OUT, &message)));
+        }
+    }
+
+    fn respond_to_reads(&mut self, now: Now, out: &mut Outbox) {
+        let context = context(&self.image, self.default_compatibility, now);
+        let mut at = 0;
+        while let Some(pending) = self.calls.get(at).filter(|pending| pending.number < self.confirmed_calls) {
+            if pending.call.is_write() {
+                at += 1;
+                continue;
+            }
+            let decision = pending.call.decide(self.replica.state(), &mut self.cache, &context);
+            assert!(decision.records.is_empty(), "a read writes nothing");
+            out.responses.push((pending.id, decision.response));
+            self.calls.remove(at);
+        }
+    }
+
+    /// The request that brings the waiting calls closest to their responses.
+    fn next_step(&mut self, now: Now, out: &mut Outbox) -> Option<Step> {
+        if let Some(step) = self.topic().and_then(|topic| self.replica.step_to_catch_up(topic)) {
+            return Some(step);
+        }
+        if let Some(append) = &self.append {
+            return Some(if append.is_in_doubt { Step::AwaitRecords } else { self.append_step() });
+        }
+        if let Some(step) = self.decide_write(now, out) {
+            return Some(step);
+        }
+        let calls = self.next_call;
+        match self.topic() {
+            Some(_) if self.calls.is_empty() && now.mono < self.refresh_at => None,
+            Some(_) => Some(Step::ConfirmEnd { calls }),
+            None => (!self.calls.is_empty()).then_some(Step::ConfirmAbsence { calls }),
+        }
+    }
+
+    /// Decides writes, oldest first, until one has records to append.
+    ///
+    /// The state need not be confirmed for that, since the append fails if it is stale. A response without records does
+    /// need a confirmed state.
+    fn decide_write(&mut self, now: Now, out: &mut Outbox) -> Option<Step> {
+        loop {
+            let has_topic = self.topic().is_some();
+            let pending = self.calls.front_mut()?;
+            let is_confirmed = pending.number < self.confirmed_calls;
+            if !(is_confirmed || pending.may_append && self.replica.loaded_state().is_some()) {
+                return None;
+            }
+            let context = context(&self.image, self.default_compatibility, now);
+            let Decision { records, response } = pending.call.decide(self.replica.state(), &mut self.cache, &context);
+            if !records.is_empty() {
+                if !has_topic {
+                    return Some(Step::Create);
+                }
+                let id = pending.id;
+                if let Some(broker) = self.unchecked_broker() {
+                    return Some(Step::ListGroups(broker));
+                }
+                self.append = Some(self.replica.prepare(id, records, response, now.wall));
+                return Some(self.append_step());
+            }
+            if !is_confirmed {
+                pending.may_append = false;
+                return None;
+            }
+            out.responses.push((pending.id, response));
+            self.calls.pop_front();
+        }
+    }
+
+    fn append_step(&self) -> Step {
+        Step::Append { calls: self.next_call }
+    }
+
+    /// A broker that may coordinate another registry's group. Such a registry does not expect other writers, so this
+    /// one only reads while it runs. Every registry writes a record when it starts, so the question arises only if the
+    /// last record is not Highwater's.
+    fn unchecked_broker(&mut self) -> Option<BrokerId> {
+        if self.replica.ends_with_own_record() {
+            return None;
+        }
+        let (end, cleared) = &mut self.cleared_brokers;
+        if std::mem::replace(end, self.replica.end()) != self.replica.end() {
+            cleared.clear();
+        }
+        self.image.brokers().filter(|broker| !broker.is_fenced).map(|broker| broker.id).find(|id| !cleared.contains(id))
+    }
+
+    /// Responds to a call, unless it has timed out.
+    fn respond(&mut self, id: RequestId, response: Response, out: &mut Outbox) {
+        if self.calls.pop_front_if(|pending| pending.id == id).is_some() {
+            out.responses.push((id, response));
+        }
+    }
+}
+
+fn context(image: &Image, default_compatibility: Compatibility, now: Now) -> Context<'_> {
+    Context { authorizer: image.authorizer(), cluster_id: image.cluster_id(), now: now.wall, default_compatibility }
+}

@@ -1,0 +1,182 @@
+//! A registry's copy of the topic: the state, and how far it has been read.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_base::ids::{LeaderEpoch, Offset, PartitionIndex, TopicId};
+use highwater_base::time::{Instant, WallMs};
+use highwater_http::Response;
+use highwater_metadata::Topic;
+use highwater_wire::records::{BatchBuilder, Compression, Record};
+
+use super::steps::Step;
+use super::{Event, Outbox, RequestId};
+use crate::state::State;
+
+/// The header that marks a record as Highwater's. Its value identifies the append.
+const APPEND_HEADER: &str = "highwater.append";
+
+/// A registry that was cut off for less than this never reads the topic again, however soon tombstones expire.
+const ABSENCE_MIN: Duration = Duration::from_secs(60);
+
+/// See the [module](self).
+pub(super) struct Replica {
+    topic: Option<TopicId>,
+    state: State,
+    end: Offset,
+    /// The leader epoch in which the leader's log was last known to have everything below `end`.
+    pub(super) epoch: Option<LeaderEpoch>,
+    /// An end of the log that is yet to be reached, and the number below which calls are confirmed by that.
+    pub(super) goal: Option<(Offset, u64)>,
+    /// Whether `end` is below the log start offset.
+    pub(super) needs_start: bool,
+    is_loaded: bool,
+    ends_with_own_record: bool,
+    /// When it last had all records.
+    caught_up_at: Instant,
+    /// Appends of this registry since it last read a record of another.
+    streak: u32,
+    /// Random for each process, and then counted up.
+    next_append: u128,
+}
+
+/// A batch that is appended only at one offset, so sending it again cannot duplicate it.
+pub(super) struct Append {
+    pub(super) request: RequestId,
+    pub(super) response: Response,
+    pub(super) base_offset: Offset,
+    pub(super) records: Vec<Record>,
+    /// Whether it was sent, and the log must be read to learn what is at its offset.
+    pub(super) is_in_doubt: bool,
+}
+
+impl Replica {
+    pub(super) fn new(seed: u64) -> Self {
+        Self::of(None, Instant::default(), u128::from(seed) << 64)
+    }
+
+    fn of(topic: Option<TopicId>, now: Instant, next_append: u128) -> Self {
+        Self {
+            topic,
+            state: State::default(),
+            end: Offset(0),
+            epoch: None,
+            goal: None,
+            needs_start: false,
+            is_loaded: false,
+            ends_with_own_record: false,
+            caught_up_at: now,
+            streak: 0,
+            next_append,
+        }
+    }
+
+    pub(super) fn reset(&mut self, now: Instant, topic: Option<TopicId>) {
+        *self = Self::of(topic, now, self.next_append);
+    }
+
+    pub(super) fn topic(&self) -> Option<TopicId> {
+        self.topic
+    }
+
+    pub(super) fn state(&self) -> &State {
+        &self.state
+    }
+
+    pub(super) fn loaded_state(&self) -> Option<&State> {
+        self.is_loaded.then_some(&self.state)
+    }
+
+    /// The next offset to read.
+    pub(super) fn end(&self) -> Offset {
+        self.end
+    }
+
+    pub(super) fn ends_with_own_record(&self) -> bool {
+        self.ends_with_own_record
+    }
+
+    /// What has to be read before the state can be used, if anything.
+    pub(super) fn step_to_catch_up(&self, topic: &Topic) -> Option<Step> {
+        let current = topic.partition(PartitionIndex(0))?.leader_epoch;
+        match self.epoch {
+            _ if self.needs_start => Some(Step::FindStart),
+            Some(epoch) if epoch != current => Some(Step::CheckEpoch(epoch)),
+            Some(_) | None => self.goal.map(|_| Step::Fetch),
+        }
+    }
+
+    /// Whether compaction may have removed tombstones that it has not read.
+    pub(super) fn may_miss_tombstones(&self, now: Instant, topic: &Topic) -> bool {
+        let safe = Duration::from_millis(topic.config.delete_retention_ms / 2).max(ABSENCE_MIN);
+        self.is_loaded && now - self.caught_up_at > safe
+    }
+
+    /// Applies the records up to `end`.
+    pub(super) fn apply(&mut self, records: &[Record], end: Offset, out: &mut Outbox) {
+        for record in records {
+            if let Err(reason) = self.state.apply(record.key.as_deref(), record.value.as_deref()) {
+                out.events.push(Event::BadRecord { offset: Offset(record.offset), reason: reason.to_string() });
+            }
+        }
+        if let Some(last) = records.last() {
+            self.ends_with_own_record = last.headers.iter().any(|(name, _)| name == APPEND_HEADER);
+        }
+        self.end = end;
+    }
+
+    /// If the goal is reached, returns the number below which calls are confirmed.
+    pub(super) fn take_reached_goal(&mut self, now: Instant, out: &mut Outbox) -> Option<u64> {
+        let (_, calls) = self.goal.take_if(|(goal, _)| *goal <= self.end)?;
+        self.caught_up_at = now;
+        if !std::mem::replace(&mut self.is_loaded, true) {
+            out.events.push(Event::Loaded { end: self.end });
+        }
+        Some(calls)
+    }
+
+    /// Counts an append that was acknowledged, or one that lost a race. Returns the number of wins in a row.
+    pub(super) fn count_append(&mut self, has_won: bool) -> u32 {
+        self.streak = if has_won { self.streak.wrapping_add(1) } else { 0 };
+        self.streak
+    }
+
+    /// The append of a decision that was made on this state.
+    pub(super) fn prepare(
+        &mut self,
+        request: RequestId,
+        records: Vec<(Bytes, Option<Bytes>)>,
+        response: Response,
+        now: WallMs,
+    ) -> Append {
+        self.next_append += 1;
+        let headers = vec![(APPEND_HEADER.to_owned(), Some(format!("{:032x}", self.next_append).into()))];
+        let record = |((key, value), offset)| Record {
+            offset,
+            timestamp: now.0,
+            key: Some(key),
+            value,
+            headers: headers.clone(),
+        };
+        let records = records.into_iter().zip(self.end.0..).map(record).collect();
+        Append { request, response, base_offset: self.end, records, is_in_doubt: false }
+    }
+}
+
+impl Append {
+    pub(super) fn batch(&self) -> Bytes {
+        let mut builder = BatchBuilder::new(Compression::None).base_offset(self.base_offset.0);
+        self.records.iter().for_each(|record| builder.push(record));
+        builder.build()
+    }
+
+    /// The offset after its records.
+    pub(super) fn end(&self) -> Offset {
+        Offset(self.records.last().expect("an append has records").offset + 1)
+    }
+
+    /// Whether it is among the records that were read from its offset on.
+    pub(super) fn is_among(&self, records: &[Record]) -> bool {
+        records.first().is_some_and(|first| first.headers == self.records[0].headers)
+    }
+}
