@@ -18,9 +18,11 @@ use highwater_client::Clock;
 use highwater_core::Input;
 use highwater_core::config::BrokerConfig;
 use highwater_core::ids::ShardId;
+use highwater_core::metadata::Image;
 use highwater_core::outbox::{Halt, Machine};
 use slog::{Logger, error, info};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use crate::acceptor::{Acceptor, Bound};
@@ -52,6 +54,9 @@ pub struct Setup {
     pub bound: Vec<Bound>,
     /// Where it serves its metrics, if anywhere.
     pub metrics: Option<TcpListener>,
+    /// Where it serves the schema registry.
+    #[cfg(not(madsim))]
+    pub http: Vec<crate::services::HttpSocket>,
     /// Its TLS.
     pub tls: Tls,
     /// The process's clocks.
@@ -80,6 +85,8 @@ pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open
     #[cfg(not(madsim))]
     let issuers = crate::signing_keys::Issuers::follow(&setup.config, &broker.inboxes[1..], &setup.log)?;
     #[cfg(not(madsim))]
+    crate::services::serve(&mut setup, &broker.inboxes[1], broker.images.subscribe(), &issuers)?;
+    #[cfg(not(madsim))]
     crate::metrics::serve(&mut setup, &broker.inboxes, &broker.is_serving, issuers)?;
     let started = broker.start(&mut setup, &storage, inboxes, open_controller, open_shard);
     tokio::select! {
@@ -97,6 +104,7 @@ struct Broker {
     inboxes: Vec<InboxSender>,
     reports: UnboundedReceiver<Report>,
     reporter: UnboundedSender<Report>,
+    images: watch::Sender<Option<Arc<Image>>>,
     progress: Progress,
     acceptor: Rc<Acceptor>,
     accepting: Vec<AbortHandle>,
@@ -156,6 +164,7 @@ impl Broker {
             inboxes: senders,
             reports,
             reporter,
+            images: watch::Sender::new(None),
             progress: Progress::default(),
             accepting: Vec::new(),
             disk_waits,
@@ -201,6 +210,7 @@ impl Broker {
             inbox,
             peers: self.inboxes.clone(),
             reports: self.reporter.clone(),
+            images: self.images.clone(),
             clock: setup.clock,
             connections: ConnectionConfig {
                 request_bytes_max: setup.config.socket_request_max_bytes,

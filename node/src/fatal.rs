@@ -8,6 +8,7 @@ use mimalloc::MiMalloc;
 
 use crate::exit::Exit;
 use crate::host::EXHAUSTION_REMEDY;
+use crate::services;
 
 /// The beginnings of the panics with which Tokio and the standard library report that a thread cannot be created.
 /// They offer no way to receive that as an error.
@@ -48,7 +49,7 @@ unsafe impl GlobalAlloc for Allocator {
     }
 }
 
-/// A bug in one thread must not leave the others serving.
+/// A bug in one thread must not leave the others serving. The [services](crate::services) recover by themselves.
 pub fn end_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -57,7 +58,9 @@ pub fn end_on_panic() {
             exit_exhausted("cannot create a thread");
         }
         report(panic);
-        std::process::abort();
+        if std::thread::current().name() != Some(services::THREAD) {
+            std::process::abort();
+        }
     }));
 }
 

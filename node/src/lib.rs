@@ -44,6 +44,8 @@ mod protections;
 pub mod repeats;
 #[cfg(not(madsim))]
 pub mod serve;
+#[cfg(not(madsim))]
+pub mod services;
 pub mod shard;
 #[cfg(not(madsim))]
 pub mod signing_keys;

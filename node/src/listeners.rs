@@ -57,7 +57,7 @@ pub enum BindError {
 pub fn bind(listeners: &mut [Listener]) -> Result<Vec<Bound>, BindError> {
     let mut bound = Vec::new();
     for (index, listener) in listeners.iter_mut().enumerate() {
-        let sockets = bind_listener(listener)?;
+        let sockets = bind_host(&listener.host, listener.port)?;
         let port = sockets[0].1.port();
         listener.port = port;
         if listener.advertised_port == 0 {
@@ -107,13 +107,14 @@ pub fn advertised_problem(listener: &Listener) -> Option<String> {
 
 type Sockets = Vec<(TcpListener, SocketAddr)>;
 
-fn bind_listener(listener: &Listener) -> Result<Sockets, BindError> {
-    let shown = shown(&listener.host, listener.port);
-    let hosts = addresses(&listener.host).map_err(|error| BindError::Unresolved { address: shown.clone(), error })?;
-    let attempts = if listener.port == 0 && hosts.len() > 1 { FREE_PORT_ATTEMPTS_MAX } else { 1 };
+/// Listens on every address of a host, at the same port.
+pub(crate) fn bind_host(host: &str, port: u16) -> Result<Sockets, BindError> {
+    let shown = shown(host, port);
+    let hosts = addresses(host).map_err(|error| BindError::Unresolved { address: shown.clone(), error })?;
+    let attempts = if port == 0 && hosts.len() > 1 { FREE_PORT_ATTEMPTS_MAX } else { 1 };
     let mut last = io::ErrorKind::AddrNotAvailable.into();
     for _ in 0..attempts {
-        match bind_all(&hosts, listener.port) {
+        match bind_all(&hosts, port) {
             Ok(sockets) => return Ok(sockets),
             Err(error) => last = error,
         }

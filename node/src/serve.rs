@@ -31,6 +31,7 @@ use crate::logging;
 use crate::master_keys;
 use crate::metrics;
 use crate::protections::Protections;
+use crate::services;
 use crate::tls::Tls;
 use crate::tls::cluster::{self, Files, Token};
 
@@ -102,6 +103,7 @@ fn prepare(
     exposure::check_token(&config, &directory, token.as_ref())?;
     directory.check_owner(&config)?;
     let protections = Protections::check(&config, is_plaintext_intended, directory.path(), log)?;
+    let http = services::bind(&config, &directory, log)?;
     directory.prepare()?;
     let tls = open_tls(&config, &directory, token, log)?;
     let authority = Files::of(directory.path()).authority_certificate()?;
@@ -120,6 +122,7 @@ fn prepare(
         data_shards,
         bound,
         metrics,
+        http,
         tls,
         clock: Clock::start(),
         log: log.clone(),

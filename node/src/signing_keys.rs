@@ -5,6 +5,7 @@
 //! * Anyone can present a token, so tokens cause at most one fetch per `DEMAND_INTERVAL`, and delay other
 //!   authentications by at most `DEMAND_WAIT_MAX` in that time.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -29,7 +30,7 @@ const DEMAND_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The signing keys of all listeners that accept bearer tokens.
 #[derive(Clone, Debug)]
-pub struct Issuers(Vec<Arc<Issuer>>);
+pub struct Issuers(BTreeMap<String, Arc<Issuer>>);
 
 /// The signing keys of one listener, shared by its fetching thread and the threads that check tokens.
 #[derive(Debug, Default)]
@@ -54,7 +55,7 @@ impl Issuers {
     /// # Errors
     /// A thread cannot be spawned.
     pub fn follow(config: &BrokerConfig, shards: &[InboxSender], log: &Logger) -> io::Result<Self> {
-        let mut issuers = Vec::new();
+        let mut issuers = BTreeMap::new();
         for (listener, login) in &config.access.logins {
             let Some(bearer) = login.bearer.clone() else { continue };
             let (issuer, log) = (Arc::new(Issuer::default()), log.new(slog::o!("listener" => listener.clone())));
@@ -62,7 +63,7 @@ impl Issuers {
                 let keys = Arc::clone(&issuer) as _;
                 shard.send(Message::Input(Input::SigningKeys { listener: listener.clone(), keys }));
             }
-            issuers.push(Arc::clone(&issuer));
+            issuers.insert(listener.clone(), Arc::clone(&issuer));
             thread::Builder::new().name("signing-keys".to_owned()).spawn(move || issuer.run(&bearer, &log))?;
         }
         Ok(Self(issuers))
@@ -70,7 +71,12 @@ impl Issuers {
 
     /// Whether every listener has read a signing key since the start.
     pub fn have_keys(&self) -> bool {
-        self.0.iter().all(|issuer| issuer.lock().keys.is_some())
+        self.0.values().all(|issuer| issuer.lock().keys.is_some())
+    }
+
+    /// The keys of the listener with this name, if it accepts bearer tokens.
+    pub fn of_listener(&self, name: &str) -> Option<Arc<dyn SigningKeys>> {
+        self.0.get(name).map(|issuer| Arc::clone(issuer) as _)
     }
 }
 

@@ -14,18 +14,18 @@ pub mod table;
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::net::TcpListener;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use highwater_core::config::BrokerConfig;
 use highwater_core::measure::Measures;
+use highwater_http::Response;
 use slog::{Logger, info, warn};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use self::http::Response;
+use self::http::{Endpoints, error, text};
 use self::in_sync::InSync;
 use self::lag::{HighWatermarks, Lags};
 use self::table::Scrape;
@@ -69,12 +69,11 @@ pub fn serve(
 ) -> io::Result<()> {
     let Some(listener) = setup.metrics.take() else { return Ok(()) };
     let address = listener.local_addr()?;
-    listener.set_nonblocking(true)?;
     info!(setup.log, "metrics on http://{}/metrics", address; "metrics" => %address);
     let (config, connector) = (Arc::clone(&setup.config), setup.tls.connector().clone());
     let (shards, is_serving, log) = (shards.to_vec(), Arc::clone(is_serving), setup.log.clone());
     host::start_thread("metrics", move || {
-        let broker = Rc::new(Observed {
+        let broker = Observed {
             shards,
             is_serving,
             issuers,
@@ -83,8 +82,8 @@ pub fn serve(
             in_sync: InSync::default(),
             warn_at: Cell::default(),
             log: log.clone(),
-        });
-        http::serve(listener, log, move |target| Rc::clone(&broker).respond(target))
+        };
+        Endpoints(broker).serve(listener, log)
     })
 }
 
@@ -103,17 +102,16 @@ struct Observed {
 }
 
 impl Observed {
-    async fn respond(self: Rc<Self>, target: String) -> Response {
-        let (path, query) = target.split_once('?').unwrap_or((&target, ""));
+    async fn respond(&self, path: &str, query: &str) -> Response {
         let response = match path {
             "/health" => Ok("alive\n".to_owned()),
             "/ready" => self.readiness().await.map(|()| "ready\n".to_owned()),
             "/metrics" => {
                 self.scrape(query.split('&').any(|pair| pair == "partitions=true")).await.map_err(str::to_owned)
             }
-            _ => return Response::error(http::NOT_FOUND, "valid paths: /metrics, /ready and /health"),
+            _ => return error(404, "valid paths: /metrics, /ready and /health"),
         };
-        response.map_or_else(|reason| Response::error(http::UNAVAILABLE, &reason), Response::ok)
+        response.map_or_else(|reason| error(503, &reason), |body| text(200, body))
     }
 
     /// Whether the broker accepts clients, is not fenced and has caught up.

@@ -59,6 +59,6 @@ impl FrameQueue {
 fn bytes_of(input: &ConnectionInput) -> usize {
     match input {
         ConnectionInput::Frame(frame, _) => frame.len(),
-        ConnectionInput::Opened { .. } | ConnectionInput::Closed => 0,
+        ConnectionInput::Opened { .. } | ConnectionInput::OpenedInProcess | ConnectionInput::Closed => 0,
     }
 }

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use highwater_core::Input;
 use highwater_core::ids::ConnectionId;
 use highwater_core::measure::Measures;
+use highwater_core::outbox::Reply;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::sync::oneshot;
 
@@ -27,6 +28,8 @@ pub enum Message {
     Input(Input),
     /// A connection that this shard owns from now on.
     Accepted(Accepted),
+    /// A connection from a service in this process, and where its responses go.
+    OpenedInProcess(ConnectionId, UnboundedSender<Reply>),
     /// A request for the machine's counters.
     Measure(oneshot::Sender<Measures>),
 }

@@ -9,12 +9,14 @@
 
 mod connections;
 mod frames;
+mod in_process;
 mod inbox;
 mod peers;
 mod sync_worker;
 mod wal_worker;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client::Clock;
@@ -22,17 +24,20 @@ use highwater_core::event::Event;
 use highwater_core::ids::{JobId, ShardId};
 use highwater_core::measure::Measures;
 use highwater_core::message::ShardMessage;
+use highwater_core::metadata::Image;
 use highwater_core::outbox::{Halt, Job, Machine};
 use highwater_core::{Input, Outbox};
 use slog::Logger;
 use tokio::sync::mpsc::UnboundedSender;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 pub use self::connections::ConnectionConfig;
 use self::connections::Connections;
 pub use self::frames::FrameQueue;
+use self::in_process::InProcessConnections;
+pub use self::in_process::InProcessLink;
 pub use self::inbox::{Accepted, Inbox, InboxSender, Message, inbox};
-use self::peers::PeerConnections;
+pub use self::peers::PeerConnections;
 use self::sync_worker::SyncWorker;
 use self::wal_worker::WalWorker;
 use crate::disk::{MakeDurable, OverwriteDurably, ShardStorage};
@@ -47,6 +52,9 @@ const TIMEOUTS_PER_BATCH: usize = 64;
 const CONGESTION_POLL: Duration = Duration::from_millis(1);
 /// How long a stopping shard lets clients read their last responses.
 const LINGER_MAX: Duration = Duration::from_secs(2);
+
+/// The newest image that the controller has sent to the data shards; `None` before the first.
+pub type Images = watch::Receiver<Option<Arc<Image>>>;
 
 /// A shard's report to the broker's main thread.
 #[derive(Debug)]
@@ -72,6 +80,8 @@ pub struct ShardContext {
     pub peers: Vec<InboxSender>,
     /// Where it reports that it is ready or has halted.
     pub reports: UnboundedSender<Report>,
+    /// Where it publishes images for the services.
+    pub images: watch::Sender<Option<Arc<Image>>>,
     /// The process's clocks.
     pub clock: Clock,
     /// How connections are served.
@@ -127,6 +137,7 @@ struct Shard<M> {
     syncs: SyncWorker,
     overwrites: WalWorker,
     connections: Connections,
+    in_process: InProcessConnections,
     peers: PeerConnections,
     messages: Vec<Message>,
     batch: Vec<Input>,
@@ -146,6 +157,7 @@ impl<M: Machine> Shard<M> {
             syncs,
             overwrites,
             connections,
+            in_process: InProcessConnections::default(),
             peers,
             messages: Vec::new(),
             batch: Vec::new(),
@@ -180,7 +192,7 @@ impl<M: Machine> Shard<M> {
         tokio::select! {
             biased;
             () = self.context.inbox.receive(&mut self.messages, MESSAGES_PER_BATCH) => {}
-            input = self.peers.next() => self.batch.push(input),
+            (connection, input) = self.peers.next() => self.batch.push(Input::Peer(connection, input)),
             () = frames.filled(), if !congested => {}
             () = tokio::time::sleep(CONGESTION_POLL), if congested => {}
             () = sleep_until(deadline) => {}
@@ -194,6 +206,7 @@ impl<M: Machine> Shard<M> {
             match message {
                 Message::Input(input) => self.batch.push(input),
                 Message::Accepted(accepted) => self.connections.open(accepted),
+                Message::OpenedInProcess(id, replies) => self.batch.push(self.in_process.open(id, replies)),
                 Message::Measure(asker) => {
                     self.measuring.push_back(asker);
                     self.batch.push(Input::Measure);
@@ -231,18 +244,32 @@ impl<M: Machine> Shard<M> {
         for request in self.out.syncs.drain(..) {
             self.syncs.request(request);
         }
+        let mut newest = None;
         for (to, message) in self.out.shards.drain(..) {
+            if let ShardMessage::Image(image) = &message {
+                newest = Some(Arc::clone(image));
+            }
             let peer = &self.context.peers[usize::from(to.0)];
             peer.send(Message::Input(Input::Shard(self.context.id, message)));
         }
+        // After the shards, so that a service asks none about a partition that it does not know yet.
+        if newest.is_some() {
+            self.context.images.send_replace(newest);
+        }
         for (connection, reply) in self.out.replies.drain(..) {
-            self.connections.reply(connection, reply);
+            match InProcessConnections::has_kind_of(connection) {
+                true => self.in_process.reply(connection, reply),
+                false => self.connections.reply(connection, reply),
+            }
         }
         for effect in self.out.peers.drain(..) {
             self.peers.carry_out(effect);
         }
         for (connection, flow) in self.out.flow.drain(..) {
-            self.connections.flow(connection, flow);
+            match InProcessConnections::has_kind_of(connection) {
+                true => self.in_process.flow(connection, &flow),
+                false => self.connections.flow(connection, flow),
+            }
         }
         for (id, job) in std::mem::take(&mut self.out.jobs) {
             self.start_job(id, job);
@@ -289,7 +316,8 @@ impl<M: Machine> Shard<M> {
     }
 }
 
-async fn sleep_until(deadline: Option<tokio::time::Instant>) {
+/// Without a deadline, it sleeps for ever.
+pub async fn sleep_until(deadline: Option<tokio::time::Instant>) {
     match deadline {
         Some(deadline) => tokio::time::sleep_until(deadline).await,
         None => std::future::pending().await,

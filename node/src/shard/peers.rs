@@ -1,4 +1,4 @@
-//! The connections that a shard makes to other brokers.
+//! The connections that a shard or a service makes to other brokers.
 
 use std::collections::BTreeMap;
 
@@ -50,7 +50,7 @@ impl PeerConnections {
     }
 
     /// Waits for something to happen. Cancel-safe.
-    pub async fn next(&mut self) -> Input {
+    pub async fn next(&mut self) -> (ConnectionId, PeerInput) {
         let event = self.events.recv().await.expect("a sender is kept here");
         self.input_of(event)
     }
@@ -59,11 +59,12 @@ impl PeerConnections {
     pub fn take(&mut self, batch: &mut Vec<Input>, max: usize) {
         for _ in 0..max {
             let Ok(event) = self.events.try_recv() else { return };
-            batch.push(self.input_of(event));
+            let (connection, input) = self.input_of(event);
+            batch.push(Input::Peer(connection, input));
         }
     }
 
-    fn input_of(&mut self, (connection, event): (ConnectionId, Event)) -> Input {
+    fn input_of(&mut self, (connection, event): (ConnectionId, Event)) -> (ConnectionId, PeerInput) {
         let input = match event {
             Event::Connected => PeerInput::Connected,
             Event::Frame(frame) => PeerInput::Frame(frame),
@@ -79,7 +80,7 @@ impl PeerConnections {
                 PeerInput::Disconnected(reason)
             }
         };
-        Input::Peer(connection, input)
+        (connection, input)
     }
 
     fn report(&self, address: &Address, reason: &str) {

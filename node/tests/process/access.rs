@@ -6,7 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 
 use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use highwater_core::config::AUTHORIZER;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::json;
@@ -15,6 +15,7 @@ use tempfile::TempDir;
 use crate::broker::{Broker, free_port, highwater, refused, serve};
 use crate::cli::{Done, finish};
 use crate::formats::copy_of;
+use crate::registry::{http, schema_of};
 
 /// A broker with SASL and an authorizer, and a directory of client properties files.
 struct Secured {
@@ -260,4 +261,22 @@ fn nodes_log_in_at_each_other_and_share_their_users() {
     second.ok("admin", "topic create t --replication-factor 2");
     second.ok("admin", "produce t");
     assert!(first.ok("admin", "user list").contains("alice"));
+}
+
+#[test]
+fn the_registry_authenticates_and_authorizes_every_request_as_its_caller() {
+    let secured = Secured::start(&["http.listeners=127.0.0.1:0"]);
+    let password = secured.ok("admin", "user create alice");
+    let basic = |password: &str| format!("Authorization: Basic {}\r\n", STANDARD.encode(format!("alice:{password}")));
+    let register = |headers: &str, subject: &str| {
+        http(&secured.broker, &format!("POST /subjects/{subject}/versions"), headers, &schema_of("int")).0
+    };
+    let alice = basic(password.trim());
+    assert_eq!([register("", "t-value"), register(&basic("wrong"), "t-value")], [401, 401]);
+    assert_eq!(register(&alice, "t-value"), 403);
+    secured.ok("admin", "acl add --user alice --topic t --operation write");
+    assert_eq!([register(&alice, "t-value"), register(&alice, "u-value"), register(&alice, "t")], [200, 403, 403]);
+    assert_eq!(register(&basic("wrong"), "t-value"), 401, "the right password is remembered, not the user");
+    secured.ok("admin", "user delete alice");
+    assert_eq!(register(&alice, "t-value"), 401);
 }

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use crate::broker::{Broker, highwater};
 use crate::cli::{Done, finish};
 use crate::pki::Pki;
+use crate::registry::http;
 use crate::tls::{assert_fails, assert_ok};
 
 /// An HTTPS server that gives one response to every request, for the keys and for a token.
@@ -99,6 +100,20 @@ fn readiness(address: SocketAddr) -> String {
     stream.write_all(b"GET /ready HTTP/1.1\r\n\r\n").unwrap();
     stream.read_to_string(&mut response).unwrap();
     response
+}
+
+#[test]
+fn the_registry_takes_the_tokens_that_the_listener_takes() {
+    let issuer = Issuer::start();
+    issuer.publish(&[1], 1);
+    let broker = issuer.start_broker(u32::MAX);
+    let status = || {
+        let token = issuer.response.lock().unwrap()["access_token"].as_str().unwrap().to_owned();
+        http(&broker, "GET /subjects", &format!("Authorization: Bearer {token}\r\n"), "").0
+    };
+    assert!((0..50).any(|_| status() == 200), "the keys are never read");
+    issuer.publish(&[1], 2);
+    assert_eq!(status(), 401);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! `highwater serve` as a process of its own, on a free port.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::io::{BufRead as _, BufReader};
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
@@ -20,6 +20,7 @@ pub struct Broker {
     child: Child,
     log: Receiver<Value>,
     address: SocketAddr,
+    http: OnceCell<String>,
     metrics: Cell<Option<SocketAddr>>,
 }
 
@@ -66,7 +67,13 @@ impl Broker {
     pub fn launch(mut command: Command) -> Self {
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
         let log = follow(child.stderr.take().unwrap());
-        Self { child, log, address: SocketAddr::from(([0, 0, 0, 0], 0)), metrics: Cell::default() }
+        Self {
+            child,
+            log,
+            address: SocketAddr::from(([0, 0, 0, 0], 0)),
+            metrics: Cell::default(),
+            http: OnceCell::new(),
+        }
     }
 
     fn start_as(command: Command) -> Self {
@@ -87,6 +94,11 @@ impl Broker {
         self.metrics.get().expect("its log has named the address")
     }
 
+    /// Where it serves the schema registry.
+    pub fn registry_url(&self) -> String {
+        self.http.get().expect("its log has named the address").clone()
+    }
+
     /// Its process.
     pub fn pid(&self) -> u32 {
         self.child.id()
@@ -100,6 +112,7 @@ impl Broker {
                 panic!("the broker did not say {message:?}, but:\n{}", seen.join("\n"))
             };
             self.metrics.update(|known| known.or_else(|| line["metrics"].as_str()?.parse().ok()));
+            line["http"].as_str().inspect(|url| _ = self.http.set((*url).to_owned()));
             if line["msg"].as_str().is_some_and(|msg| msg.starts_with(message)) {
                 return line;
             }
@@ -166,6 +179,9 @@ pub fn serve(data: &Path, flags: &[&str]) -> Command {
     command.arg("serve").arg("--data").arg(data).args(["--set", "log.format=json"]);
     if !flags.contains(&"--listen") {
         command.args(["--listen", "127.0.0.1:0"]);
+    }
+    if !flags.iter().any(|flag| flag.starts_with("http.listeners=")) {
+        command.args(["--set", "http.listeners=127.0.0.1:0"]);
     }
     command.args(flags);
     command

@@ -18,6 +18,8 @@ mod formats;
 mod metrics;
 mod own_certificates;
 mod pki;
+mod registry;
+mod schema_cli;
 mod serve;
 mod shell;
 mod tls;

@@ -111,6 +111,7 @@ fn start(root: &Path) -> (SocketAddr, JoinHandle<Exit>) {
         data_shards: DATA_SHARDS,
         bound,
         metrics: None,
+        http: Vec::new(),
         tls: Tls::default(),
         clock: Clock::start(),
         log,

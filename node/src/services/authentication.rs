@@ -1,0 +1,190 @@
+//! Authenticates HTTP callers as the shared Kafka listener would: Basic as PLAIN against the SCRAM credentials, Bearer
+//! as OAUTHBEARER, and otherwise by the client certificate.
+//!
+//! Invariants:
+//! * Credentials that have passed are remembered only until the metadata changes, so a deleted user is locked out as
+//!   soon as this broker knows of it.
+//! * One expensive check runs at a time, off the thread, so a flood of passwords delays only unknown callers.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use highwater_client::Clock;
+use highwater_client::tls::{RevocationCheck, Revocations, Summary};
+use highwater_core::config::BrokerConfig;
+use highwater_core::gateway::{ListenerAccounts, identify};
+use highwater_core::ids::Offset;
+use highwater_core::metadata::Image;
+use highwater_http_server::{Authorization, Credentials, Rejection};
+use highwater_security::Principal;
+use highwater_security::sasl::{Exchange, Identity, Mechanism, Nonces, SigningKeys, Step};
+use ring::hmac;
+use rustls::Side;
+use rustls::pki_types::CertificateDer;
+use slog::{Logger, warn};
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::Instant;
+
+use crate::repeats::Repeats;
+use crate::shard::Images;
+
+/// How long credentials are remembered, in milliseconds. It bounds the use of a signing key that was withdrawn.
+const REMEMBERED_MS_MAX: i64 = 60_000;
+/// The most credentials that are remembered.
+const REMEMBERED_MAX: usize = 10_000;
+/// The most requests that wait for a check, or for the delay after a failed one.
+const CHECKS_MAX: usize = 256;
+
+/// See the [module](self).
+pub(super) struct Authenticator {
+    config: Arc<BrokerConfig>,
+    images: Images,
+    signing_keys: Option<Arc<dyn SigningKeys>>,
+    revocations: Option<Arc<dyn Revocations>>,
+    /// Remembered credentials are known only by their HMAC under this random key.
+    key: hmac::Key,
+    remembered: RefCell<HashMap<Vec<u8>, Remembered>>,
+    waiting: Semaphore,
+    checking: Mutex<()>,
+    failures: Repeats,
+    clock: Clock,
+    log: Logger,
+}
+
+struct Remembered {
+    principal: Principal,
+    image: Offset,
+    until_ms: i64,
+}
+
+impl Authenticator {
+    pub(super) fn new(
+        config: Arc<BrokerConfig>,
+        images: Images,
+        signing_keys: Option<Arc<dyn SigningKeys>>,
+        revocations: Option<Arc<dyn Revocations>>,
+        key: [u8; 32],
+        clock: Clock,
+        log: Logger,
+    ) -> Self {
+        Self {
+            config,
+            images,
+            signing_keys,
+            revocations,
+            key: hmac::Key::new(hmac::HMAC_SHA256, &key),
+            remembered: RefCell::default(),
+            waiting: Semaphore::new(CHECKS_MAX),
+            checking: Mutex::default(),
+            failures: Repeats::default(),
+            clock,
+            log,
+        }
+    }
+
+    pub(super) async fn authenticate(&self, credentials: Credentials, peer: IpAddr) -> Result<Principal, Rejection> {
+        let image = self.images.borrow().clone();
+        let image = image.ok_or_else(|| Rejection::Unavailable("The broker is starting".to_owned()))?;
+        let subject = self.subject(&credentials.certificates)?;
+        let at = self.config.http.security_listener;
+        if !self.config.listeners[at].protocol.has_sasl() {
+            let identity = identify(&self.config, at, subject.as_deref());
+            return identity.map(|it| it.principal).map_err(|error| Rejection::Unauthenticated(error.to_string()));
+        }
+        let (mechanism, message) = self.sasl_message(&credentials.authorization)?;
+        let known_as = hmac::sign(&self.key, format!("{mechanism} {message}").as_bytes()).as_ref().to_vec();
+        if let Some(principal) = self.recall(&known_as, &image) {
+            return Ok(principal);
+        }
+        let busy = |_| Rejection::Throttled("Too many authentications are in progress".to_owned());
+        let _waiting = self.waiting.try_acquire().map_err(busy)?;
+        let checking = self.checking.lock().await;
+        // A client's first requests often arrive together.
+        if let Some(principal) = self.recall(&known_as, &image) {
+            return Ok(principal);
+        }
+        let reason = match self.check(mechanism, &message, &image).await {
+            Ok(identity) => return Ok(self.remember(known_as, identity, &image)),
+            Err(reason) => reason,
+        };
+        drop(checking);
+        let reason = reason.replace(char::is_control, " ");
+        if let Some(left_out) = self.failures.count(Instant::now(), format!("{peer} {reason}")) {
+            warn!(self.log, "HTTP authentication failed"; "peer" => %peer, "reason" => reason, "left_out" => left_out);
+        }
+        tokio::time::sleep(self.config.access.failure_delay).await;
+        Err(Rejection::Unauthenticated("Unauthorized: the credentials are not valid".to_owned()))
+    }
+
+    /// The subject of the client's certificate, if it has one.
+    fn subject(&self, chain: &[CertificateDer<'static>]) -> Result<Option<String>, Rejection> {
+        let Some((own, revocations)) = chain.first().zip(self.revocations.as_ref()) else { return Ok(None) };
+        let is_revoked = RevocationCheck::new(Arc::clone(revocations), chain, Side::Client).is_revoked();
+        match Summary::of(own).filter(|_| !is_revoked) {
+            Some(summary) => Ok(Some(summary.subject)),
+            None => Err(Rejection::Unauthenticated("Unauthorized: the certificate is no longer valid".to_owned())),
+        }
+    }
+
+    /// The first message of the SASL exchange that stands for a header, if the listener has such a mechanism.
+    fn sasl_message(&self, authorization: &Authorization) -> Result<(Mechanism, String), Rejection> {
+        let name = &self.config.listeners[self.config.http.security_listener].name;
+        let enabled = &self.config.access.logins[name].mechanisms;
+        let has_passwords = enabled.iter().any(|mechanism| *mechanism != Mechanism::OAuthBearer);
+        match authorization {
+            // A NUL in the name would shift the fields of the message.
+            Authorization::Basic { user, password } if has_passwords && !user.contains('\0') => {
+                Ok((Mechanism::Plain, format!("\0{user}\0{}", password.expose())))
+            }
+            Authorization::Bearer(token) if enabled.contains(&Mechanism::OAuthBearer) => {
+                Ok((Mechanism::OAuthBearer, format!("n,,\x01auth=Bearer {}\x01\x01", token.expose())))
+            }
+            Authorization::None | Authorization::Invalid | Authorization::Basic { .. } | Authorization::Bearer(_) => {
+                let wanted = if has_passwords { "a user and password (Basic)" } else { "a token (Bearer)" };
+                Err(Rejection::Unauthenticated(format!("Unauthorized: this listener requires {wanted}")))
+            }
+        }
+    }
+
+    /// Returns the reason for a failure, which is for the operator only.
+    async fn check(&self, mechanism: Mechanism, message: &str, image: &Image) -> Result<Identity, String> {
+        let accounts = ListenerAccounts {
+            config: &self.config,
+            image,
+            listener: self.config.http.security_listener,
+            signing_keys: self.signing_keys.clone(),
+            now: self.clock.now().wall,
+        };
+        // Only SCRAM draws nonces.
+        let mut step =
+            Exchange::new(mechanism).step(message.as_bytes(), &accounts, &mut Nonces::new(&[]), accounts.now.0);
+        if let Step::Slow(check) = step {
+            step = tokio::task::spawn_blocking(|| check.run()).await.map_err(|error| error.to_string())?;
+        }
+        match step {
+            Step::Done(identity, _) => Ok(identity),
+            Step::Failed(failure) => Err(failure.to_string()),
+            Step::Challenge(exchange, _) => Err(exchange.failure().map(|it| it.to_string()).unwrap_or_default()),
+            Step::Slow(_) => unreachable!("a check completes or fails the authentication"),
+        }
+    }
+
+    fn recall(&self, known_as: &[u8], image: &Image) -> Option<Principal> {
+        let (remembered, now_ms) = (self.remembered.borrow(), self.clock.now().wall.0);
+        let valid = remembered.get(known_as).filter(|it| it.image == image.offset() && now_ms < it.until_ms);
+        valid.map(|it| it.principal.clone())
+    }
+
+    fn remember(&self, known_as: Vec<u8>, identity: Identity, image: &Image) -> Principal {
+        let mut remembered = self.remembered.borrow_mut();
+        if remembered.len() >= REMEMBERED_MAX {
+            remembered.clear();
+        }
+        let until_ms = (self.clock.now().wall.0 + REMEMBERED_MS_MAX).min(identity.expires_ms.unwrap_or(i64::MAX));
+        remembered
+            .insert(known_as, Remembered { principal: identity.principal.clone(), image: image.offset(), until_ms });
+        identity.principal
+    }
+}
