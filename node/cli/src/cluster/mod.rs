@@ -4,7 +4,7 @@ mod describe;
 mod health;
 mod invite;
 mod local;
-mod metrics;
+mod ports;
 mod process;
 mod rebalance;
 mod start;

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use super::Location;
 use super::local::LocalCluster;
 use super::status::{self, State};
-use super::{metrics, process, stop};
+use super::{ports, process, stop};
 use crate::error::CliError;
 use crate::options::usage;
 use crate::table::print_line;
@@ -160,8 +160,9 @@ impl Started {
         set: &[String],
     ) -> Result<(), CliError> {
         let mut flags = cluster.flags(broker, bootstraps);
-        let listener = metrics::assign(cluster, broker, set, self.any_port)?;
-        flags.extend(listener.iter().chain(set).flat_map(|setting| ["--set".to_owned(), setting.clone()]));
+        let metrics = ports::METRICS.assign(cluster, broker, set, self.any_port)?;
+        let http = ports::HTTP.assign(cluster, broker, set, self.any_port)?;
+        flags.extend(metrics.iter().chain(&http).chain(set).flat_map(|setting| ["--set".to_owned(), setting.clone()]));
         let child = process::spawn(&cluster.broker_dir(broker), &cluster.data_dir(broker), &flags);
         let child = child.map_err(|error| CliError::Failed(format!("cannot start broker {broker}: {error}")))?;
         self.children.push((broker, child));

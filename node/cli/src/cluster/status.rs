@@ -10,7 +10,7 @@ use rustix::process::Pid;
 use serde::Serialize;
 
 use super::local::LocalCluster;
-use super::{Location, metrics};
+use super::{Location, ports};
 use crate::error::CliError;
 use crate::json;
 use crate::quorum;
@@ -119,6 +119,7 @@ struct BrokerRow {
     state: State,
     controller: bool,
     metrics: Option<SocketAddr>,
+    http: Option<SocketAddr>,
 }
 
 fn print_json(
@@ -134,7 +135,8 @@ fn print_json(
             pid: broker_status.pid.map(|pid| pid.as_raw_nonzero().get()),
             state: broker_status.state,
             controller: controller == Some(id_of(broker_status.broker)),
-            metrics: metrics::address(cluster, broker_status.broker),
+            metrics: ports::METRICS.address(cluster, broker_status.broker),
+            http: ports::HTTP.address(cluster, broker_status.broker),
         })?;
     }
     Ok(())
@@ -146,7 +148,7 @@ fn print_text(
     controller: Option<i32>,
 ) -> Result<(), CliError> {
     print_line(&format!("Cluster {} in {}", cluster.id(), cluster.dir().display()))?;
-    let mut table = Table::new(&["BROKER", "PID", "ADDRESS", "STATE", "ROLE", "METRICS"]);
+    let mut table = Table::new(&["BROKER", "PID", "ADDRESS", "STATE", "ROLE", "METRICS", "REGISTRY"]);
     for broker_status in broker_statuses {
         let state = match broker_status.state {
             State::Down => "down",
@@ -161,9 +163,11 @@ fn print_text(
             cluster.address(broker_status.broker).to_string(),
             state.to_owned(),
             role.to_owned(),
-            metrics::address(cluster, broker_status.broker)
+            ports::METRICS
+                .address(cluster, broker_status.broker)
                 .map(|it| format!("http://{it}/metrics"))
                 .unwrap_or_default(),
+            ports::HTTP.address(cluster, broker_status.broker).map(|it| it.to_string()).unwrap_or_default(),
         ]);
     }
     table.print("")?;
