@@ -19,7 +19,7 @@ pub struct Config {
     pub body_bytes_total_max: u32,
     /// Time for the TLS handshake.
     pub handshake_timeout: Duration,
-    /// Time for the head of a connection's first request.
+    /// Time from accepting a connection to the end of its first request's head, with the TLS handshake.
     pub head_timeout: Duration,
     /// Time from a response to the end of the next request's head.
     pub idle_timeout: Duration,
