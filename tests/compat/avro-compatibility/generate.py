@@ -169,7 +169,8 @@ class Generator:
             self.rng.shuffle(fields)
         else:
             field = self.rng.choice(fields)
-            field["aliases"] = {"rename": [], "alias": [field["name"], "a"], "merge": [f["name"] for f in fields]}[change]
+            aliases = {"rename": [], "alias": [field["name"], "a"], "merge": [other["name"] for other in fields]}
+            field["aliases"] = aliases[change]
             field["name"] = self.fresh("g")
 
 
