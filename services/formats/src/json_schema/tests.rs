@@ -167,6 +167,29 @@ fn validation_is_not_exponential_in_references() {
 }
 
 #[test]
+fn validation_is_not_exponential_in_unevaluated_keywords() {
+    let in_place = |next| json!({"anyOf": [{"type": "null"}, next], "unevaluatedItems": false});
+    let tall = from_value(&chain(12, in_place, json!({"type": "array", "items": {"$ref": "#"}})));
+    assert_eq!(validate(&tall, "[[[]]]"), Ok(()));
+    assert!(validate(&tall, "[[[1]]]").is_err());
+    let in_property = |next| json!({"allOf": [{"properties": {"a": next}}], "unevaluatedProperties": false});
+    let deep = from_value(&chain(40, in_property, json!({"type": "string"})));
+    let nested = |leaf: &str| format!("{}{leaf}{}", "{a:".repeat(40), "}".repeat(40));
+    assert_eq!(validate(&deep, &nested("x")), Ok(()));
+    assert!(validate(&deep, &nested("1")).is_err());
+}
+
+#[test]
+fn a_document_may_be_as_deep_as_its_schema_leaves_stack_for() {
+    let link = |next| json!({"anyOf": [{"type": "null"}, {"type": "array", "allOf": [next]}]});
+    let tall = from_value(&chain(3, link, json!({"unevaluatedItems": {"$ref": "#"}, "allOf": [true]})));
+    let nested = |depth: usize, leaf: &str| format!("{}{leaf}{}", "[".repeat(depth), "]".repeat(depth));
+    assert_eq!(validate(&tall, &nested(37, "")), Ok(()));
+    assert!(validate(&tall, &nested(37, "1")).is_err());
+    assert!(validate(&tall, &nested(38, "")).unwrap_err().starts_with("nested more than 37 levels"));
+}
+
+#[test]
 fn patterns_are_matched_in_linear_time_or_refused() {
     let with = |pattern: &str| from_value(&json!({"pattern": pattern}));
     assert!(validate(&with("^(a+)+$"), &format!("{}b", "a".repeat(10_000))).unwrap_err().contains("does not match"));

@@ -38,7 +38,7 @@ impl Validator {
         }
         let apart = nodes.iter().flat_map(|&id| graph[id].edges.iter().filter(move |edge| !is_inline(graph, id, edge)));
         let apart: BTreeSet<NodeId> = apart.map(|edge| edge.target).chain([root]).collect();
-        let definitions: Value = apart.into_iter().map(|id| (id.0.to_string(), lower(graph, id))).collect();
+        let definitions: Value = apart.into_iter().map(|id| (id.0.to_string(), define(graph, id))).collect();
         let mut schema = json!({"$ref": pointer(root)});
         schema["$defs"] = definitions;
         let height = nodes.iter().map(|&id| graph[id].height).max().unwrap_or(0);
@@ -96,6 +96,19 @@ fn pointer(id: NodeId) -> String {
 fn is_inline(graph: &Graph, from: NodeId, edge: &Edge) -> bool {
     let target = &graph[edge.target];
     edge.role != Role::Reference && target.parent == Some(from) && target.edges.is_empty()
+}
+
+/// The crate evaluates the subschemas beside an `unevaluated` keyword again, which takes exponential time where such
+/// keywords are nested. It remembers results only for what is referred to twice, so these nodes are.
+fn define(graph: &Graph, id: NodeId) -> Value {
+    let lowered = lower(graph, id);
+    if graph[id].child(Role::UnevaluatedProperties).or(graph[id].child(Role::UnevaluatedItems)).is_none() {
+        return lowered;
+    }
+    let reference = json!({"$ref": format!("{}/$defs/once", pointer(id))});
+    let mut twice = json!({"allOf": [reference, reference]});
+    twice["$defs"]["once"] = lowered;
+    twice
 }
 
 fn lower(graph: &Graph, id: NodeId) -> Value {

@@ -66,7 +66,8 @@ impl Generator {
             3 => json!({"const": self.document(1)}),
             4 => json!({self.pick(&counts): self.below(3)}),
             5 | 6 => {
-                json!({self.pick(&["maximum", "minimum", "exclusiveMaximum", "exclusiveMinimum"]): self.pick(&[0.0, 0.5, 1.0, 2.0])})
+                let bounds = ["maximum", "minimum", "exclusiveMaximum", "exclusiveMinimum"];
+                json!({self.pick(&bounds): self.pick(&[0.0, 0.5, 1.0, 2.0])})
             }
             7 => self.pick(&[json!({"multipleOf": 0.5}), json!({"multipleOf": 2}), json!({"uniqueItems": true})]),
             8 => json!({"pattern": self.pick(&PATTERNS)}),
