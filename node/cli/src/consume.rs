@@ -17,6 +17,7 @@ use super::json::{self, RecordRow};
 use super::offsets::{EARLIEST, LATEST, required_offsets};
 use super::options::{ClientOptions, usage};
 use super::progress::{Progress, Warnings, rate};
+use super::schema::decode::{DecodeOptions, RecordDecoder};
 use super::timestamp::parse_timestamp;
 use super::topic::{metadata, select_partitions};
 
@@ -64,6 +65,8 @@ pub struct Args {
     read_committed: bool,
     #[command(flatten)]
     client: ClientOptions,
+    #[command(flatten)]
+    schemas: DecodeOptions,
 }
 
 /// Where reading starts.
@@ -93,6 +96,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     if let Start::At(Position::Offset(_)) = args.from {
         config.consumer.out_of_range = OutOfRange::Fail;
     }
+    let decoder = RecordDecoder::new(&args.schemas, &args.client)?;
     let mut signals =
         Signals::listen().map_err(|error| CliError::Failed(format!("cannot wait for signals: {error}")))?;
     let mut session = args.client.session_with(&config);
@@ -102,7 +106,9 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     };
     let out = BufWriter::with_capacity(OUTPUT_BUFFER_BYTES, io::stdout());
     let warnings = Warnings::default();
-    Consuming { session, args: &args, unfinished, printed: 0, done: BTreeMap::new(), out, warnings }.run(signals).await
+    Consuming { session, args: &args, decoder, unfinished, printed: 0, done: BTreeMap::new(), out, warnings }
+        .run(signals)
+        .await
 }
 
 /// Joins the group, or assigns the partitions and returns them.
@@ -156,6 +162,7 @@ async fn before_end(
 struct Consuming<'a> {
     session: Session,
     args: &'a Args,
+    decoder: Option<RecordDecoder<'a>>,
     /// The partitions whose end was not reached yet; `None` while the group has not assigned any.
     unfinished: Option<BTreeSet<TopicPartition>>,
     printed: u64,
@@ -252,11 +259,14 @@ impl Consuming<'_> {
         Ok(())
     }
 
-    fn print(&mut self, partition: &TopicPartition, record: &Record) -> io::Result<()> {
+    fn print(&mut self, partition: &TopicPartition, record: &Record) -> Result<(), CliError> {
+        let decoded = self.decoder.as_mut().map(|decoder| decoder.decode(partition, record)).transpose()?;
+        let record = decoded.as_ref().unwrap_or(record);
         if !self.args.client.json {
-            return self.args.format.write(&mut self.out, partition, record);
+            return Ok(self.args.format.write(&mut self.out, partition, record)?);
         }
-        json::write_line(&mut self.out, &RecordRow::of(Some(partition), record))
+        let DecodeOptions { decode, decode_keys, .. } = self.args.schemas;
+        Ok(json::write_line(&mut self.out, &RecordRow::of(Some(partition), record).with_json(decode_keys, decode))?)
     }
 }
 

@@ -53,6 +53,16 @@ impl CliError {
         self.to_string().split(' ').map(abbreviate).collect::<Vec<String>>().join(" ")
     }
 
+    /// The same error, with `context` before its message.
+    pub(crate) fn within(mut self, context: &str) -> Self {
+        if let Self::Usage(message) | Self::NotFound(message) | Self::Damaged(message) | Self::Failed(message) =
+            &mut self
+        {
+            *message = format!("{context}: {message}");
+        }
+        self
+    }
+
     /// A broker's rejection of `what`, with the broker's message if it sent one.
     pub fn rejected(what: &str, code: ErrorCode, message: Option<&str>) -> Self {
         if let ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId = code {

@@ -5,7 +5,9 @@ use std::io::{self, Write};
 use bytes::Bytes;
 use highwater_client_machine::TopicPartition;
 use highwater_wire::records::Record;
+use serde::ser::Error as _;
 use serde::{Serialize, Serializer};
+use serde_json::value::RawValue;
 
 /// Writes one object as one line.
 pub fn write_line(out: &mut impl Write, row: &impl Serialize) -> io::Result<()> {
@@ -44,9 +46,24 @@ pub struct RecordRow<'a> {
     partition: Option<i32>,
     offset: i64,
     timestamp: i64,
-    key: Option<Text<'a>>,
-    value: Option<Text<'a>>,
+    key: Option<Part<'a>>,
+    value: Option<Part<'a>>,
     headers: Vec<HeaderRow<'a>>,
+}
+
+/// A key or a value.
+struct Part<'a> {
+    bytes: &'a [u8],
+    is_json: bool,
+}
+
+impl Serialize for Part<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if !self.is_json {
+            return Text(self.bytes).serialize(serializer);
+        }
+        serde_json::from_slice::<&RawValue>(self.bytes).map_err(S::Error::custom)?.serialize(serializer)
+    }
 }
 
 #[derive(Serialize)]
@@ -64,9 +81,18 @@ impl<'a> RecordRow<'a> {
             partition: partition.map(|partition| partition.index.0),
             offset: record.offset,
             timestamp: record.timestamp,
-            key: record.key.as_deref().map(Text),
-            value: record.value.as_deref().map(Text),
+            key: record.key.as_deref().map(|bytes| Part { bytes, is_json: false }),
+            value: record.value.as_deref().map(|bytes| Part { bytes, is_json: false }),
             headers: record.headers.iter().map(header).collect(),
+        }
+    }
+
+    /// Embeds a key or a value that is JSON text as it is, instead of as a string.
+    pub(crate) fn with_json(self, is_key_json: bool, is_value_json: bool) -> Self {
+        Self {
+            key: self.key.map(|key| Part { is_json: is_key_json, ..key }),
+            value: self.value.map(|value| Part { is_json: is_value_json, ..value }),
+            ..self
         }
     }
 }

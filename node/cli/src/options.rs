@@ -7,6 +7,7 @@ use highwater_client_machine::{Address, ClientConfig};
 
 use super::error::CliError;
 use super::properties::PropertiesOption;
+use super::registry::{Registry, RegistryOption};
 
 const DEFAULT_PORT: u16 = 9092;
 
@@ -57,6 +58,11 @@ impl ClientOptions {
     /// A session with a modified [`config`](Self::config).
     pub fn session_with(&self, config: &ClientConfig) -> Session {
         Session::with_connector(config, self.properties.connector())
+    }
+
+    /// A client of a schema registry, with the same credentials.
+    pub(crate) fn registry(&self, option: &RegistryOption) -> Result<Registry, CliError> {
+        option.client(&self.properties, self.timeout)
     }
 
     /// The timeout in the form that requests carry.

@@ -10,7 +10,7 @@ use clap::ValueEnum;
 use highwater_base::ids::PartitionIndex;
 use highwater_base::limits::REQUEST_BYTES_MAX;
 use highwater_client::Session;
-use highwater_client_machine::{Acks, Command, Completion, NewRecord, ProduceError, Produced, ProducerConfig};
+use highwater_client_machine::{Acks, Command, Completion, NewRecord, Produced, ProducerConfig};
 use highwater_environment::text;
 use highwater_wire::records::Compression;
 use serde::Serialize;
@@ -20,6 +20,7 @@ use super::error::CliError;
 use super::json;
 use super::options::{ClientOptions, parse_escapes, parse_pair};
 use super::progress::{Progress, Warnings, rate};
+use super::schema::encode::{EncodeOptions, RecordEncoder};
 
 /// Bytes of records that wait for acknowledgement before more input is read.
 const UNACKNOWLEDGED_BYTES_MAX: usize = 32 * 1024 * 1024;
@@ -62,6 +63,8 @@ pub struct Args {
     delivery: Delivery,
     #[command(flatten)]
     client: ClientOptions,
+    #[command(flatten)]
+    schemas: EncodeOptions,
 }
 
 /// The compression and acknowledgement flags of a producer.
@@ -121,16 +124,18 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     config.create_topics = true;
     args.delivery.apply(&mut config.producer);
     config.producer.buffer_bytes_max = 2 * REQUEST_BYTES_MAX as usize;
+    let encoder = RecordEncoder::new(&args.schemas, &args.topic, &args.client)?;
     let lines = read_in_background(args.files.clone(), args.whole_files);
     let session = args.client.session_with(&config);
     let warnings = Warnings::default();
-    let mut producing = Producing { session, args: &args, submitted: 0, acknowledged: 0, failed: 0, warnings };
+    let mut producing = Producing { session, args: &args, encoder, submitted: 0, acknowledged: 0, failed: 0, warnings };
     producing.run(lines).await
 }
 
 struct Producing<'a> {
     session: Session,
     args: &'a Args,
+    encoder: RecordEncoder,
     submitted: u64,
     acknowledged: u64,
     failed: u64,
@@ -162,9 +167,13 @@ impl Producing<'_> {
     }
 
     fn submit(&mut self, line: Bytes) {
-        let id = self.session.next_id();
         self.submitted += 1;
-        self.session.command(Command::Produce { id, record: self.args.record(line) });
+        let mut record = self.args.record(line);
+        if let Err(reason) = self.encoder.encode(&mut record.key, &mut record.value) {
+            return self.fail(&format!("record {}: {reason}", self.submitted));
+        }
+        let id = self.session.next_id();
+        self.session.command(Command::Produce { id, record });
     }
 
     fn handle_completion(&mut self, completion: Completion) -> Result<(), CliError> {
@@ -176,8 +185,7 @@ impl Producing<'_> {
                 }
             }
             Completion::Produced { outcome: Err(error), .. } => {
-                self.failed += 1;
-                self.report(&error);
+                self.fail(&CliError::produce(&self.args.topic, &error));
             }
             Completion::Unreachable { address, reason, .. } => {
                 self.warnings.unreachable(&address, reason);
@@ -204,9 +212,10 @@ impl Producing<'_> {
         })
     }
 
-    fn report(&self, error: &ProduceError) {
+    fn fail(&mut self, message: &str) {
+        self.failed += 1;
         if self.failed <= ERRORS_SHOWN_MAX {
-            eprintln!("highwater: {}", CliError::produce(&self.args.topic, error));
+            eprintln!("highwater: {message}");
         }
         if self.failed == ERRORS_SHOWN_MAX {
             eprintln!("highwater: further failed records are counted but not printed");

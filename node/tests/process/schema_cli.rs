@@ -1,9 +1,9 @@
-//! `highwater schema` against a broker's registry.
+//! `highwater schema`, `produce --schema` and `consume --decode` against a broker's registry.
 
 use serde_json::{Value, json};
 
 use crate::broker::{Broker, free_port, highwater};
-use crate::cli::{Done, USAGE, assert_fails, finish};
+use crate::cli::{DAMAGED, Done, USAGE, assert_fails, finish};
 
 const FAILED: i32 = 1;
 const NOT_FOUND: i32 = 4;
@@ -126,4 +126,39 @@ fn mistakes_have_their_exit_codes() {
     assert_fails(&fixture.run("schema list --registry localhost:1", ""), USAGE, "http://");
     let nobody = format!("schema list --registry http://127.0.0.1:{}", free_port());
     assert_fails(&fixture.run(&nobody, ""), FAILED, "is a schema registry running there?");
+}
+
+#[test]
+fn json_lines_are_encoded_and_decoded_in_every_language() {
+    let fixture = Fixture::new();
+    fixture.write("s.proto", "syntax = \"proto3\"; message Other {} message Order { int32 id = 1; }");
+    fixture.write("s.json", r#"{"type": "object", "properties": {"id": {"type": "integer"}}}"#);
+    for (topic, flags, payload) in [
+        ("a", "file:v1.avsc", "\0\0\0\0\x01\x06"),
+        ("p", "file:s.proto --value-message Order", "\0\0\0\0\x02\x02\x02\x08\x03"),
+        ("j", "file:s.json", "\0\0\0\0\x03{\"id\": 3}"),
+    ] {
+        let done = fixture.run(&format!("produce {topic} --value-schema {flags}"), "{\"id\": \"x\"}\n{\"id\": 3}\n");
+        assert_fails(&done, FAILED, "record 1: the value does not fit its schema");
+        assert_eq!(fixture.text(&format!("consume {topic} -e")), format!("{payload}\n"));
+        assert_eq!(fixture.text(&format!("consume {topic} -e --decode")), "{\"id\":3}\n");
+    }
+}
+
+#[test]
+fn keys_have_their_own_schema_and_a_record_without_one_stops_the_decoding() {
+    let fixture = Fixture::new();
+    assert_fails(&fixture.run("produce t --schema", "{}\n"), NOT_FOUND, "40401");
+    fixture.write("key.avsc", "\"string\"");
+    fixture.text("schema register keys key.avsc");
+    fixture.text("schema register t-value v2.avsc");
+    let done = fixture.run("produce t --schema --key-schema subject:keys -K |", "\"k\"|{\"id\": 1}\n");
+    assert_eq!(done.code, 0, "{done:?}");
+    let row = fixture.json("consume t -e --decode --decode-keys");
+    assert_eq!((&row["key"], &row["value"]), (&json!("k"), &json!({ "id": 1, "note": "" })));
+
+    assert_eq!(fixture.run("produce t", "plain\n").code, 0);
+    let done = fixture.run("consume t -e --decode", "");
+    assert_fails(&done, DAMAGED, "cannot decode the value at offset 1 of t-0");
+    assert_eq!(done.stdout.lines().count(), 1, "what precedes it is printed");
 }

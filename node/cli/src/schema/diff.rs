@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use highwater_formats::registry_client::{Definition, RegistryError, Version};
-use highwater_formats::{SchemaType, avro, protobuf};
 use serde_json::json;
 
 use super::layout::{difference, readable};
 use super::source::SourceOptions;
+use super::transcoder::parse;
 use super::{Output, describe};
 use crate::error::CliError;
 use crate::registry::Registry;
@@ -65,14 +65,7 @@ fn version_before(subject: &str, version: i32, registry: &Registry) -> Result<Ve
 /// A file's schema as a registry would store it, so that comments and spelling do not show as changes.
 fn canonical(schema: Definition, registry: &Registry) -> Result<Definition, RegistryError> {
     let closure = registry.resolve(schema)?;
-    let (text, dependencies) = (&closure.definition.text, closure.dependencies());
-    let text = match closure.definition.schema_type {
-        SchemaType::Avro => avro::Schema::parse(text, &dependencies)?.canonical(),
-        SchemaType::Protobuf => protobuf::Schema::parse(text, &dependencies)?.canonical(),
-        // It differs only in white space, which the layout replaces.
-        SchemaType::Json => text.clone(),
-    };
-    Ok(Definition { text, ..closure.definition })
+    Ok(Definition { text: parse(&closure)?.canonical(), ..closure.definition })
 }
 
 fn with_references(schema: &Definition) -> String {

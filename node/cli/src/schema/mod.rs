@@ -1,8 +1,11 @@
-//! `schema register|get|list|check|diff|delete|config`.
+//! `schema register|get|list|check|diff|delete|config`, and the schemas of `produce` and `consume`.
 
+pub mod decode;
 mod diff;
+pub mod encode;
 mod layout;
 mod source;
+mod transcoder;
 
 use std::path::PathBuf;
 

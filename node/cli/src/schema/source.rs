@@ -14,7 +14,7 @@ use crate::registry::Registry;
 const FILE_BYTES_MAX: u64 = 2 * SCHEMA_BYTES_MAX as u64 + 2;
 
 /// The flags that describe a schema file.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 pub struct SourceOptions {
     /// The schema's language: avro, json or protobuf [default: by the extension .avsc, .json or .proto].
     #[arg(long = "type", value_name = "TYPE", value_parser = parse_type, requires = "file")]
@@ -27,7 +27,12 @@ pub struct SourceOptions {
 impl SourceOptions {
     /// Reads a schema file; `-` is standard input.
     pub fn read(&self, file: &Path, registry: &Registry) -> Result<Definition, CliError> {
-        let unknown = || usage(format!("the extension of {} names no schema type: pass --type", file.display()));
+        let unknown = || {
+            usage(format!(
+                "the extension of {} names no schema type: use .avsc, .json or .proto, or `schema` with --type",
+                file.display()
+            ))
+        };
         let schema_type = self.schema_type.or_else(|| type_of(file)).ok_or_else(unknown)?;
         let path = if file == Path::new("-") { Path::new("/dev/stdin") } else { file };
         let text = text::read(path, FILE_BYTES_MAX)

@@ -1,0 +1,129 @@
+//! Turns the JSON that `produce` reads into payloads in Confluent's wire format.
+
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use highwater_formats::ParsedSchema;
+use highwater_formats::framing::{SchemaRef, write_message_indexes};
+use highwater_formats::model::CodecError;
+use highwater_formats::registry_client::{RegistryError, Version};
+
+use super::source::SourceOptions;
+use super::transcoder::{Transcoder, parse};
+use crate::error::CliError;
+use crate::options::{ClientOptions, usage};
+use crate::registry::{Registry, RegistryOption};
+
+/// The schema flags of `produce`.
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Schemas")]
+pub struct EncodeOptions {
+    /// Read values as JSON, and encode them with the latest schema of the subject TOPIC-value.
+    #[arg(long, group = "encoded_values")]
+    schema: bool,
+    /// The same with another schema: `latest`, `subject:NAME`, `id:N`, or `file:PATH`, which is registered.
+    #[arg(long, value_name = "SOURCE", group = "encoded_values", value_parser = Source::parse)]
+    value_schema: Option<Source>,
+    /// The same for keys, whose subject is TOPIC-key.
+    #[arg(long, value_name = "SOURCE", requires = "key_separator", value_parser = Source::parse)]
+    key_schema: Option<Source>,
+    /// The Protobuf message of the values [default: the first in the schema].
+    #[arg(long, value_name = "NAME", requires = "encoded_values")]
+    value_message: Option<String>,
+    /// The Protobuf message of the keys [default: the first in the schema].
+    #[arg(long, value_name = "NAME", requires = "key_schema")]
+    key_message: Option<String>,
+    #[command(flatten)]
+    registry: RegistryOption,
+}
+
+/// Where a schema comes from.
+#[derive(Clone, Debug)]
+enum Source {
+    Latest,
+    Subject(String),
+    Id(i32),
+    File(PathBuf),
+}
+
+impl Source {
+    fn parse(text: &str) -> Result<Self, &'static str> {
+        match text.split_once(':') {
+            None if text == "latest" => Ok(Self::Latest),
+            Some(("subject", name)) if !name.is_empty() => Ok(Self::Subject(name.to_owned())),
+            Some(("id", id)) => id.parse().map(Self::Id).map_err(|_| "expected a number after `id:`"),
+            Some(("file", path)) => Ok(Self::File(path.into())),
+            _ => Err("expected `latest`, `subject:NAME`, `id:N` or `file:PATH`"),
+        }
+    }
+
+    /// The id of the schema. `subject` is the topic's.
+    fn id(&self, subject: &str, registry: &Registry) -> Result<i32, CliError> {
+        Ok(match self {
+            Self::Latest => registry.version(subject, Version::Latest, false)?.id,
+            Self::Subject(subject) => registry.version(subject, Version::Latest, false)?.id,
+            Self::Id(id) => *id,
+            Self::File(path) => registry.register(subject, &SourceOptions::default().read(path, registry)?, false)?,
+        })
+    }
+}
+
+/// Encodes the parts of a record that have a schema, and passes the others through.
+pub struct RecordEncoder {
+    key: Option<Encoder>,
+    value: Option<Encoder>,
+}
+
+impl RecordEncoder {
+    /// Fetches the schemas. Without a schema flag, the registry is not used.
+    pub fn new(options: &EncodeOptions, topic: &str, client: &ClientOptions) -> Result<Self, CliError> {
+        let encoder = |part: &str, source: &Source, message: &Option<String>| {
+            let registry = client.registry(&options.registry)?;
+            Encoder::new(source.id(&format!("{topic}-{part}"), &registry)?, message.as_deref(), &registry)
+        };
+        let value = options.value_schema.as_ref().or(options.schema.then_some(&Source::Latest));
+        Ok(Self {
+            key: options.key_schema.as_ref().map(|source| encoder("key", source, &options.key_message)).transpose()?,
+            value: value.map(|source| encoder("value", source, &options.value_message)).transpose()?,
+        })
+    }
+
+    /// Replaces a key and a value by their payloads. Null stays null.
+    pub fn encode(&self, key: &mut Option<Bytes>, value: &mut Option<Bytes>) -> Result<(), String> {
+        for (part, encoder, bytes) in [("key", &self.key, key), ("value", &self.value, value)] {
+            if let Some((encoder, bytes)) = encoder.as_ref().zip(bytes.as_mut()) {
+                *bytes =
+                    encoder.encode(bytes).map_err(|error| format!("the {part} does not fit its schema: {error}"))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+struct Encoder {
+    prefix: Vec<u8>,
+    transcoder: Transcoder,
+}
+
+impl Encoder {
+    fn new(id: i32, message: Option<&str>, registry: &Registry) -> Result<Self, CliError> {
+        let unusable = |error: CodecError| usage(format!("cannot encode with schema {id}: {error}"));
+        let closure = registry.resolve(registry.schema(SchemaRef::Id(id))?)?;
+        let schema = parse(&closure).map_err(RegistryError::from)?;
+        let (mut prefix, mut indexes) = (Vec::new(), Vec::new());
+        SchemaRef::Id(id).write(&mut prefix);
+        if let ParsedSchema::Protobuf(schema) = &schema {
+            indexes = message.map_or(Ok(vec![0]), |name| schema.message_indexes(name)).map_err(unusable)?;
+            write_message_indexes(&indexes, &mut prefix);
+        } else if message.is_some() {
+            return Err(usage(format!("schema {id} is not Protobuf, so it has no messages")));
+        }
+        Ok(Self { prefix, transcoder: Transcoder::new(&schema, &indexes).map_err(unusable)? })
+    }
+
+    fn encode(&self, json: &[u8]) -> Result<Bytes, CodecError> {
+        let mut payload = self.prefix.clone();
+        self.transcoder.encode(json, &mut payload)?;
+        Ok(payload.into())
+    }
+}
