@@ -65,8 +65,8 @@ fn each_rule_separates_a_pair_of_schemas() {
 #[test]
 fn a_proof_that_rests_on_a_refuted_assumption_is_discarded() {
     let with = |x: &str, root: &str| {
-        let definitions =
-            format!("a:{{properties:{{b:{{$ref:#/definitions/b}},x:{x}}}}},b:{{items:{{$ref:#/definitions/a}}}}");
+        let a = format!("{{type:object,properties:{{b:{{$ref:#/definitions/b}},x:{x}}}}}");
+        let definitions = format!("a:{a},b:{{items:{{$ref:#/definitions/a}}}}");
         schema(&format!("{{definitions:{{{definitions}}},properties:{{p:{root},q:{{$ref:#/definitions/b}}}}}}"))
     };
     let reader = with("INT", "{anyOf:[{$ref:#/definitions/a},{}]}");
