@@ -73,6 +73,8 @@ pub enum ShardMessage {
         asker: Asker,
         /// What was decided.
         response: Box<ControllerResponse>,
+        /// The offset of the committed metadata, if the shards cannot adopt it because the broker is not registered.
+        unadopted: Option<Offset>,
     },
     /// Asks the owner of some partitions to do something with them.
     PartitionRequest {

@@ -120,8 +120,8 @@ impl Shard {
                 self.partitions.handle_txn_request(now, Origin::client(from, ticket), partition, *ask, out);
             }
             ShardMessage::TxnResponse { ticket, response } => self.gateway.handle_txn(now, ticket, response, out),
-            ShardMessage::ControllerResponse { asker, response } => match asker {
-                Asker::Gateway(ticket) => self.gateway.handle_controller(now, ticket, *response, out),
+            ShardMessage::ControllerResponse { asker, response, unadopted } => match asker {
+                Asker::Gateway(ticket) => self.gateway.handle_controller(now, ticket, *response, unadopted, out),
                 Asker::Partitions(ticket) => self.partitions.handle_controller(now, ticket, *response, out),
                 Asker::Node => unreachable!("the node asks from the controller's shard"),
             },

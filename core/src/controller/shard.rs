@@ -26,7 +26,7 @@ use super::cluster::{Cluster, ForwardedResponse, Local};
 use super::identity::{FORMAT, Identity, IdentityError};
 use super::inventory::{Inventory, wal_events};
 use super::quorum::{Member, Quorum, QuorumConfig};
-use super::{ControllerRequest, ControllerResponse, METADATA_LOG, clean_stop, page_cache};
+use super::{ControllerRequest, METADATA_LOG, clean_stop, page_cache};
 use super::{METADATA_FEATURE, Registration, Request};
 use crate::config::BrokerConfig;
 use crate::disk::reserve::DiskWithReserve;
@@ -562,6 +562,10 @@ impl ControllerShard {
         if std::mem::replace(&mut self.is_image_stale, is_stale) != is_stale {
             out.shards.extend(self.adoption.shards().map(|shard| (shard, ShardMessage::ImageStale(is_stale))));
         }
+        let unadopted = self.image().is_none().then(|| self.host.view().offset());
+        let answer = |Origin { shard, asker }, response| {
+            (shard, ShardMessage::ControllerResponse { asker, response: Box::new(response), unadopted })
+        };
         for (origin, response) in self.host.take_released() {
             if origin.shard == ShardId::CONTROLLER {
                 if let Err(halt) = self.cluster.handle_own_response(now, &response) {
@@ -642,10 +646,6 @@ impl Machine for ControllerShard {
         let refill = self.refill_due().map(|due| (due, "the reserve"));
         host.into_iter().chain(cluster).chain(refill).min()
     }
-}
-
-fn answer(Origin { shard, asker }: Origin, response: ControllerResponse) -> (ShardId, ShardMessage) {
-    (shard, ShardMessage::ControllerResponse { asker, response: Box::new(response) })
 }
 
 fn cannot_reserve(error: io::Error) -> Halt {

@@ -66,7 +66,7 @@ impl Driver {
         for (to, message) in self.out.shards.drain(..) {
             match message {
                 ShardMessage::Image(image) => self.images.push((to, image)),
-                ShardMessage::ControllerResponse { asker, response } => self.responses.push((to, asker, *response)),
+                ShardMessage::ControllerResponse { asker, response, .. } => self.responses.push((to, asker, *response)),
                 other => panic!("{other:?}"),
             }
         }

@@ -16,6 +16,8 @@ pub(super) struct EnvelopeCall {
     version: i16,
     correlation_id: i32,
     answer: Option<Result<AnyResponse, ErrorCode>>,
+    /// The image that reflects the response, if this shard's does not.
+    unadopted: Option<Offset>,
 }
 
 impl EnvelopeCall {
@@ -31,12 +33,12 @@ impl EnvelopeCall {
             return Err(refused(ErrorCode::NotController).into());
         }
         context.ask_controller(request);
-        Ok(Self { version: header.version, correlation_id: header.correlation_id, answer: None })
+        Ok(Self { version: header.version, correlation_id: header.correlation_id, answer: None, unadopted: None })
     }
 
     /// Takes the controller's response.
-    pub(super) fn handle_controller(&mut self, response: ControllerResponse) {
-        self.answer = Some(Ok(response.into()));
+    pub(super) fn handle_controller(&mut self, response: ControllerResponse, unadopted: Option<Offset>) {
+        (self.answer, self.unadopted) = (Some(Ok(response.into())), unadopted);
     }
 
     /// This broker is not the active controller.
@@ -60,7 +62,7 @@ impl EnvelopeCall {
         EnvelopeResponse {
             response_data: Some(frame.slice(size_of::<u32>()..)),
             error_code: ErrorCode::None.code(),
-            image_offset: context.image.offset().0,
+            image_offset: self.unadopted.unwrap_or(context.image.offset()).0,
         }
     }
 }

@@ -62,7 +62,7 @@ use crate::config::BrokerConfig;
 use crate::controller::ControllerResponse;
 use crate::event::{AccessEvent, Event};
 use crate::group::GroupResponse;
-use crate::ids::{BrokerId, ConnectionId, ShardId, Ticket};
+use crate::ids::{BrokerId, ConnectionId, Offset, ShardId, Ticket};
 use crate::measure::{Gauge, RequestTimes};
 use crate::message::PartitionResponse;
 use crate::metadata::Image;
@@ -229,10 +229,17 @@ impl Gateway {
     }
 
     /// Handles a response of the controller.
-    pub fn handle_controller(&mut self, now: Now, ticket: Ticket, response: ControllerResponse, out: &mut Outbox) {
+    pub fn handle_controller(
+        &mut self,
+        now: Now,
+        ticket: Ticket,
+        response: ControllerResponse,
+        unadopted: Option<Offset>,
+        out: &mut Outbox,
+    ) {
         let Some(call) = self.tickets.call(ticket) else { return };
         self.tickets.redeem(ticket);
-        self.advance(now, call, out, |work, context| work.handle_controller(context, response));
+        self.advance(now, call, out, |work, context| work.handle_controller(context, response, unadopted));
     }
 
     /// The request was forwarded here, but this broker is not the active controller.

@@ -19,7 +19,7 @@ use super::transactions::{MarkersCall, ProducersCall, TransactionsCall};
 use super::{access, configs, describe};
 use crate::controller::{ControllerResponse, any_controller_request};
 use crate::group::GroupResponse;
-use crate::ids::Ticket;
+use crate::ids::{Offset, Ticket};
 use crate::message::{PartitionResponse, QuorumRequest};
 use crate::time::Instant;
 use crate::txn::TxnResponse;
@@ -155,11 +155,16 @@ impl Work {
     }
 
     /// Handles a response of the controller.
-    pub(super) fn handle_controller(&mut self, context: &mut Context<'_>, response: ControllerResponse) {
+    pub(super) fn handle_controller(
+        &mut self,
+        context: &mut Context<'_>,
+        response: ControllerResponse,
+        unadopted: Option<Offset>,
+    ) {
         match self {
             Self::Metadata(call) => call.handle_controller(response),
             Self::Controller(call) => call.handle_controller(response),
-            Self::Envelope(call) => call.handle_controller(response),
+            Self::Envelope(call) => call.handle_controller(response, unadopted),
             Self::Transactions(call) => call.handle_controller(context, response),
             Self::FindCoordinator(call) => call.handle_controller(&response),
             Self::Produce(_)

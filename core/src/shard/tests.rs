@@ -203,7 +203,10 @@ impl World {
         self.publish();
         for (_, response) in replies {
             let response = Box::new(response);
-            self.handle(Input::Shard(ShardId::CONTROLLER, ShardMessage::ControllerResponse { asker, response }));
+            self.handle(Input::Shard(
+                ShardId::CONTROLLER,
+                ShardMessage::ControllerResponse { asker, response, unadopted: None },
+            ));
         }
     }
 
