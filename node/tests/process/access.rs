@@ -274,7 +274,7 @@ fn the_registry_authenticates_and_authorizes_every_request_as_its_caller() {
     let alice = basic(password.trim());
     assert_eq!([register("", "t-value"), register(&basic("wrong"), "t-value")], [401, 401]);
     assert_eq!(register(&alice, "t-value"), 403);
-    secured.ok("admin", "acl add --user alice --topic t --operation write");
+    secured.ok("admin", "acl create --principal alice --operation write --topic t");
     assert_eq!([register(&alice, "t-value"), register(&alice, "u-value"), register(&alice, "t")], [200, 403, 403]);
     assert_eq!(register(&basic("wrong"), "t-value"), 401, "the right password is remembered, not the user");
     secured.ok("admin", "user delete alice");
