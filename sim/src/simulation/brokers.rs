@@ -301,7 +301,10 @@ impl Simulation {
                 self.outcome.branch("torn tail truncated");
             }
             CoreEvent::SegmentRolled { .. } => self.outcome.branch("segment rolled"),
-            CoreEvent::SegmentDeleted { .. } => self.outcome.branch("segment deleted"),
+            CoreEvent::SegmentDeleted { .. } => {
+                self.segment_deleted_at = self.queue.now();
+                self.outcome.branch("segment deleted");
+            }
             CoreEvent::LogCompacted { topic, .. } if topic == OFFSETS_TOPIC => {
                 self.outcome.branch("offsets topic compacted");
             }

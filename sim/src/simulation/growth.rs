@@ -13,20 +13,17 @@ use super::Simulation;
 use crate::disk::SimDisk;
 
 impl Simulation {
-    /// Checks for unneeded files.
-    pub(super) fn judge_growth(&mut self) {
-        for index in 0..self.brokers.len() {
-            let broker = &self.brokers[index];
+    /// Describes unneeded files, if a broker has any.
+    pub(super) fn unneeded_files(&self) -> Option<String> {
+        self.brokers.iter().enumerate().find_map(|(index, broker)| {
             let logs = broker.process.iter().flat_map(|process| process.partitions());
             let mut logs = logs.flat_map(|partitions| partitions.copies());
             let found = broker.disk.undisturbed(|disk| {
                 let leftover = logs.find_map(|copy| left_over(disk, copy.log));
                 leftover.or_else(|| removed_directory(disk))
             });
-            self.oracle.require(found.is_none(), "NothingLeftOver", || {
-                format!("broker {} still has {}", index + 1, found.unwrap_or_default())
-            });
-        }
+            Some(format!("broker {} still has {}", index + 1, found?))
+        })
     }
 }
 

@@ -88,6 +88,8 @@ pub struct Simulation {
     quiet_until: SimTime,
     /// When the newest controller was elected.
     controller_since: SimTime,
+    /// When a broker last deleted a segment.
+    segment_deleted_at: SimTime,
     phase: Phase,
     /// How often the comparison of all replicas was repeated.
     compared_times: u64,
@@ -201,6 +203,7 @@ impl Simulation {
             triggered_faults: triggered_faults::TriggeredFaults::default(),
             quiet_until: SimTime::default(),
             controller_since: SimTime::default(),
+            segment_deleted_at: SimTime::default(),
             phase: Phase::Chaos,
             compared_times: 0,
             outcome: Outcome::new(seed),

@@ -164,7 +164,12 @@ impl Simulation {
             return;
         }
         if phase == Phase::Rest {
-            self.judge_growth();
+            let (unneeded, rested_at) = (self.unneeded_files(), self.segment_deleted_at + REST_LASTS);
+            // Retention goes on without load, and the rest begins anew with each segment that it deletes.
+            if unneeded.is_some() && rested_at > self.queue.now() {
+                return self.queue.schedule(rested_at, Event::Deadline { phase });
+            }
+            self.oracle.require(unneeded.is_none(), "NothingLeftOver", || unneeded.unwrap_or_default());
             return self.stop_everybody();
         }
         let mut waiting: Vec<String> =
