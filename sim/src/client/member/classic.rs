@@ -23,6 +23,8 @@ use crate::oracle::{Assigned, Generation, Place};
 pub struct Classic {
     /// The partitions that existed when it sent its subscription.
     seen: Vec<Place>,
+    /// The same, for its last join that led to an assignment. A coordinator that fails may forget a later one.
+    assigned_for: Vec<Place>,
     /// The generation in which it received its assignment.
     owning_since: i32,
     /// The group has begun another generation.
@@ -39,9 +41,10 @@ impl Member {
     pub(super) fn join(&mut self, context: &mut Context<'_>) {
         let version = self.version(0, 5, 9);
         // The subscription of a returning static member is ignored: only its next join reports new partitions.
-        if !self.options.is_static || !self.member_id.is_empty() {
-            self.classic.seen = context.oracle.places_of_group(self.group);
-        }
+        self.classic.seen = match self.options.is_static && self.member_id.is_empty() {
+            true => self.classic.assigned_for.clone(),
+            false => context.oracle.places_of_group(self.group),
+        };
         let topics = self.group_options.topics.iter().copied();
         let seen = self.classic.seen.len();
         let claim = self
@@ -152,6 +155,7 @@ impl Member {
         let has_missed_one = self.epoch > self.classic.owning_since + 1;
         self.classic.must_rejoin = has_missed_one && self.lose_surplus();
         self.classic.owning_since = self.epoch;
+        self.classic.assigned_for.clone_from(&self.classic.seen);
         self.phase = Phase::Owning;
         self.ask_coordinator(context);
     }
