@@ -53,8 +53,8 @@ impl Oracle {
         let places = self.places().into_iter();
         let is_lost = |place: &Place| self.partition_id(*place).is_some_and(|id| lost.contains(&id));
         let lost: BTreeSet<Place> = places.filter(is_lost).collect();
-        let lost = self.partitions.iter_mut().filter(|(place, _)| lost.contains(place));
-        lost.for_each(|(_, partition)| partition.begin_era());
+        // Also those without a history: their first acknowledgements may still be on their way.
+        lost.into_iter().for_each(|place| self.partitions.entry(place).or_default().begin_era());
     }
 
     /// A broker's last WAL write is damaged, which nobody can tell from a torn write.
