@@ -28,6 +28,7 @@ pub mod runner;
 pub mod scenario;
 pub mod shrink;
 mod simulation;
+pub mod tenant;
 pub mod timeline;
 mod topology;
 pub mod trace;

@@ -37,7 +37,8 @@ pub use self::secured::AccessOptions;
 pub use self::transactions::{TransactionOptions, Transactor};
 pub use self::variation::{Variation, parse_brokers};
 use crate::clock::SimTime;
-use crate::faults::{Death, FaultClass, ScheduledFault, draw_schedule};
+pub use crate::faults::FaultClass;
+use crate::faults::{Death, ScheduledFault, draw_schedule};
 use crate::rng::{Concern, Stream};
 
 /// The options of one run.

@@ -14,6 +14,7 @@ use crate::oracle::Violation;
 use crate::plant::while_planted;
 use crate::report::{Outcome, Summary};
 use crate::simulation::Simulation;
+use crate::tenant::Tenant;
 use crate::trace::EventLog;
 
 /// Runs one seed. A panic is a violation too.
@@ -23,8 +24,8 @@ pub fn run_seed(seed: u64, variation: &Variation, event_log: Option<&EventLog>) 
 
 /// Runs a simulation with these options for at most `events_max` events.
 pub fn run_simulation(seed: u64, options: Options, events_max: u64, event_log: Option<&EventLog>) -> Outcome {
-    let other = options.runs_twice.then(|| run_once(seed, options.clone(), events_max, None).trace_hash);
-    let mut outcome = run_once(seed, options, events_max, event_log);
+    let other = options.runs_twice.then(|| run_once(seed, options.clone(), events_max, None, None).trace_hash);
+    let mut outcome = run_once(seed, options, events_max, None, event_log);
     if let Some(other) = other.filter(|other| *other != outcome.trace_hash) {
         let witness = format!("the first run has the trace hash {other:016x}, the second {:016x}", outcome.trace_hash);
         outcome.violation.get_or_insert(Violation { property: "Deterministic", witness });
@@ -32,9 +33,21 @@ pub fn run_simulation(seed: u64, options: Options, events_max: u64, event_log: O
     outcome
 }
 
-fn run_once(seed: u64, options: Options, events_max: u64, event_log: Option<&EventLog>) -> Outcome {
+/// Runs a simulation with these options and a service on its brokers. A panic is a violation too.
+pub fn run_with_tenant(seed: u64, options: Options, tenant: Box<dyn Tenant>, event_log: Option<&EventLog>) -> Outcome {
+    run_once(seed, options, u64::MAX, Some(tenant), event_log)
+}
+
+fn run_once(
+    seed: u64,
+    options: Options,
+    events_max: u64,
+    tenant: Option<Box<dyn Tenant>>,
+    event_log: Option<&EventLog>,
+) -> Outcome {
     let mut simulation = None;
-    let run = || simulation.insert(Simulation::new(seed, options, event_log.cloned())).run(events_max);
+    let run =
+        || simulation.insert(Simulation::new(seed, options, event_log.cloned()).with_tenant(tenant)).run(events_max);
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));

@@ -8,6 +8,7 @@ use highwater_core::Input;
 use highwater_core::ids::{ConnectionId, ShardId};
 use highwater_core::outbox::{ConnectionInput, Flow, Part, Reply};
 
+use super::tenancy::TENANT_SHARD;
 use super::{Event, OnConnection, Simulation};
 use crate::client::ClientEvent;
 use crate::disk::is_flipped;
@@ -48,7 +49,12 @@ impl Simulation {
         let shard = ShardId(self.process_rng.between(1, u64::from(self.brokers[broker].shards)) as u16);
         connection.accepted = Some((self.brokers[broker].incarnation, shard));
         let certificate = connection.certificate.map(str::to_owned);
-        let opened = ConnectionInput::Opened { listener, peer: IpAddr::V4(Ipv4Addr::LOCALHOST), certificate };
+        let opened = match connection.dialler {
+            Dialler::Shard { broker: own, shard: TENANT_SHARD, .. } if own == broker => {
+                ConnectionInput::OpenedInProcess
+            }
+            _ => ConnectionInput::Opened { listener, peer: IpAddr::V4(Ipv4Addr::LOCALHOST), certificate },
+        };
         self.push_input(broker, shard, Input::Connection(id, opened));
         self.say(id, OnConnection::Connected);
     }

@@ -25,9 +25,11 @@ mod peers;
 mod phases;
 mod shutdown;
 mod syncs;
+mod tenancy;
 mod triggered_faults;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -51,6 +53,7 @@ use crate::oracle::{Oracle, Violation};
 use crate::queue::EventQueue;
 use crate::report::Outcome;
 use crate::rng::{Concern, Stream};
+use crate::tenant::TenantEvent;
 use crate::trace::{EventLog, Trace};
 use budget::Loss;
 use duplicates::Echo;
@@ -68,6 +71,7 @@ pub struct Simulation {
     clients: Vec<Box<dyn Client>>,
     /// When each client wakes next.
     alarms: Vec<SimTime>,
+    tenancy: Option<tenancy::Tenancy>,
     connections_made: u64,
     oracle: Oracle,
     notes: Notes,
@@ -115,6 +119,8 @@ enum Event {
     Connection { id: ConnectionId, what: OnConnection },
     /// A client wakes.
     Wake { client: usize },
+    /// The tenant wakes.
+    WakeTenant,
     /// A fault of the schedule begins.
     Fault { index: usize },
     /// A triggered fault is injected.
@@ -188,6 +194,7 @@ impl Simulation {
             network: Network::new(&options, frame_bytes_max, Stream::new(seed, Concern::Network, 0)),
             clients: clients(seed, &options),
             alarms: Vec::new(),
+            tenancy: None,
             connections_made: 0,
             oracle: Oracle::new(seed, &options),
             notes: Notes::new(options.judge.reads_history()),
@@ -268,6 +275,9 @@ impl Simulation {
                 if self.is_running(broker, incarnation) {
                     if let Inside::Message { message: ShardMessage::Image(image), .. } = &what {
                         self.oracle.image_announced(broker, image);
+                        if shard == ShardId(1) {
+                            self.notify_tenant(|| TenantEvent::Image(broker, Arc::clone(image)));
+                        }
                     }
                     self.inside(broker, shard, what);
                 }
@@ -281,6 +291,7 @@ impl Simulation {
                     self.notify_client(client, ClientEvent::Woken);
                 }
             }
+            Event::WakeTenant => self.wake_tenant(),
             Event::Fault { index } => self.begin_fault(index),
             Event::TriggeredFault { index, broker } => self.inject_all(index, &[broker]),
             Event::FaultEnds { index, broker } => self.end_fault(index, broker),

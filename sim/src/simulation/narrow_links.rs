@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use highwater_core::ids::ConnectionId;
-use highwater_core::outbox::{Input, Part, PeerInput, Reply};
+use highwater_core::outbox::{Part, PeerInput, Reply};
 
 use super::{Event, OnConnection, Simulation};
 use crate::network::Dialler;
@@ -36,7 +36,7 @@ impl Simulation {
         if let Dialler::Shard { broker, incarnation, shard, name } = connection.dialler
             && self.is_running(broker, incarnation)
         {
-            self.push_input(broker, shard, Input::Peer(name, PeerInput::Progress));
+            self.give_peer_input(broker, shard, name, PeerInput::Progress);
         }
     }
 

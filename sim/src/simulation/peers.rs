@@ -8,10 +8,12 @@ use highwater_core::ids::{ConnectionId, ShardId};
 use highwater_core::outbox::PeerInput;
 use highwater_wire::ApiKey;
 
+use super::tenancy::TENANT_SHARD;
 use super::{Event, OnConnection, Simulation};
 use crate::client::ClientEvent;
 use crate::faults::Trigger;
 use crate::network::Dialler;
+use crate::tenant::TenantEvent;
 
 impl Simulation {
     /// Carries out a shard's effect on its inter-broker connections.
@@ -40,7 +42,10 @@ impl Simulation {
             }
             Effect::Close { connection } => {
                 if let Some(id) = self.network.made_by(named(connection)) {
-                    self.judge_patience(index, id);
+                    // A tenant also gives up on a leader that has been replaced.
+                    if shard != TENANT_SHARD {
+                        self.judge_patience(index, id);
+                    }
                     self.close_by_client(id, Duration::ZERO);
                 }
             }
@@ -94,7 +99,14 @@ impl Simulation {
                 unreachable!("a shard gets only connection events")
             }
         };
-        self.push_input(broker, shard, Input::Peer(name, input));
+        self.give_peer_input(broker, shard, name, input);
+    }
+
+    pub(super) fn give_peer_input(&mut self, broker: usize, shard: ShardId, name: ConnectionId, input: PeerInput) {
+        match shard {
+            TENANT_SHARD => self.notify_tenant(|| TenantEvent::Connection(broker, name, input)),
+            _ => self.push_input(broker, shard, Input::Peer(name, input)),
+        }
     }
 
     /// Closes all connections of a broker whose process has ended, incoming and outgoing.

@@ -6,6 +6,7 @@ use super::brokers::RESTART_AFTER;
 use super::{Event, Simulation};
 use crate::client::{Auditor, ClientEvent, ledger_auditor};
 use crate::faults::Death;
+use crate::tenant::TenantEvent;
 
 /// The phase of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +63,7 @@ impl Simulation {
         self.trace.log(now, "simulation", || "all faults are healed".to_owned());
         self.heal_everything();
         self.enter(Phase::Settle);
+        self.notify_tenant(|| TenantEvent::Healed);
         for client in 0..self.clients.len() {
             self.notify_client(client, ClientEvent::Healed);
         }
@@ -82,7 +84,7 @@ impl Simulation {
             return;
         }
         let lacks = match self.phase {
-            Phase::Settle => self.oracle.is_lacking(self.brokers.len()),
+            Phase::Settle => self.tenant_waits_for().or_else(|| self.oracle.is_lacking(self.brokers.len())),
             Phase::LastAudit => self.oracle.differing_replicas().or_else(|| self.is_starting()),
             Phase::Chaos | Phase::CatchUp | Phase::Audit | Phase::Rest | Phase::Stopping | Phase::Over => None,
         };
@@ -180,6 +182,7 @@ impl Simulation {
                 self.oracle.unread_by_library().map(|place| format!("the library's group has not read {place}")),
             );
         }
+        waiting.extend(self.tenant_waits_for());
         waiting.extend(self.oracle.is_lacking(self.brokers.len()));
         waiting.extend(self.oracle.differing_replicas());
         waiting.extend(self.is_starting());

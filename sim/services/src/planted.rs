@@ -1,0 +1,67 @@
+//! Bugs that show whether the checks work. Each is planted by rewriting a registry's requests or their responses, so
+//! the product needs no special build.
+
+use bytes::Bytes;
+use highwater_wire::list_offsets::CONFIRMED_LATEST;
+use highwater_wire::{AnyRequest, ApiKey, ProduceRequest, Records, decode_request, decode_response, encode_response};
+
+/// A planted bug.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Bug {
+    /// Records are appended wherever the log ends, although they were decided on an older state.
+    UnconditionalAppend,
+    /// The end of the log is taken from a leader that has not confirmed that it still leads.
+    UnconfirmedEnd,
+    /// An append that a deposed leader could not replicate counts as committed.
+    UnreplicatedAppend,
+}
+
+/// Rewrites the frames of one registry, which has one request in flight at a time.
+pub struct Saboteur {
+    bug: Bug,
+    /// The version of the request in flight, if that is a produce request.
+    produce_version: Option<i16>,
+}
+
+impl Saboteur {
+    pub fn new(bug: Bug) -> Self {
+        Self { bug, produce_version: None }
+    }
+
+    /// Takes and returns a frame with its length prefix.
+    pub fn request(&mut self, frame: Bytes) -> Bytes {
+        let (header, mut request) = decode_request(&frame.slice(4..)).expect("a registry sends valid requests");
+        self.produce_version = Some(header.version).filter(|_| header.api == ApiKey::Produce);
+        match (self.bug, &mut request) {
+            (Bug::UnconditionalAppend, AnyRequest::Produce(produce)) => {
+                let records = &mut produce.topic_data[0].partition_data[0].records;
+                let Records::Inline(batch) = records else { unreachable!("an append has a batch") };
+                *batch = [&[0; 8], &batch[8..]].concat().into();
+                produce.acks = -1;
+            }
+            (Bug::UnconfirmedEnd, AnyRequest::ListOffsets(list)) => {
+                let timestamp = &mut list.topics[0].partitions[0].timestamp;
+                *timestamp = if *timestamp == CONFIRMED_LATEST { -1 } else { *timestamp };
+            }
+            _ => return frame,
+        }
+        let encoded = request.encode_frame(header.version, header.correlation_id, header.client_id.as_deref());
+        encoded.expect("it was encoded in this version before").bytes
+    }
+
+    /// Takes and returns a frame without its length prefix.
+    pub fn response(&mut self, frame: Bytes) -> Bytes {
+        use highwater_wire::ErrorCode::{NotLeaderOrFollower, RequestTimedOut};
+        let Some(version) = self.produce_version.take().filter(|_| self.bug == Bug::UnreplicatedAppend) else {
+            return frame;
+        };
+        let Ok((correlation_id, mut response)) = decode_response::<ProduceRequest>(&frame, version) else {
+            return frame;
+        };
+        let code = &mut response.responses[0].partition_responses[0].error_code;
+        if [NotLeaderOrFollower.code(), RequestTimedOut.code()].contains(code) {
+            *code = 0;
+        }
+        encode_response(&response, version, correlation_id).expect("it was decoded in this version").bytes.slice(4..)
+    }
+}

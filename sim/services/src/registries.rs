@@ -1,0 +1,161 @@
+//! A registry in every broker's process, driven as the node drives it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use highwater_core::client::{Address, Effect};
+use highwater_core::ids::ConnectionId;
+use highwater_core::metadata::Image;
+use highwater_core::outbox::PeerInput;
+use highwater_registry::{ConnectionInput, Event, Input, Outbox, Registry};
+use highwater_sim::clock::SimTime;
+use highwater_sim::rng::{Concern, Stream};
+use highwater_sim::tenant::{Host, Tenant, TenantEvent};
+
+use crate::callers::Callers;
+use crate::planted::{Bug, Saboteur};
+
+/// The random stream of the registries' seeds, after those of the broker's clients.
+const STREAM: u64 = 60_000;
+
+/// See the [module](self).
+pub struct Registries {
+    /// By broker.
+    running: Vec<Option<Running>>,
+    callers: Callers,
+    plant: Option<Bug>,
+    rng: Stream,
+    is_over: bool,
+}
+
+struct Running {
+    incarnation: u64,
+    registry: Registry,
+    saboteur: Option<Saboteur>,
+    connections: BTreeSet<ConnectionId>,
+    due: Option<SimTime>,
+}
+
+impl Registries {
+    pub fn new(seed: u64, plant: Option<Bug>) -> Self {
+        let (callers, rng) = (Callers::new(seed), Stream::new(seed, Concern::Client, STREAM));
+        Self { running: Vec::new(), callers, plant, rng, is_over: false }
+    }
+
+    fn start(&mut self, broker: usize, image: Arc<Image>, host: &mut Host<'_>) {
+        let config = image.broker_config();
+        let listener = config.internal_listener().unwrap_or(&config.listeners[0]);
+        let own_address = Address { host: listener.advertised_host.clone(), port: listener.advertised_port };
+        self.running[broker] = host.incarnation(broker).map(|incarnation| Running {
+            incarnation,
+            registry: Registry::new(image, own_address, self.rng.bits()),
+            saboteur: self.plant.map(Saboteur::new),
+            connections: BTreeSet::new(),
+            due: None,
+        });
+        self.give(broker, Input::Timeout, host);
+    }
+
+    fn give(&mut self, broker: usize, input: Input, host: &mut Host<'_>) {
+        let Some(running) = &mut self.running[broker] else { return };
+        let mut out = Outbox::default();
+        running.registry.handle(host.clock(broker), input, &mut out);
+        running.due = running.registry.poll_timeout().map(|at| host.reaches(broker, at));
+        // It visits every schema, so it would take most of the time after every input.
+        if self.rng.chance(50) {
+            running.registry.check();
+        }
+        for effect in out.effects {
+            host.perform(broker, running.pass_on(effect));
+        }
+        for event in out.events {
+            host.log(broker, || format!("{event:?}"));
+            host.require(matches!(event, Event::Loaded { .. }), "TopicIntact", || format!("{event:?}"));
+        }
+        for (id, response) in out.responses {
+            self.callers.handle_response(id, &response, host);
+        }
+    }
+
+    fn wake(&mut self, host: &mut Host<'_>) {
+        for broker in 0..self.running.len() {
+            if self.running[broker].as_ref().is_some_and(|running| running.due.is_some_and(|at| at <= host.now())) {
+                self.give(broker, Input::Timeout, host);
+            }
+        }
+        let serving: Vec<_> = (0..self.running.len()).filter(|broker| self.running[*broker].is_some()).collect();
+        for (broker, id, request) in self.callers.take_due(&serving, host) {
+            self.give(broker, Input::Request(id, Box::new(request)), host);
+        }
+        if self.callers.is_done() {
+            self.stop(host);
+        }
+    }
+
+    fn stop(&mut self, host: &mut Host<'_>) {
+        for (broker, running) in self.running.iter_mut().enumerate() {
+            let connections = running.take().into_iter().flat_map(|running| running.connections);
+            connections.for_each(|connection| host.perform(broker, Effect::Close { connection }));
+        }
+        self.is_over = true;
+    }
+}
+
+impl Running {
+    fn pass_on(&mut self, effect: Effect) -> Effect {
+        match (effect, &mut self.saboteur) {
+            (Effect::Send { connection, frame }, Some(saboteur)) => {
+                Effect::Send { connection, frame: saboteur.request(frame) }
+            }
+            (effect @ Effect::Connect { connection, .. }, _) => {
+                self.connections.insert(connection);
+                effect
+            }
+            (effect, _) => effect,
+        }
+    }
+
+    fn input_of(&mut self, input: PeerInput) -> ConnectionInput {
+        match (input, &mut self.saboteur) {
+            (PeerInput::Connected, _) => ConnectionInput::Connected,
+            (PeerInput::Frame(frame), None) => ConnectionInput::Frame(frame),
+            (PeerInput::Frame(frame), Some(saboteur)) => ConnectionInput::Frame(saboteur.response(frame)),
+            (PeerInput::Progress, _) => ConnectionInput::Progress,
+            (PeerInput::Disconnected(reason), _) => ConnectionInput::Disconnected(reason),
+        }
+    }
+}
+
+impl Tenant for Registries {
+    fn handle(&mut self, event: TenantEvent, host: &mut Host<'_>) {
+        if self.is_over {
+            return;
+        }
+        self.running.resize_with(host.brokers(), || None);
+        for (broker, running) in self.running.iter_mut().enumerate() {
+            if running.take_if(|running| Some(running.incarnation) != host.incarnation(broker)).is_some() {
+                self.callers.handle_crash(broker, host);
+            }
+        }
+        match event {
+            TenantEvent::Image(broker, image) if self.running[broker].is_none() => self.start(broker, image, host),
+            TenantEvent::Image(broker, image) => self.give(broker, Input::Image(image), host),
+            TenantEvent::Connection(broker, id, input) => {
+                if let Some(input) = self.running[broker].as_mut().map(|running| running.input_of(input)) {
+                    self.give(broker, Input::Connection(id, input), host);
+                }
+            }
+            TenantEvent::Healed => self.callers.handle_heal(host),
+            TenantEvent::Woken => self.wake(host),
+        }
+    }
+
+    fn poll_timeout(&self) -> Option<SimTime> {
+        let registries = self.running.iter().flatten().filter_map(|running| running.due);
+        registries.chain(self.callers.poll_timeout()).min().filter(|_| !self.is_over)
+    }
+
+    fn waits_for(&self) -> Option<String> {
+        (!self.is_over).then(|| self.callers.describe())
+    }
+}

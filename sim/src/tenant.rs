@@ -1,0 +1,102 @@
+//! The seam for services that run inside brokers' processes. `sim/services` implements it, so that this crate depends
+//! on no service.
+
+use std::sync::Arc;
+
+use highwater_core::Now;
+use highwater_core::client::Effect;
+use highwater_core::ids::ConnectionId;
+use highwater_core::metadata::Image;
+use highwater_core::outbox::PeerInput;
+use highwater_core::time::Instant;
+
+use crate::broker::Broker;
+use crate::clock::SimTime;
+use crate::oracle::Oracle;
+use crate::trace::Trace;
+
+/// A service on every broker, with its callers and its checks.
+pub trait Tenant {
+    /// Handles an event.
+    fn handle(&mut self, event: TenantEvent, host: &mut Host<'_>);
+
+    /// When [`TenantEvent::Woken`] is due next.
+    fn poll_timeout(&self) -> Option<SimTime>;
+
+    /// What it waits for after the heal; `None` once it has finished its checks and closed its connections.
+    fn waits_for(&self) -> Option<String>;
+}
+
+/// An input of a tenant. Brokers are named by their index.
+#[derive(Debug)]
+pub enum TenantEvent {
+    /// A broker has adopted an image.
+    Image(usize, Arc<Image>),
+    /// Something happened on a connection that a broker's service has asked for.
+    Connection(usize, ConnectionId, PeerInput),
+    /// Its timer has fired.
+    Woken,
+    /// All faults are healed.
+    Healed,
+}
+
+/// A tenant's view of the simulation.
+pub struct Host<'a> {
+    pub(crate) now: SimTime,
+    pub(crate) brokers: &'a [Broker],
+    pub(crate) oracle: &'a mut Oracle,
+    pub(crate) trace: &'a mut Trace,
+    pub(crate) effects: Vec<(usize, Effect)>,
+}
+
+impl Host<'_> {
+    /// The true time.
+    pub fn now(&self) -> SimTime {
+        self.now
+    }
+
+    /// The number of brokers.
+    pub fn brokers(&self) -> usize {
+        self.brokers.len()
+    }
+
+    /// Identifies the process that runs on a broker's machine, if one does. A service ends with its process.
+    pub fn incarnation(&self, broker: usize) -> Option<u64> {
+        self.brokers[broker].process.as_ref().map(|_| self.brokers[broker].incarnation)
+    }
+
+    /// What a broker's clocks show.
+    pub fn clock(&self, broker: usize) -> Now {
+        self.brokers[broker].clock.now(self.now)
+    }
+
+    /// When a broker's monotonic clock reaches an instant.
+    pub fn reaches(&self, broker: usize, instant: Instant) -> SimTime {
+        self.brokers[broker].clock.reaches(instant)
+    }
+
+    /// Performs an operation on a connection from a broker's machine.
+    pub fn perform(&mut self, broker: usize, effect: Effect) {
+        self.effects.push((broker, effect));
+    }
+
+    /// Fails the run unless a property holds.
+    pub fn require(&mut self, holds: bool, property: &'static str, witness: impl FnOnce() -> String) {
+        self.oracle.require(holds, property, witness);
+    }
+
+    /// Counts a rare state that the run has reached.
+    pub fn count(&mut self, what: &'static str) {
+        self.oracle.count(what);
+    }
+
+    /// Adds a line to the event log.
+    pub fn log(&mut self, broker: usize, what: impl FnOnce() -> String) {
+        self.trace.log(self.now, format_args!("service {}", broker + 1), what);
+    }
+
+    /// Adds bytes to the trace hash.
+    pub fn hash(&mut self, bytes: &[u8]) {
+        self.trace.bytes(bytes);
+    }
+}
