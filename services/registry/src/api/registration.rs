@@ -148,6 +148,8 @@ impl<'a> Handler<'a> {
         loader: &mut Loader<'_>,
     ) -> Result<(SubjectVersion, Registration), Failure> {
         let Candidate { subject, sent, .. } = candidate;
+        // All subjects of a context share its ids, and importing the highest would leave none for the others.
+        self.authorize(Operation::Write, &Subject::default())?;
         let at = subject.at(self.call.body.schema().version.map_or_else(|| self.next_version(subject), Ok)?);
         if let Some((_, other)) = self.state.version(&at).filter(|(_, other)| other.id != id) {
             let why = format!("Overwrite of {at} is not permitted: it has the id {}", other.id);
