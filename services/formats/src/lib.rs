@@ -4,7 +4,6 @@
 //! and a claimed length is checked against the remaining bytes before anything is allocated.
 
 pub mod avro;
-pub mod codec;
 mod definition;
 pub mod delimited;
 pub mod framing;
