@@ -26,7 +26,7 @@ use crate::disk::{DirectoryDisk, FileIds};
 pub enum Command {
     /// The subcommands for a running cluster.
     #[command(flatten)]
-    Online(quorum::Command),
+    Online(Box<quorum::Command>),
     /// Make a stopped node the only voter, after a majority of the voters is permanently lost.
     ///
     /// The latest metadata changes may be lost: topic creations and deletions, configuration and ISR changes. Choose
@@ -61,7 +61,7 @@ pub enum Command {
 /// Runs a subcommand.
 pub fn run(command: Command) -> Result<(), CliError> {
     match command {
-        Command::Online(command) => wait_for(quorum::run(command)),
+        Command::Online(command) => wait_for(quorum::run(*command)),
         Command::Recover { data, yes, json } => recover(&data, yes, json),
         Command::Rejoin { data, yes } => rejoin(&data, yes),
     }

@@ -134,6 +134,7 @@ fn tls() -> (Arc<ServerConfig>, ClientConfig) {
     let key = || PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
     let mut roots = RootCertStore::empty();
     roots.add(chain[0].clone()).unwrap();
+    #[allow(deprecated, reason = "ring is the one TLS provider of this project")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots.clone()), Arc::clone(&provider));
     let server = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
