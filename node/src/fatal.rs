@@ -49,7 +49,7 @@ unsafe impl GlobalAlloc for Allocator {
     }
 }
 
-/// A bug in one thread must not leave the others serving. The [services](crate::services) recover by themselves.
+/// A bug in one thread must not leave the others serving. The [services] recover by themselves.
 pub fn end_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
