@@ -37,7 +37,8 @@ mod tests {
     #[test]
     fn seeds_hold_and_repeat() {
         // In seed 20 an unregistered broker is the active controller. It named its outdated image in its responses.
-        for seed in [0, 1, 2, 3, 5, 20] {
+        // In seeds 61 and 81 the fault budget overlooked the topic, and destroyed its only complete replica.
+        for seed in [0, 1, 2, 3, 20, 61, 81] {
             let outcome = run_seed(seed, None, None);
             assert!(outcome.violation.is_none(), "{:?}; replay it with: sim-services replay {seed}", outcome.violation);
             assert!(seed != 1 || outcome.trace_hash == run_seed(seed, None, None).trace_hash, "seed {seed}");

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use highwater_core::Now;
+use highwater_core::config::SCHEMAS_TOPIC;
 use highwater_core::controller::quorum::Quorum;
 use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, PartitionIndex};
 use highwater_core::metadata::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
@@ -136,7 +137,7 @@ impl Oracle {
             None => Some(planned),
         };
         topics
-            .chain([OFFSETS_TOPIC, TRANSACTIONS_TOPIC].map(|topic| (topic, usize::MAX)))
+            .chain([OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SCHEMAS_TOPIC].map(|topic| (topic, usize::MAX)))
             .filter_map(least)
             .min()
             .unwrap_or(0)

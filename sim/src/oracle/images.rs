@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_core::config::Flush;
+use highwater_core::config::SCHEMAS_TOPIC;
 use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId};
 use highwater_core::metadata::record::Record;
 use highwater_core::metadata::{Broker, Image, OFFSETS_TOPIC, Partition, TRANSACTIONS_TOPIC, Topic};
@@ -126,7 +127,7 @@ impl Images {
     pub fn can_doubt(&self, broker: usize, brokers: usize) -> bool {
         let Some(newest) = self.newest() else { return false };
         let id = id_of(broker);
-        let may_grow = |topic: &str| brokers > 1 && [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&topic);
+        let may_grow = |topic: &str| brokers > 1 && [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SCHEMAS_TOPIC].contains(&topic);
         let is_alone = |topic: &str, row: &Partition| row.replicas == [id] && !may_grow(topic);
         let has_others = |row: &Partition| row.isr.iter().chain(&row.elr).any(|member| *member != id);
         let mut rows = newest.partitions().filter(|(_, _, row)| row.replicas.contains(&id));
