@@ -18,6 +18,7 @@ use highwater_core::gateway::{ListenerAccounts, identify};
 use highwater_core::ids::Offset;
 use highwater_core::metadata::Image;
 use highwater_http_server::{Authorization, Credentials, Rejection};
+use highwater_registry::CALL_TIMEOUT;
 use highwater_security::Principal;
 use highwater_security::sasl::{Exchange, Identity, Mechanism, Nonces, SigningKeys, Step};
 use ring::hmac;
@@ -85,8 +86,7 @@ impl Authenticator {
     }
 
     pub(super) async fn authenticate(&self, credentials: Credentials, peer: IpAddr) -> Result<Principal, Rejection> {
-        let image = self.images.borrow().clone();
-        let image = image.ok_or_else(|| Rejection::Unavailable("The broker is starting".to_owned()))?;
+        let image = self.image().await.ok_or_else(|| Rejection::Unavailable("The broker is starting".to_owned()))?;
         let subject = self.subject(&credentials.certificates)?;
         let at = self.config.http.security_listener;
         if !self.config.listeners[at].protocol.has_sasl() {
@@ -116,6 +116,12 @@ impl Authenticator {
         }
         tokio::time::sleep(self.config.access.failure_delay).await;
         Err(Rejection::Unauthenticated("Unauthorized: the credentials are not valid".to_owned()))
+    }
+
+    /// A client that connects while the broker starts waits, as on a Kafka listener. Not every client retries a 503.
+    async fn image(&self) -> Option<Arc<Image>> {
+        let mut images = self.images.clone();
+        tokio::time::timeout(CALL_TIMEOUT, images.wait_for(Option::is_some)).await.ok()?.ok()?.clone()
     }
 
     /// The subject of the client's certificate, if it has one.
