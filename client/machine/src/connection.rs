@@ -1,7 +1,7 @@
 //! One connection to a broker: version negotiation, and the matching of responses to requests.
 //!
 //! Invariants:
-//! * ApiVersions is sent first, then the SASL exchange, and only then any other request.
+//! * ApiVersions is sent first, then the SASL exchange, then ActAs, and only then any other request.
 //! * Responses arrive in request order, unless the connection is multiplexed. An unexpected correlation id closes it.
 //! * At most [`CLIENT_REQUESTS_IN_FLIGHT_MAX`] requests are in flight, or [`MULTIPLEXED_REQUESTS_MAX`].
 //! * The requests in flight are ordered by correlation id and by deadline.
@@ -19,7 +19,7 @@ use highwater_base::limits::{CLIENT_REQUESTS_IN_FLIGHT_MAX, MULTIPLEXED_REQUESTS
 use highwater_base::time::Instant;
 use highwater_security::sasl::{Login, Nonces};
 use highwater_wire::api_versions::ApiVersionsRequest;
-use highwater_wire::{AnyRequest, ApiKey, EncodeError, ErrorCode};
+use highwater_wire::{ActAsRequest, AnyRequest, ApiKey, EncodeError, ErrorCode};
 
 use super::answer::Answer;
 use super::authentication::{Authentication, AuthenticationFailure, Next};
@@ -31,6 +31,8 @@ use super::error_of;
 pub(crate) struct ConnectionConfig {
     pub client_id: Arc<str>,
     pub login: Option<Arc<Login>>,
+    /// The user for whom a node connects.
+    pub act_as: Option<Arc<ActAsRequest>>,
     /// The seed of SASL nonces.
     pub seed: u64,
     pub connect_timeout: Duration,
@@ -90,6 +92,7 @@ enum State {
     Connecting { deadline: Instant },
     Negotiating,
     Authentication(Authentication),
+    ActingAs,
     Ready,
 }
 
@@ -139,7 +142,7 @@ impl<P> Connection<P> {
     pub fn deadline(&self) -> Option<Instant> {
         match self.state {
             State::Connecting { deadline } => Some(deadline),
-            State::Negotiating | State::Authentication(_) | State::Ready => {
+            State::Negotiating | State::Authentication(_) | State::ActingAs | State::Ready => {
                 self.in_flight.front().map(|request| request.deadline)
             }
         }
@@ -171,7 +174,7 @@ impl<P> Connection<P> {
         }
     }
 
-    /// Handles a response frame. Returns `None` for ApiVersions and SASL responses.
+    /// Handles a response frame. Returns `None` for the responses to the connection's own requests.
     pub(crate) fn on_frame(
         &mut self,
         now: Instant,
@@ -191,6 +194,7 @@ impl<P> Connection<P> {
         let Some(purpose) = request.purpose else {
             match std::mem::replace(&mut self.state, State::Negotiating) {
                 State::Authentication(login) => self.on_login(now, login, &answer, out)?,
+                State::ActingAs => self.on_acting_as(&answer)?,
                 State::Connecting { .. } | State::Negotiating | State::Ready => self.on_versions(now, &answer, out)?,
             }
             return Ok(None);
@@ -332,7 +336,21 @@ impl<P> Connection<P> {
             Next::In(lifetime) => {
                 self.renew_at = lifetime.map(|lifetime| now + lifetime / 4 * 3);
                 self.state = State::Ready;
+                // Taken, because it outlasts a reauthentication.
+                if let Some(request) = self.config.act_as.take() {
+                    self.transmit(&ActAsRequest::clone(&request).into(), 0, out).expect("a user's name is short");
+                    self.expect_answer(now, ApiKey::ActAs, 0, None);
+                    self.state = State::ActingAs;
+                }
             }
         }
+    }
+
+    fn on_acting_as(&mut self, answer: &Answer) -> Result<(), AuthenticationFailure> {
+        if let Some(code) = error_of(answer.decode::<ActAsRequest>()?.error_code) {
+            return Err(AuthenticationFailure::Refused(code.to_string()));
+        }
+        self.state = State::Ready;
+        Ok(())
     }
 }

@@ -33,8 +33,8 @@ pub use highwater_base::Address;
 use highwater_base::ids::BrokerId;
 use highwater_base::time::{Instant, Now};
 pub use highwater_security::sasl::Login;
-use highwater_wire::ErrorCode;
 pub use highwater_wire::Isolation;
+use highwater_wire::{ActAsRequest, ErrorCode};
 
 pub use self::answer::Answer;
 pub use self::boundary::{
@@ -87,6 +87,13 @@ impl Client {
             calls: Calls::new(config),
             wake_at: None,
         }
+    }
+
+    /// Creates a client that connects as a node of a Highwater cluster, and has the ACLs and quotas of `user`.
+    pub fn acting_as(config: &ClientConfig, user: ActAsRequest) -> Self {
+        let mut client = Self::new(config);
+        client.network.act_as(user);
+        client
     }
 
     /// Handles one input and adds its effects to `out`. Never fails.

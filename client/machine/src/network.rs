@@ -14,6 +14,7 @@ use highwater_base::Address;
 use highwater_base::ids::{BrokerId, ConnectionId};
 use highwater_base::time::Instant;
 use highwater_security::sasl::Login;
+use highwater_wire::ActAsRequest;
 
 use super::answer::Answer;
 use super::boundary::{Completion, Effect, Outbox};
@@ -141,6 +142,7 @@ impl<P> Network<P> {
             connection_config: ConnectionConfig {
                 client_id: config.client_id,
                 login: config.login.map(Arc::new),
+                act_as: None,
                 seed: config.seed,
                 connect_timeout: config.connect_timeout,
                 request_timeout: config.request_timeout,
@@ -163,6 +165,11 @@ impl<P> Network<P> {
         let mut network = Self::new(config);
         network.connection_config.is_multiplexed = true;
         network
+    }
+
+    /// Makes every connection send this request before any other.
+    pub(super) fn act_as(&mut self, user: ActAsRequest) {
+        self.connection_config.act_as = Some(Arc::new(user));
     }
 
     /// The last failure, for the message of a timeout.

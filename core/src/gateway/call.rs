@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use highwater_security::Principal;
 use highwater_security::sasl::Identity;
-use highwater_wire::{AnyResponse, ApiKey, Piece};
+use highwater_wire::{ActAsResponse, AnyResponse, ApiKey, Piece};
 
 use super::authentication::Authenticator;
 use super::fetch_session::FetchSessions;
@@ -110,6 +110,8 @@ pub(super) enum Outcome {
     Last(Box<AnyResponse>, CloseReason),
     /// A raw SASL message without Kafka's header is sent, in response to one.
     Bare(Vec<u8>),
+    /// ActAs has succeeded: from now on the connection is this user's, from this address.
+    ActAs(Identity, IpAddr),
     /// The request is complete, and the protocol has no response.
     Silent,
     /// No response is possible, so the connection is closed.
@@ -127,6 +129,7 @@ impl Outcome {
                 let len = u32::try_from(message.len()).expect("a message of a login is short");
                 (Some(vec![Part::Bytes([&len.to_be_bytes(), &message[..]].concat().into())].into()), None)
             }
+            Self::ActAs(..) => (encode(Answer::without_records(ActAsResponse::default().into())), None),
             Self::Silent => (None, None),
             Self::Close(reason) => (None, Some(reason)),
         }

@@ -390,6 +390,9 @@ impl Gateway {
             self.charge(now.mono, id, caller, &mut outcome, out);
         }
         let connection = self.connections.get_mut(&id).expect("calls end with their connection");
+        if let Outcome::ActAs(identity, peer) = &outcome {
+            (connection.identity, connection.peer) = (Some(identity.clone()), *peer);
+        }
         let before = connection.bytes_in_progress();
         let (reply, closing) = outcome.into_reply(caller);
         connection.finish(slot, reply.map(|reply| Reply { answered, ..reply }), out);

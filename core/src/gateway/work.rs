@@ -90,6 +90,7 @@ impl Work {
                 Self::Quorum(None)
             }
             AnyRequest::Envelope(request) => Self::Envelope(EnvelopeCall::begin(context, &request)?),
+            AnyRequest::ActAs(request) => return Err(authentication::act_as(&request)),
             AnyRequest::SaslHandshake(request) => return Err(authentication::handshake(context, &request)),
             AnyRequest::SaslAuthenticate(request) => Self::Login(AuthenticationCall::begin(context, &request)?),
             AnyRequest::DescribeAcls(request) => return Err(access::describe_acls(context, request).into()),

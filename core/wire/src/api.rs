@@ -92,6 +92,7 @@ macro_rules! with_apis {
             DrainBroker = 10002, drain_broker, DrainBrokerRequest, DrainBrokerResponse, Clients -> Controller;
             ExplainAccess = 10003, explain_access, ExplainAccessRequest, ExplainAccessResponse, Clients -> Broker;
             ProbeNode = 10004, probe_node, ProbeNodeRequest, ProbeNodeResponse, Brokers -> Broker;
+            ActAs = 10005, act_as, ActAsRequest, ActAsResponse, Brokers -> Broker;
             InviteNode = 10010, invite_node, InviteNodeRequest, InviteNodeResponse, Clients -> Controller;
             AdmitNode = 10011, admit_node, AdmitNodeRequest, AdmitNodeResponse, Brokers -> Controller;
             RevokeNode = 10012, revoke_node, RevokeNodeRequest, RevokeNodeResponse, Clients -> Controller;

@@ -1,10 +1,12 @@
-//! SaslHandshake and SaslAuthenticate.
+//! SaslHandshake, SaslAuthenticate and ActAs.
 
 use std::time::Duration;
 
+use highwater_security::Principal;
 use highwater_security::sasl::{Exchange, Identity, Mechanism, Step};
 use highwater_wire::{
-    ErrorCode, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+    ActAsRequest, ErrorCode, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
+    SaslHandshakeResponse,
 };
 
 use super::accounts::ListenerAccounts;
@@ -43,6 +45,16 @@ pub(in crate::gateway) fn handshake(context: &mut Context<'_>, request: &SaslHan
         context.authenticator.deadlines.set(id, now + LOGIN_WAIT_MAX);
     }
     answer(ErrorCode::None).into()
+}
+
+/// Handles ActAs, which only a node can have sent.
+pub(in crate::gateway) fn act_as(request: &ActAsRequest) -> Outcome {
+    let Ok(peer) = request.host.parse() else {
+        return Outcome::Close(CloseReason::Malformed("the host in ActAs is not an IP address".to_owned()));
+    };
+    let kind = if request.is_administrator { Principal::Administrator } else { Principal::User };
+    // The user's credential may be a delegation token, which must not create more of them.
+    Outcome::ActAs(Identity { has_token: true, ..Identity::of(kind(request.user.as_str().into())) }, peer)
 }
 
 /// A SaslAuthenticate request in progress.

@@ -7,7 +7,7 @@
 //!
 //! Invariants:
 //! * Until a connection is `In`, it may send only a few small ApiVersions and SASL requests, for a limited time.
-//! * Reauthentication cannot change the principal.
+//! * Reauthentication cannot change the principal. Only a node can, once, by ActAs.
 //! * One expensive check runs at a time, off the shard's thread, so a flood of passwords delays only other
 //!   authentications.
 //!
@@ -24,7 +24,7 @@ use highwater_security::sasl::{Check, Exchange, Identity, Mechanism, Nonces, Sig
 use highwater_wire::ApiKey;
 
 pub use self::accounts::ListenerAccounts;
-pub(super) use self::call::{AuthenticationCall, handshake};
+pub(super) use self::call::{AuthenticationCall, act_as, handshake};
 use super::alarms::Alarms;
 use crate::config::BrokerConfig;
 use crate::event::AccessEvent;

@@ -60,7 +60,7 @@ fn denial_codes(api: ApiKey, version: i16) -> &'static [ErrorCode] {
         }
         DescribeQuorum | AddRaftVoter | RemoveRaftVoter | InviteNode | RevokeNode => &[CLUSTER],
         AlterPartition | Envelope | BrokerRegistration | BrokerHeartbeat | AllocateProducerIds | RaftMessages
-        | JoinQuorum | ProbeNode | AdmitNode => {
+        | JoinQuorum | ProbeNode | ActAs | AdmitNode => {
             unreachable!("only nodes are served {api}")
         }
     }

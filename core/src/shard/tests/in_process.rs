@@ -1,5 +1,7 @@
 //! What a service inside the broker may ask for, and a client may not.
 
+use highwater_security::acl::{Operation, Resource};
+use highwater_wire::ActAsRequest;
 use highwater_wire::list_offsets::{CONFIRMED_LATEST, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use highwater_wire::produce::ACKS_ALL_AT_BASE_OFFSET;
 
@@ -64,4 +66,28 @@ fn clients_get_the_errors_that_kafka_returns_for_these_values() {
     world.append_at(0, &["a"]);
     assert_eq!(world.appended(), [(ErrorCode::InvalidRequiredAcks.code(), -1)]);
     assert_eq!(world.confirmed_ends(&[0]), [(ErrorCode::UnsupportedVersion.code(), -1)]);
+}
+
+fn act_as(user: &str) -> ActAsRequest {
+    ActAsRequest { user: user.to_owned(), is_administrator: false, host: "192.0.2.1".to_owned() }
+}
+
+#[test]
+fn a_node_that_acts_as_a_user_has_only_that_users_permissions_from_then_on() {
+    let mut world = World::secured(&[]);
+    world.create_topic("u", 1);
+    world.allow(&[(Operation::Describe, Resource::topic("u"))]);
+    world.connect_in_process();
+    assert_eq!(world.visible_topics(), ["t", "u"]);
+    assert_eq!(ask!(world, ActAs, act_as("alice"), 0).error_code, 0);
+    assert_eq!(world.visible_topics(), ["u"]);
+    world.send(act_as("root"), 0);
+    assert!(world.closed().unwrap().contains("not supported"));
+}
+
+#[test]
+fn not_even_a_super_user_may_act_as_another_user() {
+    let mut world = World::secured(&[]);
+    world.send(act_as("alice"), 0);
+    assert!(world.closed().unwrap().contains("not supported"));
 }

@@ -14,6 +14,7 @@ macro_rules! debug_without_fields {
     };
 }
 
+pub mod act_as;
 pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;
 pub mod add_raft_voter;
@@ -87,6 +88,7 @@ pub mod unregister_broker;
 pub mod update_features;
 pub mod write_txn_markers;
 
+pub use act_as::{ActAsRequest, ActAsResponse};
 pub use add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 pub use add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 pub use add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};

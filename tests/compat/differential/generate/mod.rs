@@ -199,6 +199,7 @@ impl Draw<'_> {
             | ApiKey::RaftMessages
             | ApiKey::JoinQuorum
             | ApiKey::ProbeNode
+            | ApiKey::ActAs
             | ApiKey::DrainBroker
             | ApiKey::ExplainAccess
             | ApiKey::InviteNode
