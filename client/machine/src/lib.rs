@@ -134,6 +134,12 @@ impl Client {
         self.handle(now, Input::Timeout, out);
     }
 
+    /// Stops or resumes fetching, while the client stays in its group. Fetches in flight still deliver their records.
+    pub fn pause_fetching(&mut self, now: Now, is_paused: bool, out: &mut Outbox) {
+        self.consumer.is_paused = is_paused;
+        self.handle(now, Input::Timeout, out);
+    }
+
     /// Returns whether there may be something to send now.
     fn take(&mut self, now: Now, input: Input, out: &mut Outbox) -> bool {
         let arrival = match input {

@@ -39,6 +39,8 @@ pub(super) struct Consumer {
     partitions: BTreeMap<TopicPartition, Assigned>,
     brokers: BTreeMap<BrokerId, Fetching>,
     next_assignment: u64,
+    /// Whether no further fetch is sent.
+    pub is_paused: bool,
 }
 
 /// A partition that is read.
@@ -77,6 +79,7 @@ impl Consumer {
             partitions: BTreeMap::new(),
             brokers: BTreeMap::new(),
             next_assignment: 0,
+            is_paused: false,
         }
     }
 
@@ -192,7 +195,7 @@ impl Consumer {
         out: &mut Outbox,
     ) {
         let fetching = self.brokers.entry(broker).or_default();
-        if fetching.in_flight {
+        if fetching.in_flight || self.is_paused {
             return;
         }
         let Some(connection) = network.ready(now, broker, out) else { return };
