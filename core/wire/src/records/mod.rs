@@ -24,7 +24,7 @@ pub use batch::{BatchError, BatchHeader, Batches, SoundBatches, TimestampType, c
 pub use builder::BatchBuilder;
 pub use compression::{Codecs, Compression, recompress};
 pub use marker::Marker;
-pub use record::{ControlType, Record, RecordIter, RecordSummary, records, records_with, walk};
+pub use record::{ControlType, Record, RecordIter, RecordSummary, RecordView, records, records_with, walk};
 pub use retain::{Retained, StoredRecord, retain};
 
 #[cfg(test)]

@@ -184,7 +184,74 @@ impl Iterator for RecordIter {
     }
 }
 
+/// A record that borrows from its batch.
+#[derive(Clone, Copy, Debug)]
+pub struct RecordView<'a> {
+    /// The key.
+    pub key: Option<&'a [u8]>,
+    /// The value.
+    pub value: Option<&'a [u8]>,
+    /// The header count, and the headers.
+    headers: &'a [u8],
+}
+
+impl<'a> RecordView<'a> {
+    /// The value of the last header with this name. Malformed headers count as absent.
+    pub fn header(&self, name: &str) -> Option<&'a [u8]> {
+        let (mut rest, mut found) = (self.headers, None);
+        for _ in 0..take_length(&mut rest)?? {
+            let (key, value) = (take_slice(&mut rest)??, take_slice(&mut rest)?);
+            found = if key == name.as_bytes() { value } else { found };
+        }
+        found
+    }
+
+    #[inline]
+    fn take(rest: &mut &'a [u8]) -> Option<Self> {
+        let mut fields = take_slice(rest)??.get(1..)?;
+        take_varlong(&mut fields)?;
+        take_varlong(&mut fields)?;
+        Some(Self { key: take_slice(&mut fields)?, value: take_slice(&mut fields)?, headers: fields })
+    }
+}
+
+#[inline]
+fn take_varlong(rest: &mut &[u8]) -> Option<i64> {
+    let mut zigzag = 0;
+    for shift in (0..u64::BITS).step_by(7) {
+        let byte = *rest.split_off_first()?;
+        zigzag |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some((zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed());
+        }
+    }
+    None
+}
+
+/// `None` if it is malformed, and `Some(None)` for null.
+#[inline]
+fn take_length(rest: &mut &[u8]) -> Option<Option<usize>> {
+    take_varlong(rest).map(|length| usize::try_from(length).ok())
+}
+
+#[inline]
+fn take_slice<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
+    take_length(rest)?.map_or(Some(None), |length| rest.split_off(..length).map(Some))
+}
+
 impl RecordIter {
+    /// The remaining records, without allocating or counting references. A malformed record is `None`, and the last.
+    /// Only [`walk`] checks all of a record.
+    #[inline]
+    pub fn views(&self) -> impl Iterator<Item = Option<RecordView<'_>>> {
+        let mut rest = Some(&self.rest[..]);
+        (self.index..self.header.record_count).map_while(move |_| {
+            let view = RecordView::take(rest.as_mut()?);
+            rest = rest.filter(|_| view.is_some());
+            Some(view)
+        })
+    }
+
     /// The next record as it is stored.
     pub(super) fn next_stored(&mut self) -> Option<Result<StoredRecord, BatchError>> {
         if self.index >= self.header.record_count {
