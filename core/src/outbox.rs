@@ -19,9 +19,10 @@ use crate::client::Effect;
 use crate::disk::FileSlice;
 use crate::event::Event;
 use crate::gateway::AuthenticationFailure;
-use crate::ids::{ConnectionId, JobId, ShardId, SyncToken};
+use crate::ids::{ConnectionId, JobId, ShardId, SyncToken, Ticket};
 use crate::measure::{Answered, Measures};
 use crate::message::ShardMessage;
+use crate::metadata::validation::{RecordValidator, ValidationRequest, Verdict};
 use crate::replicated::{Replay, ReplayError};
 use crate::time::{Instant, Now, Reason};
 use crate::txn::TxnRecord;
@@ -72,6 +73,10 @@ pub enum Input {
         /// They replace those before.
         keys: Arc<dyn SigningKeys>,
     },
+    /// The validator for schemas from now on. Sent to data shards only.
+    Validator(Arc<dyn RecordValidator>),
+    /// The response to one of [`Outbox::validations`].
+    Validated(Ticket, Vec<Verdict>),
     /// The time of `poll_timeout` has come.
     Timeout,
     /// The driver wants [`Outbox::measures`]. Nothing else comes of it.
@@ -135,6 +140,8 @@ pub struct Outbox {
     pub shards: Vec<(ShardId, ShardMessage)>,
     /// What to do with this shard's connections to other brokers, in order. Their names are the shard's own.
     pub peers: Vec<Effect>,
+    /// Batches whose schemas must be looked up. A request that gets no response times out.
+    pub validations: Vec<ValidationRequest>,
     /// Changes of how connections are read.
     pub flow: Vec<(ConnectionId, Flow)>,
     /// The broker must stop; the first reason counts.
@@ -159,6 +166,7 @@ impl Outbox {
             && self.jobs.is_empty()
             && self.shards.is_empty()
             && self.peers.is_empty()
+            && self.validations.is_empty()
             && self.flow.is_empty()
             && self.halt.is_none()
             && self.events.is_empty()

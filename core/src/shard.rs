@@ -240,6 +240,8 @@ impl Machine for Shard {
                 output => self.partitions.handle_job(now, job, output, out),
             },
             Input::SigningKeys { listener, keys } => self.gateway.set_signing_keys(listener, keys),
+            Input::Validator(validator) => self.gateway.set_validator(validator),
+            Input::Validated(ticket, verdicts) => self.gateway.handle_validated(now, ticket, verdicts, out),
             Input::Timeout => {
                 self.gateway.handle_timeout(now, out);
                 let events = self.leaders.handle_timeout(now.mono, out);

@@ -10,6 +10,12 @@ pub const REQUEST_BYTES_MAX: u32 = 100 * 1024 * 1024;
 /// Bytes of one record batch that a topic accepts (`message.max.bytes`).
 pub const BATCH_BYTES_MAX: u32 = 1024 * 1024 + 12;
 
+/// How long a produce request waits for the verdict on its schemas. Longer than the registry waits for its topic.
+pub const VALIDATION_WAIT_MAX: Duration = Duration::from_secs(15);
+
+/// Bytes that one batch may decompress to in a topic that validates schemas, where it is held in memory.
+pub const VALIDATED_BATCH_BYTES_MAX: u64 = 64 * 1024 * 1024;
+
 /// Bytes that one batch may decompress to. Validation streams, so this bounds work, not memory.
 pub const DECOMPRESSED_BATCH_BYTES_MAX: u64 = 256 * 1024 * 1024;
 

@@ -18,6 +18,7 @@ pub mod quota;
 pub mod record;
 pub mod replicated;
 mod roster;
+pub mod validation;
 
 pub use coordinators::{coordinator_index, coordinator_partition, coordinator_topics};
 pub use counts::Counts;

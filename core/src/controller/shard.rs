@@ -625,8 +625,13 @@ impl Machine for ControllerShard {
                 }
                 Ok(())
             }
-            Input::Connection(..) | Input::SigningKeys { .. } | Input::JobDone { .. } | Input::Overwritten(_) => {
-                unreachable!("the controller has no connections, no jobs and no ring")
+            Input::Connection(..)
+            | Input::SigningKeys { .. }
+            | Input::Validator(_)
+            | Input::Validated(..)
+            | Input::JobDone { .. }
+            | Input::Overwritten(_) => {
+                unreachable!("the controller has no connections, no jobs and no WAL")
             }
         };
         let driven = result.and_then(|()| self.drive(now, out));

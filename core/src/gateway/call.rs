@@ -14,6 +14,7 @@ use super::fetch_session::FetchSessions;
 use super::producer_ids::ProducerIds;
 use super::suspected_brokers::SuspectedBrokers;
 use super::throttle::Throttle;
+use super::validation::Validation;
 use crate::config::BrokerConfig;
 use crate::controller::ControllerRequest;
 use crate::disk::FileSlice;
@@ -199,6 +200,7 @@ pub(super) struct Context<'a> {
     pub(super) producer_ids: &'a mut ProducerIds,
     pub(super) authenticator: &'a mut Authenticator,
     pub(super) throttle: &'a mut Throttle,
+    pub(super) validation: &'a mut Validation,
     pub(super) suspected: &'a SuspectedBrokers,
     pub(super) out: &'a mut Outbox,
 }

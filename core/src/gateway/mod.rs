@@ -38,6 +38,7 @@ mod throttle;
 mod timing;
 mod topics;
 mod transactions;
+mod validation;
 mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +57,7 @@ use producer_ids::ProducerIds;
 use suspected_brokers::SuspectedBrokers;
 pub use throttle::QuotaUse;
 use throttle::Throttle;
+use validation::Validation;
 use work::Work;
 
 use crate::config::BrokerConfig;
@@ -91,6 +93,7 @@ pub struct Gateway {
     authenticator: Authenticator,
     throttle: Throttle,
     deferred: Deferred,
+    validation: Validation,
     suspected: SuspectedBrokers,
     requests: RequestTimes,
     /// Bytes of all unanswered requests.
@@ -140,6 +143,7 @@ impl Gateway {
             authenticator: Authenticator::new(seed),
             throttle: Throttle::new(shard, shards),
             deferred: Deferred::default(),
+            validation: Validation::default(),
             suspected: SuspectedBrokers::default(),
             requests: RequestTimes::default(),
             bytes_in_progress: 0,
@@ -331,6 +335,7 @@ impl Gateway {
             }
             self.throttle.close(id);
             self.deferred.take(id);
+            self.validation.close(id);
         }
         self.free(bytes, out);
         let calls = self
@@ -353,7 +358,11 @@ impl Gateway {
         let mut call = self.calls.remove(&id).expect("tickets and deadlines end with their call");
         let mut context = self.context(now, id, &call.caller, out);
         step(&mut call.work, &mut context);
+        let sender = call.sender;
         self.settle(now, id, call, out);
+        if let Sender::Connection(connection, _) = sender {
+            self.release(now, connection, out);
+        }
     }
 
     /// Responds to a complete call, or keeps an incomplete one.
@@ -429,6 +438,7 @@ impl Gateway {
             producer_ids: &mut self.producer_ids,
             authenticator: &mut self.authenticator,
             throttle: &mut self.throttle,
+            validation: &mut self.validation,
             suspected: &self.suspected,
             out,
         }

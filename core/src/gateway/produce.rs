@@ -1,7 +1,8 @@
 //! Produce: routes batches to the shards that own their partitions, and responds when all have reported.
 //!
-//! Deliberately absent: looking into batches; the owner of the partition validates them.
+//! Only [schema validation](super::validation) looks into batches here. All other checks are the partition owner's.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,11 +18,13 @@ use super::call::{Context, Outcome};
 use super::gather::{Gather, by_owner};
 use super::new_leaders::NewLeaders;
 use super::topics::TopicRef;
-use crate::ids::{Offset, PartitionId, Ticket};
+use super::validation;
+use crate::ids::{ConnectionId, Offset, PartitionId, Ticket};
 use crate::limits;
 use crate::log::RecordError;
 use crate::measure::Parts;
 use crate::message::{Acks, InTransaction, PartitionRequest, ProduceOutcome, ProduceRejection, Produced};
+use crate::metadata::validation::{ProducedBatch, ValidationRequest, Verdict};
 use crate::metadata::{Image, Topic};
 use crate::outbox::CloseReason;
 use crate::time::Instant;
@@ -50,6 +53,25 @@ pub(super) struct ProduceCall {
     /// Whether the response is to say where the time went.
     wants_parts: bool,
     gather: Gather<ProduceOutcome>,
+    /// The batches, while they are held for schema validation.
+    held: Option<Box<Unsent>>,
+}
+
+/// The accepted batches of a request, before they go to their owners.
+struct Unsent {
+    /// Each with its place in the request, in that order.
+    batches: Vec<(usize, PartitionId, Bytes)>,
+    deadline: Instant,
+    transaction: Option<InTransaction>,
+    is_conditional: bool,
+    unjudged: Option<Unjudged>,
+}
+
+/// The batches whose verdict has been requested.
+struct Unjudged {
+    ticket: Ticket,
+    places: Vec<usize>,
+    deadline: Instant,
 }
 
 impl ProduceCall {
@@ -67,7 +89,7 @@ impl ProduceCall {
         let may_transact = require_transaction(context, &request);
         let total = request.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
         let named = Vec::with_capacity(request.topic_data.len());
-        let mut call = Self { named, acks, wants_parts: request.wants_parts, gather: Gather::new(total) };
+        let mut call = Self { named, acks, wants_parts: request.wants_parts, gather: Gather::new(total), held: None };
         let mut batches = Vec::with_capacity(total);
         let mut index = 0;
         for topic in request.topic_data {
@@ -77,7 +99,7 @@ impl ProduceCall {
                 named.push(data.index);
                 match may_transact.map_err(Into::into).and_then(|()| batch_for(context, &reference, data)) {
                     Ok(_) if !is_valid => call.gather.set(index, Err(ErrorCode::InvalidRequiredAcks.into())),
-                    Ok((partition, batch)) => batches.push((index, partition, (partition, batch))),
+                    Ok((partition, batch)) => batches.push((index, partition, batch)),
                     Err(rejection) => call.gather.set(index, Err(rejection)),
                 }
                 index += 1;
@@ -87,14 +109,80 @@ impl ProduceCall {
         let deadline = context.now.mono + wait(request.timeout_ms);
         let adds_partition = context.version >= ADDS_PARTITIONS_VERSION;
         let transaction = request.transactional_id.map(|id| InTransaction { id: id.into(), adds_partition });
+        let unjudged = call.validate(context, &mut batches);
+        let unsent = Unsent { batches, deadline, transaction, is_conditional, unjudged };
+        let must_wait = |id: &ConnectionId| unsent.unjudged.is_some() || context.validation.is_holding(*id);
+        match context.caller.connection.filter(must_wait) {
+            Some(connection) => {
+                context.validation.hold(connection, context.call);
+                call.held = Some(Box::new(unsent));
+            }
+            None => call.send(context, unsent),
+        }
+        call
+    }
+
+    /// Takes the requested verdicts. Batches beyond the last verdict fail with a retriable error.
+    pub(super) fn handle_verdicts(&mut self, context: &mut Context<'_>, verdicts: Vec<Verdict>) {
+        let held = self.held.as_mut().expect("a request is held until it has its verdicts");
+        let Unjudged { ticket, places, .. } = held.unjudged.take().expect("verdicts come once");
+        context.tickets.redeem(ticket);
+        let (mut places, mut verdicts) = (places.into_iter().peekable(), verdicts.into_iter());
+        held.batches.retain(|(index, _, bytes)| {
+            let verdict = places.next_if_eq(index).map(|_| verdicts.next().unwrap_or(Verdict::Unknown));
+            accepts(&mut self.gather, *index, verdict.unwrap_or(Verdict::Valid), bytes)
+        });
+    }
+
+    /// Sends the batches that were held.
+    pub(super) fn release(&mut self, context: &mut Context<'_>) {
+        let held = self.held.take().expect("a request is released once");
+        self.send(context, *held);
+    }
+
+    /// When it stops waiting for verdicts.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        Some(self.held.as_ref()?.unjudged.as_ref()?.deadline)
+    }
+
+    /// Removes the batches that fail schema validation, and requests the verdicts that this shard cannot give.
+    fn validate(
+        &mut self,
+        context: &mut Context<'_>,
+        batches: &mut Vec<(usize, PartitionId, Bytes)>,
+    ) -> Option<Unjudged> {
+        let (mut places, mut unknown) = (Vec::new(), Vec::new());
+        batches.retain(|(index, partition, bytes)| {
+            let topic = context.image.topic_by_id(partition.topic).expect("the partition exists");
+            let Some(rules) = topic.config.schema_validation else { return true };
+            let batch = ProducedBatch { topic: Arc::clone(&topic.name), rules, bytes: bytes.clone() };
+            let verdict = context.validation.validate(&batch);
+            if verdict != Verdict::Unknown {
+                return accepts(&mut self.gather, *index, verdict, bytes);
+            }
+            places.push(*index);
+            unknown.push(batch);
+            true
+        });
+        if unknown.is_empty() {
+            return None;
+        }
+        let ticket = context.tickets.issue(context.call);
+        context.out.validations.push(ValidationRequest { ticket, batches: unknown });
+        Some(Unjudged { ticket, places, deadline: context.now.mono + limits::VALIDATION_WAIT_MAX })
+    }
+
+    fn send(&mut self, context: &mut Context<'_>, unsent: Unsent) {
+        let (Unsent { batches, deadline, transaction, is_conditional, unjudged }, acks) = (unsent, self.acks);
+        assert!(unjudged.is_none(), "no batch is written without its verdict");
+        let batches = batches.into_iter().map(|(index, partition, batch)| (index, partition, (partition, batch)));
         for (shard, (indexes, batches)) in by_owner(batches, context.shards) {
             let request = match is_conditional {
                 true => PartitionRequest::ProduceAt { deadline, batches: batches.into_iter().map(at_offset).collect() },
                 false => PartitionRequest::Produce { acks, deadline, batches, transaction: transaction.clone() },
             };
-            call.gather.expect(context.ask(shard, request), indexes);
+            self.gather.expect(context.ask(shard, request), indexes);
         }
-        call
     }
 
     /// The existing partitions that it writes to.
@@ -110,7 +198,7 @@ impl ProduceCall {
 
     /// Whether every shard has responded.
     pub(super) fn is_complete(&self) -> bool {
-        self.gather.is_complete()
+        self.held.is_none() && self.gather.is_complete()
     }
 
     /// The outcome of a complete request. With `acks=0` a failure closes the connection, the only way to signal it.
@@ -156,6 +244,11 @@ pub(super) fn partitions(request: &ProduceRequest, version: i16, image: &Image) 
         let reference = TopicRef::new(version >= TOPIC_ID_VERSION, topic.name.clone(), topic.topic_id);
         topic.partition_data.iter().filter_map(move |data| reference.partition(image, data.index).ok())
     })
+}
+
+/// Whether a batch may be written. If not, its rejection is recorded.
+fn accepts(gather: &mut Gather<ProduceOutcome>, index: usize, verdict: Verdict, batch: &[u8]) -> bool {
+    validation::rejection(verdict, batch).map(|rejection| gather.set(index, Err(rejection))).is_none()
 }
 
 /// The latency breakdown of a request that ends now; `None` if it wrote nothing.

@@ -206,8 +206,8 @@ impl Work {
             Self::Fetch(call) => call.handle_deadline(context),
             Self::Metadata(call) => call.handle_deadline(context),
             Self::Login(call) => call.handle_deadline(),
-            Self::Produce(_)
-            | Self::Offsets(_)
+            Self::Produce(call) => call.handle_verdicts(context, Vec::new()),
+            Self::Offsets(_)
             | Self::LogDirs(_)
             | Self::Markers(_)
             | Self::Producers(_)
@@ -226,8 +226,8 @@ impl Work {
             Self::Fetch(call) => call.deadline(),
             Self::Metadata(call) => call.deadline(),
             Self::Login(call) => call.deadline(),
-            Self::Produce(_)
-            | Self::Offsets(_)
+            Self::Produce(call) => call.deadline(),
+            Self::Offsets(_)
             | Self::LogDirs(_)
             | Self::Markers(_)
             | Self::Producers(_)

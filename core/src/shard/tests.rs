@@ -49,6 +49,7 @@ mod secured;
 mod stale_image;
 mod tokens;
 mod transactions;
+mod validation;
 mod wal;
 
 const CLIENT: ConnectionId = ConnectionId(1);

@@ -80,6 +80,8 @@ impl Machine for Echo {
             Input::Connection(..)
             | Input::Peer(..)
             | Input::SigningKeys { .. }
+            | Input::Validator(_)
+            | Input::Validated(..)
             | Input::Shard(..)
             | Input::Overwritten(_)
             | Input::JobDone { .. }

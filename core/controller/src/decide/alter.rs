@@ -231,6 +231,7 @@ impl Owner<'_> {
             Self::Topic(_) | Self::MissingTopic => {
                 changed.iter().try_for_each(|(name, value)| check_topic_value(name, value))?;
                 check_topic_configs(after, image.topic_defaults())?;
+                super::features::check_schema_validation(image, after)?;
             }
             Self::Broker(_) => {
                 for (name, value) in changed {

@@ -1,8 +1,9 @@
 //! The levels of [features](highwater_metadata::features), and which of them each broker supports.
 
 use highwater_base::ids::BrokerId;
+use highwater_metadata::config::Configs;
 use highwater_metadata::features::{
-    CapabilityLevel, SUPPORTED, TRANSACTION_VERSION, has_security, has_transactions, level,
+    CapabilityLevel, SUPPORTED, TRANSACTION_VERSION, has_hardening, has_security, has_transactions, level,
 };
 use highwater_metadata::record::{BrokerChangeRecord, FeatureRecord, Record};
 use highwater_metadata::{Broker, Image, TRANSACTIONS_TOPIC};
@@ -79,6 +80,13 @@ pub(super) fn note_upgraded(draft: &mut Draft, id: BrokerId, knowledge: Capabili
 pub fn check_security(image: &Image) -> Result<(), ApiError> {
     let message = "users, ACLs and quotas are unavailable until every broker of the cluster is upgraded";
     has_security(image).then_some(()).ok_or_else(|| ApiError::new(ErrorCode::UnsupportedVersion, message))
+}
+
+/// Rejects schema validation while some broker is too old to enforce it.
+pub(super) fn check_schema_validation(image: &Image, topic: &Configs) -> Result<(), ApiError> {
+    let message = "schema validation is unavailable until every broker of the cluster is upgraded";
+    let is_possible = has_hardening(image) || image.topic_defaults().resolve(topic).schema_validation.is_none();
+    is_possible.then_some(()).ok_or_else(|| ApiError::new(ErrorCode::InvalidConfig, message))
 }
 
 /// Rejects additions beyond a limit of the metadata.

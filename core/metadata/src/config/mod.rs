@@ -30,6 +30,7 @@ mod listener_keys;
 mod log_keys;
 mod machines;
 mod quorum;
+mod schema_validation;
 mod scrub;
 mod topic;
 mod topic_keys;
@@ -57,6 +58,7 @@ pub use machines::{
     MigrationPolicy, TransactionConfig,
 };
 pub use quorum::ListedNode;
+pub use schema_validation::{SchemaValidation, SubjectNameStrategy};
 pub use scrub::ScrubConfig;
 pub use topic::{
     CleanupPolicy, CompressionType, Flush, ThrottledReplicas, TopicConfig, TopicDefaults, check_topic_configs,

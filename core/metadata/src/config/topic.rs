@@ -13,6 +13,7 @@ use super::error::Refusal;
 use super::key::{Key, Value, parse_in};
 use super::layers::{Layers, effective};
 use super::reader::{Reader, known};
+use super::schema_validation::SchemaValidation;
 use super::topic_keys::{TOPIC_KEYS, topic_key};
 
 /// The fsync policy: when bytes count towards the high watermark.
@@ -126,6 +127,8 @@ pub struct TopicConfig {
     pub retention_bytes: Option<u64>,
     /// `retention.ms`.
     pub retention_ms: Option<u64>,
+    /// `confluent.value.schema.validation` and its siblings, if any validation is on.
+    pub schema_validation: Option<SchemaValidation>,
     /// `internal.segment.bytes`, else `segment.bytes`.
     pub segment_bytes: u32,
     /// `segment.ms`.
@@ -200,6 +203,7 @@ impl TopicConfig {
             min_compaction_lag_ms: read.integer("min.compaction.lag.ms"),
             retention_bytes: read.limit("retention.bytes"),
             retention_ms: read.limit("retention.ms"),
+            schema_validation: SchemaValidation::read(&read),
             segment_bytes: match read.maybe_integer("internal.segment.bytes") {
                 Some(bytes) => u32::try_from(bytes).expect("internal.segment.bytes passed its check"),
                 None => read.integer("segment.bytes"),

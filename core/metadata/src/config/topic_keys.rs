@@ -2,6 +2,9 @@
 
 use super::encryption::{ENCRYPTION, KEY_VERSION};
 use super::key::{self, Check, Key, Kind, MAX_LONG, Synonym};
+use super::schema_validation::{
+    KEY_STRATEGY, KEY_VALIDATION, PAYLOAD_VALIDATION, STRATEGIES, VALUE_STRATEGY, VALUE_VALIDATION,
+};
 
 const HOUR_MS: i64 = 3_600_000;
 const MINUTE_MS: i64 = 60_000;
@@ -51,6 +54,38 @@ pub const TOPIC_KEYS: &[Key] = &[
         "The compression level for compression.type=zstd.",
     )
     .from(&[Synonym::same("compression.zstd.level")]),
+    Key::new(
+        KEY_VALIDATION,
+        Kind::Boolean,
+        Some("false"),
+        Check::Any,
+        "Whether the broker rejects a record whose key does not name a schema that is registered under the topic's \
+         subject. A null key is accepted. Highwater's own key, with Confluent's name.",
+    ),
+    Key::new(
+        KEY_STRATEGY,
+        Kind::String,
+        Some(STRATEGIES[0]),
+        Check::OneOf(&STRATEGIES),
+        "How the subject of a key is named, for confluent.key.schema.validation. Highwater's own key, with \
+         Confluent's name.",
+    ),
+    Key::new(
+        VALUE_VALIDATION,
+        Kind::Boolean,
+        Some("false"),
+        Check::Any,
+        "Whether the broker rejects a record whose value does not name a schema that is registered under the topic's \
+         subject. A null value is accepted. Highwater's own key, with Confluent's name.",
+    ),
+    Key::new(
+        VALUE_STRATEGY,
+        Kind::String,
+        Some(STRATEGIES[0]),
+        Check::OneOf(&STRATEGIES),
+        "How the subject of a value is named, for confluent.value.schema.validation. Highwater's own key, with \
+         Confluent's name.",
+    ),
     Key::new(
         "delete.retention.ms",
         Kind::Long,
@@ -287,6 +322,14 @@ pub const TOPIC_KEYS: &[Key] = &[
         Synonym::scaled("log.retention.minutes", MINUTE_MS),
         Synonym::scaled("log.retention.hours", HOUR_MS),
     ]),
+    Key::new(
+        PAYLOAD_VALIDATION,
+        Kind::Boolean,
+        Some("false"),
+        Check::Any,
+        "Whether schema validation also checks that the payload is valid in its schema. Otherwise only the schema id is \
+         checked. Highwater's own key.",
+    ),
     Key::new(
         "segment.bytes",
         Kind::Int,
