@@ -16,6 +16,7 @@ pub use highwater_storage::disk::{Overwrite, SyncRequest};
 use highwater_wire::GroupRecord;
 
 use crate::client::Effect;
+pub use crate::client::PeerInput;
 use crate::disk::FileSlice;
 use crate::event::Event;
 use crate::gateway::AuthenticationFailure;
@@ -110,19 +111,6 @@ pub enum ConnectionInput {
     Frame(Bytes, Option<Instant>),
     /// The connection was closed by either end. Nothing follows.
     Closed,
-}
-
-/// What happens on a connection to another broker, which is named as in its [`Effect::Connect`].
-#[derive(Debug)]
-pub enum PeerInput {
-    /// It is open.
-    Connected,
-    /// One whole response frame, without its length prefix.
-    Frame(Bytes),
-    /// Part of a frame has been sent or received.
-    Progress,
-    /// It is gone, or could not be made, with what the operating system said. Nothing follows.
-    Disconnected(String),
 }
 
 /// The effects of a batch of inputs: one queue for each destination, owned by the driver and used again.

@@ -33,6 +33,31 @@ pub enum Input {
     Timeout,
 }
 
+/// What happens on a connection to a broker, which is named as in its [`Effect::Connect`].
+#[derive(Debug)]
+pub enum PeerInput {
+    /// It is open.
+    Connected,
+    /// One whole response frame, without its length prefix.
+    Frame(Bytes),
+    /// Part of a frame has been sent or received.
+    Progress,
+    /// It is gone, or could not be made, with what the operating system said. Nothing follows.
+    Disconnected(String),
+}
+
+impl PeerInput {
+    /// The same as the input of a client.
+    pub fn on(self, connection: ConnectionId) -> Input {
+        match self {
+            Self::Connected => Input::Connected(connection),
+            Self::Frame(frame) => Input::Frame(connection, frame),
+            Self::Progress => Input::Progress(connection),
+            Self::Disconnected(reason) => Input::Disconnected(connection, reason),
+        }
+    }
+}
+
 /// An operation that the application requests.
 #[derive(Debug)]
 pub enum Command {

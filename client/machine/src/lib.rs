@@ -38,8 +38,8 @@ use highwater_wire::{ActAsRequest, ErrorCode};
 
 pub use self::answer::Answer;
 pub use self::boundary::{
-    Command, Completion, ConsumeError, Effect, Input, NewRecord, Outbox, Position, ProduceError, ProduceErrorReason,
-    Produced, TopicPartition,
+    Command, Completion, ConsumeError, Effect, Input, NewRecord, Outbox, PeerInput, Position, ProduceError,
+    ProduceErrorReason, Produced, TopicPartition,
 };
 use self::calls::Calls;
 pub use self::calls::{CallError, Target};

@@ -1,27 +1,32 @@
-//! The HTTP listeners and the schema registry behind them, on one thread of their own.
+//! The HTTP listeners and the schema registry and REST proxy behind them, on one thread of their own.
 //!
 //! Schemas are foreign input for several large libraries. A panic on this thread therefore fails the requests in
 //! progress and restarts the registry, and does not end the broker.
 
 mod authentication;
+mod connections;
 mod listeners;
 mod registry;
+mod rest;
 
 use std::io;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use highwater_http::{Request, Response};
+use highwater_http::{Request, Response, Stream};
 use highwater_http_server::{BrowserPolicy, Config, Credentials, Rejection, Service};
 use highwater_registry::api;
+use highwater_rest::Proxy;
 use highwater_security::Principal;
 use slog::{error, info};
 use tokio::task::JoinSet;
 
 use self::authentication::Authenticator;
+use self::connections::Brokers;
 pub use self::listeners::{HttpSocket, bind};
 use self::registry::RegistryHandle;
+use self::rest::ProxyHost;
 use crate::broker::Setup;
 use crate::host;
 use crate::shard::{Images, InboxSender};
@@ -31,11 +36,11 @@ use crate::tls::ListenerTls;
 /// The name of the thread.
 pub const THREAD: &str = "http";
 
-/// Starts serving the HTTP listeners, if the broker has any. `shard` is a data shard.
+/// Starts serving the HTTP listeners, if the broker has any. `shards` are the data shards.
 ///
 /// # Errors
 /// A thread cannot be spawned.
-pub fn serve(setup: &mut Setup, shard: &InboxSender, images: Images, issuers: &Issuers) -> io::Result<()> {
+pub fn serve(setup: &mut Setup, shards: &[InboxSender], images: Images, issuers: &Issuers) -> io::Result<()> {
     let sockets = std::mem::take(&mut setup.http);
     if sockets.is_empty() {
         return Ok(());
@@ -46,20 +51,27 @@ pub fn serve(setup: &mut Setup, shard: &InboxSender, images: Images, issuers: &I
     let (config, log, clock) = (Arc::clone(&setup.config), setup.log.clone(), setup.clock);
     let tls = setup.tls.listener(config.http.security_listener).cloned();
     let signing_keys = issuers.of_listener(&config.listeners[config.http.security_listener].name);
-    let (shard, connector, salt) =
-        (shard.clone(), setup.tls.connector().clone(), highwater_environment::entropy::seed()?);
+    let (connector, salt) = (setup.tls.connector().clone(), highwater_environment::entropy::seed()?);
+    let brokers = Brokers { images: images.clone(), shards: shards.to_vec(), connector, log: log.clone() };
     let policy =
         BrowserPolicy { hosts: config.http.allowed_hosts.clone(), cors_origins: config.http.cors_origins.clone() };
     let server_config = Config { browsers: Some(policy), ..Config::default() };
     host::start_thread(THREAD, move || async move {
-        let registry = RegistryHandle::start(images.clone(), shard, connector, clock, log.clone());
+        let registry = RegistryHandle::start(brokers.clone(), clock);
+        let host = ProxyHost { brokers, registry: registry.clone(), clock };
+        let proxy = config.http.has_rest_proxy.then(|| Proxy::new(Rc::new(host)));
         let revocations = tls.as_ref().map(|tls| Arc::clone(&tls.revocations));
         let authenticator = Authenticator::new(config, images, signing_keys, revocations, salt, clock, log.clone());
         let authenticator = Rc::new(authenticator);
         let mut listeners = JoinSet::new();
         for socket in sockets {
             let tls = tls.clone().filter(|_| socket.has_tls);
-            let service = Services { tls, authenticator: Rc::clone(&authenticator), registry: registry.clone() };
+            let service = Services {
+                tls,
+                authenticator: Rc::clone(&authenticator),
+                registry: registry.clone(),
+                proxy: proxy.clone(),
+            };
             listeners.spawn_local(highwater_http_server::serve(socket.listener, server_config.clone(), service));
         }
         while let Some(ended) = listeners.join_next().await {
@@ -74,6 +86,13 @@ struct Services {
     tls: Option<ListenerTls>,
     authenticator: Rc<Authenticator>,
     registry: RegistryHandle,
+    proxy: Option<Rc<Proxy>>,
+}
+
+impl Services {
+    fn proxy_for(&self, request: &Request) -> Option<&Rc<Proxy>> {
+        self.proxy.as_ref().filter(|_| Proxy::serves(&request.path))
+    }
 }
 
 impl Service for Services {
@@ -86,7 +105,19 @@ impl Service for Services {
     }
 
     async fn respond(&self, request: Request) -> Response {
-        self.registry.respond(request).await
+        match self.proxy_for(&request) {
+            Some(proxy) => proxy.respond(request, self.tls.is_some()).await,
+            None => self.registry.respond(request).await,
+        }
+    }
+
+    fn is_streamed(&self, request: &Request) -> bool {
+        self.proxy_for(request).is_some_and(|proxy| proxy.is_streamed(request))
+    }
+
+    async fn stream(&self, request: Request, stream: Box<dyn Stream>) {
+        let proxy = self.proxy_for(&request).expect("only the proxy streams");
+        proxy.stream(request, self.tls.is_some(), stream).await;
     }
 
     fn error(&self, status: u16, message: &str) -> Response {

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use highwater_core::Input;
@@ -33,11 +34,12 @@ pub struct InProcessLink {
 pub(super) struct InProcessConnections(HashMap<ConnectionId, UnboundedSender<Reply>>);
 
 impl InProcessLink {
-    /// Connects as a node of the cluster.
-    pub fn open(shard: InboxSender) -> Self {
+    /// Connects to one of the data shards, as a node of the cluster.
+    pub fn open(shards: &[InboxSender]) -> Self {
         static NEXT_ID: AtomicU64 = AtomicU64::new(FIRST_ID);
         let (id, (sender, replies)) =
             (ConnectionId(NEXT_ID.fetch_add(1, Ordering::Relaxed)), mpsc::unbounded_channel());
+        let shard = shards[(id.0 % shards.len() as u64) as usize].clone();
         shard.send(Message::OpenedInProcess(id, sender));
         Self { id, shard, replies }
     }
@@ -47,12 +49,13 @@ impl InProcessLink {
         self.tell(ConnectionInput::Frame(frame.slice(PREFIX_BYTES..), None));
     }
 
-    /// Waits for a response frame, without its length prefix. Cancel-safe. Reading its records may block.
+    /// The next response frame, without its length prefix. Reading its records may block.
     ///
     /// # Errors
     /// The shard has closed the connection, or a log cannot be read.
-    pub async fn receive(&mut self) -> io::Result<Bytes> {
-        let reply = self.replies.recv().await.ok_or_else(|| io::Error::other("the broker is starting or stopping"))?;
+    pub fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Bytes>> {
+        let reply = ready!(self.replies.poll_recv(context))
+            .ok_or_else(|| io::Error::other("the broker is starting or stopping"))?;
         let mut frame = Vec::new();
         for part in reply.parts {
             match part {
@@ -60,7 +63,7 @@ impl InProcessLink {
                 Part::File(slice) => frame.extend_from_slice(&slice.read()?),
             }
         }
-        Ok(Bytes::from(frame).slice(PREFIX_BYTES..))
+        Poll::Ready(Ok(Bytes::from(frame).slice(PREFIX_BYTES..)))
     }
 
     fn tell(&self, input: ConnectionInput) {

@@ -1,6 +1,8 @@
 //! The connections that a shard or a service makes to other brokers.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::task::{Context, Poll};
 
 use highwater_client::{Connector, Event, Link};
 use highwater_core::Input;
@@ -51,8 +53,12 @@ impl PeerConnections {
 
     /// Waits for something to happen. Cancel-safe.
     pub async fn next(&mut self) -> (ConnectionId, PeerInput) {
-        let event = self.events.recv().await.expect("a sender is kept here");
-        self.input_of(event)
+        poll_fn(|context| self.poll_next(context)).await
+    }
+
+    /// The same without waiting.
+    pub fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<(ConnectionId, PeerInput)> {
+        self.events.poll_recv(context).map(|event| self.input_of(event.expect("a sender is kept here")))
     }
 
     /// Takes up to `max` of what has happened already.

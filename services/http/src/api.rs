@@ -18,7 +18,7 @@ pub struct Api<Op: 'static> {
 }
 
 /// One method on one path.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Route<Op> {
     /// The method.
     pub method: Method,

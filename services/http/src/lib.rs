@@ -5,7 +5,7 @@
 //! and [`Api::openapi`] describes it, so the two cannot differ.
 //!
 //! Sources: RFC 9110 (semantics), RFC 3986 (percent-encoding), OpenAPI 3.1.
-//! Deliberately absent: streaming bodies and content codings.
+//! Deliberately absent: content codings.
 
 mod api;
 mod error;
@@ -14,6 +14,7 @@ mod message;
 mod openapi;
 pub mod percent;
 mod resolve;
+mod stream;
 #[cfg(test)]
 mod tests;
 
@@ -21,3 +22,4 @@ pub use self::api::{Api, Content, NamedSchema, Parameter, ParameterType, Reply, 
 pub use self::error::RequestError;
 pub use self::message::{Caller, Headers, Method, Request, Response};
 pub use self::resolve::{Arguments, Resolved};
+pub use self::stream::{Stream, StreamError};

@@ -8,4 +8,4 @@ pub mod api;
 mod machine;
 pub mod state;
 
-pub use self::machine::{CALL_TIMEOUT, ConnectionInput, Event, Input, Outbox, Registry, RequestId};
+pub use self::machine::{CALL_TIMEOUT, Event, Input, Outbox, Registry, RequestId};

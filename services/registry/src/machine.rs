@@ -20,11 +20,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use highwater_base::Address;
 use highwater_base::ids::{BrokerId, ConnectionId, Offset, TopicId};
 use highwater_base::time::{Instant, Now};
-use highwater_client_machine::Effect;
+use highwater_client_machine::{Effect, PeerInput};
 use highwater_http::{Request, Response};
 use highwater_metadata::config::{BrokerConfig, SCHEMAS_TOPIC};
 use highwater_metadata::{Image, Topic, features};
@@ -59,22 +58,9 @@ pub enum Input {
     /// The broker has adopted newer metadata.
     Image(Arc<Image>),
     /// Something happened on a connection that an [`Effect::Connect`] asked for.
-    Connection(ConnectionId, ConnectionInput),
+    Connection(ConnectionId, PeerInput),
     /// The time of [`Registry::poll_timeout`] has come.
     Timeout,
-}
-
-/// What happens on a connection to a broker.
-#[derive(Debug)]
-pub enum ConnectionInput {
-    /// It is open.
-    Connected,
-    /// One whole response frame, without its length prefix.
-    Frame(Bytes),
-    /// Part of a frame has been sent or received.
-    Progress,
-    /// It is gone, or could not be made, for this reason.
-    Disconnected(String),
 }
 
 /// The effects of a batch of inputs. The driver owns and reuses it.

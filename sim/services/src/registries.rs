@@ -7,7 +7,7 @@ use highwater_core::client::{Address, Effect};
 use highwater_core::ids::ConnectionId;
 use highwater_core::metadata::Image;
 use highwater_core::outbox::PeerInput;
-use highwater_registry::{ConnectionInput, Event, Input, Outbox, Registry};
+use highwater_registry::{Event, Input, Outbox, Registry};
 use highwater_sim::clock::SimTime;
 use highwater_sim::rng::{Concern, Stream};
 use highwater_sim::tenant::{Host, Tenant, TenantEvent};
@@ -115,13 +115,10 @@ impl Running {
         }
     }
 
-    fn input_of(&mut self, input: PeerInput) -> ConnectionInput {
+    fn input_of(&mut self, input: PeerInput) -> PeerInput {
         match (input, &mut self.saboteur) {
-            (PeerInput::Connected, _) => ConnectionInput::Connected,
-            (PeerInput::Frame(frame), None) => ConnectionInput::Frame(frame),
-            (PeerInput::Frame(frame), Some(saboteur)) => ConnectionInput::Frame(saboteur.response(frame)),
-            (PeerInput::Progress, _) => ConnectionInput::Progress,
-            (PeerInput::Disconnected(reason), _) => ConnectionInput::Disconnected(reason),
+            (PeerInput::Frame(frame), Some(saboteur)) => PeerInput::Frame(saboteur.response(frame)),
+            (input, _) => input,
         }
     }
 }

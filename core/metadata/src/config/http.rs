@@ -30,6 +30,8 @@ pub struct HttpConfig {
     pub allowed_hosts: Vec<String>,
     /// `http.cors.origins`.
     pub cors_origins: Vec<String>,
+    /// `http.rest.proxy.enable`.
+    pub has_rest_proxy: bool,
     /// `schema.compatibility.level`, in upper case.
     pub compatibility_level: String,
     /// `schema.topic.replication.factor`.
@@ -71,6 +73,7 @@ impl HttpConfig {
             security_listener: shared.unwrap_or(0),
             allowed_hosts: read.list("http.allowed.hosts"),
             cors_origins: read.list("http.cors.origins"),
+            has_rest_proxy: read.boolean("http.rest.proxy.enable"),
             compatibility_level: read.text("schema.compatibility.level").to_ascii_uppercase(),
             schemas_replication_factor: read.integer("schema.topic.replication.factor"),
         })

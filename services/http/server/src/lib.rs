@@ -27,7 +27,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_http::{Request, Response};
+use highwater_http::{Request, Response, Stream};
 use highwater_security::Principal;
 use tokio::net::TcpListener;
 
@@ -57,6 +57,16 @@ pub trait Service: 'static {
 
     /// Responds to a request.
     fn respond(&self, request: Request) -> impl Future<Output = Response>;
+
+    /// Whether a request, whose body is not read yet, goes to [`stream`](Self::stream) instead.
+    fn is_streamed(&self, _request: &Request) -> bool {
+        false
+    }
+
+    /// Serves a request whose bodies are streamed. It may take as long as the client stays.
+    fn stream(&self, _request: Request, _stream: Box<dyn Stream>) -> impl Future<Output = ()> {
+        async { unreachable!("a service that streams requests implements this") }
+    }
 
     /// The response for an error that the server has found, in the shape of the service's own errors.
     fn error(&self, status: u16, message: &str) -> Response;

@@ -8,12 +8,11 @@ use std::time::Duration;
 use highwater_base::Address;
 use highwater_base::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex};
 use highwater_base::time::Instant;
-use highwater_client_machine::{Answer, Arrival, Effect, Network, NetworkConfig, Outbox, Wake};
+use highwater_client_machine::{Answer, Arrival, Effect, Network, NetworkConfig, Outbox, PeerInput, Wake};
 use highwater_metadata::Image;
 use highwater_metadata::config::{BrokerConfig, SCHEMAS_TOPIC};
 use highwater_wire::AnyRequest;
 
-use super::ConnectionInput;
 use super::steps::Step;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -143,12 +142,12 @@ impl Link {
         self.exchange = Some(Exchange { step, to, request: Some(request), answer: None, began: now });
     }
 
-    pub(super) fn handle(&mut self, now: Instant, id: ConnectionId, input: ConnectionInput) {
+    pub(super) fn handle(&mut self, now: Instant, id: ConnectionId, input: PeerInput) {
         let arrival = match input {
-            ConnectionInput::Connected => return self.network.on_connected(now, id, &mut self.out),
-            ConnectionInput::Progress => return self.network.on_progress(now, id),
-            ConnectionInput::Frame(frame) => self.network.on_frame(now, id, frame, &mut self.out),
-            ConnectionInput::Disconnected(reason) => self.network.on_disconnected(now, id, &reason, &mut self.out),
+            PeerInput::Connected => return self.network.on_connected(now, id, &mut self.out),
+            PeerInput::Progress => return self.network.on_progress(now, id),
+            PeerInput::Frame(frame) => self.network.on_frame(now, id, frame, &mut self.out),
+            PeerInput::Disconnected(reason) => self.network.on_disconnected(now, id, &reason, &mut self.out),
         };
         arrival.into_iter().for_each(|arrival| self.take(now, arrival));
     }

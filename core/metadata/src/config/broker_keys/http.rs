@@ -37,6 +37,14 @@ pub(super) const KEYS: &[Key] = &[
     )
     .read_only(),
     Key::new(
+        "http.rest.proxy.enable",
+        Kind::Boolean,
+        Some("true"),
+        Check::Any,
+        "Whether the HTTP listeners serve the REST proxy beside the schema registry. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
         "http.security.listener.name",
         Kind::String,
         None,

@@ -1,0 +1,88 @@
+//! The REST proxy: Confluent's v2 and v3 APIs, and reads of a partition that need no consumer instance.
+//!
+//! A request is served by a Kafka client that acts as its caller, so the brokers apply the caller's own ACLs and
+//! quotas, and nothing is authorized here. Clocks, connections and tasks come from a [`Host`].
+//!
+//! Unlike the registry, the proxy has no durable state and no invariant that spans requests. Its handlers are therefore
+//! `async` functions over the client's machine, and not a machine themselves.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod admin;
+mod call;
+mod consume;
+mod failure;
+mod host;
+mod pool;
+mod produce;
+mod records;
+mod routes;
+mod session;
+
+use std::rc::Rc;
+
+use highwater_http::{Api, Request, Response, Stream};
+use highwater_metadata::features;
+
+use self::call::Call;
+use self::failure::Failure;
+pub use self::host::{Host, Task, Transport};
+use self::pool::Pool;
+use self::routes::{Handler, Operation};
+
+/// The REST proxy of one broker.
+pub struct Proxy {
+    host: Rc<dyn Host>,
+    api: Api<Operation>,
+    pool: Rc<Pool>,
+    instances: consume::Instances,
+}
+
+impl Proxy {
+    /// A proxy without connections. A process creates one: its route table is never freed.
+    pub fn new(host: Rc<dyn Host>) -> Rc<Self> {
+        let pool = Pool::new(Rc::clone(&host));
+        Rc::new(Self { host, api: routes::api(), pool, instances: consume::Instances::default() })
+    }
+
+    /// Whether a path is the proxy's, rather than the registry's.
+    pub fn serves(path: &str) -> bool {
+        matches!(path.split('/').nth(1), Some("v3" | "topics" | "brokers" | "consumers"))
+    }
+
+    /// Whether a request must go to [`stream`](Self::stream) rather than [`respond`](Self::respond).
+    pub fn is_streamed(&self, request: &Request) -> bool {
+        self.api.resolve(request).is_ok_and(|resolved| matches!(resolved.operation.handler, Handler::Streamed(_)))
+    }
+
+    /// Responds to a request with a complete body. `has_tls` gives the scheme of the URLs in the response.
+    pub async fn respond(self: &Rc<Self>, request: Request, has_tls: bool) -> Response {
+        match self.accept(request, has_tls) {
+            Ok((Handler::Whole(handler), call)) => handler(call).await.unwrap_or_else(Failure::into_response),
+            Ok((Handler::Streamed(_), _)) => unreachable!("the server asks is_streamed first"),
+            Err(response) => response,
+        }
+    }
+
+    /// Serves a request whose bodies are streamed.
+    pub async fn stream(self: &Rc<Self>, request: Request, has_tls: bool, mut stream: Box<dyn Stream>) {
+        match self.accept(request, has_tls) {
+            Ok((Handler::Streamed(handler), call)) => {
+                if let Err(failure) = handler(call, &mut *stream).await {
+                    stream.begin(failure.into_response());
+                }
+            }
+            Ok((Handler::Whole(_), _)) => unreachable!("the server asks is_streamed first"),
+            Err(response) => stream.begin(response),
+        }
+    }
+
+    fn accept(self: &Rc<Self>, request: Request, has_tls: bool) -> Result<(Handler, Call), Response> {
+        let error = |status: u16, message: &str| Failure::new(status.into(), message).into_response();
+        let resolved = self.api.resolve(&request).map_err(|failure| failure.response(error))?;
+        if !features::has_hardening(&self.host.image()) {
+            return Err(error(503, "The REST proxy is available once all brokers are upgraded"));
+        }
+        Ok((resolved.operation.handler, Call::new(Rc::clone(self), request, resolved, has_tls)))
+    }
+}
