@@ -61,7 +61,8 @@ pub(super) struct ProduceCall {
 struct Unsent {
     /// Each with its place in the request, in that order.
     batches: Vec<(usize, PartitionId, Bytes)>,
-    deadline: Instant,
+    /// How long they may wait for replication.
+    timeout: Duration,
     transaction: Option<InTransaction>,
     is_conditional: bool,
     unjudged: Option<Unjudged>,
@@ -106,11 +107,11 @@ impl ProduceCall {
             }
             call.named.push((reference, named));
         }
-        let deadline = context.now.mono + wait(request.timeout_ms);
+        let timeout = wait(request.timeout_ms);
         let adds_partition = context.version >= ADDS_PARTITIONS_VERSION;
         let transaction = request.transactional_id.map(|id| InTransaction { id: id.into(), adds_partition });
         let unjudged = call.validate(context, &mut batches);
-        let unsent = Unsent { batches, deadline, transaction, is_conditional, unjudged };
+        let unsent = Unsent { batches, timeout, transaction, is_conditional, unjudged };
         let must_wait = |id: &ConnectionId| unsent.unjudged.is_some() || context.validation.is_holding(*id);
         match context.caller.connection.filter(must_wait) {
             Some(connection) => {
@@ -173,7 +174,8 @@ impl ProduceCall {
     }
 
     fn send(&mut self, context: &mut Context<'_>, unsent: Unsent) {
-        let (Unsent { batches, deadline, transaction, is_conditional, unjudged }, acks) = (unsent, self.acks);
+        let Unsent { batches, timeout, transaction, is_conditional, unjudged } = unsent;
+        let (acks, deadline) = (self.acks, context.now.mono + timeout);
         assert!(unjudged.is_none(), "no batch is written without its verdict");
         let batches = batches.into_iter().map(|(index, partition, batch)| (index, partition, (partition, batch)));
         for (shard, (indexes, batches)) in by_owner(batches, context.shards) {
