@@ -59,6 +59,11 @@ impl Schema {
         normal::schema(&self.document).to_string()
     }
 
+    /// The `title` of the outermost schema.
+    pub fn title(&self) -> Option<&str> {
+        self.document.get("title")?.as_str()
+    }
+
     /// Why `self` may reject a document that `writer` accepts. Empty only if it is proved that there is none.
     pub fn check_reads(&self, writer: &Self) -> Vec<Incompatibility> {
         compatibility::check(&self.graph, &writer.graph)

@@ -1,5 +1,8 @@
 //! A schema in any of the three languages.
 
+use crate::avro::AvroCodec;
+use crate::json_schema::JsonSchemaCodec;
+use crate::model::{Codec, CodecError};
 use crate::{Dependency, Incompatibility, SchemaError, SchemaType, avro, json_schema, protobuf};
 
 /// A valid schema, with its dependencies resolved.
@@ -59,6 +62,30 @@ impl ParsedSchema {
         Some(schema.serialized())
     }
 
+    /// The name that subject name strategies use: an Avro type's full name, a JSON Schema's `title`, or the full name
+    /// of the Protobuf message at `message_indexes`.
+    pub fn record_name(&self, message_indexes: &[usize]) -> Option<String> {
+        match self {
+            Self::Avro(schema) => schema.name().map(str::to_owned),
+            Self::Json(schema) => schema.title().map(str::to_owned),
+            Self::Protobuf(schema) => schema.message_name(message_indexes),
+        }
+    }
+
+    /// The codec of this schema's payloads. Only Protobuf uses `message_indexes`.
+    ///
+    /// # Errors
+    /// There is no message at the indexes, or a JSON Schema has patterns that cannot be compiled.
+    pub fn codec(&self, message_indexes: &[usize]) -> Result<Box<dyn Codec>, CodecError> {
+        Ok(match self {
+            Self::Avro(schema) => Box::new(AvroCodec::new(schema)),
+            Self::Json(schema) => {
+                Box::new(JsonSchemaCodec::new(schema).map_err(|error| CodecError::new(error.to_string()))?)
+            }
+            Self::Protobuf(schema) => Box::new(schema.codec(message_indexes)?),
+        })
+    }
+
     /// Why this schema cannot read what `writer` allows. Empty if it can.
     pub fn check_reads(&self, writer: &Self) -> Vec<Incompatibility> {
         match (self, writer) {
@@ -71,5 +98,32 @@ impl ParsedSchema {
                 message: format!("the reader is {}, and the writer is {}", self.kind(), writer.kind()),
             }],
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_language_has_its_record_name_and_its_codec() {
+        let avro = r#"{"type": "record", "name": "R", "namespace": "p", "fields": [{"name": "id", "type": "long"}]}"#;
+        let protobuf = r#"syntax = "proto3"; package p; message A {} message B { message C { int32 id = 1; } }"#;
+        for (kind, text, name, payload) in [
+            (SchemaType::Avro, avro, Some("p.R"), &b"\x06"[..]),
+            (SchemaType::Avro, r#""long""#, None, b"\x06"),
+            (SchemaType::Json, r#"{"title": "Order", "type": "integer"}"#, Some("Order"), b"3"),
+            (SchemaType::Json, r#"{"type": "integer"}"#, None, b"3"),
+            (SchemaType::Protobuf, protobuf, Some("p.B.C"), b"\x08\x03"),
+        ] {
+            let schema = ParsedSchema::parse(kind, text, &[]).unwrap();
+            assert_eq!(schema.record_name(&[1, 0]).as_deref(), name);
+            let codec = schema.codec(&[1, 0]).unwrap();
+            assert_eq!(codec.validate(payload), Ok(()));
+            assert!(codec.validate(b"\xff").is_err(), "{text}");
+        }
+        let schema = ParsedSchema::parse(SchemaType::Protobuf, protobuf, &[]).unwrap();
+        assert_eq!(schema.record_name(&[2]), None);
+        assert!(schema.codec(&[2]).is_err());
     }
 }

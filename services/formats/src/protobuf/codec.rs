@@ -25,14 +25,13 @@ pub struct MessageCodec {
 impl Schema {
     /// The codec of the message at these indexes: that of a top-level message, then those of nested ones.
     pub fn codec(&self, indexes: &[usize]) -> Result<MessageCodec, CodecError> {
-        let find = || {
-            let (&first, nested) = indexes.split_first()?;
-            let top = self.file.messages().nth(first)?;
-            nested.iter().try_fold(top, |parent, &index| parent.child_messages().nth(index))
-        };
-        let message = find().ok_or_else(|| CodecError::new(format!("the schema has no message at {indexes:?}")))?;
-        let (schema, messages) = plan::compile(&message);
+        let (schema, messages) = plan::compile(&self.message(indexes)?);
         Ok(MessageCodec { schema, messages })
+    }
+
+    /// The full name of the message at these indexes.
+    pub fn message_name(&self, indexes: &[usize]) -> Option<String> {
+        Some(self.message(indexes).ok()?.full_name().to_owned())
     }
 
     /// The indexes of the message with this name, which may lack the package.
@@ -42,6 +41,15 @@ impl Schema {
         let message = find(name).or_else(|| find(&qualify(self.file.package_name(), name)));
         let message = message.ok_or_else(|| CodecError::new(format!("the schema has no message {name:?}")))?;
         Ok(message.path().chunks(2).map(|step| step[1] as usize).collect())
+    }
+
+    pub(super) fn message(&self, indexes: &[usize]) -> Result<MessageDescriptor, CodecError> {
+        let find = || {
+            let (&first, nested) = indexes.split_first()?;
+            let top = self.file.messages().nth(first)?;
+            nested.iter().try_fold(top, |parent, &index| parent.child_messages().nth(index))
+        };
+        find().ok_or_else(|| CodecError::new(format!("the schema has no message at {indexes:?}")))
     }
 }
 
