@@ -98,6 +98,8 @@ pub enum ParameterType {
     Boolean,
     /// A signed integer of 32 bits.
     Integer,
+    /// A signed integer of 64 bits.
+    Long,
 }
 
 /// One status that a route returns.

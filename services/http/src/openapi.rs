@@ -98,6 +98,9 @@ fn parameter(parameter: &Parameter, is_in_path: bool) -> Value {
         ParameterType::Integer => {
             json!({ "type": "integer", "format": "int32", "minimum": i32::MIN, "maximum": i32::MAX })
         }
+        ParameterType::Long => {
+            json!({ "type": "integer", "format": "int64", "minimum": i64::MIN, "maximum": i64::MAX })
+        }
     };
     json!({
         "name": parameter.name,

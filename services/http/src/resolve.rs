@@ -80,6 +80,11 @@ impl Arguments {
         self.text(name)?.parse().ok()
     }
 
+    /// A [`Long`](ParameterType::Long) parameter.
+    pub fn long(&self, name: &str) -> Option<i64> {
+        self.text(name)?.parse().ok()
+    }
+
     fn parse<Op>(route: &Route<Op>, path: &[String], query: &str) -> Result<Self, RequestError> {
         let declared = |name: &str| route.parameters.iter().find(|parameter| parameter.name == name);
         let mut arguments = Self::default();
@@ -105,6 +110,7 @@ impl Arguments {
             ParameterType::Text | ParameterType::Texts => (true, "text"),
             ParameterType::Boolean => (parse_boolean(&value).is_some(), "true or false"),
             ParameterType::Integer => (value.parse::<i32>().is_ok(), "an integer of 32 bits"),
+            ParameterType::Long => (value.parse::<i64>().is_ok(), "an integer of 64 bits"),
         };
         // Some clients send an option that is not set as `name=`.
         if !is_valid && !value.is_empty() {

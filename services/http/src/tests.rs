@@ -1,7 +1,7 @@
 use serde_json::json;
 
 use crate::Method::{Delete, Get, Post};
-use crate::ParameterType::{Boolean, Integer, Text, Texts};
+use crate::ParameterType::{Boolean, Integer, Long, Text, Texts};
 use crate::{Api, Content, Method, NamedSchema, Parameter, Reply, Request, RequestError, Response, Route, percent};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ const API: Api<Op> = Api {
             .replies(&[Reply::ok("The note.", NOTE), Reply::status(404, "No such note.")]),
         Route::new(Post, "/notes/{name}", Op::Write, "Writes a note.").parameters(&[NAME]).body(NOTE),
         Route::new(Delete, "/notes/{name}/lines/{line}", Op::Remove, "Removes a line.")
-            .parameters(&[NAME, Parameter::new("line", Integer, "The line.")])
+            .parameters(&[NAME, Parameter::new("line", Long, "The line.")])
             .replies(&[Reply::status(204, "Removed.")]),
     ],
     schemas: &[
@@ -92,6 +92,8 @@ fn parameters_have_their_types() {
     let arguments = |target| API.resolve(&Request::new(Get, target)).unwrap().arguments;
     let all = arguments("/notes/a+b?deleted=True&limit=-1&limit=2&tag=x+y&other=%FF&tag=&name=c");
     assert_eq!((all.text("name"), all.flag("deleted"), all.integer("limit")), (Some("a+b"), true, Some(-1)));
+    let line = API.resolve(&Request::new(Delete, "/notes/a/lines/4294967296")).unwrap().arguments.long("line");
+    assert_eq!(line, Some(1 << 32));
     assert_eq!(all.texts("tag").collect::<Vec<_>>(), ["x y", ""]);
     for target in ["/notes/a", "/notes/a?deleted&limit=", "/notes/a?deleted=false"] {
         assert_eq!((arguments(target).flag("deleted"), arguments(target).integer("limit")), (false, None));
@@ -107,7 +109,7 @@ fn a_malformed_target_is_rejected_with_its_place() {
         (Get, "/notes/a?tag=%C3", "the query is not UTF-8 in tag=%C3"),
         (Get, "/notes/a?deleted=1", r#"the parameter deleted must be true or false, not "1""#),
         (Get, "/notes/a?limit=2147483648", r#"the parameter limit must be an integer of 32 bits, not "2147483648""#),
-        (Delete, "/notes/a/lines/x", r#"the parameter line must be an integer of 32 bits, not "x""#),
+        (Delete, "/notes/a/lines/x", r#"the parameter line must be an integer of 64 bits, not "x""#),
     ] {
         assert_eq!(API.resolve(&Request::new(method, target)), Err(RequestError::Malformed(message.to_owned())));
     }
