@@ -91,6 +91,8 @@ impl Drop for Waiting<'_> {
 /// Reads and drops the rest of a rejected body. Closing with unread input would reset the connection, and a client
 /// that sends its whole body before it reads would never see the response.
 pub(crate) async fn discard(mut body: Incoming, timeout: Duration) {
+    // The response goes first, or hyper would ask for the body with `100 Continue`.
+    tokio::task::yield_now().await;
     let deadline = Instant::now() + timeout;
     while let Ok(Some(Ok(_))) = timeout_at(deadline, body.frame()).await {
         if Instant::now() >= deadline {

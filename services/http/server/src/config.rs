@@ -5,7 +5,8 @@ use std::time::Duration;
 /// The limits and policies of a listener.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Open connections. A further client makes the least recently used connection close after its current requests.
+    /// Open connections. A further client makes the least recently used connection close after its current requests,
+    /// and stops those that are streamed.
     pub connections_max: usize,
     /// Concurrent requests on one HTTP/2 connection.
     pub streams_max: u16,
@@ -13,7 +14,7 @@ pub struct Config {
     pub keep_alive: bool,
     /// Bytes of a request line with its headers, at least 8 KiB.
     pub head_bytes_max: u32,
-    /// Bytes of one request body.
+    /// Bytes of one request body, unless it is streamed.
     pub body_bytes_max: u32,
     /// Bytes of all request bodies above 32 KiB, at least `body_bytes_max`. Further such bodies wait.
     pub body_bytes_total_max: u32,
@@ -21,14 +22,16 @@ pub struct Config {
     pub handshake_timeout: Duration,
     /// Time from accepting a connection to the end of its first request's head, with the TLS handshake.
     pub head_timeout: Duration,
-    /// Time from a response to the end of the next request's head.
+    /// Time from a response to the end of the next request's head, and between the chunks of a streamed request body.
     pub idle_timeout: Duration,
     /// Time for a request body.
     pub body_timeout: Duration,
     /// Time for a body that holds a part of `body_bytes_total_max` while another waits for it.
     pub contended_body_timeout: Duration,
-    /// Time for the client to read a response.
+    /// Time for the client to read a response, or a chunk of a streamed one.
     pub send_timeout: Duration,
+    /// Time between the checks of a streamed request's credentials.
+    pub reauthentication_interval: Duration,
     /// Which web pages may send requests. Without a policy, `Host` and `Origin` are ignored.
     pub browsers: Option<BrowserPolicy>,
 }
@@ -49,6 +52,7 @@ impl Default for Config {
             body_timeout: Duration::from_secs(30),
             contended_body_timeout: Duration::from_secs(2),
             send_timeout: Duration::from_secs(30),
+            reauthentication_interval: Duration::from_secs(10),
             browsers: Some(BrowserPolicy::default()),
         }
     }

@@ -11,6 +11,7 @@ use hyper_util::server::conn::auto::Builder;
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
@@ -54,7 +55,11 @@ impl<S: Service> Connection<S> {
         let this = Rc::new(self);
         let config = &this.server.config;
         // Each request has its own task, because hyper drops the future of a request that the client has cancelled.
-        let service = service_fn(|request| tokio::task::spawn_local(Rc::clone(&this).exchange(request)));
+        let service = service_fn(|request| {
+            let (reply, response) = oneshot::channel();
+            tokio::task::spawn_local(Rc::clone(&this).exchange(request, reply));
+            response
+        });
         let protocols = protocols(config);
         let mut connection = pin!(protocols.serve_connection(TokioIo::new(stream), service));
         tokio::select! {

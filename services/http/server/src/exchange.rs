@@ -1,116 +1,137 @@
-//! One request: checks its origin, authenticates it, reads its body and passes it to the service.
+//! One request: checks its origin, authenticates it, and passes it to the service with its body or as a stream.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_http::{Caller, Headers, Method, Request, Response};
-use http_body_util::Full;
+use http_body_util::{Either, Full};
 use hyper::body::{Body as _, Incoming};
-use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, X_CONTENT_TYPE_OPTIONS};
+use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, HOST, X_CONTENT_TYPE_OPTIONS};
 use hyper::http::request::Parts;
 use hyper::{StatusCode, Version};
+use tokio::sync::oneshot;
 
 use crate::browser::Origin;
 use crate::connection::Connection;
-use crate::slots::{InPhase, Phase};
+use crate::pipe::Chunks;
+use crate::slots::Phase;
 use crate::{Authorization, Credentials, Failure, Service, body};
 
+/// A response as hyper takes it.
+pub(crate) type Encoded = hyper::Response<Either<Full<Bytes>, Chunks>>;
+
+/// A request whose response has not begun.
+pub(crate) struct Exchange {
+    pub(crate) head: Parts,
+    origin: Origin,
+    reply: oneshot::Sender<Encoded>,
+}
+
 impl<S: Service> Connection<S> {
-    pub(crate) async fn exchange(self: Rc<Self>, request: hyper::Request<Incoming>) -> hyper::Response<Full<Bytes>> {
+    pub(crate) async fn exchange(self: Rc<Self>, request: hyper::Request<Incoming>, reply: oneshot::Sender<Encoded>) {
         let _working = self.slot.enter(Phase::Working);
-        let (head, body) = request.into_parts();
-        let mut unread = Some(body);
-        let mut response = self.admit(&head, &mut unread).await;
-        if let Some(body) = unread.filter(|body| !body.is_end_stream()) {
-            tokio::task::spawn_local(body::discard(body, self.server.config.body_timeout));
-            if head.version != Version::HTTP_2 {
-                response.headers.append("connection", "close");
-            }
+        let (head, mut body) = request.into_parts();
+        let mut exchange = Exchange { head, origin: Origin::Own, reply };
+        let request = match self.admit(&mut exchange).await {
+            Ok(caller) => decode(&exchange.head, caller),
+            Err(response) => return self.send(exchange, response, Some(body)),
+        };
+        let service = &self.server.service;
+        if service.is_streamed(&request) {
+            return self.stream(exchange, request, body).await;
         }
-        self.encode(&head, response).unwrap_or_else(|error| {
-            let response = self.fail(&Failure::new(500, format!("the response cannot be sent: {error}")));
-            self.encode(&head, response).expect("a service's error responses are valid HTTP")
-        })
+        match self.server.bodies.read(&mut body).await {
+            Ok((body, _share)) => self.send(exchange, service.respond(Request { body, ..request }).await, None),
+            Err(failure) => self.send(exchange, self.fail(&failure), Some(body)),
+        }
     }
 
-    /// Applies the checks that precede authentication.
-    async fn admit(&self, head: &Parts, unread: &mut Option<Incoming>) -> Response {
-        let config = &self.server.config;
+    /// The caller, or the response to a request that does not reach the service.
+    async fn admit(&self, exchange: &mut Exchange) -> Result<Caller, Response> {
+        let (config, service) = (&self.server.config, &self.server.service);
         // Only streams that the client has reset, and that the service is still working on, can exceed the limit.
         if self.slot.working() > config.streams_max.into() {
-            return self.fail(&Failure::new(429, "too many requests are in progress on this connection"));
+            return Err(self.fail(&Failure::new(429, "too many requests are in progress on this connection")));
         }
-        let origin = config.browsers.as_ref().map(|policy| Origin::check(head, policy, self.server.is_loopback));
-        let origin = match origin.unwrap_or(Ok(Origin::Own)) {
-            Ok(origin) => origin,
-            Err(failure) => return self.fail(&failure),
-        };
-        let response = match origin.preflight(head) {
-            Some(response) => response,
-            None => self.respond(head, unread).await,
-        };
-        origin.share(response)
+        if let Some(policy) = &config.browsers {
+            let origin = Origin::check(&exchange.head, policy, self.server.is_loopback);
+            exchange.origin = origin.map_err(|failure| self.fail(&failure))?;
+        }
+        if let Some(response) = exchange.origin.preflight(&exchange.head) {
+            return Err(response);
+        }
+        let principal = service.authenticate(self.credentials(&exchange.head), self.address).await;
+        Ok(Caller { principal: principal.map_err(|rejection| rejection.response(service))?, address: self.address })
     }
 
-    /// Calls the service. The body stays in `unread` unless it is read to its end.
-    async fn respond(&self, head: &Parts, unread: &mut Option<Incoming>) -> Response {
-        let service = &self.server.service;
-        let credentials = Credentials {
-            authorization: Authorization::of(&head.headers),
-            certificates: Arc::clone(&self.certificates),
-        };
-        let caller = match service.authenticate(credentials, self.address).await {
-            Ok(principal) => Caller { principal, address: self.address },
-            Err(rejection) => return rejection.response(service),
-        };
-        match self.server.bodies.read(unread.as_mut().expect("a body is read once")).await {
-            Ok((body, _share)) => {
-                *unread = None;
-                service.respond(decode(head, body, caller)).await
-            }
-            Err(failure) => self.fail(&failure),
-        }
+    pub(crate) fn credentials(&self, head: &Parts) -> Credentials {
+        Credentials { authorization: Authorization::of(&head.headers), certificates: Arc::clone(&self.certificates) }
     }
 
-    fn fail(&self, failure: &Failure) -> Response {
+    pub(crate) fn fail(&self, failure: &Failure) -> Response {
         self.server.service.error(failure.status, &failure.message)
     }
 
-    fn encode(&self, head: &Parts, response: Response) -> hyper::http::Result<hyper::Response<Full<Bytes>>> {
+    /// Sends a complete response. `unread` is the request's body, unless it has been read to its end.
+    pub(crate) fn send(&self, exchange: Exchange, mut response: Response, unread: Option<Incoming>) {
+        if self.maybe_discard(unread) && exchange.head.version != Version::HTTP_2 {
+            response.headers.append("connection", "close");
+        }
+        self.begin(exchange, response, None);
+    }
+
+    /// Discards the rest of a request's body in the background, and returns whether there is any.
+    pub(crate) fn maybe_discard(&self, unread: Option<Incoming>) -> bool {
+        let Some(body) = unread.filter(|body| !body.is_end_stream()) else { return false };
+        tokio::task::spawn_local(body::discard(body, self.server.config.body_timeout));
+        true
+    }
+
+    /// Passes a response to hyper. With `rest`, its body is only the first chunk.
+    pub(crate) fn begin(&self, exchange: Exchange, response: Response, rest: Option<Chunks>) {
+        let Exchange { head, origin, reply } = exchange;
+        let encoded = self.encode(&head, origin.share(response), rest).unwrap_or_else(|error| {
+            let response = self.fail(&Failure::new(500, format!("the response cannot be sent: {error}")));
+            self.encode(&head, response, None).expect("a service's error responses are valid HTTP")
+        });
+        // The client may have gone away.
+        let _ = reply.send(encoded);
+    }
+
+    fn encode(&self, head: &Parts, response: Response, rest: Option<Chunks>) -> hyper::http::Result<Encoded> {
         let mut builder = hyper::Response::builder().status(response.status).header(X_CONTENT_TYPE_OPTIONS, "nosniff");
         for (name, value) in response.headers.iter() {
             builder = builder.header(name, value);
         }
-        if response.status != StatusCode::NO_CONTENT {
+        if response.status != StatusCode::NO_CONTENT && rest.is_none() {
             builder = builder.header(CONTENT_LENGTH, response.body.len());
         }
         if head.method == hyper::Method::HEAD {
-            return builder.body(Full::default());
+            return builder.body(Either::Left(Full::default()));
         }
-        let unsent = Unsent { bytes: response.body, _sending: self.slot.enter(Phase::Sending) };
-        builder.body(Full::new(Bytes::from_owner(unsent)))
+        let body = self.slot.sending(response.body);
+        builder.body(match rest {
+            Some(rest) => Either::Right(rest.after(body)),
+            None => Either::Left(Full::new(body)),
+        })
     }
 }
 
-/// A response body. hyper drops it when it has written the last byte, which ends the phase.
-struct Unsent {
-    bytes: Bytes,
-    _sending: InPhase,
-}
-
-impl AsRef<[u8]> for Unsent {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-fn decode(head: &Parts, body: Bytes, caller: Caller) -> Request {
+/// The request without its body.
+fn decode(head: &Parts, caller: Caller) -> Request {
     let mut headers = Headers::default();
-    for (name, value) in head.headers.iter().filter(|(name, _)| **name != AUTHORIZATION) {
-        headers.append(name.as_str(), String::from_utf8_lossy(value.as_bytes()));
+    // HTTP/2 and a target in absolute form name the host in the URI, which takes precedence (RFC 9112, 3.2.2).
+    let authority = head.uri.authority();
+    if let Some(authority) = authority {
+        headers.append(HOST.as_str(), authority.as_str());
+    }
+    for (name, value) in &head.headers {
+        if *name != AUTHORIZATION && (*name != HOST || authority.is_none()) {
+            headers.append(name.as_str(), String::from_utf8_lossy(value.as_bytes()));
+        }
     }
     let method = if head.method == hyper::Method::HEAD { Method::Get } else { Method::parse(head.method.as_str()) };
     let (path, query) = (head.uri.path().to_owned(), head.uri.query().unwrap_or_default().to_owned());
-    Request { method, path, query, headers, body, caller }
+    Request { method, path, query, headers, body: Bytes::new(), caller }
 }

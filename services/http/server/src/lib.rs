@@ -2,10 +2,12 @@
 //!
 //! It turns bytes into a [`Request`] with an authenticated caller and a complete body, and passes that to a
 //! [`Service`]. It uses hyper directly: routes are values in `highwater-http`, so a framework would add nothing.
+//! A service may instead take a request as a [`Stream`], which has no limit on size or duration.
 //!
 //! Invariants:
-//! * Every request is authenticated, before its body is read.
+//! * Every request is authenticated, before its body is read. A stream is authenticated again at intervals.
 //! * A call to the service is never cancelled, and counts against the limits until it returns.
+//! * A stream does not keep its connection from being evicted: it fails instead.
 //! * Every wait for a client has a timeout, and every buffer a maximum: see [`Config`].
 //!
 //! A request head that is malformed (400) or too large (431) is rejected by hyper, with an empty body.
@@ -16,7 +18,9 @@ mod config;
 mod connection;
 mod credentials;
 mod exchange;
+mod pipe;
 mod slots;
+mod stream;
 #[cfg(test)]
 mod tests;
 
@@ -40,7 +44,7 @@ use self::slots::Slots;
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// What a program serves. Its futures run on the server's thread, so they need not be `Send`. They must finish in
-/// bounded time.
+/// bounded time; [`stream`](Self::stream) must do so once its stream has failed.
 pub trait Service: 'static {
     /// The TLS configuration for a new connection, or none for plaintext.
     fn tls(&self) -> Option<Arc<rustls::ServerConfig>> {
@@ -101,7 +105,7 @@ struct Server<S> {
 }
 
 /// An error that the server has found in a request.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Failure {
     status: u16,
     message: String,

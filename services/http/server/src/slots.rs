@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -64,6 +65,11 @@ impl Slot {
         InPhase { slot: Arc::clone(self), phase }
     }
 
+    /// Bytes of a response that count as [`Phase::Sending`] until hyper has written and dropped them.
+    pub(crate) fn sending(self: &Arc<Self>, bytes: Bytes) -> Bytes {
+        Bytes::from_owner(Unsent { bytes, _sending: self.enter(Phase::Sending) })
+    }
+
     /// How many requests are in [`Phase::Working`].
     pub(crate) fn working(&self) -> usize {
         self.activity().working
@@ -78,6 +84,11 @@ impl Slot {
         })
         .await;
         self.close();
+    }
+
+    /// Completes when the connection is evicted. While it works on a request, nothing else makes it close.
+    pub(crate) async fn evicted(&self) {
+        self.wait(|activity| activity.is_closing.then_some(Duration::ZERO)).await;
     }
 
     /// Completes when a closing connection has had its time.
@@ -130,6 +141,18 @@ pub(crate) struct InPhase {
 impl Drop for InPhase {
     fn drop(&mut self) {
         self.slot.activity.send_modify(|activity| *activity.touch(self.phase) -= 1);
+    }
+}
+
+/// See [`Slot::sending`].
+struct Unsent {
+    bytes: Bytes,
+    _sending: InPhase,
+}
+
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
     }
 }
 

@@ -3,13 +3,17 @@
 mod browsers;
 mod limits;
 mod protocols;
+mod streams;
 
+use std::future::poll_fn;
 use std::io::{BufRead as _, BufReader, Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
+use std::task::Poll;
 use std::time::Duration;
 
-use highwater_http::{Request, Response};
+use highwater_http::{Request, Response, Stream, StreamError};
 use highwater_security::Principal;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -27,6 +31,41 @@ struct Echo {
     tls: Option<Arc<rustls::ServerConfig>>,
     held: mpsc::Sender<()>,
     release: Arc<Semaphore>,
+    /// How each stream has ended.
+    outcomes: mpsc::Sender<String>,
+    /// Whether bearer tokens are no longer valid.
+    is_revoked: Arc<AtomicBool>,
+}
+
+impl Echo {
+    async fn serve_stream(&self, name: &str, stream: &mut dyn Stream) -> Result<(), StreamError> {
+        if name == "count" {
+            while poll_fn(|context| stream.poll_read(context)).await?.is_some() {}
+        }
+        if name == "missing" {
+            stream.begin(self.error(404, "no"));
+            return Ok(());
+        }
+        stream.begin(Response::new(200, "text/plain", "hello"));
+        if name == "quiet" {
+            return poll_fn(|context| match stream.poll_writable(context) {
+                Poll::Ready(Ok(())) => Poll::Pending,
+                other => other,
+            })
+            .await;
+        }
+        loop {
+            poll_fn(|context| stream.poll_writable(context)).await?;
+            if name == "endless" {
+                stream.write("more".into());
+                continue;
+            }
+            let read = poll_fn(|context| stream.poll_read(context)).await;
+            let Some(chunk) = read.inspect_err(|error| stream.write(error.0.clone().into()))? else { return Ok(()) };
+            assert_ne!(chunk, "panic");
+            stream.write(chunk);
+        }
+    }
 }
 
 impl Service for Echo {
@@ -36,12 +75,14 @@ impl Service for Echo {
 
     async fn authenticate(&self, credentials: Credentials, _: IpAddr) -> Result<Principal, Rejection> {
         assert!(!format!("{credentials:?}").contains("sesame"));
+        let is_revoked = self.is_revoked.load(Ordering::Relaxed);
         match credentials.authorization {
             Authorization::None if credentials.certificates.is_empty() => Ok(Principal::anonymous()),
             Authorization::None => Ok(Principal::user("certified")),
             Authorization::Basic { user, password } if password.expose() == "open:sesame" => Ok(Principal::user(&user)),
             Authorization::Bearer(token) => match token.expose() {
-                "sesame" => Ok(Principal::user("bearer")),
+                "sesame" | "unchecked" if !is_revoked => Ok(Principal::user("bearer")),
+                "sesame" => Err(Rejection::Unauthenticated("revoked".to_owned())),
                 "often" => Err(Rejection::Throttled("slow down".to_owned())),
                 _ => Err(Rejection::Unavailable("no keys".to_owned())),
             },
@@ -54,6 +95,7 @@ impl Service for Echo {
         assert_eq!(headers.get("authorization"), None);
         match path.as_str() {
             "/huge" => return Response::new(200, "text/plain", vec![0; HUGE]),
+            "/host" => return Response::new(200, "text/plain", headers.get("host").unwrap().to_owned()),
             "/broken" => return Response::empty(200).with_header("location", "a\r\nb"),
             "/hold" => {
                 self.held.send(()).unwrap();
@@ -63,6 +105,16 @@ impl Service for Echo {
         }
         let text = format!("{method} {path}?{query} {} bytes, {} at {}", body.len(), caller.principal, caller.address);
         Response::new(200, "text/plain", text)
+    }
+
+    fn is_streamed(&self, request: &Request) -> bool {
+        request.path.starts_with("/stream/")
+    }
+
+    async fn stream(&self, request: Request, mut stream: Box<dyn Stream>) {
+        let outcome = self.serve_stream(&request.path["/stream/".len()..], &mut *stream).await;
+        // The fixture may have ended.
+        let _ = self.outcomes.send(outcome.map_or_else(|error| error.0, |()| "ok".to_owned()));
     }
 
     fn error(&self, status: u16, message: &str) -> Response {
@@ -75,6 +127,8 @@ struct Fixture {
     address: SocketAddr,
     held: mpsc::Receiver<()>,
     release: Arc<Semaphore>,
+    outcomes: mpsc::Receiver<String>,
+    is_revoked: Arc<AtomicBool>,
     _stop: oneshot::Sender<()>,
 }
 
@@ -88,14 +142,21 @@ impl Fixture {
         let address = listener.local_addr().unwrap();
         let ((stop, stopped), (hold, held)) = (oneshot::channel(), mpsc::channel());
         let release = Arc::new(Semaphore::new(0));
-        let service = Echo { tls, held: hold, release: Arc::clone(&release) };
+        let ((report, outcomes), is_revoked) = (mpsc::channel(), Arc::default());
+        let service = Echo {
+            tls,
+            held: hold,
+            release: Arc::clone(&release),
+            outcomes: report,
+            is_revoked: Arc::clone(&is_revoked),
+        };
         std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             let tasks = tokio::task::LocalSet::new();
             tasks.spawn_local(crate::serve(listener, config, service));
             tasks.block_on(&runtime, stopped).unwrap_err();
         });
-        Self { address, held, release, _stop: stop }
+        Self { address, held, release, outcomes, is_revoked, _stop: stop }
     }
 
     fn socket(&self) -> TcpStream {
@@ -115,6 +176,11 @@ impl Fixture {
     /// The response to `GET /` with these header lines.
     fn get(&self, headers: &str) -> Response {
         self.send(format!("GET / HTTP/1.1\r\n{headers}\r\n\r\n")).response()
+    }
+
+    /// How the next stream ends.
+    fn outcome(&self) -> String {
+        self.outcomes.recv_timeout(PATIENCE).unwrap()
     }
 
     fn wait_until_held(&self) {

@@ -64,37 +64,53 @@ fn a_body_is_requested_only_from_an_authenticated_caller() {
     assert_eq!((client.head().status, client.send("x").response().status), (100, 200));
 }
 
-const DATA: u8 = 0;
+pub(super) const DATA: u8 = 0;
 const HEADERS: u8 = 1;
-const RST_STREAM: u8 = 3;
+pub(super) const RST_STREAM: u8 = 3;
 const SETTINGS: u8 = 4;
-const END_STREAM: u8 = 1;
+pub(super) const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 
 /// Just enough of HTTP/2.
 impl<S: Read + Write> Client<S> {
-    fn preface(&mut self) -> &mut Self {
+    pub(super) fn preface(&mut self) -> &mut Self {
         self.send("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").frame(SETTINGS, 0, 0, &[])
     }
 
-    fn frame(&mut self, kind: u8, flags: u8, stream: u8, payload: &[u8]) -> &mut Self {
+    pub(super) fn frame(&mut self, kind: u8, flags: u8, stream: u8, payload: &[u8]) -> &mut Self {
         self.send([&[0, 0, payload.len() as u8, kind, flags, 0, 0, 0, stream], payload].concat())
     }
 
-    fn request(&mut self, stream: u8, [method, authority, path]: [&str; 3], body: &str) -> &mut Self {
+    pub(super) fn request(&mut self, stream: u8, target: [&str; 3], body: &str) -> &mut Self {
+        self.headers(stream, target).frame(DATA, END_STREAM, stream, body.as_bytes())
+    }
+
+    pub(super) fn headers(&mut self, stream: u8, [method, authority, path]: [&str; 3]) -> &mut Self {
         let mut block = Vec::new();
         for (name, value) in [(":method", method), (":scheme", "http"), (":authority", authority), (":path", path)] {
             block.extend([&[0, name.len() as u8], name.as_bytes(), &[value.len() as u8], value.as_bytes()].concat());
         }
-        self.frame(HEADERS, END_HEADERS, stream, &block).frame(DATA, END_STREAM, stream, body.as_bytes())
+        self.frame(HEADERS, END_HEADERS, stream, &block)
+    }
+
+    /// The next frame's header and payload.
+    fn receive(&mut self) -> (Vec<u8>, Vec<u8>) {
+        let head = self.bytes(9);
+        let payload = self.bytes(usize::from(u16::from_be_bytes([head[1], head[2]])));
+        (head, payload)
+    }
+
+    /// The next DATA frame of a stream.
+    pub(super) fn next_data(&mut self, stream: u8) -> String {
+        let frame = std::iter::repeat_with(|| self.receive()).find(|(head, _)| head[8] == stream && head[3] == DATA);
+        String::from_utf8(frame.unwrap().1).unwrap()
     }
 
     /// The body of the response on a stream.
-    fn data(&mut self, stream: u8) -> String {
+    pub(super) fn data(&mut self, stream: u8) -> String {
         let mut body = Vec::new();
         loop {
-            let head = self.bytes(9);
-            let payload = self.bytes(usize::from(u16::from_be_bytes([head[1], head[2]])));
+            let (head, payload) = self.receive();
             if head[8] == stream && head[3] == DATA {
                 body.extend(payload);
             }
@@ -113,6 +129,7 @@ fn http2_with_prior_knowledge_serves_streams_independently() {
     assert!(client.request(3, ["PUT", "localhost", "/a?b"], "abc").data(3).starts_with("PUT /a?b 3 bytes"));
     assert_eq!(client.request(5, ["HEAD", "localhost", "/"], "").data(5), "");
     assert!(client.request(7, ["GET", "other.test", "/"], "").data(7).starts_with("error: the host other.test"));
+    assert_eq!(client.request(9, ["GET", "localhost:81", "/host"], "").data(9), "localhost:81");
     server.release.add_permits(1);
     assert!(client.data(1).starts_with("GET /hold"));
 }
