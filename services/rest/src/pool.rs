@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use highwater_base::time::Instant;
 use highwater_http::Caller;
+use highwater_wire::Uuid;
 
 use crate::failure::Failure;
 use crate::host::Host;
@@ -17,6 +18,8 @@ use crate::session::Session;
 
 /// The most sessions in the pool, leased or idle.
 const SESSIONS_MAX: usize = 256;
+/// The most topics that one session produces to. Its client never forgets a topic.
+const TOPICS_MAX: usize = 64;
 /// How long an idle session is kept.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
@@ -66,6 +69,20 @@ impl Pool {
             self.idle.borrow_mut().retain(|(.., expiry)| *expiry > due);
         }
         self.is_expiring.set(false);
+    }
+}
+
+impl Lease {
+    /// Replaces the session if its client may have outdated metadata of a topic, whose current id and partition count
+    /// are `shape`. Such a client would send keys to the wrong partitions.
+    pub(crate) fn prepare_to_produce(&mut self, topic: &str, shape: (Uuid, usize)) {
+        let (caller, session) = self.held.as_mut().expect("it is held until the drop");
+        assert!(session.is_settled(), "a replaced session would lose its outcomes");
+        let topics = &session.produced_to;
+        if topics.get(topic).map_or(topics.len() == TOPICS_MAX, |known| *known != shape) {
+            *session = Session::new(Rc::clone(&self.pool.host), caller, &Session::config(&*self.pool.host));
+        }
+        session.produced_to.insert(topic.to_owned(), shape);
     }
 }
 

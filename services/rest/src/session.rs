@@ -1,6 +1,6 @@
 //! A Kafka client that acts as one caller, driven by whoever awaits it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
@@ -11,7 +11,7 @@ use highwater_base::time::Instant;
 use highwater_client_machine::{Client, ClientConfig, Command, Completion, Input, Outbox, Target};
 use highwater_http::Caller;
 use highwater_security::Principal;
-use highwater_wire::{ActAsRequest, AnyRequest, RequestMessage};
+use highwater_wire::{ActAsRequest, AnyRequest, RequestMessage, Uuid};
 
 use crate::failure::Failure;
 use crate::host::{Host, Task, Transport};
@@ -34,6 +34,8 @@ pub(crate) struct Session {
     next_command: u64,
     /// The records and calls whose completion has not been taken.
     outstanding: usize,
+    /// The id and the partition count of each topic that the client has produced to.
+    pub(crate) produced_to: BTreeMap<String, (Uuid, usize)>,
 }
 
 impl Session {
@@ -43,6 +45,7 @@ impl Session {
         config.client_id = "rest-proxy".to_owned();
         config.login.clone_from(&host.image().broker_config().access.node_login);
         config.seed = host.random();
+        config.create_topics = false;
         config.call_timeout = CALL_TIMEOUT;
         config.retry_backoff = Duration::from_millis(20);
         // Records that arrive together are submitted together, so waiting would only add latency.
@@ -67,6 +70,7 @@ impl Session {
             timer: None,
             next_command: 0,
             outstanding: 0,
+            produced_to: BTreeMap::new(),
         }
     }
 
