@@ -9,6 +9,7 @@ mod shape;
 mod tests;
 mod tree;
 
+pub use self::calendar::{parse_timestamp, print_timestamp};
 pub(crate) use self::decode::decode;
 pub(crate) use self::encode::encode;
 pub use self::tree::{Json, JsonError, Number, Object};

@@ -20,7 +20,8 @@ pub(super) fn print_time(ms: i64) -> String {
     format!("{:02}:{:02}:{:02}.{:03}", ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60, ms % 1000)
 }
 
-pub(super) fn print_timestamp(ms: i64) -> String {
+/// Milliseconds since the Unix epoch as `2030-01-31T12:00:00.000Z`.
+pub fn print_timestamp(ms: i64) -> String {
     format!("{}T{}Z", print_date(ms.div_euclid(DAY_MS)), print_time(ms.rem_euclid(DAY_MS)))
 }
 
@@ -45,8 +46,8 @@ pub(super) fn parse_time(text: &str) -> Option<i64> {
     Some(parse_minutes(minutes)? + two_digits(seconds, 60)? * 1000 + digits.parse::<i64>().ok()?)
 }
 
-/// A timestamp without an offset is in UTC.
-pub(super) fn parse_timestamp(text: &str) -> Option<i64> {
+/// Milliseconds since the Unix epoch. A timestamp without an offset is in UTC.
+pub fn parse_timestamp(text: &str) -> Option<i64> {
     let (date, rest) = text.split_once(['T', 't', ' '])?;
     let (time, zone) = rest.split_at(rest.find(['Z', 'z', '+', '-']).unwrap_or(rest.len()));
     let offset = match zone.split_at_checked(1) {
