@@ -18,13 +18,13 @@ use crate::formats::copy_of;
 use crate::registry::{http, schema_of};
 
 /// A broker with SASL and an authorizer, and a directory of client properties files.
-struct Secured {
-    broker: Broker,
+pub struct Secured {
+    pub broker: Broker,
     root: TempDir,
 }
 
 impl Secured {
-    fn start(settings: &[&str]) -> Self {
+    pub fn start(settings: &[&str]) -> Self {
         Self::over(tempfile::tempdir().unwrap(), settings)
     }
 
@@ -60,7 +60,7 @@ impl Secured {
         finish(command, input)
     }
 
-    fn ok(&self, who: &str, line: &str) -> String {
+    pub fn ok(&self, who: &str, line: &str) -> String {
         let done = self.run(who, line, "a record\n");
         assert_eq!(done.code, 0, "{line}: {done:?}");
         done.stdout
