@@ -10,6 +10,7 @@ mod compatibility;
 mod decode;
 mod encode;
 mod graph;
+mod json;
 mod mapping;
 mod parse;
 mod print;
@@ -19,6 +20,7 @@ mod tests;
 use std::sync::Arc;
 
 use self::graph::Graph;
+pub(crate) use self::json::JsonEncoding;
 use self::print::Form;
 use crate::model::{self, Codec, CodecError, Value};
 use crate::{Dependency, Incompatibility, SchemaError};

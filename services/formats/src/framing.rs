@@ -8,8 +8,10 @@ mod tests;
 
 use std::fmt;
 
+use bytes::Bytes;
+
 use crate::model::CodecError;
-use crate::{DEPTH_MAX, zigzag};
+use crate::{DEPTH_MAX, SchemaType, zigzag};
 
 /// The record header that has the prefix of the key.
 pub const KEY_HEADER: &str = "__key_schema_id";
@@ -60,6 +62,34 @@ impl fmt::Display for SchemaRef {
                 write!(f, "{}{byte:02x}", if matches!(index, 4 | 6 | 8 | 10) { "-" } else { "" })
             }),
         }
+    }
+}
+
+/// A key or value that names its schema.
+#[derive(Clone, Copy, Debug)]
+pub struct Framed<'a> {
+    /// Its schema.
+    pub schema: SchemaRef,
+    after_schema: &'a [u8],
+    /// The payload, if the prefix is in a header.
+    bare: Option<&'a [u8]>,
+}
+
+impl<'a> Framed<'a> {
+    /// Reads the prefix from the last of the record's `headers` that is named `header`, or else from `bytes`.
+    pub fn new(headers: &'a [(String, Option<Bytes>)], header: &str, bytes: &'a [u8]) -> Result<Self, CodecError> {
+        let prefix = headers.iter().rfind(|(name, _)| name == header).and_then(|(_, prefix)| prefix.as_deref());
+        let (schema, after_schema) = SchemaRef::split(prefix.unwrap_or(bytes))?;
+        Ok(Self { schema, after_schema, bare: prefix.map(|_| bytes) })
+    }
+
+    /// The message indexes, which only Protobuf has, and the payload.
+    pub fn payload(&self, kind: SchemaType) -> Result<(Vec<usize>, &'a [u8]), CodecError> {
+        let (indexes, rest) = match kind {
+            SchemaType::Protobuf => split_message_indexes(self.after_schema)?,
+            SchemaType::Avro | SchemaType::Json => (Vec::new(), self.after_schema),
+        };
+        Ok((indexes, self.bare.unwrap_or(rest)))
     }
 }
 

@@ -3,6 +3,7 @@
 mod calendar;
 mod decode;
 mod encode;
+mod printer;
 pub(crate) mod scalar;
 mod shape;
 #[cfg(test)]
@@ -12,6 +13,7 @@ mod tree;
 pub use self::calendar::{parse_timestamp, print_timestamp};
 pub(crate) use self::decode::decode;
 pub(crate) use self::encode::encode;
+pub(crate) use self::printer::{Budget, Printer};
 pub use self::tree::{Json, JsonError, Number, Object};
 use crate::model::{Codec, CodecError, Schema, Value};
 
@@ -74,6 +76,26 @@ impl From<JsonError> for CodecError {
 pub(crate) fn utf8(payload: &[u8]) -> Result<&str, CodecError> {
     let text = std::str::from_utf8(payload).map_err(|error| CodecError::new(error.to_string()))?;
     Ok(text.strip_prefix('\u{feff}').unwrap_or(text))
+}
+
+/// A JSON payload without its line breaks, and otherwise unchanged.
+///
+/// # Errors
+/// The payload is not one JSON value in UTF-8.
+pub fn one_line(payload: &[u8]) -> Result<String, CodecError> {
+    let value: &serde_json::value::RawValue = serde_json::from_str(utf8(payload)?).map_err(JsonError::from)?;
+    // A string has its line breaks escaped, so these are between tokens.
+    Ok(value.get().replace(['\n', '\r'], ""))
+}
+
+/// The error for JSON of the wrong type or range.
+pub(crate) fn unexpected(expected: impl std::fmt::Display, found: &Json) -> CodecError {
+    let found = match found {
+        Json::Array(_) => "an array".to_owned(),
+        Json::Object(_) => "an object".to_owned(),
+        Json::Null | Json::Bool(_) | Json::Number(_) | Json::String(_) => excerpt(&found.to_string()),
+    };
+    CodecError::new(format!("expected {expected}, found {found}"))
 }
 
 /// The start of a foreign text, short enough for a message.

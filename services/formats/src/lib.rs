@@ -13,6 +13,7 @@ pub mod model;
 mod parsed;
 pub mod protobuf;
 pub mod registry_client;
+pub mod transcoder;
 mod zigzag;
 
 pub use self::definition::Incompatibility;

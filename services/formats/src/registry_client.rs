@@ -1,8 +1,10 @@
 //! A client for any schema registry with Confluent's API. It does no I/O of its own: see [`Transport`].
+//! Asynchronous code sends each [`Call`] itself, and follows references with a [`Resolver`].
 //!
 //! A registry's responses are foreign input: the number, depth and size of references are limited.
 
 mod cache;
+mod call;
 mod error;
 mod references;
 #[cfg(test)]
@@ -16,9 +18,10 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
 pub use self::cache::SchemaCache;
+pub use self::call::Call;
 pub use self::error::{ErrorCode, RegistryError};
-pub use self::references::Closure;
-pub use self::types::{Definition, Reference, SubjectVersion, Verdict, Version};
+pub use self::references::{Closure, Resolver};
+pub use self::types::{Definition, Reference, Registered, SubjectVersion, Usage, Verdict, Version};
 use crate::framing::SchemaRef;
 
 /// The media type of requests and responses.
@@ -55,26 +58,17 @@ impl<T: Transport> RegistryClient<T> {
 
     /// One version of a subject, on request also a soft-deleted one.
     pub fn version(&self, subject: &str, version: Version, deleted: bool) -> Result<SubjectVersion, RegistryError> {
-        self.call(Method::Get, &format!("/subjects/{}/versions/{version}?deleted={deleted}", encode(subject)), None)
+        self.send(&Call::version(subject, version, deleted))
     }
 
     /// The schema with an id or a GUID.
     pub fn schema(&self, schema: SchemaRef) -> Result<Definition, RegistryError> {
-        let target = match schema {
-            SchemaRef::Id(_) => format!("/schemas/ids/{schema}"),
-            SchemaRef::Guid(_) => format!("/schemas/guids/{schema}"),
-        };
-        self.call(Method::Get, &target, None)
+        self.send(&Call::schema(schema))
     }
 
     /// Registers a schema unless the subject has it already, and returns its id.
     pub fn register(&self, subject: &str, schema: &Definition, normalize: bool) -> Result<i32, RegistryError> {
-        #[derive(Deserialize)]
-        struct Registered {
-            id: i32,
-        }
-        let target = format!("/subjects/{}/versions{}", encode(subject), normalizing('?', normalize));
-        self.call(Method::Post, &target, Some(json!(schema))).map(|Registered { id }| id)
+        self.send(&Call::register(subject, schema, normalize)).map(|registered| registered.id)
     }
 
     /// The version of a subject that has this schema.
@@ -84,8 +78,7 @@ impl<T: Transport> RegistryClient<T> {
         schema: &Definition,
         normalize: bool,
     ) -> Result<SubjectVersion, RegistryError> {
-        let target = format!("/subjects/{}{}", encode(subject), normalizing('?', normalize));
-        self.call(Method::Post, &target, Some(json!(schema)))
+        self.send(&Call::look_up(subject, schema, normalize))
     }
 
     /// Checks a schema against one version, or against those that registering it would.
@@ -134,13 +127,11 @@ impl<T: Transport> RegistryClient<T> {
     }
 
     fn call<R: DeserializeOwned>(&self, method: Method, target: &str, body: Option<Value>) -> Result<R, RegistryError> {
-        let body = body.map(|body| body.to_string().into_bytes());
-        let response = self.0.send(method, target, body.as_deref()).map_err(RegistryError::Transport)?;
-        if !response.is_success() {
-            return Err(RegistryError::of(&response));
-        }
-        serde_json::from_slice(&response.body)
-            .map_err(|error| RegistryError::Malformed(format!("{method} {target}: {error}")))
+        self.send(&Call::new(method, target, body))
+    }
+
+    fn send<R: DeserializeOwned>(&self, call: &Call<R>) -> Result<R, RegistryError> {
+        call.read(&self.0.send(call.method, &call.target, call.body.as_deref()).map_err(RegistryError::Transport)?)
     }
 }
 

@@ -1,25 +1,19 @@
 //! Turns the payloads that `consume` reads into JSON.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
-
 use bytes::Bytes;
 use highwater_client_machine::TopicPartition;
-use highwater_formats::ParsedSchema;
-use highwater_formats::framing::{KEY_HEADER, SchemaRef, VALUE_HEADER, split_message_indexes};
+use highwater_formats::framing::{Framed, KEY_HEADER, VALUE_HEADER};
 use highwater_formats::model::CodecError;
-use highwater_formats::registry_client::SchemaCache;
+use highwater_formats::registry_client::{Closure, SchemaCache};
+use highwater_formats::transcoder::{JsonForm, Transcoder};
 use highwater_wire::records::Record;
 
-use super::transcoder::{Transcoder, parse};
 use crate::error::CliError;
 use crate::options::ClientOptions;
 use crate::registry::{Registry, RegistryOption, printable};
 
 /// The text of the schemas that are kept.
 const CACHE_BYTES_MAX: usize = 16 << 20;
-/// The messages of one Protobuf schema whose codecs are kept.
-const MESSAGES_MAX: usize = 64;
 
 /// The schema flags of `consume`.
 #[derive(Debug, clap::Args)]
@@ -39,13 +33,7 @@ pub struct DecodeOptions {
 pub struct RecordDecoder<'a> {
     options: &'a DecodeOptions,
     registry: Registry,
-    schemas: SchemaCache<Cached>,
-}
-
-struct Cached {
-    schema: ParsedSchema,
-    /// By the indexes of the Protobuf message; the other languages have one entry.
-    transcoders: BTreeMap<Vec<usize>, Transcoder>,
+    schemas: SchemaCache<Transcoder>,
 }
 
 impl<'a> RecordDecoder<'a> {
@@ -63,42 +51,19 @@ impl<'a> RecordDecoder<'a> {
             ("value", self.options.decode, VALUE_HEADER, &mut decoded.value),
         ] {
             if let Some(bytes) = bytes.as_mut().filter(|_| is_wanted) {
-                let prefix = record.headers.iter().rfind(|(name, _)| name == header);
-                *bytes =
-                    self.decode_part(prefix.and_then(|(_, prefix)| prefix.as_deref()), bytes).map_err(|error| {
-                        let (TopicPartition { topic, index }, offset) = (partition, record.offset);
-                        error.within(&format!("cannot decode the {part} at offset {offset} of {topic}-{index}"))
-                    })?;
+                *bytes = self.decode_part(record, header, bytes).map_err(|error| {
+                    let (TopicPartition { topic, index }, offset) = (partition, record.offset);
+                    error.within(&format!("cannot decode the {part} at offset {offset} of {topic}-{index}"))
+                })?;
             }
         }
         Ok(decoded)
     }
 
-    /// Decodes a key or a value, whose prefix is in `header` or else at its start.
-    fn decode_part(&mut self, header: Option<&[u8]>, bytes: &[u8]) -> Result<Bytes, CliError> {
+    fn decode_part(&mut self, record: &Record, header: &str, bytes: &[u8]) -> Result<Bytes, CliError> {
         let damaged = |error: CodecError| CliError::Damaged(printable(&error.to_string()));
-        let (id, rest) = SchemaRef::split(header.unwrap_or(bytes)).map_err(damaged)?;
-        let build = |closure: &_| Ok(Cached { schema: parse(closure)?, transcoders: BTreeMap::new() });
-        let (transcoder, rest) = self.schemas.get(&self.registry, id, build)?.transcoder(rest).map_err(damaged)?;
-        Ok(transcoder.decode(if header.is_some() { bytes } else { rest }).map_err(damaged)?.into())
-    }
-}
-
-impl Cached {
-    /// The transcoder for what follows a schema's id, and the bytes after the message indexes if there are any.
-    fn transcoder<'b>(&mut self, bytes: &'b [u8]) -> Result<(&Transcoder, &'b [u8]), CodecError> {
-        let is_protobuf = matches!(self.schema, ParsedSchema::Protobuf(_));
-        let (indexes, rest) = if is_protobuf { split_message_indexes(bytes)? } else { (Vec::new(), bytes) };
-        if self.transcoders.len() > MESSAGES_MAX {
-            self.transcoders.clear();
-        }
-        let transcoder = match self.transcoders.entry(indexes) {
-            Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => {
-                let transcoder = Transcoder::new(&self.schema, entry.key())?;
-                entry.insert(transcoder)
-            }
-        };
-        Ok((transcoder, rest))
+        let framed = Framed::new(&record.headers, header, bytes).map_err(damaged)?;
+        let build = |closure: &Closure| Ok(Transcoder::new(closure.parse()?, JsonForm::Plain));
+        Ok(self.schemas.get(&self.registry, framed.schema, build)?.decode(&framed).map_err(damaged)?.into())
     }
 }

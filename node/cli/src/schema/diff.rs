@@ -7,7 +7,6 @@ use serde_json::json;
 
 use super::layout::{difference, readable};
 use super::source::SourceOptions;
-use super::transcoder::parse;
 use super::{Output, describe};
 use crate::error::CliError;
 use crate::registry::Registry;
@@ -65,7 +64,7 @@ fn version_before(subject: &str, version: i32, registry: &Registry) -> Result<Ve
 /// A file's schema as a registry would store it, so that comments and spelling do not show as changes.
 fn canonical(schema: Definition, registry: &Registry) -> Result<Definition, RegistryError> {
     let closure = registry.resolve(schema)?;
-    Ok(Definition { text: parse(&closure)?.canonical(), ..closure.definition })
+    Ok(Definition { text: closure.parse()?.canonical(), ..closure.definition })
 }
 
 fn with_references(schema: &Definition) -> String {

@@ -4,12 +4,12 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use highwater_formats::ParsedSchema;
-use highwater_formats::framing::{SchemaRef, write_message_indexes};
+use highwater_formats::framing::SchemaRef;
 use highwater_formats::model::CodecError;
 use highwater_formats::registry_client::{RegistryError, Version};
+use highwater_formats::transcoder::{FramingEncoder, JsonForm, Transcoder};
 
 use super::source::SourceOptions;
-use super::transcoder::{Transcoder, parse};
 use crate::error::CliError;
 use crate::options::{ClientOptions, usage};
 use crate::registry::{Registry, RegistryOption};
@@ -70,8 +70,8 @@ impl Source {
 
 /// Encodes the parts of a record that have a schema, and passes the others through.
 pub struct RecordEncoder {
-    key: Option<Encoder>,
-    value: Option<Encoder>,
+    key: Option<FramingEncoder>,
+    value: Option<FramingEncoder>,
 }
 
 impl RecordEncoder {
@@ -79,7 +79,7 @@ impl RecordEncoder {
     pub fn new(options: &EncodeOptions, topic: &str, client: &ClientOptions) -> Result<Self, CliError> {
         let encoder = |part: &str, source: &Source, message: &Option<String>| {
             let registry = client.registry(&options.registry)?;
-            Encoder::new(source.id(&format!("{topic}-{part}"), &registry)?, message.as_deref(), &registry)
+            framing_encoder(source.id(&format!("{topic}-{part}"), &registry)?, message.as_deref(), &registry)
         };
         let value = options.value_schema.as_ref().or(options.schema.then_some(&Source::Latest));
         Ok(Self {
@@ -92,38 +92,23 @@ impl RecordEncoder {
     pub fn encode(&self, key: &mut Option<Bytes>, value: &mut Option<Bytes>) -> Result<(), String> {
         for (part, encoder, bytes) in [("key", &self.key, key), ("value", &self.value, value)] {
             if let Some((encoder, bytes)) = encoder.as_ref().zip(bytes.as_mut()) {
-                *bytes =
-                    encoder.encode(bytes).map_err(|error| format!("the {part} does not fit its schema: {error}"))?;
+                let framed = encoder.encode(bytes);
+                *bytes = framed.map_err(|error| format!("the {part} does not fit its schema: {error}"))?.into();
             }
         }
         Ok(())
     }
 }
 
-struct Encoder {
-    prefix: Vec<u8>,
-    transcoder: Transcoder,
-}
-
-impl Encoder {
-    fn new(id: i32, message: Option<&str>, registry: &Registry) -> Result<Self, CliError> {
-        let unusable = |error: CodecError| usage(format!("cannot encode with schema {id}: {error}"));
-        let closure = registry.resolve(registry.schema(SchemaRef::Id(id))?)?;
-        let schema = parse(&closure).map_err(RegistryError::from)?;
-        let (mut prefix, mut indexes) = (Vec::new(), Vec::new());
-        SchemaRef::Id(id).write(&mut prefix);
-        if let ParsedSchema::Protobuf(schema) = &schema {
-            indexes = message.map_or(Ok(vec![0]), |name| schema.message_indexes(name)).map_err(unusable)?;
-            write_message_indexes(&indexes, &mut prefix);
-        } else if message.is_some() {
+fn framing_encoder(id: i32, message: Option<&str>, registry: &Registry) -> Result<FramingEncoder, CliError> {
+    let unusable = |error: CodecError| usage(format!("cannot encode with schema {id}: {error}"));
+    let schema = registry.resolve(registry.schema(SchemaRef::Id(id))?)?.parse().map_err(RegistryError::from)?;
+    let indexes = match (&schema, message) {
+        (_, None) => vec![0],
+        (ParsedSchema::Protobuf(schema), Some(name)) => schema.message_indexes(name).map_err(unusable)?,
+        (ParsedSchema::Avro(_) | ParsedSchema::Json(_), Some(_)) => {
             return Err(usage(format!("schema {id} is not Protobuf, so it has no messages")));
         }
-        Ok(Self { prefix, transcoder: Transcoder::new(&schema, &indexes).map_err(unusable)? })
-    }
-
-    fn encode(&self, json: &[u8]) -> Result<Bytes, CodecError> {
-        let mut payload = self.prefix.clone();
-        self.transcoder.encode(json, &mut payload)?;
-        Ok(payload.into())
-    }
+    };
+    Transcoder::new(schema, JsonForm::Plain).encoder(id, &indexes).map_err(unusable)
 }

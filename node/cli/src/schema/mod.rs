@@ -5,7 +5,6 @@ mod diff;
 pub mod encode;
 mod layout;
 mod source;
-mod transcoder;
 
 use std::path::PathBuf;
 

@@ -15,24 +15,35 @@ type Decoded<T> = Result<T, CodecError>;
 
 /// Reads a whole payload. Without `BUILD` it makes the same checks, and the value that it returns means nothing.
 pub(super) fn read<const BUILD: bool>(graph: &Graph, payload: &[u8]) -> Decoded<Value> {
-    let values_left = payload.len().saturating_mul(VALUES_PER_BYTE_MAX).saturating_add(VALUES_FREE_MAX);
-    let mut decoder = Decoder::<BUILD> { graph, rest: payload, values_left };
-    let value = decoder.value(graph.root, 0)?;
-    match decoder.rest.len() {
-        0 => Ok(value),
-        left => {
-            Err(CodecError::new(format!("the value ends after {} of {} bytes", payload.len() - left, payload.len())))
-        }
-    }
+    Decoder::<BUILD>::whole(graph, payload, |decoder| decoder.value(graph.root, 0))
 }
 
-struct Decoder<'a, const BUILD: bool> {
+pub(super) struct Decoder<'a, const BUILD: bool> {
     graph: &'a Graph,
     rest: &'a [u8],
     values_left: usize,
 }
 
 impl<'a, const BUILD: bool> Decoder<'a, BUILD> {
+    /// Calls `read`, which must consume all of the payload.
+    pub(super) fn whole<T>(
+        graph: &'a Graph,
+        payload: &'a [u8],
+        read: impl FnOnce(&mut Self) -> Decoded<T>,
+    ) -> Decoded<T> {
+        let values_left = payload.len().saturating_mul(VALUES_PER_BYTE_MAX).saturating_add(VALUES_FREE_MAX);
+        let mut decoder = Self { graph, rest: payload, values_left };
+        let value = read(&mut decoder)?;
+        match decoder.rest.len() {
+            0 => Ok(value),
+            left => Err(CodecError::new(format!(
+                "the value ends after {} of {} bytes",
+                payload.len() - left,
+                payload.len()
+            ))),
+        }
+    }
+
     fn value(&mut self, id: NodeId, depth: usize) -> Decoded<Value> {
         let node = &self.graph[id];
         match &node.shape {
@@ -49,7 +60,7 @@ impl<'a, const BUILD: bool> Decoder<'a, BUILD> {
         }
     }
 
-    fn primitive(&mut self, primitive: Primitive, node: &Node) -> Decoded<Value> {
+    pub(super) fn primitive(&mut self, primitive: Primitive, node: &Node) -> Decoded<Value> {
         match primitive {
             Primitive::Null => Ok(Value::Null),
             Primitive::Boolean => match self.array()? {
@@ -95,7 +106,7 @@ impl<'a, const BUILD: bool> Decoder<'a, BUILD> {
     }
 
     /// A block has a count, then its size in bytes if the count is negative, then its elements. An empty one is last.
-    fn blocks<T>(&mut self, mut element: impl FnMut(&mut Self, usize) -> Decoded<T>) -> Decoded<Vec<T>> {
+    pub(super) fn blocks<T>(&mut self, mut element: impl FnMut(&mut Self, usize) -> Decoded<T>) -> Decoded<Vec<T>> {
         let (mut elements, mut done) = (Vec::new(), 0);
         loop {
             let claimed = zigzag::read(&mut self.rest)?;
@@ -124,13 +135,13 @@ impl<'a, const BUILD: bool> Decoder<'a, BUILD> {
         Ok(())
     }
 
-    fn position(&mut self, of: &str, count: usize) -> Decoded<usize> {
+    pub(super) fn position(&mut self, of: &str, count: usize) -> Decoded<usize> {
         let number = zigzag::read(&mut self.rest)?;
         let position = usize::try_from(number).ok().filter(|&position| position < count);
         position.ok_or_else(|| CodecError::new(format!("there is no {of} {number}")))
     }
 
-    fn string(&mut self) -> Decoded<&'a str> {
+    pub(super) fn string(&mut self) -> Decoded<&'a str> {
         let length = self.length()?;
         str::from_utf8(self.take(length)?).map_err(|_| CodecError::new("a string is not UTF-8"))
     }
@@ -139,7 +150,7 @@ impl<'a, const BUILD: bool> Decoder<'a, BUILD> {
         if BUILD { Value::String(text.to_owned()) } else { Value::Null }
     }
 
-    fn length(&mut self) -> Decoded<usize> {
+    pub(super) fn length(&mut self) -> Decoded<usize> {
         let number = zigzag::read(&mut self.rest)?;
         usize::try_from(number).map_err(|_| CodecError::new(format!("{number} is not a length")))
     }
@@ -148,7 +159,7 @@ impl<'a, const BUILD: bool> Decoder<'a, BUILD> {
         Ok(self.take(N)?.try_into().expect("as many bytes as were asked for"))
     }
 
-    fn take(&mut self, length: usize) -> Decoded<&'a [u8]> {
+    pub(super) fn take(&mut self, length: usize) -> Decoded<&'a [u8]> {
         let left = self.rest.len();
         let early = || CodecError::new(format!("the payload ends after {left} of {length} bytes of a value"));
         self.rest.split_off(..length).ok_or_else(early)

@@ -5,12 +5,14 @@
 
 mod decode;
 mod encode;
+mod json;
 mod logical;
 mod plan;
 mod scalar;
 
 use prost_reflect::MessageDescriptor;
 
+pub(crate) use self::json::JsonMapping;
 use super::{Schema, qualify};
 use crate::model::{self, Codec, CodecError, Value};
 
@@ -43,7 +45,7 @@ impl Schema {
         Ok(message.path().chunks(2).map(|step| step[1] as usize).collect())
     }
 
-    pub(super) fn message(&self, indexes: &[usize]) -> Result<MessageDescriptor, CodecError> {
+    fn message(&self, indexes: &[usize]) -> Result<MessageDescriptor, CodecError> {
         let find = || {
             let (&first, nested) = indexes.split_first()?;
             let top = self.file.messages().nth(first)?;
@@ -70,10 +72,6 @@ impl Codec for MessageCodec {
     fn validate(&self, payload: &[u8]) -> Result<(), CodecError> {
         self.decode(payload).map(drop)
     }
-}
-
-fn too_deep() -> CodecError {
-    CodecError::new(format!("messages are nested more than {} levels deep", crate::DEPTH_MAX))
 }
 
 #[cfg(test)]

@@ -25,6 +25,7 @@ mod writer;
 
 use prost_reflect::FileDescriptor;
 
+pub(crate) use self::codec::JsonMapping;
 pub use self::codec::MessageCodec;
 use self::print::Form;
 use crate::{Dependency, Incompatibility, SchemaError};

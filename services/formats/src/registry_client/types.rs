@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::SchemaType;
 
 /// A schema as a registry stores it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Definition {
     /// Its language. The API leaves it out for Avro.
     #[serde(rename = "schemaType", default = "avro", serialize_with = "write_type", deserialize_with = "read_type")]
@@ -45,6 +45,24 @@ pub struct SubjectVersion {
     /// Its schema.
     #[serde(flatten)]
     pub definition: Definition,
+}
+
+/// The result of a registration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+pub struct Registered {
+    /// The id of the schema.
+    pub id: i32,
+    /// Its version in the subject, which older registries do not report.
+    pub version: Option<i32>,
+}
+
+/// A version that has a certain schema.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct Usage {
+    /// The subject.
+    pub subject: String,
+    /// The version.
+    pub version: i32,
 }
 
 /// The result of a compatibility check.

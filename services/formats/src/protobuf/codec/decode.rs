@@ -9,7 +9,6 @@ use prost::encoding::{WireType, decode_key};
 
 use super::plan::{Element, Field, Message, Shape};
 use super::scalar::{delimited, take, varint};
-use super::too_deep;
 use crate::DEPTH_MAX;
 use crate::model::{CodecError, Value};
 
@@ -73,7 +72,7 @@ impl Decoder<'_> {
         mut read: impl FnMut(&mut Self, u32, WireType, &mut &[u8]) -> Result<(), CodecError>,
     ) -> Result<(), CodecError> {
         if self.depth == DEPTH_MAX {
-            return Err(too_deep());
+            return Err(CodecError::too_deep());
         }
         self.depth += 1;
         while !input.is_empty() || group.is_some() {
@@ -171,7 +170,7 @@ impl Decoder<'_> {
         };
         // The blank value of a map's entry adds a level that no bytes stand for, and can lead to the next.
         if self.depth > DEPTH_MAX {
-            return Err(too_deep());
+            return Err(CodecError::too_deep());
         }
         self.depth += 1;
         for field in &self.messages[index].fields {

@@ -3,7 +3,6 @@
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
 
 use super::plan::{Element, Field, Message, Shape};
-use super::too_deep;
 use crate::DEPTH_MAX;
 use crate::model::{CodecError, Value};
 
@@ -38,7 +37,7 @@ impl Encoder<'_> {
 
     fn fields<'v>(&mut self, index: usize, value_at: impl Fn(usize) -> &'v Value) -> Written {
         if self.depth == DEPTH_MAX {
-            return Err(too_deep());
+            return Err(CodecError::too_deep());
         }
         self.depth += 1;
         for field in &self.messages[index].fields {

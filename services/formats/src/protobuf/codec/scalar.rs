@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::encoding::{WireType, decode_varint, encode_varint};
-use prost_reflect::{EnumDescriptor, Kind};
+use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind};
 
 use crate::model::{self, CodecError, Decimal, Value};
 
@@ -37,6 +37,11 @@ pub(super) struct Scalar {
 }
 
 impl Scalar {
+    /// The type of a field, with the values of an enum as their numbers.
+    pub(super) fn of(field: &FieldDescriptor) -> Self {
+        Self { kind: field.kind(), symbols: None }
+    }
+
     pub(super) fn model(&self) -> model::Kind {
         if let Some(symbols) = &self.symbols {
             return model::Kind::Enum(symbols.model.clone());

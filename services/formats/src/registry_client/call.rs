@@ -1,0 +1,87 @@
+//! A request to a registry as a value, for callers that cannot block on a [`Transport`](super::Transport).
+
+use std::marker::PhantomData;
+
+use highwater_http::percent::encode;
+use highwater_http::{Method, Response};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::{Definition, Registered, RegistryError, SubjectVersion, Usage, Version, normalizing};
+use crate::framing::SchemaRef;
+
+/// A request whose response is an `R`.
+#[derive(Debug)]
+pub struct Call<R> {
+    /// The method.
+    pub method: Method,
+    /// The encoded path with its query.
+    pub target: String,
+    /// The body, of the type [`MEDIA_TYPE`](super::MEDIA_TYPE).
+    pub body: Option<Vec<u8>>,
+    result: PhantomData<fn() -> R>,
+}
+
+impl<R: DeserializeOwned> Call<R> {
+    pub(super) fn new(method: Method, target: &str, body: Option<Value>) -> Self {
+        let body = body.map(|body| body.to_string().into_bytes());
+        Self { method, target: target.to_owned(), body, result: PhantomData }
+    }
+
+    /// The result that a response to this request stands for.
+    pub fn read(&self, response: &Response) -> Result<R, RegistryError> {
+        if !response.is_success() {
+            return Err(RegistryError::of(response));
+        }
+        serde_json::from_slice(&response.body)
+            .map_err(|error| RegistryError::Malformed(format!("{} {}: {error}", self.method, self.target)))
+    }
+}
+
+impl Call<SubjectVersion> {
+    /// One version of a subject, on request also a soft-deleted one.
+    pub fn version(subject: &str, version: Version, deleted: bool) -> Self {
+        Self::new(Method::Get, &format!("/subjects/{}/versions/{version}?deleted={deleted}", encode(subject)), None)
+    }
+
+    /// The version of a subject that has this schema.
+    pub fn look_up(subject: &str, schema: &Definition, normalize: bool) -> Self {
+        let target = format!("/subjects/{}{}", encode(subject), normalizing('?', normalize));
+        Self::new(Method::Post, &target, Some(json!(schema)))
+    }
+}
+
+impl Call<Definition> {
+    /// The schema with an id or a GUID.
+    pub fn schema(schema: SchemaRef) -> Self {
+        let target = match schema {
+            SchemaRef::Id(_) => format!("/schemas/ids/{schema}"),
+            SchemaRef::Guid(_) => format!("/schemas/guids/{schema}"),
+        };
+        Self::new(Method::Get, &target, None)
+    }
+
+    /// The schema with an id. `subject` selects the context.
+    pub fn schema_for(id: i32, subject: Option<&str>) -> Self {
+        Self::new(Method::Get, &format!("/schemas/ids/{id}{}", context_query(subject)), None)
+    }
+}
+
+impl Call<Registered> {
+    /// Registers a schema unless the subject has it already.
+    pub fn register(subject: &str, schema: &Definition, normalize: bool) -> Self {
+        let target = format!("/subjects/{}/versions{}", encode(subject), normalizing('?', normalize));
+        Self::new(Method::Post, &target, Some(json!(schema)))
+    }
+}
+
+impl Call<Vec<Usage>> {
+    /// The live versions that have the schema with this id. `subject` selects the context.
+    pub fn usages(id: i32, subject: Option<&str>) -> Self {
+        Self::new(Method::Get, &format!("/schemas/ids/{id}/versions{}", context_query(subject)), None)
+    }
+}
+
+fn context_query(subject: Option<&str>) -> String {
+    subject.map(|subject| format!("?subject={}", encode(subject))).unwrap_or_default()
+}
