@@ -36,13 +36,20 @@ pub struct Proxy {
     api: Api<Operation>,
     pool: Rc<Pool>,
     instances: consume::Instances,
+    schemas: records::Schemas,
 }
 
 impl Proxy {
     /// A proxy without connections. A process creates one: its route table is never freed.
     pub fn new(host: Rc<dyn Host>) -> Rc<Self> {
         let pool = Pool::new(Rc::clone(&host));
-        Rc::new(Self { host, api: routes::api(), pool, instances: consume::Instances::default() })
+        Rc::new(Self {
+            host,
+            api: routes::api(),
+            pool,
+            instances: consume::Instances::default(),
+            schemas: records::Schemas::new(),
+        })
     }
 
     /// Whether a path is the proxy's, rather than the registry's.

@@ -1,16 +1,42 @@
 //! Keys and values: between their JSON form in the API and their bytes in a topic.
 
+mod choice;
+mod schemas;
+#[cfg(test)]
+mod tests;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use highwater_formats::SchemaType;
+use highwater_base::time::Instant;
+use highwater_formats::framing::{Framed, KEY_HEADER, SchemaRef, VALUE_HEADER};
+use highwater_formats::transcoder::{FramingEncoder, Transcoder};
+use highwater_formats::{SchemaType, json};
 use highwater_http::Caller;
 use highwater_metadata::config::SubjectNameStrategy;
 use highwater_wire::records::Record;
 use serde_json::value::{RawValue, to_raw_value};
 
+use self::schemas::Registry;
+pub(crate) use self::schemas::Schemas;
 use crate::Proxy;
 use crate::failure::Failure;
+
+/// The error code for data that does not fit its schema.
+const CONVERSION_FAILED: u32 = 42203;
+/// The error code for a schema that cannot be used.
+const INVALID_SCHEMA: u32 = 42205;
+
+/// How long a [`Decoder`] relies on a response of the registry. A changed ACL takes effect after this time.
+const LOOKUP_AGE_MAX: Duration = Duration::from_secs(1);
+/// The responses that one [`Decoder`] remembers.
+const LOOKUPS_MAX: usize = 256;
 
 /// How a key or value appears in JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +56,15 @@ pub(crate) enum Format {
 pub(crate) enum Part {
     Key,
     Value,
+}
+
+impl Display for Part {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Key => "key",
+            Self::Value => "value",
+        })
+    }
 }
 
 /// How a request names the schema to write with. With nothing set, it is the latest version of the topic's subject.
@@ -54,68 +89,99 @@ pub(crate) struct ChosenSchema {
 }
 
 /// Turns the JSON form of keys or values into bytes.
-pub(crate) struct Encoder {
-    format: Format,
+pub(crate) struct Encoder(Encoding);
+
+enum Encoding {
+    Schemaless(Format),
+    Schema { part: Part, schema: ChosenSchema, encoder: FramingEncoder },
 }
 
 impl Encoder {
     /// The encoder for a format other than [`Format::Schema`].
     pub(crate) fn schemaless(format: Format) -> Self {
-        Self { format }
+        Self(Encoding::Schemaless(format))
     }
 
-    /// Finds or registers the schema, with the caller's permissions.
+    /// Finds or registers the schema, with the caller's permissions. Of a Protobuf schema, the first message is used.
     pub(crate) async fn with_schema(
-        _proxy: &Proxy,
-        _caller: &Caller,
-        _topic: &str,
-        _part: Part,
-        _choice: &SchemaChoice,
+        proxy: &Proxy,
+        caller: &Caller,
+        topic: &str,
+        part: Part,
+        choice: &SchemaChoice,
     ) -> Result<Self, Failure> {
-        Err(Failure::new(501, "Schemas are not supported"))
+        let (schema, transcoder) = choice::choose(Registry { proxy, caller }, topic, part, choice).await?;
+        let encoder = transcoder.borrow_mut().encoder(schema.id, choice::FIRST_MESSAGE).map_err(|error| {
+            Failure::new(INVALID_SCHEMA, format_args!("Schema {} cannot be used: {error}", schema.id))
+        })?;
+        Ok(Self(Encoding::Schema { part, schema, encoder }))
     }
 
     pub(crate) fn schema(&self) -> Option<&ChosenSchema> {
-        None
+        match &self.0 {
+            Encoding::Schemaless(_) => None,
+            Encoding::Schema { schema, .. } => Some(schema),
+        }
     }
 
     /// The bytes of a key or value; `None` for JSON's null.
     pub(crate) fn encode(&self, data: &RawValue) -> Result<Option<Bytes>, Failure> {
-        let invalid = |error: &dyn std::fmt::Display| Failure::new(422, error);
-        let text = || serde_json::from_str::<String>(data.get()).map_err(|error| invalid(&error));
-        Ok(Some(match self.format {
+        let string = || serde_json::from_str::<String>(data.get()).ok();
+        Ok(Some(match &self.0 {
             _ if data.get() == "null" => return Ok(None),
-            Format::Binary => STANDARD.decode(text()?).map_err(|error| invalid(&error))?.into(),
-            Format::String => text()?.into(),
-            Format::Json | Format::Schema(_) => Bytes::copy_from_slice(data.get().as_bytes()),
+            Encoding::Schemaless(Format::Binary) => {
+                let bytes = string().and_then(|text| STANDARD.decode(text).ok());
+                bytes.ok_or_else(|| Failure::new(422, "Binary data must be a string in Base64"))?.into()
+            }
+            Encoding::Schemaless(Format::String) => {
+                string().ok_or_else(|| Failure::new(422, "String data must be a JSON string"))?.into()
+            }
+            Encoding::Schemaless(Format::Json) => Bytes::copy_from_slice(data.get().as_bytes()),
+            Encoding::Schemaless(Format::Schema(kind)) => {
+                return Err(Failure::new(422, format_args!("{kind} data needs a schema")));
+            }
+            Encoding::Schema { part, schema, encoder } => {
+                let framed = encoder.encode(data.get().as_bytes());
+                framed.map_err(|error| does_not_fit(*part, schema.id, error))?.into()
+            }
         }))
     }
 }
 
 /// Turns the keys and values of records into their JSON form. It remembers the schemas that it has met.
-pub(crate) struct Decoder {}
+pub(crate) struct Decoder {
+    caller: Caller,
+    lookups: BTreeMap<SchemaRef, Lookup>,
+}
+
+/// What the registry has responded for a schema. Failures count too, or every record would repeat the request.
+struct Lookup {
+    /// The proxy's cache owns the transcoder, so that its limit covers all decoders.
+    result: Result<Weak<RefCell<Transcoder>>, Failure>,
+    expiry: Instant,
+}
 
 impl Decoder {
     /// A decoder that looks schemas up with the caller's permissions.
-    pub(crate) fn new(_caller: &Caller) -> Self {
-        Self {}
+    pub(crate) fn new(caller: &Caller) -> Self {
+        Self { caller: caller.clone(), lookups: BTreeMap::new() }
     }
 
-    /// The key or value in this format; `None` if it is null.
+    /// The key or value in this format, without line breaks; `None` if it is null.
     pub(crate) async fn decode(
         &mut self,
-        _proxy: &Proxy,
+        proxy: &Proxy,
         format: Format,
         record: &Record,
         part: Part,
     ) -> Result<Option<Box<RawValue>>, Failure> {
-        let Some(bytes) = (if part == Part::Key { &record.key } else { &record.value }) else { return Ok(None) };
-        let json = match format {
-            Format::Binary => to_raw_value(&STANDARD.encode(bytes)),
-            Format::String => to_raw_value(&String::from_utf8_lossy(bytes)),
-            Format::Json | Format::Schema(_) => serde_json::from_slice(bytes),
-        };
-        json.map(Some).map_err(|error| Failure::new(422, error))
+        let Some(bytes) = bytes_of(record, part) else { return Ok(None) };
+        Ok(Some(match format {
+            Format::Binary => quoted(&STANDARD.encode(bytes)),
+            Format::String => quoted(str::from_utf8(bytes).map_err(|error| is_not(part, "UTF-8", error))?),
+            Format::Json => raw(json::one_line(bytes).map_err(|error| is_not(part, "JSON", error))?),
+            Format::Schema(kind) => self.decode_framed(proxy, Some(kind), record, part, bytes).await?.1,
+        }))
     }
 
     /// The key or value in the first format that fits: its schema's, JSON, a string, binary. `None` if it is null.
@@ -125,6 +191,77 @@ impl Decoder {
         record: &Record,
         part: Part,
     ) -> Option<(Format, Box<RawValue>)> {
-        Some((Format::Binary, self.decode(proxy, Format::Binary, record, part).await.ok()??))
+        let bytes = bytes_of(record, part)?;
+        if let Ok((kind, json)) = self.decode_framed(proxy, None, record, part, bytes).await {
+            return Some((Format::Schema(kind), json));
+        }
+        // Numbers and framed payloads are often valid UTF-8 too.
+        let is_text = |text: &&str| !text.contains(|it: char| it.is_control() && !matches!(it, '\t' | '\n' | '\r'));
+        Some(match (json::one_line(bytes), str::from_utf8(bytes).ok().filter(is_text)) {
+            (Ok(json), _) => (Format::Json, raw(json)),
+            (Err(_), Some(text)) => (Format::String, quoted(text)),
+            (Err(_), None) => (Format::Binary, quoted(&STANDARD.encode(bytes))),
+        })
     }
+
+    async fn decode_framed(
+        &mut self,
+        proxy: &Proxy,
+        wanted: Option<SchemaType>,
+        record: &Record,
+        part: Part,
+        bytes: &[u8],
+    ) -> Result<(SchemaType, Box<RawValue>), Failure> {
+        let header = if part == Part::Key { KEY_HEADER } else { VALUE_HEADER };
+        let framed = Framed::new(&record.headers, header, bytes)
+            .map_err(|error| Failure::new(CONVERSION_FAILED, format_args!("The {part} names no schema: {error}")))?;
+        let transcoder = self.transcoder(proxy, framed.schema).await?;
+        let mut transcoder = transcoder.borrow_mut();
+        let kind = transcoder.schema().kind();
+        if let Some(wanted) = wanted.filter(|&wanted| wanted != kind) {
+            let message = format!("The {part} has schema {}, whose type is {kind} and not {wanted}", framed.schema);
+            return Err(Failure::new(CONVERSION_FAILED, message));
+        }
+        let json = transcoder.decode(&framed).map_err(|error| does_not_fit(part, framed.schema, error))?;
+        Ok((kind, raw(json)))
+    }
+
+    async fn transcoder(&mut self, proxy: &Proxy, schema: SchemaRef) -> Result<Rc<RefCell<Transcoder>>, Failure> {
+        if let Some(lookup) = self.lookups.get(&schema).filter(|lookup| proxy.host.now().mono < lookup.expiry)
+            && let Some(transcoder) = lookup.result.clone()?.upgrade()
+        {
+            return Ok(transcoder);
+        }
+        let found = Registry { proxy, caller: &self.caller }.find(schema).await;
+        let found = found.map_err(|error| schemas::failure(&error, CONVERSION_FAILED));
+        if self.lookups.len() == LOOKUPS_MAX {
+            self.lookups.clear();
+        }
+        let result = found.as_ref().map(Rc::downgrade).map_err(Failure::clone);
+        self.lookups.insert(schema, Lookup { result, expiry: proxy.host.now().mono + LOOKUP_AGE_MAX });
+        found
+    }
+}
+
+fn bytes_of(record: &Record, part: Part) -> Option<&[u8]> {
+    match part {
+        Part::Key => record.key.as_deref(),
+        Part::Value => record.value.as_deref(),
+    }
+}
+
+fn quoted(text: &str) -> Box<RawValue> {
+    to_raw_value(text).expect("every string has a JSON form")
+}
+
+fn raw(json: String) -> Box<RawValue> {
+    RawValue::from_string(json).expect("the text was checked or written as JSON")
+}
+
+fn is_not(part: Part, format: &str, error: impl Display) -> Failure {
+    Failure::new(422, format_args!("The {part} is not {format}: {error}"))
+}
+
+fn does_not_fit(part: Part, schema: impl Display, error: impl Display) -> Failure {
+    Failure::new(CONVERSION_FAILED, format_args!("The {part} does not fit schema {schema}: {error}"))
 }

@@ -1,0 +1,120 @@
+//! From the way a request names a schema to a version in the registry.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use highwater_formats::SchemaType;
+use highwater_formats::registry_client::{Call, Definition, RegistryError, SubjectVersion, Usage, Version};
+use highwater_formats::transcoder::Transcoder;
+use highwater_metadata::config::SubjectNameStrategy;
+use serde::de::DeserializeOwned;
+
+use super::schemas::{self, Registry};
+use super::{ChosenSchema, Part, SchemaChoice};
+use crate::failure::Failure;
+
+/// The API has no way to name another Protobuf message.
+pub(super) const FIRST_MESSAGE: &[usize] = &[0];
+
+const KEY_SCHEMA_MISSING: u32 = 42201;
+const VALUE_SCHEMA_MISSING: u32 = 42202;
+
+type Chosen = Result<(ChosenSchema, Rc<RefCell<Transcoder>>), Failure>;
+
+/// The schema that `choice` names, with its transcoder.
+pub(super) async fn choose(registry: Registry<'_>, topic: &str, part: Part, choice: &SchemaChoice) -> Chosen {
+    let search = Search { registry, topic, part, choice };
+    let (schema, transcoder) = match (&choice.text, choice.id, choice.version) {
+        (Some(text), None, None) => search.by_text(text).await?,
+        (None, Some(id), None) => search.by_id(id).await?,
+        (None, None, version) => search.by_version(version.map_or(Version::Latest, Version::Number)).await?,
+        _ => return Err(Failure::new(422, format_args!("Give the {part}'s schema, its id or its version: only one"))),
+    };
+    if let Some(wanted) = choice.kind.filter(|&wanted| wanted != schema.kind) {
+        return Err(Failure::new(422, format_args!("Schema {} has the type {}, not {wanted}", schema.id, schema.kind)));
+    }
+    Ok((schema, transcoder))
+}
+
+struct Search<'a> {
+    registry: Registry<'a>,
+    topic: &'a str,
+    part: Part,
+    choice: &'a SchemaChoice,
+}
+
+impl Search<'_> {
+    async fn by_text(&self, text: &str) -> Chosen {
+        let kind = self.choice.kind.unwrap_or(SchemaType::Avro);
+        let definition = Definition { schema_type: kind, text: text.to_owned(), references: Vec::new() };
+        let transcoder = self.load(definition.clone()).await?;
+        let subject = self.subject(transcoder.borrow().schema().record_name(FIRST_MESSAGE))?;
+        let (id, version) = self.register(&subject, &definition).await.map_err(|error| self.failure(&error))?;
+        Ok((ChosenSchema { kind, subject, id, version }, transcoder))
+    }
+
+    /// The look-up comes first because it needs fewer permissions, and works in a registry that is read-only.
+    async fn register(&self, subject: &str, definition: &Definition) -> Result<(i32, i32), RegistryError> {
+        match self.registry.send(Call::look_up(subject, definition, false)).await {
+            Err(error) if error.code().is_some_and(|code| code.status() == 404) => {}
+            found => return found.map(|found| (found.id, found.version)),
+        }
+        let registered = self.registry.send(Call::register(subject, definition, false)).await?;
+        let version = registered.version.ok_or_else(|| RegistryError::Malformed("a registration".to_owned()))?;
+        Ok((registered.id, version))
+    }
+
+    /// An id may belong to any subject that the caller can see, unless the request names a subject or a strategy.
+    async fn by_id(&self, id: i32) -> Chosen {
+        let named = self.choice.subject.as_deref();
+        let definition = self.send(Call::schema_for(id, named)).await?;
+        let (kind, transcoder) = (definition.schema_type, self.load(definition).await?);
+        let wanted = self.subject(transcoder.borrow().schema().record_name(FIRST_MESSAGE))?;
+        let usages = self.send(Call::usages(id, named)).await?;
+        let other = usages.first().filter(|_| named.is_none() && self.choice.strategy.is_none());
+        let Some(Usage { subject, version }) = usages.iter().rfind(|it| it.subject == wanted).or(other).cloned() else {
+            let message = format!("Schema {id} is not a live version of the subject '{wanted}'");
+            return Err(Failure::new(self.missing_code(), message));
+        };
+        Ok((ChosenSchema { kind, subject, id, version }, transcoder))
+    }
+
+    async fn by_version(&self, version: Version) -> Chosen {
+        let call = Call::version(&self.subject(None)?, version, false);
+        let SubjectVersion { subject, version, id, definition } = self.send(call).await?;
+        Ok((ChosenSchema { kind: definition.schema_type, subject, id, version }, self.load(definition).await?))
+    }
+
+    async fn send<R: DeserializeOwned>(&self, call: Call<R>) -> Result<R, Failure> {
+        self.registry.send(call).await.map_err(|error| self.failure(&error))
+    }
+
+    async fn load(&self, definition: Definition) -> Result<Rc<RefCell<Transcoder>>, Failure> {
+        self.registry.load(definition).await.map_err(|error| self.failure(&error))
+    }
+
+    fn subject(&self, record_name: Option<String>) -> Result<String, Failure> {
+        let Self { topic, part, choice, .. } = self;
+        match (&choice.subject, choice.strategy, record_name) {
+            (Some(subject), ..) => Ok(subject.clone()),
+            (None, None | Some(SubjectNameStrategy::TopicName), _) => Ok(format!("{topic}-{part}")),
+            (None, Some(SubjectNameStrategy::RecordName), Some(name)) => Ok(name),
+            (None, Some(SubjectNameStrategy::TopicRecordName), Some(name)) => Ok(format!("{topic}-{name}")),
+            (None, Some(SubjectNameStrategy::RecordName | SubjectNameStrategy::TopicRecordName), None) => {
+                let advice = "give a schema that has a name or its id, or else a subject";
+                Err(Failure::new(422, format_args!("The {part}'s subject name strategy needs a record name: {advice}")))
+            }
+        }
+    }
+
+    fn failure(&self, error: &RegistryError) -> Failure {
+        schemas::failure(error, self.missing_code())
+    }
+
+    fn missing_code(&self) -> u32 {
+        match self.part {
+            Part::Key => KEY_SCHEMA_MISSING,
+            Part::Value => VALUE_SCHEMA_MISSING,
+        }
+    }
+}
