@@ -45,13 +45,17 @@ impl Schema {
         Ok(message.path().chunks(2).map(|step| step[1] as usize).collect())
     }
 
+    /// Indexes count the entry types of maps, as a descriptor does. Confluent's Java serializer leaves them out if its
+    /// schema says `map<K, V>`. No record is a map's entry, so indexes that lead to one are counted in that way.
     fn message(&self, indexes: &[usize]) -> Result<MessageDescriptor, CodecError> {
-        let find = || {
+        let find = |counts: fn(&MessageDescriptor) -> bool| {
             let (&first, nested) = indexes.split_first()?;
             let top = self.file.messages().nth(first)?;
-            nested.iter().try_fold(top, |parent, &index| parent.child_messages().nth(index))
+            nested.iter().try_fold(top, |parent, &index| parent.child_messages().filter(counts).nth(index))
         };
-        find().ok_or_else(|| CodecError::new(format!("the schema has no message at {indexes:?}")))
+        let is_declared = |message: &MessageDescriptor| !message.is_map_entry();
+        let message = find(|_| true).filter(is_declared).or_else(|| find(is_declared));
+        message.ok_or_else(|| CodecError::new(format!("the schema has no message at {indexes:?}")))
     }
 }
 
@@ -61,16 +65,16 @@ impl Codec for MessageCodec {
     }
 
     fn decode(&self, payload: &[u8]) -> Result<Value, CodecError> {
-        decode::decode(&self.messages, payload)
+        decode::read::<true>(&self.messages, payload)
     }
 
     fn encode(&self, value: &Value, out: &mut Vec<u8>) -> Result<(), CodecError> {
         encode::encode(&self.messages, value, out)
     }
 
-    /// Builds the value after all: a message may come in parts, and only their merge shows whether it is complete.
+    /// Only an invalid payload is decoded: that gives the error's place, and forgives a branch that another replaces.
     fn validate(&self, payload: &[u8]) -> Result<(), CodecError> {
-        self.decode(payload).map(drop)
+        decode::read::<false>(&self.messages, payload).or_else(|_| self.decode(payload)).map(drop)
     }
 }
 

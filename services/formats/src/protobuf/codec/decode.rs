@@ -17,20 +17,23 @@ const FIELDS_MAX: usize = 1 << 20;
 /// What each byte of the payload adds to that.
 const FIELDS_PER_BYTE_MAX: usize = 16;
 
-pub(super) fn decode(messages: &[Message], mut payload: &[u8]) -> Result<Value, CodecError> {
-    let mut decoder = Decoder { messages, fields_left: FIELDS_MAX + FIELDS_PER_BYTE_MAX * payload.len(), depth: 0 };
+/// Without `BUILD` it keeps only what a later part can change, so neither strings nor the elements of repeated fields.
+/// It then accepts no more than with `BUILD`, and the value that it returns means nothing.
+pub(super) fn read<const BUILD: bool>(messages: &[Message], mut payload: &[u8]) -> Result<Value, CodecError> {
+    let fields_left = FIELDS_MAX + FIELDS_PER_BYTE_MAX * payload.len();
+    let mut decoder = Decoder::<BUILD> { messages, fields_left, depth: 0 };
     let mut value = Value::Null;
     decoder.merge(0, &mut value, &mut payload, None)?;
     decoder.finish_struct(0, value).map(Value::Struct)
 }
 
-struct Decoder<'a> {
+struct Decoder<'a, const BUILD: bool> {
     messages: &'a [Message],
     fields_left: usize,
     depth: usize,
 }
 
-impl Decoder<'_> {
+impl<const BUILD: bool> Decoder<'_, BUILD> {
     fn blank(&mut self, index: usize) -> Result<Vec<Value>, CodecError> {
         let blank = &self.messages[index].blank;
         let left = self.fields_left.checked_sub(blank.len());
@@ -132,13 +135,18 @@ impl Decoder<'_> {
             {
                 let mut packed = delimited(input)?;
                 while !packed.is_empty() {
-                    elements.push(scalar.read(&mut packed).map_err(|error| error.in_element(elements.len()))?);
+                    let value = scalar.read(&mut packed).map_err(|error| error.in_element(elements.len()))?;
+                    elements.extend(BUILD.then_some(value));
                 }
             }
             Element::Scalar(_) | Element::Message(_) | Element::Group(_) => {
                 let mut value = Value::Null;
                 self.element(field, wire_type, &mut value, input).map_err(|error| error.in_element(elements.len()))?;
-                elements.push(value);
+                match field.element {
+                    _ if BUILD => elements.push(value),
+                    Element::Message(index) | Element::Group(index) => self.finish_message(index, &mut value)?,
+                    Element::Scalar(_) => {}
+                }
             }
         }
         Ok(())
@@ -153,7 +161,8 @@ impl Decoder<'_> {
     ) -> Result<(), CodecError> {
         match (&field.element, wire_type) {
             (Element::Scalar(scalar), _) if scalar.kind.wire_type() == wire_type => {
-                scalar.read(input).map(|value| *slot = value)
+                *slot = if BUILD { scalar.read(input)? } else { scalar.read_without_text(input)? };
+                Ok(())
             }
             (&Element::Message(index), WireType::LengthDelimited) => {
                 self.merge(index, slot, &mut delimited(input)?, None)

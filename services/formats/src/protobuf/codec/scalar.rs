@@ -73,12 +73,14 @@ impl Scalar {
             WireType::ThirtyTwoBit => little_endian(take(input, 4)?),
             WireType::SixtyFourBit => little_endian(take(input, 8)?),
             _ if self.kind == Kind::Bytes => return Ok(Value::Bytes(Bytes::copy_from_slice(delimited(input)?))),
-            _ => {
-                let text = str::from_utf8(delimited(input)?).map_err(|_| CodecError::new("the string is not UTF-8"))?;
-                return Ok(Value::String(text.to_owned()));
-            }
+            _ => return Ok(Value::String(string(input)?.to_owned())),
         };
         Ok(self.number(bits))
+    }
+
+    /// Like [`read`](Self::read), but a string is only checked, and reads as empty.
+    pub(super) fn read_without_text(&self, input: &mut &[u8]) -> Result<Value, CodecError> {
+        if self.kind == Kind::String { string(input).map(|_| self.zero()) } else { self.read(input) }
     }
 
     /// Narrows as a cast does, which is what makes integers of different widths compatible.
@@ -155,6 +157,10 @@ pub(super) fn take<'a>(input: &mut &'a [u8], length: u64) -> Result<&'a [u8], Co
 pub(super) fn delimited<'a>(input: &mut &'a [u8]) -> Result<&'a [u8], CodecError> {
     let length = varint(input)?;
     take(input, length)
+}
+
+fn string<'a>(input: &mut &'a [u8]) -> Result<&'a str, CodecError> {
+    str::from_utf8(delimited(input)?).map_err(|_| CodecError::new("the string is not UTF-8"))
 }
 
 fn little_endian(bytes: &[u8]) -> u64 {

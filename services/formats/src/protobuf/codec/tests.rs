@@ -68,6 +68,33 @@ fn indexes_count_the_entries_of_maps() {
 }
 
 #[test]
+fn indexes_that_lead_to_the_entry_of_a_map_are_counted_without_entries() {
+    let text = "syntax = 'proto3'; message M { map<int32, bool> m = 1; message A { message B {} } }";
+    let schema = Schema::parse(text, &[]).unwrap();
+    for (indexes, name) in [(&[0, 1][..], "M.A"), (&[0, 0], "M.A"), (&[0, 1, 0], "M.A.B"), (&[0, 0, 0], "M.A.B")] {
+        assert_eq!(schema.message_name(indexes).as_deref(), Some(name));
+    }
+}
+
+#[test]
+fn validation_agrees_with_decoding_on_damaged_payloads() {
+    let text = "import 'google/protobuf/timestamp.proto';
+        message M {
+          required string a = 1; repeated M list = 2; map<string, M> map = 3; repeated int32 packed = 4 [packed = true];
+          repeated google.protobuf.Timestamp at = 5; oneof o { M m = 6; int32 n = 7; }
+        }";
+    let (codec, descriptor) = codec(text, "M");
+    let fields = "a: 'é' list { a: '' } map { key: 'k' value { a: '' } } packed: [1, 300] at { nanos: 999999999 }";
+    let good = payload(&descriptor, &format!("{fields} m {{ {fields} }}"));
+    assert!(decode::read::<false>(&codec.messages, &good).is_ok());
+    for (index, bit) in (0..good.len()).flat_map(|index| (0..8).map(move |bit| (index, bit))) {
+        let mut damaged = good.clone();
+        damaged[index] ^= 1 << bit;
+        assert_eq!(codec.validate(&damaged), codec.decode(&damaged).map(drop), "bit {bit} of byte {index}");
+    }
+}
+
+#[test]
 fn unknown_fields_are_skipped_and_packing_is_up_to_the_writer() {
     let (codec, descriptor) = codec(PROTO3, "p.M");
     let unknown_group_then_unpacked_then_packed = b"\xf3\x01\x08\x01\x12\x01a\xf4\x01\x98\x01\x03\xa2\x01\x02\x00\x05";
