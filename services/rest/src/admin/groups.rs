@@ -1,0 +1,246 @@
+//! Consumer groups of the classic protocol and of KIP-848, with their consumers and assignments.
+
+use highwater_base::ids::BrokerId;
+use highwater_base::limits::TOPIC_NAME_BYTES_MAX;
+use highwater_client_machine::Target;
+use highwater_metadata::OFFSETS_TOPIC;
+use highwater_wire::consumer_group_describe::{self, ConsumerGroupDescribeRequest};
+use highwater_wire::describe_groups::{self, DescribeGroupsRequest};
+use highwater_wire::{ConsumerProtocolAssignment, ErrorCode, FindCoordinatorRequest, ListGroupsRequest};
+use serde_json::{Value, json};
+
+use super::resource::Resource;
+use super::{Admin, DESCRIBED_MAX, constant_name, not_found, only};
+use crate::call::Outcome;
+use crate::failure::Failure;
+
+/// The protocol type of consumers. A group that only stores offsets has an empty one.
+const CONSUMER_PROTOCOL: &str = "consumer";
+/// The `member_type` of a member that uses the classic protocol in a KIP-848 group.
+const CLASSIC_MEMBER: i8 = 0;
+
+/// A group of either protocol.
+pub(super) struct Group {
+    pub(super) id: String,
+    pub(super) coordinator: BrokerId,
+    pub(super) consumers: Vec<Consumer>,
+    state: String,
+    assignor: String,
+    is_classic: bool,
+    is_simple: bool,
+    is_mixed: bool,
+}
+
+/// A member of a group.
+pub(super) struct Consumer {
+    pub(super) id: String,
+    pub(super) instance_id: Option<String>,
+    pub(super) client_id: String,
+    /// Topics and partitions.
+    pub(super) assignment: Vec<(String, i32)>,
+}
+
+pub(super) async fn list(admin: &mut Admin) -> Outcome {
+    let mut groups = Vec::new();
+    for broker in admin.brokers().await? {
+        let coordinator = BrokerId(broker.node_id);
+        let listed = admin.session.call(Target::Broker(coordinator), ListGroupsRequest::default()).await?;
+        Failure::check(listed.error_code, None)?;
+        let of_consumers = listed.groups.into_iter().filter(|it| matches!(&*it.protocol_type, "" | CONSUMER_PROTOCOL));
+        for ids in of_consumers.map(|group| group.group_id).collect::<Vec<_>>().chunks(DESCRIBED_MAX) {
+            for group in read(admin, coordinator, ids.to_vec()).await? {
+                match group {
+                    // The caller may list the group but not describe it, or it has just been deleted.
+                    Err(Failure { status: 403 | 404, .. }) => {}
+                    group => groups.push(group?),
+                }
+            }
+        }
+    }
+    groups.sort_by(|left, right| left.id.cmp(&right.id));
+    // A group whose coordinator has moved meanwhile was listed twice.
+    groups.dedup_by(|left, right| left.id == right.id);
+    admin.respond_with_list("KafkaConsumerGroupList", groups.iter().map(|group| group.describe(&admin.cluster)))
+}
+
+pub(super) async fn get(admin: &mut Admin) -> Outcome {
+    let group = Group::of_path(admin).await?;
+    admin.call.ok(&group.describe(&admin.cluster))
+}
+
+pub(super) async fn list_consumers(admin: &mut Admin) -> Outcome {
+    let group = Group::of_path(admin).await?;
+    let resource = admin.cluster.group(&group.id);
+    admin.respond_with_list("KafkaConsumerList", group.consumers.iter().map(|consumer| consumer.describe(&resource)))
+}
+
+pub(super) async fn get_consumer(admin: &mut Admin) -> Outcome {
+    let (group, consumer) = Consumer::of_path(admin).await?;
+    admin.call.ok(&consumer.describe(&group))
+}
+
+pub(super) async fn list_assignments(admin: &mut Admin) -> Outcome {
+    let (group, consumer) = Consumer::of_path(admin).await?;
+    let describe = |partition| consumer.describe_assignment(&admin.cluster, &group, partition);
+    admin.respond_with_list("KafkaConsumerAssignmentList", consumer.assignment.iter().map(describe))
+}
+
+pub(super) async fn get_assignment(admin: &mut Admin) -> Outcome {
+    let (group, consumer) = Consumer::of_path(admin).await?;
+    let partition = (admin.call.path("topic_name").to_owned(), admin.call.path_integer("partition_id"));
+    if !consumer.assignment.contains(&partition) {
+        return Err(not_found(format_args!("An assignment of {}-{}", partition.0, partition.1)));
+    }
+    admin.call.ok(&consumer.describe_assignment(&admin.cluster, &group, &partition))
+}
+
+impl Group {
+    pub(super) async fn of_path(admin: &mut Admin) -> Result<Self, Failure> {
+        let id = admin.call.path("consumer_group_id").to_owned();
+        let coordinator = find_coordinator(admin, &id).await?;
+        only(read(admin, coordinator, vec![id]).await?)?
+    }
+
+    fn of_consumer_protocol(
+        coordinator: BrokerId,
+        group: consumer_group_describe::DescribedGroup,
+    ) -> Result<Self, Failure> {
+        Failure::check(group.error_code, group.error_message.as_deref())?;
+        let consumer = |member: consumer_group_describe::Member| Consumer {
+            id: member.member_id,
+            instance_id: member.instance_id,
+            client_id: member.client_id,
+            assignment: flatten(
+                member.assignment.topic_partitions.into_iter().map(|it| (it.topic_name, it.partitions)),
+            ),
+        };
+        Ok(Self {
+            id: group.group_id,
+            coordinator,
+            state: group.group_state,
+            assignor: group.assignor_name,
+            is_classic: false,
+            is_simple: false,
+            is_mixed: group.members.iter().any(|member| member.member_type == CLASSIC_MEMBER),
+            consumers: group.members.into_iter().map(consumer).collect(),
+        })
+    }
+
+    fn of_classic_protocol(coordinator: BrokerId, group: describe_groups::DescribedGroup) -> Result<Self, Failure> {
+        Failure::check(group.error_code, group.error_message.as_deref())?;
+        if !matches!(&*group.protocol_type, "" | CONSUMER_PROTOCOL) {
+            return Err(Failure::new(404, format_args!("Group {} is not a consumer group.", group.group_id)));
+        }
+        let consumer = |member: describe_groups::DescribedGroupMember| {
+            // The bytes are whatever the group's leader has sent, and empty during a rebalance.
+            let assignment = ConsumerProtocolAssignment::from_bytes(&member.member_assignment);
+            let topics = assignment.into_iter().flat_map(|assignment| assignment.assigned_partitions);
+            Consumer {
+                id: member.member_id,
+                instance_id: member.group_instance_id,
+                client_id: member.client_id,
+                assignment: flatten(topics.map(|it| (it.topic, it.partitions))),
+            }
+        };
+        Ok(Self {
+            id: group.group_id,
+            coordinator,
+            state: group.group_state,
+            assignor: group.protocol_data,
+            is_classic: true,
+            is_simple: group.protocol_type.is_empty(),
+            is_mixed: false,
+            consumers: group.members.into_iter().map(consumer).collect(),
+        })
+    }
+
+    fn describe(&self, cluster: &Resource) -> Value {
+        let resource = cluster.group(&self.id);
+        let fields = json!({
+            "is_simple": self.is_simple,
+            "partition_assignor": self.assignor,
+            "state": constant_name(&self.state),
+            "type": if self.is_classic { "CLASSIC" } else { "CONSUMER" },
+            "is_mixed_consumer_group": self.is_mixed,
+            "coordinator": cluster.broker(self.coordinator.0).link(),
+            "consumers": resource.link_to("consumers"),
+            "lag_summary": resource.link_to("lag-summary"),
+        });
+        resource.describe("KafkaConsumerGroup", fields)
+    }
+}
+
+impl Consumer {
+    /// The consumer that the path names, with its group.
+    async fn of_path(admin: &mut Admin) -> Result<(Resource, Self), Failure> {
+        let group = Group::of_path(admin).await?;
+        let id = admin.call.path("consumer_id");
+        let consumer = group.consumers.into_iter().find(|consumer| consumer.id == id);
+        Ok((admin.cluster.group(&group.id), consumer.ok_or_else(|| not_found(format_args!("Consumer {id}")))?))
+    }
+
+    fn describe(&self, group: &Resource) -> Value {
+        let resource = group.consumer(&self.id);
+        let fields = json!({
+            "instance_id": self.instance_id,
+            "client_id": self.client_id,
+            "assignments": resource.link_to("assignments"),
+        });
+        resource.describe("KafkaConsumer", fields)
+    }
+
+    fn describe_assignment(&self, cluster: &Resource, group: &Resource, (topic, partition): &(String, i32)) -> Value {
+        let fields = json!({
+            "partition": cluster.topic(topic).partition(*partition).link(),
+            "lag": group.lag(topic, *partition).link(),
+        });
+        let resource = group.consumer(&self.id).child("assignments", "assignment", "topic_name", topic.as_str());
+        resource.partition(*partition).describe("KafkaConsumerAssignment", fields)
+    }
+}
+
+async fn find_coordinator(admin: &mut Admin, group: &str) -> Result<BrokerId, Failure> {
+    if admin.call.proxy.host.image().topic(OFFSETS_TOPIC).is_none() {
+        // FindCoordinator would create the topic. No group exists yet, but a broker must still authorize the caller.
+        let request = DescribeGroupsRequest { groups: vec![group.to_owned()], ..Default::default() };
+        let code = only(admin.send(request).await?.groups)?.error_code;
+        let denial = Failure::check(code, None).err().filter(|failure| failure.status == 403);
+        return Err(denial.unwrap_or_else(|| not_found(format_args!("Consumer group {group}"))));
+    }
+    let request = FindCoordinatorRequest {
+        key_type: FindCoordinatorRequest::GROUPS,
+        coordinator_keys: vec![group.to_owned()],
+        ..Default::default()
+    };
+    let coordinator = only(admin.send(request).await?.coordinators)?;
+    Failure::check(coordinator.error_code, coordinator.error_message.as_deref())?;
+    Ok(BrokerId(coordinator.node_id))
+}
+
+/// Describes groups of one coordinator, in any order. Those that are not KIP-848 groups need a second request.
+async fn read(
+    admin: &mut Admin,
+    coordinator: BrokerId,
+    group_ids: Vec<String>,
+) -> Result<Vec<Result<Group, Failure>>, Failure> {
+    let request = ConsumerGroupDescribeRequest { group_ids, ..Default::default() };
+    let described = admin.session.call(Target::Broker(coordinator), request).await?.groups.into_iter();
+    let (others, found): (Vec<_>, _) = described.partition(|it| it.error_code == ErrorCode::GroupIdNotFound.code());
+    let mut groups: Vec<_> = found.into_iter().map(|group| Group::of_consumer_protocol(coordinator, group)).collect();
+    if !others.is_empty() {
+        let ids = others.into_iter().map(|group| group.group_id).collect();
+        let request = DescribeGroupsRequest { groups: ids, ..Default::default() };
+        let described = admin.session.call(Target::Broker(coordinator), request).await?.groups;
+        groups.extend(described.into_iter().map(|group| Group::of_classic_protocol(coordinator, group)));
+    }
+    Ok(groups)
+}
+
+/// The partitions of some topics, sorted. A name longer than any topic's is dropped, since it would be repeated.
+fn flatten(topics: impl Iterator<Item = (String, Vec<i32>)>) -> Vec<(String, i32)> {
+    let topics = topics.filter(|(topic, _)| topic.len() <= TOPIC_NAME_BYTES_MAX);
+    let mut partitions: Vec<_> =
+        topics.flat_map(|(topic, partitions)| partitions.into_iter().map(move |it| (topic.clone(), it))).collect();
+    partitions.sort();
+    partitions
+}

@@ -1,0 +1,121 @@
+//! The lag of a group: for each partition with a committed offset, the distance from there to the high watermark.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use highwater_client_machine::Target;
+use highwater_wire::metadata::{MetadataRequestTopic, MetadataResponseTopic};
+use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponseTopics};
+use serde_json::{Value, json};
+
+use super::groups::{Consumer, Group};
+use super::metadata::{LATEST, Offsets, name_of};
+use super::resource::Resource;
+use super::{Admin, not_found, only};
+use crate::call::Outcome;
+use crate::failure::Failure;
+
+/// The owner of a partition that is not assigned. The API has empty ids for it.
+const NO_CONSUMER: &Consumer =
+    &Consumer { id: String::new(), instance_id: None, client_id: String::new(), assignment: Vec::new() };
+
+struct Lag<'a> {
+    topic: String,
+    partition: i32,
+    consumer: &'a Consumer,
+    current_offset: i64,
+    log_end_offset: i64,
+}
+
+pub(super) async fn list(admin: &mut Admin) -> Outcome {
+    let group = Group::of_path(admin).await?;
+    let (lags, resource) = (read(admin, &group, None).await?, admin.cluster.group(&group.id));
+    admin.respond_with_list("KafkaConsumerLagList", lags.iter().map(|lag| lag.describe(&resource)))
+}
+
+pub(super) async fn get(admin: &mut Admin) -> Outcome {
+    let group = Group::of_path(admin).await?;
+    let partition = (admin.call.path("topic_name").to_owned(), admin.call.path_integer("partition_id"));
+    let lag = read(admin, &group, Some(&partition)).await?.pop();
+    let lag = lag.ok_or_else(|| not_found(format_args!("A committed offset for {}-{}", partition.0, partition.1)))?;
+    admin.call.ok(&lag.describe(&admin.cluster.group(&group.id)))
+}
+
+pub(super) async fn summarize(admin: &mut Admin) -> Outcome {
+    let group = Group::of_path(admin).await?;
+    let lags = read(admin, &group, None).await?;
+    let max = lags.iter().min_by_key(|lag| Reverse(lag.records()));
+    let max = max.ok_or_else(|| not_found(format_args!("A committed offset of group {}", group.id)))?;
+    let resource = admin.cluster.group(&group.id);
+    let fields = json!({
+        "max_lag": max.records(),
+        "total_lag": lags.iter().map(Lag::records).fold(0, i64::saturating_add),
+        "max_lag_consumer_id": max.consumer.id,
+        "max_lag_instance_id": max.consumer.instance_id,
+        "max_lag_client_id": max.consumer.client_id,
+        "max_lag_topic_name": max.topic,
+        "max_lag_partition_id": max.partition,
+        "max_lag_consumer": resource.consumer(&max.consumer.id).link(),
+        "max_lag_partition": admin.cluster.topic(&max.topic).partition(max.partition).link(),
+    });
+    admin.call.ok(&resource.below("lag-summary").describe("KafkaConsumerGroupLagSummary", fields))
+}
+
+impl Lag<'_> {
+    /// A client may commit an offset beyond the end of the log.
+    fn records(&self) -> i64 {
+        self.log_end_offset.saturating_sub(self.current_offset).max(0)
+    }
+
+    fn describe(&self, group: &Resource) -> Value {
+        let fields = json!({
+            "consumer_id": self.consumer.id,
+            "instance_id": self.consumer.instance_id,
+            "client_id": self.consumer.client_id,
+            "current_offset": self.current_offset,
+            "log_end_offset": self.log_end_offset,
+            "lag": self.records(),
+        });
+        group.lag(&self.topic, self.partition).describe("KafkaConsumerLag", fields)
+    }
+}
+
+/// The lag of one partition, or of all.
+async fn read<'a>(
+    admin: &mut Admin,
+    group: &'a Group,
+    wanted: Option<&(String, i32)>,
+) -> Result<Vec<Lag<'a>>, Failure> {
+    let (mut committed, topics) = committed_offsets(admin, group).await?;
+    committed.retain(|partition, _| wanted.is_none_or(|wanted| wanted == partition));
+    let partitions = topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (name_of(topic), it)));
+    let partitions = partitions.filter(|(topic, it)| committed.contains_key(&(topic.to_string(), it.partition_index)));
+    let ends = admin.offsets(partitions, LATEST).await?;
+    let owned = |consumer: &'a Consumer| consumer.assignment.iter().map(move |partition| (partition, consumer));
+    let owners: BTreeMap<_, _> = group.consumers.iter().flat_map(owned).collect();
+    let lag = |(key, current_offset)| {
+        let (log_end_offset, consumer) = (*ends.get(&key)?, owners.get(&key).copied().unwrap_or(NO_CONSUMER));
+        Some(Lag { topic: key.0, partition: key.1, consumer, current_offset, log_end_offset })
+    };
+    Ok(committed.into_iter().filter_map(lag).collect())
+}
+
+/// The committed offsets with the metadata of their topics, for the topics that exist and that the caller may describe.
+async fn committed_offsets(admin: &mut Admin, group: &Group) -> Result<(Offsets, Vec<MetadataResponseTopic>), Failure> {
+    let groups = vec![OffsetFetchRequestGroup { group_id: group.id.clone(), topics: None, ..Default::default() }];
+    let request = OffsetFetchRequest { groups, ..Default::default() };
+    let fetched = only(admin.session.call(Target::Broker(group.coordinator), request).await?.groups)?;
+    Failure::check(fetched.error_code, None)?;
+    // The version that brokers agree on identifies a topic only by its id.
+    let by_id = |topic: &OffsetFetchResponseTopics| MetadataRequestTopic { topic_id: topic.topic_id, name: None };
+    let mut topics = admin.metadata(Some(fetched.topics.iter().map(by_id).collect())).await?.topics;
+    topics.retain(|topic| topic.error_code == 0);
+    let names: BTreeMap<_, _> = topics.iter().map(|topic| (topic.topic_id, name_of(topic))).collect();
+    let mut offsets = Offsets::new();
+    for topic in fetched.topics {
+        let Some(name) = names.get(&topic.topic_id) else { continue };
+        let known = topic.partitions.iter().filter(|it| it.error_code == 0 && it.committed_offset >= 0);
+        offsets.extend(known.map(|it| ((name.to_string(), it.partition_index), it.committed_offset)));
+    }
+    Ok((offsets, topics))
+}
