@@ -13,6 +13,10 @@ use crate::broker::Broker;
 use crate::cli::Fixture;
 use crate::registry::http;
 
+const AVRO: &str = r#"{"type":"record","name":"Order","fields":[{"name":"n","type":"int"}]}"#;
+const JSON_SCHEMA: &str = r#"{"type":"object","properties":{"n":{"type":"integer"}},"required":["n"]}"#;
+const PROTOBUF: &str = r#"syntax = "proto3"; message Order { int32 n = 1; }"#;
+
 /// A broker with the topic `t`.
 fn start(partitions: &str) -> Fixture {
     let fixture = Fixture::over(tempfile::tempdir().unwrap(), &[]);
@@ -297,4 +301,41 @@ fn v2_produces_nothing_unless_every_record_is_valid() {
         assert_eq!(v2(&fixture, "t", "json.", &json!({"records": vec![json!({}); count]})).0, 422);
     }
     assert_eq!(values(&fixture), [""; 0]);
+}
+
+#[test]
+fn every_schema_type_is_written_in_confluent_s_framing() {
+    let fixture = start("1");
+    for (id, kind, schema, payload) in [
+        (1, "AVRO", AVRO, &b"\x0e"[..]),
+        (2, "JSONSCHEMA", JSON_SCHEMA, br#"{"n":7}"#),
+        (3, "PROTOBUF", PROTOBUF, b"\x00\x08\x07"),
+    ] {
+        let topic = kind.to_lowercase();
+        fixture.lines(&["topic", "create", &topic, "-p", "1"]);
+        let (data, bad) = (json!({"n": 7}), json!({"n": "seven"}));
+        let mut stream = Stream::open(&fixture.broker, &topic);
+        let mut send = |value: Value| stream.send(&json!({"value": value}).to_string()).next().unwrap();
+        assert_eq!(send(json!({"schema_id": 99, "data": data}))["error_code"], 42202);
+        let expected = json!({
+            "type": kind, "size": 5 + payload.len(),
+            "subject": format!("{topic}-value"), "schema_id": id, "schema_version": 1,
+        });
+        assert_eq!(send(json!({"type": kind, "schema": schema, "data": data}))["value"], expected);
+        assert_eq!(send(json!({"schema_id": id, "data": data}))["value"], expected);
+        assert_eq!(send(json!({"schema_version": 1, "data": data}))["value"], expected);
+        assert_eq!(send(json!({"data": data}))["value"], expected);
+        assert!(send(json!({"data": bad}))["message"].as_str().unwrap().starts_with("Cannot encode the value"));
+
+        let post = |body: Value| v2(&fixture, &topic, &format!("{topic}."), &body).1;
+        assert_eq!(post(json!({"value_schema": schema, "records": [{"value": data}]}))["value_schema_id"], id);
+        assert_eq!(post(json!({"value_schema_id": id, "records": [{"value": data}]}))["offsets"][0]["offset"], 5);
+        assert_eq!(
+            post(json!({"value_schema_id": id, "records": [{"value": data}, {"value": bad}]}))["error_code"],
+            42203
+        );
+
+        let framed = String::from_utf8([&[0, 0, 0, 0, id], payload].concat()).unwrap();
+        assert_eq!(fixture.lines(&["consume", &topic, "-e", "--format", "%v\\n"]), [framed.as_str(); 6]);
+    }
 }

@@ -65,7 +65,9 @@ impl<S: Service> Connection<S> {
                 biased;
                 () = pipe.ended() => return,
                 failure = pipe.stopping() => break failure,
-                () = self.slot.evicted() => break Failure::new(503, "the server needs the connection for another client"),
+                () = self.slot.evicted() => {
+                    break Failure::new(503, "the server needs the connection for another client");
+                }
                 () = sleep(self.server.config.reauthentication_interval) => {}
             }
             match self.server.service.authenticate(credentials.clone(), self.address).await {

@@ -169,9 +169,8 @@ impl Data<'_> {
             }
             Some(_) => Err(Failure::new(400, "only the types AVRO, JSONSCHEMA and PROTOBUF have a schema or subject")),
         };
-        let name = if part == Part::Key { "key" } else { "value" };
         encoded
-            .map_err(|failure| Failure { message: format!("Cannot encode the {name}: {}", failure.message), ..failure })
+            .map_err(|failure| Failure { message: format!("Cannot encode the {part}: {}", failure.message), ..failure })
     }
 
     fn into_choice(self) -> SchemaChoice {

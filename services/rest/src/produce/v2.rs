@@ -84,12 +84,12 @@ async fn produce(call: &Call, partition: Option<i32>) -> Outcome {
     let keys = encoder(call, Part::Key, key_choice.flatten()).await?;
     let values = encoder(call, Part::Value, value_choice.flatten()).await?;
     for (index, record) in records.into_iter().enumerate() {
-        let encode = |encoder: &Encoder, data: Option<Box<RawValue>>, name: &str| {
+        let encode = |encoder: &Encoder, data: Option<Box<RawValue>>, part: Part| {
             data.map_or(Ok(None), |data| encoder.encode(&data)).map_err(|Failure { message, .. }| {
-                Failure::new(42203, format_args!("Cannot encode the {name} of the record at index {index}: {message}"))
+                Failure::new(42203, format_args!("Cannot encode the {part} of the record at index {index}: {message}"))
             })
         };
-        let (key, value) = (encode(&keys, record.key, "key")?, encode(&values, record.value, "value")?);
+        let (key, value) = (encode(&keys, record.key, Part::Key)?, encode(&values, record.value, Part::Value)?);
         let partition = partition.or(record.partition).map(PartitionIndex);
         producer.push(Ok((NewRecord { partition, key, value, ..NewRecord::default() }, ())));
         check_cost(&producer)?;
@@ -144,10 +144,10 @@ fn format_of(call: &Call) -> Format {
 fn choose(call: &Call, part: Part, id: Option<i32>, text: Option<String>) -> Result<Option<SchemaChoice>, Failure> {
     let Format::Schema(kind) = format_of(call) else { return Ok(None) };
     if id.is_none() && text.is_none() {
-        let (code, name) = if part == Part::Key { (42201, "key") } else { (42202, "value") };
+        let code = if part == Part::Key { 42201 } else { 42202 };
         return Err(Failure::new(
             code,
-            format_args!("The records have {name}s: send {name}_schema or {name}_schema_id."),
+            format_args!("The records have {part}s: send {part}_schema or {part}_schema_id."),
         ));
     }
     Ok(Some(SchemaChoice { kind: Some(kind), id, text: text.filter(|_| id.is_none()), ..SchemaChoice::default() }))
