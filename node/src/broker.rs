@@ -19,6 +19,7 @@ use highwater_core::Input;
 use highwater_core::config::BrokerConfig;
 use highwater_core::ids::ShardId;
 use highwater_core::metadata::Image;
+use highwater_core::metadata::validation::ValidationRequest;
 use highwater_core::outbox::{Halt, Machine};
 use slog::{Logger, error, info};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
@@ -36,6 +37,9 @@ use crate::tls::Tls;
 
 /// How long a broker may take to stop.
 const STOP_MAX: Duration = Duration::from_secs(30);
+
+/// Validation requests on their way to the registry. Further batches fail with a retriable error.
+const VALIDATION_REQUESTS_MAX: usize = 4096;
 
 /// A second signal within this time counts as a duplicate: `timeout` and some supervisors signal the process and then
 /// its group.
@@ -81,11 +85,14 @@ pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open
     open_shard: impl Fn(ShardId) -> O,
 ) -> io::Result<Exit> {
     let mut signals = Signals::listen()?;
-    let (mut broker, inboxes) = Broker::new(&setup);
+    let (validations, validation_requests) = mpsc::channel(VALIDATION_REQUESTS_MAX);
+    let (mut broker, inboxes) = Broker::new(&setup, validations);
+    #[cfg(madsim)]
+    drop(validation_requests);
     #[cfg(not(madsim))]
     let issuers = crate::signing_keys::Issuers::follow(&setup.config, &broker.inboxes[1..], &setup.log)?;
     #[cfg(not(madsim))]
-    crate::services::serve(&mut setup, &broker.inboxes[1..], broker.images.subscribe(), &issuers)?;
+    crate::services::serve(&mut setup, &broker.inboxes[1..], broker.images.subscribe(), validation_requests, &issuers)?;
     #[cfg(not(madsim))]
     crate::metrics::serve(&mut setup, &broker.inboxes, &broker.is_serving, issuers)?;
     let started = broker.start(&mut setup, &storage, inboxes, open_controller, open_shard);
@@ -105,6 +112,7 @@ struct Broker {
     reports: UnboundedReceiver<Report>,
     reporter: UnboundedSender<Report>,
     images: watch::Sender<Option<Arc<Image>>>,
+    validations: mpsc::Sender<(ShardId, ValidationRequest)>,
     progress: Progress,
     acceptor: Rc<Acceptor>,
     accepting: Vec<AbortHandle>,
@@ -144,7 +152,7 @@ impl Failure {
 }
 
 impl Broker {
-    fn new(setup: &Setup) -> (Self, Vec<Inbox>) {
+    fn new(setup: &Setup, validations: mpsc::Sender<(ShardId, ValidationRequest)>) -> (Self, Vec<Inbox>) {
         let (senders, receivers): (Vec<InboxSender>, Vec<Inbox>) = (0..=setup.data_shards).map(|_| inbox()).unzip();
         let (reporter, reports) = mpsc::unbounded_channel();
         let limits = ConnectionLimits::new(setup.config.max_connections, setup.config.max_connections_per_ip);
@@ -165,6 +173,7 @@ impl Broker {
             reports,
             reporter,
             images: watch::Sender::new(None),
+            validations,
             progress: Progress::default(),
             accepting: Vec::new(),
             disk_waits,
@@ -211,6 +220,7 @@ impl Broker {
             peers: self.inboxes.clone(),
             reports: self.reporter.clone(),
             images: self.images.clone(),
+            validations: self.validations.clone(),
             clock: setup.clock,
             connections: ConnectionConfig {
                 request_bytes_max: setup.config.socket_request_max_bytes,

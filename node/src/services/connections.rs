@@ -16,7 +16,7 @@ use crate::shard::{Images, InProcessLink, InboxSender, PeerConnections};
 #[derive(Clone)]
 pub(super) struct Brokers {
     pub(super) images: Images,
-    /// This broker's data shards.
+    /// This broker's data shards, from shard 1 on.
     pub(super) shards: Vec<InboxSender>,
     pub(super) connector: Connector,
     pub(super) log: Logger,

@@ -29,22 +29,25 @@ use self::registry::RegistryHandle;
 use self::rest::ProxyHost;
 use crate::broker::Setup;
 use crate::host;
-use crate::shard::{Images, InboxSender};
+use crate::shard::{Images, InboxSender, ValidationRequests};
 use crate::signing_keys::Issuers;
 use crate::tls::ListenerTls;
 
 /// The name of the thread.
 pub const THREAD: &str = "http";
 
-/// Starts serving the HTTP listeners, if the broker has any. `shards` are the data shards.
+/// Starts the services, and serves the HTTP listeners if the broker has any. `shards` are the data shards.
 ///
 /// # Errors
 /// A thread cannot be spawned.
-pub fn serve(setup: &mut Setup, shards: &[InboxSender], images: Images, issuers: &Issuers) -> io::Result<()> {
+pub fn serve(
+    setup: &mut Setup,
+    shards: &[InboxSender],
+    images: Images,
+    mut validations: ValidationRequests,
+    issuers: &Issuers,
+) -> io::Result<()> {
     let sockets = std::mem::take(&mut setup.http);
-    if sockets.is_empty() {
-        return Ok(());
-    }
     for socket in &sockets {
         info!(setup.log, "schema registry on {}", socket.url; "http" => &socket.url);
     }
@@ -57,7 +60,9 @@ pub fn serve(setup: &mut Setup, shards: &[InboxSender], images: Images, issuers:
         BrowserPolicy { hosts: config.http.allowed_hosts.clone(), cors_origins: config.http.cors_origins.clone() };
     let server_config = Config { browsers: Some(policy), ..Config::default() };
     host::start_thread(THREAD, move || async move {
-        let registry = RegistryHandle::start(brokers.clone(), clock);
+        // Without a listener, the registry has no work until a topic validates schemas.
+        let first = if sockets.is_empty() { validations.recv().await } else { None };
+        let registry = RegistryHandle::start(brokers.clone(), first, validations, clock);
         let host = ProxyHost { brokers, registry: registry.clone(), clock };
         let proxy = config.http.has_rest_proxy.then(|| Proxy::new(Rc::new(host)));
         let revocations = tls.as_ref().map(|tls| Arc::clone(&tls.revocations));
@@ -78,6 +83,7 @@ pub fn serve(setup: &mut Setup, shards: &[InboxSender], images: Images, issuers:
             let Err(failure) = ended.map_err(io::Error::other).flatten();
             error!(log, "cannot serve HTTP: {}", failure);
         }
+        std::future::pending().await
     })
 }
 

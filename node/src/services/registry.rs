@@ -1,4 +1,4 @@
-//! Drives the registry's machine: requests from the listeners, images from the controller, and its connections.
+//! Drives the registry's machine: requests from the listeners and the shards, images from the controller, and its connections.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -7,6 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client::Clock;
+use highwater_core::Input as ShardInput;
+use highwater_core::ids::{ShardId, Ticket};
+use highwater_core::metadata::validation::ValidationRequest;
 use highwater_environment::entropy;
 use highwater_http::{Request, Response};
 use highwater_registry::{Event, Input, Outbox, Registry, RequestId, api};
@@ -17,7 +20,7 @@ use tokio::time::Instant;
 
 use super::connections::{Brokers, Connections, own_address};
 use crate::repeats::Repeats;
-use crate::shard::sleep_until;
+use crate::shard::{Message, ValidationRequests, sleep_until};
 
 /// Requests on their way to the machine; more make their connections wait.
 const REQUESTS_MAX: usize = 64;
@@ -34,24 +37,41 @@ pub(super) struct RegistryHandle(mpsc::Sender<Asked>);
 /// What outlives a registry that has panicked.
 #[derive(Clone)]
 struct Surroundings {
-    requests: Rc<Mutex<mpsc::Receiver<Asked>>>,
+    queues: Rc<Mutex<Queues>>,
     brokers: Brokers,
     clock: Clock,
+}
+
+struct Queues {
+    requests: mpsc::Receiver<Asked>,
+    /// One that was taken from the queue before the registry started.
+    first_validation: Option<(ShardId, ValidationRequest)>,
+    validations: ValidationRequests,
 }
 
 struct Driver {
     surroundings: Surroundings,
     connections: Connections,
     waiting: BTreeMap<RequestId, oneshot::Sender<Response>>,
+    validating: BTreeMap<RequestId, (ShardId, Ticket)>,
     next_request: u64,
     bad_records: Repeats,
 }
 
 impl RegistryHandle {
     /// Starts the registry on this thread.
-    pub(super) fn start(brokers: Brokers, clock: Clock) -> Self {
+    pub(super) fn start(
+        brokers: Brokers,
+        first_validation: Option<(ShardId, ValidationRequest)>,
+        validations: ValidationRequests,
+        clock: Clock,
+    ) -> Self {
         let (sender, requests) = mpsc::channel(REQUESTS_MAX);
-        let surroundings = Surroundings { requests: Rc::new(Mutex::new(requests)), brokers, clock };
+        let surroundings = Surroundings {
+            queues: Rc::new(Mutex::new(Queues { requests, first_validation, validations })),
+            brokers,
+            clock,
+        };
         tokio::task::spawn_local(async move {
             while tokio::task::spawn_local(Driver::new(surroundings.clone()).run()).await.is_err() {
                 error!(surroundings.brokers.log, "the schema registry has failed, and starts again");
@@ -73,7 +93,14 @@ impl Driver {
     fn new(surroundings: Surroundings) -> Self {
         let connections = Connections::new(&surroundings.brokers);
         let bad_records = Repeats::default();
-        Self { surroundings, connections, waiting: BTreeMap::new(), next_request: 0, bad_records }
+        Self {
+            surroundings,
+            connections,
+            waiting: BTreeMap::new(),
+            validating: BTreeMap::new(),
+            next_request: 0,
+            bad_records,
+        }
     }
 
     /// Ends with the broker.
@@ -81,7 +108,9 @@ impl Driver {
         let image = self.surroundings.brokers.images.wait_for(Option::is_some).await.ok()?.clone()?;
         let seed = u64::from_ne_bytes(entropy::seed().expect("the shards have read entropy before"));
         let mut registry = Registry::new(image, own_address(), seed);
-        let (mut input, mut out, clock) = (Input::Timeout, Outbox::default(), self.surroundings.clock);
+        // After a panic, the shards still have a validator that nobody would update.
+        let mut out = Outbox { validator: Some(Arc::default()), ..Outbox::default() };
+        let (mut input, clock) = (Input::Timeout, self.surroundings.clock);
         loop {
             registry.handle(clock.now(), input, &mut out);
             self.deliver(&mut out);
@@ -90,8 +119,10 @@ impl Driver {
     }
 
     async fn next(&mut self, deadline: Option<Instant>) -> Option<Input> {
-        let Surroundings { requests, brokers: Brokers { images, .. }, .. } = &mut self.surroundings;
-        let mut requests = requests.lock().await;
+        let Surroundings { queues, brokers: Brokers { images, .. }, .. } = &mut self.surroundings;
+        let Queues { requests, first_validation, validations } = &mut *queues.lock().await;
+        let validation =
+            async { if first_validation.is_some() { first_validation.take() } else { validations.recv().await } };
         Some(tokio::select! {
             biased;
             changed = images.changed() => {
@@ -100,6 +131,11 @@ impl Driver {
             }
             (id, input) = poll_fn(|context| self.connections.poll_next(context)) => Input::Connection(id, input),
             () = sleep_until(deadline) => Input::Timeout,
+            Some((shard, ValidationRequest { ticket, batches })) = validation => {
+                self.next_request += 1;
+                self.validating.insert(RequestId(self.next_request), (shard, ticket));
+                Input::Validate(RequestId(self.next_request), batches)
+            }
             asked = requests.recv() => {
                 let (request, sender) = asked?;
                 self.next_request += 1;
@@ -112,6 +148,14 @@ impl Driver {
     fn deliver(&mut self, out: &mut Outbox) {
         for (id, response) in out.responses.drain(..) {
             let _ = self.waiting.remove(&id).expect("a request gets one response").send(response);
+        }
+        let shards = &self.surroundings.brokers.shards;
+        if let Some(validator) = out.validator.take() {
+            shards.iter().for_each(|shard| shard.send(Message::Input(ShardInput::Validator(validator.clone()))));
+        }
+        for (id, verdicts) in out.verdicts.drain(..) {
+            let (shard, ticket) = self.validating.remove(&id).expect("a request gets one response");
+            shards[usize::from(shard.0) - 1].send(Message::Input(ShardInput::Validated(ticket, verdicts)));
         }
         out.events.drain(..).for_each(|event| self.log(event));
         out.effects.drain(..).for_each(|effect| self.connections.perform(effect));

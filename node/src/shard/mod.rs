@@ -25,10 +25,11 @@ use highwater_core::ids::{JobId, ShardId};
 use highwater_core::measure::Measures;
 use highwater_core::message::ShardMessage;
 use highwater_core::metadata::Image;
+use highwater_core::metadata::validation::ValidationRequest;
 use highwater_core::outbox::{Halt, Job, Machine};
 use highwater_core::{Input, Outbox};
 use slog::Logger;
-use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::mpsc::{self, UnboundedSender};
 use tokio::sync::{oneshot, watch};
 
 pub use self::connections::ConnectionConfig;
@@ -56,6 +57,9 @@ const LINGER_MAX: Duration = Duration::from_secs(2);
 /// The newest image that the controller has sent to the data shards; `None` before the first.
 pub type Images = watch::Receiver<Option<Arc<Image>>>;
 
+/// The shards' requests for schema validation.
+pub type ValidationRequests = mpsc::Receiver<(ShardId, ValidationRequest)>;
+
 /// A shard's report to the broker's main thread.
 #[derive(Debug)]
 pub enum Report {
@@ -82,6 +86,8 @@ pub struct ShardContext {
     pub reports: UnboundedSender<Report>,
     /// Where it publishes images for the services.
     pub images: watch::Sender<Option<Arc<Image>>>,
+    /// Where it sends the batches whose schemas must be looked up.
+    pub validations: mpsc::Sender<(ShardId, ValidationRequest)>,
     /// The process's clocks.
     pub clock: Clock,
     /// How connections are served.
@@ -273,6 +279,13 @@ impl<M: Machine> Shard<M> {
         }
         for (id, job) in std::mem::take(&mut self.out.jobs) {
             self.start_job(id, job);
+        }
+        for request in self.out.validations.drain(..) {
+            // Without verdicts, the batches fail with a retriable error.
+            let failure = Message::Input(Input::Validated(request.ticket, Vec::new()));
+            if self.context.validations.try_send((self.context.id, request)).is_err() {
+                self.context.peers[usize::from(self.context.id.0)].send(failure);
+            }
         }
         for mut measures in self.out.measures.drain(..) {
             measures.requests.sends = self.connections.times().sends();

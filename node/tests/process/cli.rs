@@ -47,7 +47,11 @@ impl Fixture {
     }
 
     fn run(&self, args: &[&str]) -> Done {
-        finish(self.command(args), "")
+        self.run_with(args, "")
+    }
+
+    pub fn run_with(&self, args: &[&str], input: &str) -> Done {
+        finish(self.command(args), input)
     }
 
     /// Runs a subcommand that must succeed; its lines.

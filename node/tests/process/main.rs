@@ -26,3 +26,4 @@ mod schema_cli;
 mod serve;
 mod shell;
 mod tls;
+mod validation;

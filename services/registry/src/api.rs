@@ -33,7 +33,7 @@ use self::body::Body;
 use self::changes::Changes;
 use self::failure::Failure;
 pub use self::loader::Cache;
-use self::loader::Loader;
+pub(crate) use self::loader::Loader;
 use self::routes::{API, MEDIA_TYPES, Op};
 pub use crate::state::Compatibility;
 use crate::state::{ContextName, State, Subject};

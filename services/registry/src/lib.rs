@@ -7,5 +7,7 @@
 pub mod api;
 mod machine;
 pub mod state;
+mod validation;
 
 pub use self::machine::{CALL_TIMEOUT, Event, Input, Outbox, Registry, RequestId};
+pub use self::validation::Validator;

@@ -15,6 +15,7 @@
 mod link;
 mod replica;
 mod steps;
+mod validations;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -26,13 +27,16 @@ use highwater_base::time::{Instant, Now};
 use highwater_client_machine::{Effect, PeerInput};
 use highwater_http::{Request, Response};
 use highwater_metadata::config::{BrokerConfig, SCHEMAS_TOPIC};
+use highwater_metadata::validation::{ProducedBatch, Verdict};
 use highwater_metadata::{Image, Topic, features};
 
 use self::link::Link;
 use self::replica::{Append, Replica};
 use self::steps::Step;
+use self::validations::Validations;
 use crate::api::{self, Cache, Call, Context, Decision};
 use crate::state::{Compatibility, State};
+use crate::validation::Validator;
 
 /// How long a call may wait for the topic.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -55,6 +59,8 @@ pub struct RequestId(pub u64);
 pub enum Input {
     /// A request, which ends in one of [`Outbox::responses`].
     Request(RequestId, Box<Request>),
+    /// Batches of topics that validate schemas, which end in one of [`Outbox::verdicts`].
+    Validate(RequestId, Vec<ProducedBatch>),
     /// The broker has adopted newer metadata.
     Image(Arc<Image>),
     /// Something happened on a connection that an [`Effect::Connect`] asked for.
@@ -70,6 +76,10 @@ pub struct Outbox {
     pub effects: Vec<Effect>,
     /// Responses to requests.
     pub responses: Vec<(RequestId, Response)>,
+    /// A verdict for each batch of an [`Input::Validate`].
+    pub verdicts: Vec<(RequestId, Vec<Verdict>)>,
+    /// The validator that the shards should use from now on.
+    pub validator: Option<Arc<Validator>>,
     /// What an operator should know.
     pub events: Vec<Event>,
 }
@@ -105,6 +115,7 @@ pub struct Registry {
     cache: Cache,
     /// Oldest first, so their numbers and deadlines ascend.
     calls: VecDeque<Pending>,
+    validations: Validations,
     next_call: u64,
     /// The state is new enough for the calls with a number below this.
     confirmed_calls: u64,
@@ -135,6 +146,7 @@ impl Registry {
             replica: Replica::new(seed),
             cache: Cache::default(),
             calls: VecDeque::new(),
+            validations: Validations::default(),
             next_call: 0,
             confirmed_calls: 0,
             append: None,
@@ -152,6 +164,7 @@ impl Registry {
                     return out.responses.push((id, response));
                 }
             }
+            Input::Validate(id, batches) => self.accept_validation(now.mono, id, batches, out),
             Input::Image(image) => self.image = image,
             Input::Connection(connection, input) => self.link.handle(now.mono, connection, input),
             Input::Timeout => {}
@@ -163,12 +176,7 @@ impl Registry {
     pub fn poll_timeout(&self) -> Option<Instant> {
         let refresh = Some(self.refresh_at).filter(|_| self.link.is_idle() && self.topic().is_some());
         let call = self.calls.front().map(|pending| pending.deadline);
-        [self.link.poll_timeout(), refresh, call].into_iter().flatten().min()
-    }
-
-    /// The schemas and subjects, once the topic has been read.
-    pub fn state(&self) -> Option<&State> {
-        self.replica.loaded_state()
+        [self.link.poll_timeout(), refresh, call, self.validations.deadline()].into_iter().flatten().min()
     }
 
     /// Asserts the invariants.
@@ -187,7 +195,7 @@ impl Registry {
             Err(response) => return Some(response),
         };
         let (empty, context) = (State::default(), context(&self.image, self.default_compatibility, now));
-        if let Some(response) = call.respond_early(self.state().unwrap_or(&empty), &context) {
+        if let Some(response) = call.respond_early(self.replica.loaded_state().unwrap_or(&empty), &context) {
             return Some(response);
         }
         if let Some(problem) = self.problem(call.is_write()) {
@@ -234,6 +242,7 @@ impl Registry {
         }
         self.expire(now.mono, out);
         self.respond_to_reads(now, out);
+        self.respond_to_validations(now.mono, out);
         if self.link.can_send(now.mono)
             && let Some(step) = self.next_step(now, out)
         {
@@ -287,11 +296,11 @@ impl Registry {
         if let Some(step) = self.decide_write(now, out) {
             return Some(step);
         }
-        let calls = self.next_call;
+        let (calls, is_waited_for) = (self.next_call, !self.calls.is_empty() || self.validations.deadline().is_some());
         match self.topic() {
-            Some(_) if self.calls.is_empty() && now.mono < self.refresh_at => None,
+            Some(_) if !is_waited_for && now.mono < self.refresh_at => None,
             Some(_) => Some(Step::ConfirmEnd { calls }),
-            None => (!self.calls.is_empty()).then_some(Step::ConfirmAbsence { calls }),
+            None => is_waited_for.then_some(Step::ConfirmAbsence { calls }),
         }
     }
 

@@ -10,10 +10,10 @@ use crate::state::{Subject, SubjectVersion};
 
 /// A call that is rejected.
 #[derive(Clone, Debug)]
-pub(super) struct Failure {
+pub(crate) struct Failure {
     status: u16,
     code: u32,
-    pub(super) message: String,
+    pub(crate) message: String,
 }
 
 impl Failure {

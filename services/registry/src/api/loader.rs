@@ -73,7 +73,7 @@ impl Source {
 }
 
 /// The parsing of one call.
-pub(super) struct Loader<'a> {
+pub(crate) struct Loader<'a> {
     state: &'a State,
     cache: &'a mut Cache,
     /// Cached schemas count as well, so that the cache never changes a result.
@@ -81,12 +81,12 @@ pub(super) struct Loader<'a> {
 }
 
 impl<'a> Loader<'a> {
-    pub(super) fn new(state: &'a State, cache: &'a mut Cache) -> Self {
+    pub(crate) fn new(state: &'a State, cache: &'a mut Cache) -> Self {
         Self { state, cache, text_bytes: 0 }
     }
 
     /// Parses a schema whose references are relative to `subject`.
-    pub(super) fn parse(&mut self, subject: &Subject, schema: &Schema) -> Result<Arc<ParsedSchema>, Failure> {
+    pub(crate) fn parse(&mut self, subject: &Subject, schema: &Schema) -> Result<Arc<ParsedSchema>, Failure> {
         Ok(Arc::clone(&self.entry(subject, schema)?.parsed))
     }
 

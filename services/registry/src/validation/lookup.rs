@@ -1,0 +1,84 @@
+//! Decides whether a topic accepts a schema.
+
+use std::sync::Arc;
+
+use highwater_formats::framing::{SchemaRef, split_message_indexes};
+use highwater_formats::{ParsedSchema, SchemaType};
+use highwater_metadata::config::SubjectNameStrategy;
+use highwater_metadata::validation::ProducedBatch;
+
+use super::{Accepted, Framed, Payload, Problem};
+use crate::api::Loader;
+use crate::state::{ContextName, Found, Guid, SchemaId, State, Subject};
+
+/// The lookups for one batch.
+pub(super) struct Lookup<'a> {
+    pub(super) batch: &'a ProducedBatch,
+    pub(super) state: &'a State,
+    pub(super) loader: Loader<'a>,
+}
+
+impl<'a> Lookup<'a> {
+    /// The entry for a schema, and the bytes of text that its codec was built from.
+    ///
+    /// A soft-deleted version counts, since consumers can still fetch its schema.
+    pub(super) fn accept(&mut self, framed: Framed<'_>) -> Result<(Accepted, usize), Problem> {
+        let (schema, checks_payload) = (framed.schema, self.batch.rules.checks_payload);
+        let unknown = || Problem::Invalid(format!("the schema {schema} is not in the registry"));
+        let found @ (_, registration) = self.first_from(schema, &Subject::default()).ok_or_else(unknown)?;
+        let kind = registration.schema.kind;
+        let is_by_message =
+            kind == SchemaType::Protobuf && (checks_payload || framed.strategy != SubjectNameStrategy::TopicName);
+        let indexes = if is_by_message { split_message_indexes(framed.after_schema)?.0 } else { Vec::new() };
+        let subject = self.subject(framed, found, &indexes)?;
+        if self.first_from(schema, &subject).is_none_or(|(at, _)| at.subject != subject) {
+            return Err(Problem::Invalid(format!(
+                "the schema {schema} is not registered under the subject '{subject}'"
+            )));
+        }
+        let (payload, text_bytes) = match checks_payload {
+            true => {
+                let codec = self.parse(found)?.codec(&indexes)?.into();
+                let check = if kind == SchemaType::Json { Payload::CheckedByRegistry } else { Payload::Checked };
+                (check(codec), registration.schema.text.len())
+            }
+            false => (Payload::Unchecked, 0),
+        };
+        let accepted =
+            if is_by_message { Accepted::Messages([(indexes, payload)].into()) } else { Accepted::Schema(payload) };
+        Ok((accepted, text_bytes))
+    }
+
+    /// The subject that must have the schema.
+    fn subject(&mut self, framed: Framed<'_>, found: Found<'_>, indexes: &[usize]) -> Result<Subject, Problem> {
+        let topic = &*self.batch.topic;
+        let mut record_name = || {
+            let nameless = || Problem::Invalid(format!("the schema {} has no such record name", framed.schema));
+            self.parse(found)?.record_name(indexes).ok_or_else(nameless)
+        };
+        let name = match framed.strategy {
+            SubjectNameStrategy::TopicName => format!("{topic}-{}", framed.part.name()),
+            SubjectNameStrategy::RecordName => record_name()?,
+            SubjectNameStrategy::TopicRecordName => format!("{topic}-{}", record_name()?),
+        };
+        let subject = Subject { context: ContextName::default(), name: name.into() };
+        Ok(self.state.alias_target(&subject).unwrap_or(subject))
+    }
+
+    /// The first version with this schema in the subject `first` or a later one. An id is one of the default context.
+    fn first_from(&self, schema: SchemaRef, first: &Subject) -> Option<Found<'a>> {
+        match schema {
+            SchemaRef::Id(id) => {
+                self.state.with_id_from(SchemaId(id), first).next().filter(|(at, _)| at.subject.context.is_default())
+            }
+            SchemaRef::Guid(guid) => self.state.with_guid(Guid(guid), first).next(),
+        }
+    }
+
+    fn parse(&mut self, (at, registration): Found<'_>) -> Result<Arc<ParsedSchema>, Problem> {
+        let parsed = self.loader.parse(&at.subject, &registration.schema);
+        parsed.map_err(|failure| {
+            Problem::Invalid(format!("the schema {} cannot be used: {}", registration.id, failure.message))
+        })
+    }
+}
