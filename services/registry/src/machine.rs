@@ -13,6 +13,7 @@
 //! Deliberately absent: appending several decisions in one batch.
 
 mod link;
+mod quotas;
 mod replica;
 mod steps;
 mod validations;
@@ -31,6 +32,7 @@ use highwater_metadata::validation::{ProducedBatch, Verdict};
 use highwater_metadata::{Image, Topic, features};
 
 use self::link::Link;
+use self::quotas::Quotas;
 use self::replica::{Append, Replica};
 use self::steps::Step;
 use self::validations::Validations;
@@ -113,6 +115,7 @@ pub struct Registry {
     link: Link,
     replica: Replica,
     cache: Cache,
+    quotas: Quotas,
     /// Oldest first, so their numbers and deadlines ascend.
     calls: VecDeque<Pending>,
     validations: Validations,
@@ -145,6 +148,7 @@ impl Registry {
             link: Link::new(config, own_address, seed),
             replica: Replica::new(seed),
             cache: Cache::default(),
+            quotas: Quotas::default(),
             calls: VecDeque::new(),
             validations: Validations::default(),
             next_call: 0,
@@ -190,6 +194,9 @@ impl Registry {
 
     /// Returns the response if the request need not wait.
     fn accept(&mut self, now: Now, id: RequestId, request: Request) -> Option<Response> {
+        if let Some(rejection) = self.quotas.charge(now.mono, self.image.access(), &request) {
+            return Some(rejection);
+        }
         let call = match Call::parse(request) {
             Ok(call) => call,
             Err(response) => return Some(response),
