@@ -425,3 +425,18 @@ fn the_help_uses_no_retired_term() {
     let texts = highwater_tests::words::check_help(env!("CARGO_BIN_EXE_highwater"));
     assert!(texts > 40, "the subcommands are found: {texts}");
 }
+
+#[test]
+fn bench_writes_the_value_of_a_file_that_fits_a_record() {
+    let (fixture, file) = (Fixture::new(), tempfile::NamedTempFile::new().unwrap());
+    fixture.lines(&["topic", "create", "t"]);
+    let path = file.path().to_str().unwrap();
+    let write = ["bench", "write", "t", "--rate", "3", "--seconds", "1", "--warm-up", "0", "--value-file", path];
+    for len in [0, 1_000_001] {
+        fs::write(path, vec![0; len]).unwrap();
+        assert_fails(&fixture.run(&write), USAGE, "must have from 1 to 1000000 bytes");
+    }
+    fs::write(path, "same").unwrap();
+    assert_eq!(fixture.json(&write)[0]["bytes_in_all"], 12);
+    assert_eq!(fixture.lines(&["consume", "t", "--from", "earliest", "--exit-at-end"]), ["same"; 3]);
+}

@@ -2,7 +2,10 @@
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
+use std::fs::File;
+use std::io::Read as _;
 use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -30,6 +33,8 @@ const WAITING_BYTES_MAX: usize = 32 * 1024 * 1024;
 const SUBMITTED_BYTES_MAX: usize = 1024 * 1024;
 /// Size of the random pool that values are sliced from: more than a batch, so that compression finds no repetition.
 const NOISE_BYTES: usize = 4 * 1024 * 1024;
+/// Maximum size of a record's value.
+const VALUE_BYTES_MAX: u32 = 1_000_000;
 
 /// The flags of `bench write`.
 #[derive(Debug, clap::Args)]
@@ -43,8 +48,12 @@ pub struct Args {
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=10_000_000))]
     rate: Option<u32>,
     /// Size of each record's value, which is filled with random letters.
-    #[arg(long, value_name = "BYTES", default_value_t = 1024, value_parser = value_parser!(u32).range(1..=1_000_000))]
+    #[arg(long, value_name = "BYTES", default_value_t = 1024)]
+    #[arg(value_parser = value_parser!(u32).range(1..=i64::from(VALUE_BYTES_MAX)))]
     record_bytes: u32,
+    /// Give every record the bytes of this file as its value, such as one that a topic's schema validation accepts.
+    #[arg(long, value_name = "FILE", conflicts_with = "record_bytes")]
+    value_file: Option<PathBuf>,
     /// Number of producers, each with its own connections.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u16).range(1..=10_000))]
     producers: u16,
@@ -70,7 +79,8 @@ pub struct Args {
 struct Load {
     args: Args,
     partitions: usize,
-    noise: Bytes,
+    /// What the values are sliced from: random letters, or the one value of `--value-file`.
+    pool: Bytes,
     /// The measured interval. Latency covers the records scheduled within it, throughput those acknowledged within it.
     measured: Range<Instant>,
     seen: RefCell<Seen>,
@@ -107,17 +117,21 @@ struct Row {
 }
 
 /// Runs the subcommand.
-pub async fn run(args: Args) -> Result<(), CliError> {
+pub async fn run(mut args: Args) -> Result<(), CliError> {
+    let pool = args.value_file.as_deref().map_or_else(noise, read_value)?;
+    if args.value_file.is_some() {
+        args.record_bytes = pool.len() as u32;
+    }
     let found = topic_metadata(&mut args.client.session(), Some(vec![args.topic.clone()])).await?;
     let partitions = found.first().map_or(0, |topic| topic.partitions.len()).max(1);
-    let (noise, began) = (noise()?, Instant::now());
+    let began = Instant::now();
     let from = began + Duration::from_secs(args.warm_up);
     let measured = from..from + Duration::from_secs(args.seconds);
     let producers = usize::from(args.producers);
     let mut schedules = args.rate.map(|rate| schedule::start(rate, producers, began..measured.end)).unwrap_or_default();
     let latencies_us = Histogram::new(3).expect("three digits are possible");
     let seen = RefCell::new(Seen { submitted: 0, acknowledged_in_time: 0, latencies_us, broker_latency: None });
-    let load = Rc::new(Load { args, partitions, noise, measured, seen });
+    let load = Rc::new(Load { args, partitions, pool, measured, seen });
     let mut running = JoinSet::new();
     for _ in 0..producers {
         running.spawn_local(Producer::new(Rc::clone(&load)).run(schedules.pop()));
@@ -132,10 +146,10 @@ impl Load {
     /// The next record, for the next partition.
     fn record(&self) -> NewRecord {
         let (len, mut seen) = (self.args.record_bytes as usize, self.seen.borrow_mut());
-        let from = seen.submitted * len % (NOISE_BYTES - len);
+        let from = seen.submitted * len % (self.pool.len() - len + 1);
         let partition = Some(PartitionIndex((seen.submitted % self.partitions) as i32));
         seen.submitted += 1;
-        let value = Some(self.noise.slice(from..from + len));
+        let value = Some(self.pool.slice(from..from + len));
         NewRecord { topic: self.args.topic.clone(), partition, value, ..NewRecord::default() }
     }
 
@@ -258,6 +272,18 @@ impl Producer {
         }
         Ok(())
     }
+}
+
+/// The bytes of `--value-file`.
+fn read_value(path: &Path) -> Result<Bytes, CliError> {
+    let mut value = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(u64::from(VALUE_BYTES_MAX) + 1).read_to_end(&mut value))
+        .map_err(|error| CliError::Usage(format!("cannot read {}: {error}", path.display())))?;
+    if value.is_empty() || value.len() > VALUE_BYTES_MAX as usize {
+        return Err(CliError::Usage(format!("{} must have from 1 to {VALUE_BYTES_MAX} bytes", path.display())));
+    }
+    Ok(value.into())
 }
 
 /// Random letters.
