@@ -3,17 +3,20 @@
 //! A failing seed is a case. So is the result of shrinking it, which people can read, edit, replay and keep: see
 //! [`Case::parse`].
 
+mod subject;
 mod text;
 
 use std::collections::BTreeSet;
 
 use crate::clock::SimTime;
-pub use crate::faults::{FaultClass, ScheduledFault};
+pub use crate::faults::{Fault, FaultClass, ScheduledFault, Target};
 use crate::options::{Options, Variation};
 use crate::plant::while_planted;
 use crate::report::Outcome;
-use crate::runner::run_simulation;
+use crate::runner::{run_once, run_simulation};
+use crate::tenant::Tenant;
 use crate::trace::EventLog;
+pub use subject::{Subject, load};
 pub use text::ParseError;
 
 /// See the [module](self).
@@ -66,9 +69,17 @@ impl Case {
 
     /// Runs it for at most `events_max` events.
     pub fn run_within(&self, events_max: u64, event_log: Option<&EventLog>) -> Outcome {
-        let rng_seed = self.rng_seed.unwrap_or(self.seed);
-        let run = || run_simulation(rng_seed, self.options(), events_max, event_log);
-        Outcome { seed: self.seed, ..while_planted(self.variation.plant, run) }
+        self.run_by(|rng_seed| run_simulation(rng_seed, self.options(), events_max, event_log))
+    }
+
+    /// Runs it with a service on its brokers, which `tenant` creates from the seed for random choices.
+    pub fn run_with_tenant(
+        &self,
+        tenant: impl FnOnce(u64) -> Box<dyn Tenant>,
+        events_max: u64,
+        event_log: Option<&EventLog>,
+    ) -> Outcome {
+        self.run_by(|rng_seed| run_once(rng_seed, self.options(), events_max, Some(tenant(rng_seed)), event_log))
     }
 
     /// The property that it must violate in this build; `None` if it needs a planted bug that this build lacks.
@@ -85,6 +96,11 @@ impl Case {
     pub fn clients(&self) -> Vec<usize> {
         let all = self.drawn().all_clients();
         (0..all).filter(|number| !self.left_out.contains(number)).collect()
+    }
+
+    fn run_by(&self, run: impl FnOnce(u64) -> Outcome) -> Outcome {
+        let rng_seed = self.rng_seed.unwrap_or(self.seed);
+        Outcome { seed: self.seed, ..while_planted(self.variation.plant, || run(rng_seed)) }
     }
 
     fn drawn(&self) -> Options {

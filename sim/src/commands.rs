@@ -17,11 +17,11 @@ mod replay;
 mod run;
 mod shrink;
 mod sources;
-mod subject;
 
 use std::process::ExitCode;
 
 use clap::Subcommand;
+use highwater_sim::report::count;
 
 /// See the [module](self).
 #[derive(Debug, Subcommand)]
@@ -59,16 +59,6 @@ impl Command {
 /// A panic in the core is reported as a violation with its seed, so the default message would only be noise.
 fn silence_panics() {
     std::panic::set_hook(Box::new(|_| {}));
-}
-
-/// A number with its noun: `1 fault`, `2 classes`.
-fn count(number: usize, what: &str) -> String {
-    let ending = match number {
-        1 => "",
-        _ if what.ends_with('s') => "es",
-        _ => "s",
-    };
-    format!("{number} {what}{ending}")
 }
 
 /// Prints an error that prevented the command from running, and returns exit code 2.

@@ -50,6 +50,8 @@ pub enum Target {
     Broker(usize),
     /// The current leader of a partition, given by topic number and partition index.
     LeaderOf(usize, i32),
+    /// The current leader of `_schemas`, which exists only in a run with a schema registry.
+    LeaderOfSchemas,
     /// The next broker that comes to a moment: the fault waits for it.
     Next(Trigger),
     /// Every broker at once.

@@ -20,11 +20,16 @@ pub fn command(verb: &str, subject: impl Display) -> String {
     format!("{folder}{}", ordinary_command(verb, subject))
 }
 
-/// The same for a build without planted bugs. It keeps the profile of this program, so that nothing is rebuilt.
+/// The same for a build without planted bugs.
 pub fn ordinary_command(verb: &str, subject: impl Display) -> String {
+    command_of("sim", verb, subject)
+}
+
+/// The command that runs a binary of the workspace. It keeps the profile of this program, so that nothing is rebuilt.
+pub fn command_of(binary: &str, verb: &str, subject: impl Display) -> String {
     let is_dev = std::env::current_exe().is_ok_and(|program| program.iter().any(|part| part == "debug"));
     let profile = if is_dev { "" } else { " --release" };
-    format!("cargo run{profile} --bin sim -- {verb} {subject}")
+    format!("cargo run{profile} --bin {binary} -- {verb} {subject}")
 }
 
 /// The commands that replay and shrink a failure.
@@ -35,6 +40,16 @@ pub fn how_to_replay(subject: impl Display) -> String {
 /// The command that shrinks a failure.
 pub fn how_to_shrink(subject: impl Display) -> String {
     format!("shrink it with: {}", command("shrink", subject))
+}
+
+/// A number with its noun: `1 fault`, `2 classes`.
+pub fn count(number: usize, what: &str) -> String {
+    let ending = match number {
+        1 => "",
+        _ if what.ends_with('s') => "es",
+        _ => "s",
+    };
+    format!("{number} {what}{ending}")
 }
 
 /// The outcome of one run.

@@ -33,12 +33,8 @@ pub fn run_simulation(seed: u64, options: Options, events_max: u64, event_log: O
     outcome
 }
 
-/// Runs a simulation with these options and a service on its brokers. A panic is a violation too.
-pub fn run_with_tenant(seed: u64, options: Options, tenant: Box<dyn Tenant>, event_log: Option<&EventLog>) -> Outcome {
-    run_once(seed, options, u64::MAX, Some(tenant), event_log)
-}
-
-fn run_once(
+/// Runs a simulation, with a service on its brokers if one is given. A panic is a violation too.
+pub(crate) fn run_once(
     seed: u64,
     options: Options,
     events_max: u64,
@@ -73,7 +69,16 @@ pub struct Plan {
 }
 
 /// Runs many seeds on all cores, and calls `progress` for each in order.
-pub fn run_many(plan: &Plan, mut progress: impl FnMut(&Outcome, &Summary)) -> Summary {
+pub fn run_many(plan: &Plan, progress: impl FnMut(&Outcome, &Summary)) -> Summary {
+    run_many_by(plan, |seed| run_seed(seed, &plan.variation, None), progress)
+}
+
+/// Like [`run_many`], with the function that runs a seed.
+pub fn run_many_by(
+    plan: &Plan,
+    run: impl Fn(u64) -> Outcome + Sync,
+    mut progress: impl FnMut(&Outcome, &Summary),
+) -> Summary {
     let began = Instant::now();
     let next = AtomicU64::new(0);
     let stop = AtomicBool::new(false);
@@ -82,13 +87,11 @@ pub fn run_many(plan: &Plan, mut progress: impl FnMut(&Outcome, &Summary)) -> Su
     let mut summary = Summary::default();
     std::thread::scope(|scope| {
         for _ in 0..threads {
-            let (sender, next, stop) = (sender.clone(), &next, &stop);
+            let (sender, next, stop, run) = (sender.clone(), &next, &stop, &run);
             scope.spawn(move || {
                 while !stop.load(Ordering::Relaxed) && plan.at_most.is_none_or(|limit| began.elapsed() < limit) {
                     let index = next.fetch_add(1, Ordering::Relaxed);
-                    if index >= plan.seeds
-                        || sender.send((index, run_seed(plan.from + index, &plan.variation, None))).is_err()
-                    {
+                    if index >= plan.seeds || sender.send((index, run(plan.from + index))).is_err() {
                         return;
                     }
                 }

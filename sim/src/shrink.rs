@@ -11,6 +11,7 @@
 //! `ddmin` without its test of each part alone, which seldom fails when a failure needs several things.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -18,6 +19,7 @@ use crate::case::Case;
 use crate::clock::SimTime;
 use crate::faults::ScheduledFault;
 use crate::oracle::Violation;
+use crate::report::{Outcome, count};
 
 /// The attempts for a candidate with something removed, and for one with something simplified.
 const ATTEMPTS_WITHOUT: usize = 8;
@@ -29,11 +31,20 @@ const EVENTS_MIN: u64 = 5_000;
 
 /// Shrinks a case, and calls `progress` after each step that changes it. Returns `None` if the case passes.
 pub fn shrink(case: &Case, progress: impl FnMut(&Progress<'_>)) -> Option<Case> {
-    let outcome = case.run(None);
+    shrink_by(case, |case, events_max| case.run_within(events_max, None), progress)
+}
+
+/// Like [`shrink`], with the function that runs a case for at most a number of events.
+pub fn shrink_by(
+    case: &Case,
+    run: impl Fn(&Case, u64) -> Outcome + Sync,
+    progress: impl FnMut(&Progress<'_>),
+) -> Option<Case> {
+    let outcome = run(case, u64::MAX);
     let violation = outcome.violation?;
     let symptom = Symptom::of(&violation);
     let fails = |case: &Case, events_max| {
-        let outcome = case.run_within(events_max, None);
+        let outcome = run(case, events_max);
         outcome.violation.is_some_and(|violation| Symptom::of(&violation) == symptom).then_some(outcome.events)
     };
     let smallest = Case { shows: Some(violation.property.to_owned()), ..case.clone() };
@@ -51,6 +62,20 @@ pub struct Progress<'a> {
     pub events: u64,
     /// The number of runs so far.
     pub runs: usize,
+}
+
+/// One line about the smallest case so far.
+impl fmt::Display for Progress<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { step, smallest, events, runs } = self;
+        let faults = count(smallest.schedule.len(), "fault");
+        let classes = count(smallest.classes().len(), "class");
+        let (clients, brokers) = (smallest.clients().len(), smallest.options().brokers.len());
+        let (clients, brokers) = (count(clients, "client"), count(brokers, "broker"));
+        let property = smallest.shows.as_deref().unwrap_or_default();
+        write!(f, "{step:<22} {faults} of {classes}, {clients}, {brokers}: ")?;
+        write!(f, "{property} after {events} events ({runs} runs)")
+    }
 }
 
 struct Shrinker<F, P> {

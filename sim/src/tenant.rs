@@ -90,9 +90,10 @@ impl Host<'_> {
         self.oracle.count(what);
     }
 
-    /// Adds a line to the event log.
-    pub fn log(&mut self, broker: usize, what: impl FnOnce() -> String) {
-        self.trace.log(self.now, format_args!("service {}", broker + 1), what);
+    /// Adds a line to the event log, or a note to the service's lane of the timeline.
+    pub fn log(&mut self, broker: usize, what: impl Fn() -> String) {
+        self.trace.log(self.now, format_args!("service {}", broker + 1), &what);
+        self.trace.record(|recorder| recorder.note_of_service(self.now, broker, what()));
     }
 
     /// Adds bytes to the trace hash.

@@ -5,11 +5,11 @@ use std::io::BufWriter;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use highwater_sim::case::Subject;
 use highwater_sim::options::Variation;
 use highwater_sim::report::{command, how_to_shrink};
 use highwater_sim::trace::{EventLog, print_line};
 
-use super::subject::Subject;
 use super::{excerpt, usage_error};
 
 /// Runs one seed or case file, and prints its faults, the end of its event log and the verdict.

@@ -5,13 +5,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
 
-use highwater_sim::case::Case;
+use highwater_sim::case::{Case, Subject};
 use highwater_sim::options::Variation;
 use highwater_sim::report::command;
-use highwater_sim::shrink::{Progress, shrink};
+use highwater_sim::shrink::shrink;
 
-use super::subject::Subject;
-use super::{count, silence_panics, usage_error};
+use super::{silence_panics, usage_error};
 
 /// Reduces a failing seed or case file to a minimal case.
 ///
@@ -40,7 +39,7 @@ impl Shrink {
         let began = Instant::now();
         let mut written = Ok(());
         let smallest = shrink(&case, |progress| {
-            println!("{}", describe(progress));
+            println!("{progress}");
             if written.is_ok() {
                 written = write(&out, progress.smallest);
             }
@@ -58,17 +57,6 @@ impl Shrink {
             Err(error) => usage_error(&format!("cannot write {}: {error}", out.display())),
         }
     }
-}
-
-/// One line about the smallest case so far.
-pub fn describe(progress: &Progress<'_>) -> String {
-    let Progress { step, smallest, events, runs } = progress;
-    let faults = count(smallest.schedule.len(), "fault");
-    let classes = count(smallest.classes().len(), "class");
-    let (clients, brokers) = (smallest.clients().len(), smallest.options().brokers.len());
-    let (clients, brokers) = (count(clients, "client"), count(brokers, "broker"));
-    let property = smallest.shows.as_deref().unwrap_or_default();
-    format!("{step:<22} {faults} of {classes}, {clients}, {brokers}: {property} after {events} events ({runs} runs)")
 }
 
 fn write(path: &Path, case: &Case) -> io::Result<()> {

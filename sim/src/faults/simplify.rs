@@ -47,7 +47,7 @@ impl ScheduledFault {
     pub(crate) fn broker_last(mut self) -> Option<usize> {
         let struck = match self.target {
             Target::Broker(index) => Some(index),
-            Target::LeaderOf(..) | Target::Next(_) | Target::Everybody => None,
+            Target::LeaderOf(..) | Target::LeaderOfSchemas | Target::Next(_) | Target::Everybody => None,
         };
         let links = self.fault.links_mut().map(|links| [links.from, links.to]).into_iter().flatten();
         let divided = links.flat_map(Nodes::iter).filter_map(|node| match node {

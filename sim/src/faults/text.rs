@@ -73,6 +73,7 @@ impl Target {
             Some(("next", what)) => {
                 Trigger::ALL.into_iter().find(|trigger| what == format!("that-{trigger:?}")).map(Self::Next)
             }
+            Some(("leader", "of-schemas")) => Some(Self::LeaderOfSchemas),
             Some(("leader", place)) => place.strip_prefix("of-topic-").and_then(leader),
             _ => None,
         };
@@ -87,6 +88,7 @@ impl Display for Target {
         match self {
             Self::Broker(index) => write!(f, "broker-{}", index + 1),
             Self::LeaderOf(topic, partition) => write!(f, "leader-of-topic-{topic}/{partition}"),
+            Self::LeaderOfSchemas => f.write_str("leader-of-schemas"),
             Self::Next(trigger) => write!(f, "next-that-{trigger:?}"),
             Self::Everybody => f.write_str("everybody"),
         }

@@ -175,6 +175,12 @@ impl Oracle {
         usize::try_from(leader.0 - 1).ok()
     }
 
+    /// The broker that leads `_schemas`, as far as that is known.
+    pub fn leader_of_schemas(&self) -> Option<usize> {
+        let leader = self.images.newest()?.topic(SCHEMAS_TOPIC)?.partition(PartitionIndex(0))?.leader?;
+        usize::try_from(leader.0 - 1).ok()
+    }
+
     /// Whether a partition has a newer leader epoch than this one, whose leader may therefore lack recent records.
     pub fn is_over(&self, place: Place, epoch: i32) -> bool {
         let newest = self.images.newest().and_then(|image| topic_of(image, &self.topics[place.topic]));

@@ -19,6 +19,7 @@ impl Simulation {
         let targets = match self.options.faults[index].target {
             Target::Broker(broker) => vec![broker],
             Target::LeaderOf(topic, partition) => vec![self.oracle.leader(Place { topic, partition }).unwrap_or(0)],
+            Target::LeaderOfSchemas => vec![self.oracle.leader_of_schemas().unwrap_or(0)],
             Target::Everybody => (0..self.brokers.len()).collect(),
             Target::Next(trigger) => return self.triggered_faults.lay(trigger, index),
         };

@@ -38,6 +38,8 @@ pub struct Recorder {
     simulation: LaneId,
     brokers: Vec<Broker>,
     clients: Vec<LaneId>,
+    /// By broker; empty in a run without a tenant.
+    services: Vec<LaneId>,
     phase: Option<Begun>,
     names: Names,
     requests: Requests,
@@ -63,6 +65,7 @@ impl Recorder {
             simulation,
             brokers: Vec::new(),
             clients: Vec::new(),
+            services: Vec::new(),
             phase: None,
             names: Names::default(),
             requests: Requests::default(),
@@ -159,7 +162,8 @@ impl Recorder {
             return;
         }
         let name = names::of_client(who);
-        let is_client = |(_, lane): &(LaneId, &Lane)| lane.of == Who::Client && lane.name == name;
+        let is_client =
+            |(id, lane): &(LaneId, &Lane)| lane.of == Who::Client && lane.name == name && !self.services.contains(id);
         let lane = match name {
             "operator" => Some(self.simulation),
             _ => self.timeline.lanes().find(is_client).map(|(id, _)| id),
@@ -172,6 +176,14 @@ impl Recorder {
     /// Adds a note to a broker's lane.
     pub(crate) fn note_of_broker(&mut self, at: SimTime, broker: usize, what: String) {
         self.timeline.add(Event::moment(at.0, self.brokers[broker].lane, Kind::Note, what));
+    }
+
+    /// Adds a note to the lane of the service in a broker's process.
+    pub(crate) fn note_of_service(&mut self, at: SimTime, broker: usize, what: String) {
+        for number in self.services.len() + 1..=self.brokers.len() {
+            self.services.push(self.timeline.add_lane(Lane { name: format!("service {number}"), of: Who::Client }));
+        }
+        self.timeline.add(Event::moment(at.0, self.services[broker], Kind::Note, what));
     }
 
     fn lane_of(&mut self, node: Node) -> LaneId {

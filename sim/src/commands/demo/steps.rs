@@ -14,7 +14,6 @@ use highwater_sim::trace::{EventLog, print_line};
 
 use super::Demo;
 use crate::commands::planted::variation_of;
-use crate::commands::shrink::describe;
 use crate::commands::silence_panics;
 
 /// Runs the demo.
@@ -73,7 +72,7 @@ fn require_pass_without_bug(case: &Case) -> Result<(), String> {
 fn reduce(case: &Case) -> Result<Case, String> {
     print_line("\n3. Shrinking: removing faults, clients and brokers while the same property is violated");
     let began = Instant::now();
-    let smallest = shrink(case, |progress| print_line(format_args!("   {}", describe(progress))));
+    let smallest = shrink(case, |progress| print_line(format_args!("   {progress}")));
     let smallest = smallest.ok_or_else(|| format!("seed {} passes when rerun: it is not deterministic", case.seed))?;
     print_line(format_args!("   done in {:.1} s", began.elapsed().as_secs_f64()));
     Ok(smallest)

@@ -6,8 +6,8 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use highwater_sim::case::Case;
-use highwater_sim::options::Variation;
+use super::{Case, ParseError};
+use crate::options::Variation;
 
 /// See the [module](self).
 #[derive(Clone, Debug)]
@@ -35,15 +35,10 @@ impl Subject {
             Self::File(_) if *variation != Variation::default() => {
                 Err("flags cannot be combined with a case file: edit its `options` line instead".to_owned())
             }
-            Self::File(path) => {
-                let text = read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-                Case::parse(&text).map_err(|broken| format!("{}, {broken}", path.display()))
-            }
+            Self::File(path) => load(path, Case::parse),
         }
     }
-}
 
-impl Subject {
     /// Its form on the command line.
     pub fn with(&self, variation: &Variation) -> String {
         match self {
@@ -72,6 +67,15 @@ impl fmt::Display for Subject {
             Self::File(path) => write!(f, "{}", path.display()),
         }
     }
+}
+
+/// Reads and parses a case file.
+///
+/// # Errors
+/// The file is unreadable or invalid.
+pub fn load<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, ParseError>) -> Result<T, String> {
+    let text = read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    parse(&text).map_err(|broken| format!("{}, {broken}", path.display()))
 }
 
 fn read(path: &Path) -> std::io::Result<String> {
