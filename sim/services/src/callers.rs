@@ -17,10 +17,16 @@ use highwater_sim::rng::{Concern, Stream};
 use highwater_sim::tenant::Host;
 use serde_json::{Value, json};
 
+use crate::failover::Failover;
+
 /// The callers' random stream, after the registries'.
 const STREAM: u64 = 60_001;
 /// The requests of one run before the heal. Runs in which days pass would otherwise never end.
 const REQUESTS_MAX: u64 = 1500;
+/// The range of the longest pause between two requests of a caller, in microseconds.
+const THINK_US: (u64, u64) = (2_000, 100_000);
+/// The same for a caller that does not wait for responses. The requests must last until after the failover.
+const FAILOVER_THINK_US: (u64, u64) = (150_000, 500_000);
 /// The subjects that all callers add versions to.
 const SHARED_SUBJECTS: u64 = 3;
 /// The wait for a broker that does not serve.
@@ -58,8 +64,18 @@ struct Call {
     shown_before: usize,
 }
 
+/// A broker whose registry takes requests.
+#[derive(Clone, Copy, Debug)]
+pub struct Serving {
+    pub broker: usize,
+    /// Whether its own image names it as the leader of `_schemas`.
+    pub believes_it_leads: bool,
+}
+
 /// See the [module](self).
 pub struct Callers {
+    /// In a failover run, callers do not wait for responses.
+    failover: Option<Failover>,
     rng: Stream,
     think_us_max: u64,
     calls: BTreeMap<RequestId, Call>,
@@ -88,6 +104,10 @@ impl Schema {
 }
 
 impl Operation {
+    fn is_write(self) -> bool {
+        matches!(self, Self::Register(_) | Self::Delete(..))
+    }
+
     fn request(self) -> Request {
         let post = |schema: Schema, tail| {
             let request = Request::new(Method::Post, &format!("/subjects/{}{tail}", schema.subject()));
@@ -106,12 +126,13 @@ impl Operation {
 }
 
 impl Callers {
-    pub fn new(seed: u64) -> Self {
+    pub fn new(seed: u64, failover: Option<Failover>) -> Self {
         let mut rng = Stream::new(seed, Concern::Client, STREAM);
         let due = (0..rng.between(3, 8)).map(|_| (SimTime(rng.below(1_000_000_000)), None)).collect();
-        let think_us_max = rng.skewed(2_000, 100_000);
+        let (shortest, longest) = if failover.is_some() { FAILOVER_THINK_US } else { THINK_US };
+        let think_us_max = rng.skewed(shortest, longest);
         let (calls, ids) = (BTreeMap::new(), BTreeMap::new());
-        Self { rng, think_us_max, calls, due, next_number: 0, ids, kept: Vec::new(), is_healed: false }
+        Self { failover, rng, think_us_max, calls, due, next_number: 0, ids, kept: Vec::new(), is_healed: false }
     }
 
     pub fn poll_timeout(&self) -> Option<SimTime> {
@@ -128,18 +149,26 @@ impl Callers {
     }
 
     /// The requests that are due, each with one of the `serving` brokers.
-    pub fn take_due(&mut self, serving: &[usize], host: &mut Host<'_>) -> Vec<(usize, RequestId, Request)> {
+    pub fn take_due(&mut self, serving: &[Serving], host: &mut Host<'_>) -> Vec<(usize, RequestId, Request)> {
         let now = host.now();
         let mut requests = Vec::new();
         for (_, planned) in self.due.extract_if(.., |(at, _)| *at <= now).collect::<Vec<_>>() {
             let wanted = planned.and_then(|(broker, _)| broker);
-            if wanted.map_or(serving.is_empty(), |broker| !serving.contains(&broker)) {
+            if wanted.map_or(serving.is_empty(), |broker| serving.iter().all(|it| it.broker != broker)) {
                 self.due.push((now + RETRY, planned));
                 continue;
             }
-            let broker = wanted.unwrap_or_else(|| *self.rng.pick(serving));
+            let mut broker = wanted.unwrap_or_else(|| self.rng.pick(serving).broker);
             self.next_number += 1;
             let operation = planned.map_or_else(|| self.draw(), |(_, operation)| operation);
+            if let Some(failover) = self.failover {
+                if failover.spares_leaders && wanted.is_none() && operation.is_write() {
+                    broker = self.pick_non_leader(serving).unwrap_or(broker);
+                }
+                if planned.is_none() {
+                    self.think(None, now);
+                }
+            }
             host.log(broker, || format!("request {}: {operation:?}", self.next_number));
             self.calls.insert(
                 RequestId(self.next_number),
@@ -148,6 +177,11 @@ impl Callers {
             requests.push((broker, RequestId(self.next_number), operation.request()));
         }
         requests
+    }
+
+    fn pick_non_leader(&mut self, serving: &[Serving]) -> Option<usize> {
+        let others: Vec<_> = serving.iter().filter(|it| !it.believes_it_leads).collect();
+        (!others.is_empty()).then(|| self.rng.pick(&others).broker)
     }
 
     /// Reads favour the newest schemas, which a stale registry lacks.
@@ -252,8 +286,15 @@ impl Callers {
         self.plan(must_succeed.then_some((Some(call.broker), call.operation)), host.now());
     }
 
-    /// Without a next step, the caller draws one later.
+    /// Goes on after a request has ended. A caller that did not wait for it has already moved on.
     fn plan(&mut self, next: Option<Planned>, now: SimTime) {
+        if next.is_some() || self.failover.is_none() {
+            self.think(next, now);
+        }
+    }
+
+    /// Without a next step, the caller draws one later.
+    fn think(&mut self, next: Option<Planned>, now: SimTime) {
         if next.is_some() || !self.is_healed && self.next_number < REQUESTS_MAX {
             self.due.push((now + Duration::from_micros(self.rng.below(self.think_us_max)), next));
         }

@@ -1,4 +1,4 @@
-//! `sim-services`: runs and replays seeds.
+//! `sim-services`: runs, replays and shrinks seeds.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -7,24 +7,30 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use highwater_sim::report::Outcome;
+use highwater_sim::case::{Subject, load};
+use highwater_sim::options::Variation;
+use highwater_sim::report::{Outcome, command_of};
+use highwater_sim::runner::{Plan, run_many_by};
 use highwater_sim::trace::{EventLog, print_line};
-use highwater_sim_services::{Bug, run_seed};
+use highwater_sim_services::{Bug, ServiceCase};
 
-/// Simulates the schema registry on simulated brokers. The exit code is 1 if a seed fails.
+/// The exit code of a command that could not run.
+const USAGE_ERROR: u8 = 2;
+
+/// Simulates the schema registry on simulated brokers.
 #[derive(Debug, Parser)]
 #[command(name = "sim-services")]
 struct Args {
     #[command(subcommand)]
     command: Command,
-    /// Plant a bug, to see whether the checks find it.
+    /// Plant a bug, to see whether the checks find it. It takes precedence over the `plant` line of a case file.
     #[arg(long, global = true, value_name = "NAME")]
     plant: Option<Bug>,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a range of seeds, and count the rare states that they reach.
+    /// Run a range of seeds on all cores, and count the rare states that they reach. The exit code is 1 if one fails.
     Run {
         /// The number of seeds.
         #[arg(long, default_value_t = 200)]
@@ -33,51 +39,116 @@ enum Command {
         #[arg(long, default_value_t = 0)]
         from: u64,
     },
-    /// Run one seed, and print its events.
+    /// Run one seed or case file, and print its events. The exit code is 1 if it fails.
     Replay {
-        /// The seed.
-        seed: u64,
+        /// A seed or a case file.
+        #[arg(value_name = "SEED|FILE")]
+        subject: Subject,
         /// Write the run's timeline to this HTML file instead.
         #[arg(long, value_name = "FILE")]
         html: Option<PathBuf>,
+    },
+    /// Reduce a failing seed or case file to a minimal case file. The exit code is 1 if it does not fail.
+    Shrink {
+        /// A seed or a case file.
+        #[arg(value_name = "SEED|FILE")]
+        subject: Subject,
+        /// The output file, rewritten whenever a smaller case is found [default: services-SEED.case].
+        #[arg(long, value_name = "FILE")]
+        out: Option<PathBuf>,
     },
 }
 
 fn main() -> ExitCode {
     let Args { command, plant } = Args::parse();
-    let has_held = match command {
-        Command::Run { seeds, from } => run(from..from.saturating_add(seeds), plant),
-        Command::Replay { seed, html: None } => report(&run_seed(seed, plant, Some(&EventLog::printed()))),
-        Command::Replay { seed, html: Some(path) } => write_timeline(seed, plant, &path),
+    let result = match command {
+        Command::Run { seeds, from } => Ok(run(from, seeds, plant)),
+        Command::Replay { subject, html } => replay(&subject, plant, html.as_deref()),
+        Command::Shrink { subject, out } => shrink(&subject, plant, out),
     };
-    if has_held { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    result.unwrap_or_else(|reason| {
+        eprintln!("error: {reason}");
+        ExitCode::from(USAGE_ERROR)
+    })
 }
 
-fn run(seeds: std::ops::Range<u64>, plant: Option<Bug>) -> bool {
-    let (mut failed, mut reached) = (0, BTreeMap::<_, u64>::new());
-    for seed in seeds.clone() {
-        let outcome = run_seed(seed, plant, None);
-        failed += u64::from(!report(&outcome));
+fn run(from: u64, seeds: u64, plant: Option<Bug>) -> ExitCode {
+    silence_panics();
+    let seeds = seeds.min(u64::MAX - from);
+    let plan = Plan { from, seeds, at_most: None, stop_at_failure: false, variation: Variation::default() };
+    let mut reached = BTreeMap::<_, u64>::new();
+    let run_seed = |seed| ServiceCase::of_seed(seed, plant).run(None);
+    let summary = run_many_by(&plan, run_seed, |outcome, _| {
+        print_violation(outcome, &Subject::Seed(outcome.seed), plant, &["replay", "shrink"]);
         for (state, count) in outcome.branches.iter().filter(|(state, _)| state.starts_with("registry")) {
             *reached.entry(*state).or_default() += count;
         }
-    }
+    });
     reached.iter().for_each(|(state, count)| print_line(format_args!("{count:>9}  {state}")));
-    print_line(format_args!("{} seeds, {failed} failed", seeds.end - seeds.start));
-    failed == 0
+    print_line(format_args!("{} seeds, {} failed", summary.seeds, summary.failed.len()));
+    if summary.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn write_timeline(seed: u64, plant: Option<Bug>, path: &Path) -> bool {
-    let recorded = EventLog::recorded();
-    let outcome = run_seed(seed, plant, Some(&recorded));
-    let again = format!("cargo run --bin sim-services -- replay {seed}");
-    let written = File::create(path).and_then(|file| recorded.write_html(BufWriter::new(file), &outcome, again));
-    written.inspect_err(|error| eprintln!("cannot write {}: {error}", path.display())).is_ok() & report(&outcome)
+fn replay(subject: &Subject, plant: Option<Bug>, html: Option<&Path>) -> Result<ExitCode, String> {
+    let event_log = if html.is_some() { EventLog::recorded() } else { EventLog::printed() };
+    let outcome = case_of(subject, plant)?.run(Some(&event_log));
+    if let Some(path) = html {
+        let again = command("replay", subject, plant);
+        File::create(path)
+            .and_then(|file| event_log.write_html(BufWriter::new(file), &outcome, again))
+            .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        print_line(format_args!("wrote the timeline to {}", path.display()));
+    }
+    if outcome.violation.is_none() {
+        print_line(format_args!("{subject} holds"));
+        return Ok(ExitCode::SUCCESS);
+    }
+    print_violation(&outcome, subject, plant, &["shrink"]);
+    Ok(ExitCode::FAILURE)
 }
 
-/// Prints a violation, and returns whether there was none.
-fn report(outcome: &Outcome) -> bool {
-    let Some(violation) = &outcome.violation else { return true };
-    print_line(format_args!("seed {} violates {}: {}", outcome.seed, violation.property, violation.witness));
-    false
+fn shrink(subject: &Subject, plant: Option<Bug>, out: Option<PathBuf>) -> Result<ExitCode, String> {
+    let case = case_of(subject, plant)?;
+    let out = out.unwrap_or_else(|| format!("services-{}.case", case.cluster.seed).into());
+    silence_panics();
+    let mut written = Ok(());
+    let smallest = case.shrink(|progress, smallest| {
+        print_line(progress);
+        if written.is_ok() {
+            written = std::fs::write(&out, smallest.to_string());
+        }
+    });
+    let Some(smallest) = smallest else {
+        print_line(format_args!("{subject} holds: there is nothing to shrink"));
+        return Ok(ExitCode::FAILURE);
+    };
+    print_line(format_args!("minimal case:\n\n{smallest}"));
+    written.map_err(|error| format!("cannot write {}: {error}", out.display()))?;
+    print_line(format_args!("replay it with: {}", command("replay", &Subject::File(out), None)));
+    Ok(ExitCode::SUCCESS)
+}
+
+fn case_of(subject: &Subject, plant: Option<Bug>) -> Result<ServiceCase, String> {
+    let case = match subject {
+        Subject::Seed(seed) => ServiceCase::of_seed(*seed, None),
+        Subject::File(path) => load(path, ServiceCase::parse)?,
+    };
+    Ok(ServiceCase { plant: plant.or(case.plant), ..case })
+}
+
+/// Prints the violation, if there is one, and the commands of these `verbs` for it.
+fn print_violation(outcome: &Outcome, subject: &Subject, plant: Option<Bug>, verbs: &[&str]) {
+    let Some(violation) = &outcome.violation else { return };
+    print_line(format_args!("{subject} violates {}: {}", violation.property, violation.witness));
+    verbs.iter().for_each(|verb| print_line(format_args!("{verb} it with: {}", command(verb, subject, plant))));
+}
+
+fn command(verb: &str, subject: &Subject, plant: Option<Bug>) -> String {
+    let flag = plant.map(|plant| format!(" --plant {plant}")).unwrap_or_default();
+    command_of("sim-services", verb, subject.with(&Variation::default()) + &flag)
+}
+
+/// A panic is reported as a violation with its seed, so the default message would only be noise.
+fn silence_panics() {
+    std::panic::set_hook(Box::new(|_| {}));
 }

@@ -1,12 +1,15 @@
 //! Bugs that show whether the checks work. Each is planted by rewriting a registry's requests or their responses, so
 //! the product needs no special build.
 
+use std::fmt;
+
 use bytes::Bytes;
+use clap::ValueEnum;
 use highwater_wire::list_offsets::CONFIRMED_LATEST;
 use highwater_wire::{AnyRequest, ApiKey, ProduceRequest, Records, decode_request, decode_response, encode_response};
 
 /// A planted bug.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Bug {
     /// Records are appended wherever the log ends, although they were decided on an older state.
     UnconditionalAppend,
@@ -14,6 +17,13 @@ pub enum Bug {
     UnconfirmedEnd,
     /// An append that a deposed leader could not replicate counts as committed.
     UnreplicatedAppend,
+}
+
+/// As on the command line.
+impl fmt::Display for Bug {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().expect("no bug is hidden").get_name())
+    }
 }
 
 /// Rewrites the frames of one registry, which has one request in flight at a time.

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use highwater_core::client::{Address, Effect};
-use highwater_core::ids::ConnectionId;
+use highwater_core::config::SCHEMAS_TOPIC;
+use highwater_core::ids::{ConnectionId, LeaderEpoch, PartitionIndex};
 use highwater_core::metadata::Image;
 use highwater_core::outbox::PeerInput;
 use highwater_registry::{Event, Input, Outbox, Registry};
@@ -12,7 +13,8 @@ use highwater_sim::clock::SimTime;
 use highwater_sim::rng::{Concern, Stream};
 use highwater_sim::tenant::{Host, Tenant, TenantEvent};
 
-use crate::callers::Callers;
+use crate::callers::{Callers, Serving};
+use crate::failover::Failover;
 use crate::planted::{Bug, Saboteur};
 
 /// The random stream of the registries' seeds, after those of the broker's clients.
@@ -25,6 +27,8 @@ pub struct Registries {
     callers: Callers,
     plant: Option<Bug>,
     rng: Stream,
+    /// The newest leader epoch of `_schemas` that any broker knows.
+    newest_epoch: Option<LeaderEpoch>,
     is_over: bool,
 }
 
@@ -34,12 +38,28 @@ struct Running {
     saboteur: Option<Saboteur>,
     connections: BTreeSet<ConnectionId>,
     due: Option<SimTime>,
+    /// The epoch in which its broker leads `_schemas`, according to its own image.
+    leads_in: Option<LeaderEpoch>,
 }
 
 impl Registries {
-    pub fn new(seed: u64, plant: Option<Bug>) -> Self {
-        let (callers, rng) = (Callers::new(seed), Stream::new(seed, Concern::Client, STREAM));
-        Self { running: Vec::new(), callers, plant, rng, is_over: false }
+    pub fn new(seed: u64, failover: Option<Failover>, plant: Option<Bug>) -> Self {
+        let (callers, rng) = (Callers::new(seed, failover), Stream::new(seed, Concern::Client, STREAM));
+        Self { running: Vec::new(), callers, plant, rng, newest_epoch: None, is_over: false }
+    }
+
+    fn handle_image(&mut self, broker: usize, image: Arc<Image>, host: &mut Host<'_>) {
+        let partition = image.topic(SCHEMAS_TOPIC).and_then(|topic| topic.partition(PartitionIndex(0)));
+        let epoch = partition.map(|partition| partition.leader_epoch);
+        let leads = partition.is_some_and(|partition| partition.leader == Some(image.broker_config().node_id));
+        self.newest_epoch = self.newest_epoch.max(epoch);
+        match self.running[broker] {
+            None => self.start(broker, image, host),
+            Some(_) => self.give(broker, Input::Image(image), host),
+        }
+        if let Some(running) = &mut self.running[broker] {
+            running.leads_in = epoch.filter(|_| leads);
+        }
     }
 
     fn start(&mut self, broker: usize, image: Arc<Image>, host: &mut Host<'_>) {
@@ -52,6 +72,7 @@ impl Registries {
             saboteur: self.plant.map(Saboteur::new),
             connections: BTreeSet::new(),
             due: None,
+            leads_in: None,
         });
         self.give(broker, Input::Timeout, host);
     }
@@ -83,8 +104,15 @@ impl Registries {
                 self.give(broker, Input::Timeout, host);
             }
         }
-        let serving: Vec<_> = (0..self.running.len()).filter(|broker| self.running[*broker].is_some()).collect();
+        let serves = |(broker, running): (usize, &Option<Running>)| {
+            Some(Serving { broker, believes_it_leads: running.as_ref()?.leads_in.is_some() })
+        };
+        let serving: Vec<_> = self.running.iter().enumerate().filter_map(serves).collect();
         for (broker, id, request) in self.callers.take_due(&serving, host) {
+            let leads_in = self.running[broker].as_ref().and_then(|running| running.leads_in);
+            if leads_in.is_some() && leads_in < self.newest_epoch {
+                host.count("registry: a request reaches a deposed leader");
+            }
             self.give(broker, Input::Request(id, Box::new(request)), host);
         }
         if self.callers.is_done() {
@@ -135,8 +163,7 @@ impl Tenant for Registries {
             }
         }
         match event {
-            TenantEvent::Image(broker, image) if self.running[broker].is_none() => self.start(broker, image, host),
-            TenantEvent::Image(broker, image) => self.give(broker, Input::Image(image), host),
+            TenantEvent::Image(broker, image) => self.handle_image(broker, image, host),
             TenantEvent::Connection(broker, id, input) => {
                 if let Some(input) = self.running[broker].as_mut().map(|running| running.input_of(input)) {
                     self.give(broker, Input::Connection(id, input), host);

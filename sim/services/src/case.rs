@@ -1,0 +1,171 @@
+//! One run with registries as data. Its file is a case file of the simulator, with an optional line `plant NAME`.
+
+use std::fmt;
+
+use clap::ValueEnum;
+use highwater_sim::case::{Case, ParseError};
+use highwater_sim::options::{FaultClass, Kind, Variation};
+use highwater_sim::report::Outcome;
+use highwater_sim::shrink::{Progress, shrink_by};
+use highwater_sim::trace::EventLog;
+
+use crate::failover::Failover;
+use crate::planted::Bug;
+use crate::registries::Registries;
+
+/// See the [module](self).
+#[derive(Clone, Debug, PartialEq)]
+pub struct ServiceCase {
+    /// The cluster and its faults. Its seed also determines how the callers behave.
+    pub cluster: Case,
+    /// The bug that is planted in every registry.
+    pub plant: Option<Bug>,
+}
+
+impl ServiceCase {
+    /// The case that a seed stands for.
+    pub fn of_seed(seed: u64, plant: Option<Bug>) -> Self {
+        let brokers = [3, 3, 5, 1][seed as usize % 4];
+        let failover = Failover::of_seed(seed).filter(|_| brokers > 1);
+        let variation = Variation {
+            brokers: Some(brokers),
+            // The other kinds of run rely on their own schedules.
+            kind: failover.map(|_| Kind::Plain),
+            // Only batches have checksums, so a response that is corrupted in transit may name any offset.
+            without: vec![FaultClass::Noise],
+            ..Variation::default()
+        };
+        let mut cluster = Case { is_secured: false, ..Case::of_seed(seed, &variation) };
+        // The first client creates topics, and stands for the operators. Producers and consumers would only cost time.
+        cluster.left_out = cluster.clients().into_iter().skip(1).collect();
+        // A few seeds draw a fault that is due after the heal, which a case file cannot express.
+        cluster.schedule.retain(|scheduled| scheduled.at < cluster.heal_at);
+        if let Some(failover) = failover {
+            failover.schedule(&mut cluster);
+        }
+        Self { cluster, plant }
+    }
+
+    /// Parses a case file.
+    ///
+    /// # Errors
+    /// A line that is malformed or impossible.
+    pub fn parse(text: &str) -> Result<Self, ParseError> {
+        let (mut plant, mut rest) = (None, String::new());
+        for (line, words) in (1..).zip(text.lines()) {
+            let uncommented = words.split('#').next().unwrap_or_default();
+            if let Some(name) = uncommented.trim().strip_prefix("plant ").map(str::trim) {
+                let error = |cause| ParseError { line, cause };
+                let bug = Bug::from_str(name, false).map_err(|_| error(format!("there is no planted bug `{name}`")))?;
+                if plant.replace(bug).is_some() {
+                    return Err(error("`plant` is given twice".to_owned()));
+                }
+            } else {
+                rest.push_str(words);
+            }
+            // Every line keeps its number.
+            rest.push('\n');
+        }
+        Ok(Self { cluster: Case::parse(&rest)?, plant })
+    }
+
+    /// Runs it to the end or to the first violation. A panic is a violation too.
+    pub fn run(&self, event_log: Option<&EventLog>) -> Outcome {
+        run_within(&self.cluster, self.plant, u64::MAX, event_log)
+    }
+
+    /// Shrinks it, and calls `progress` with each smaller case. Returns `None` if it passes.
+    pub fn shrink(&self, mut progress: impl FnMut(&Progress<'_>, &Self)) -> Option<Self> {
+        let plant = self.plant;
+        let run = |cluster: &Case, events_max| run_within(cluster, plant, events_max, None);
+        let report = |step: &Progress<'_>| progress(step, &Self { cluster: step.smallest.clone(), plant });
+        shrink_by(&self.cluster, run, report).map(|cluster| Self { cluster, plant })
+    }
+}
+
+impl fmt::Display for ServiceCase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.plant.iter().try_for_each(|plant| writeln!(f, "plant {plant}"))?;
+        self.cluster.fmt(f)
+    }
+}
+
+fn run_within(cluster: &Case, plant: Option<Bug>, events_max: u64, event_log: Option<&EventLog>) -> Outcome {
+    let failover = Failover::of_seed(cluster.seed);
+    cluster.run_with_tenant(|rng_seed| Box::new(Registries::new(rng_seed, failover, plant)), events_max, event_log)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn violated(case: &ServiceCase) -> Option<&'static str> {
+        case.run(None).violation.map(|violation| violation.property)
+    }
+
+    #[test]
+    fn seeds_hold_and_repeat() {
+        // In seed 20 an unregistered broker is the active controller. It named its outdated image in its responses.
+        // In seeds 61 and 81 the fault budget overlooked the topic, and destroyed its only complete replica.
+        for seed in [0, 1, 2, 3, 20, 61, 81] {
+            let case = ServiceCase::of_seed(seed, None);
+            let outcome = case.run(None);
+            assert!(outcome.violation.is_none(), "{:?}; replay it with: sim-services replay {seed}", outcome.violation);
+            assert!(seed != 1 || outcome.trace_hash == case.run(None).trace_hash, "seed {seed}");
+        }
+    }
+
+    /// A change to the broker or the registry may change what a seed does. `sim-services run --plant NAME` then finds
+    /// another, for this table and the one in `docs/contributing/registry.md`.
+    #[test]
+    fn each_planted_bug_violates_its_property() {
+        for (bug, seed, property) in [
+            (Bug::UnconditionalAppend, 0, "UniqueId"),
+            (Bug::UnconfirmedEnd, 12, "ReadYourWrites"),
+            (Bug::UnreplicatedAppend, 14, "UniqueId"),
+        ] {
+            let found = violated(&ServiceCase::of_seed(seed, Some(bug)));
+            assert_eq!(found, Some(property), "replay it with: sim-services replay {seed} --plant {bug}");
+        }
+    }
+
+    #[test]
+    fn a_race_of_two_writers_shrinks_to_two_brokers_without_faults() {
+        let case = ServiceCase::of_seed(0, Some(Bug::UnconditionalAppend));
+        assert!(!case.cluster.schedule.is_empty());
+        let smallest = ServiceCase::parse(&case.shrink(|_, _| {}).unwrap().to_string()).unwrap();
+        assert_eq!((smallest.cluster.schedule.len(), smallest.cluster.variation.brokers), (0, Some(2)), "{smallest}");
+        assert_eq!(violated(&smallest), violated(&case), "{smallest}");
+        assert_eq!(violated(&ServiceCase { plant: None, ..smallest }), None);
+    }
+
+    #[test]
+    fn the_file_of_every_seed_reads_back() {
+        for seed in 0..200 {
+            let text = ServiceCase::of_seed(seed, Some(Bug::UnconfirmedEnd)).to_string();
+            assert_eq!(ServiceCase::parse(&text).map(|case| case.to_string()).as_ref(), Ok(&text));
+        }
+    }
+
+    #[test]
+    fn a_broken_file_is_rejected_with_its_line() {
+        for (text, expected) in [
+            ("seed 1\nplant weeds # why", "line 2: there is no planted bug `weeds`"),
+            ("plant unconfirmed-end\nplant unconfirmed-end\nseed 1", "line 2: `plant` is given twice"),
+            ("plant unconfirmed-end\nseed -1", "line 2: `-1` is not a valid number"),
+        ] {
+            assert_eq!(ServiceCase::parse(text).unwrap_err().to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn the_timeline_shows_requests_responses_and_the_violation() {
+        let (recorded, mut page) = (EventLog::recorded(), Vec::new());
+        let outcome = ServiceCase::of_seed(0, Some(Bug::UnconditionalAppend)).run(Some(&recorded));
+        recorded.write_html(&mut page, &outcome, String::new()).unwrap();
+        let page = String::from_utf8(page).unwrap();
+        for expected in ["service 3", "request 1: Register", "response 1: 200", "the same id for two schemas"] {
+            assert!(page.contains(expected), "{expected}");
+        }
+    }
+}
