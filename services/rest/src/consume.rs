@@ -1,12 +1,16 @@
-//! Consuming records.
+//! Consuming records: the consumer instances of v2, and reads of one partition that need no instance.
+//!
+//! A handler in [`consumers`] parses a request and queues it in [`instances`]. The task of an [`instance`] serves it
+//! from its [`feed`]. [`partition`] has the reads without an instance.
 
-use highwater_http::{NamedSchema, Route};
+mod api;
+mod cluster;
+mod consumers;
+mod feed;
+mod instance;
+mod instances;
+mod partition;
+mod settings;
 
-use crate::routes::Operation;
-
-pub(crate) const ROUTES: &[Route<Operation>] = &[];
-pub(crate) const SCHEMAS: &[NamedSchema] = &[];
-
-/// The consumer instances of this broker.
-#[derive(Default)]
-pub(crate) struct Instances {}
+pub(crate) use self::api::{ROUTES, SCHEMAS};
+pub(crate) use self::instances::Instances;

@@ -1,0 +1,335 @@
+//! An instance's session, with the records that it has fetched and its positions.
+//!
+//! Invariants:
+//! * A partition's position passes a record only when that is handed out, or by a seek or a reset.
+//! * An acknowledged offset is an earlier position, so a commit never skips a buffered record.
+//! * No fetch is sent while the buffer is full.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
+use std::ops::Bound;
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_base::ids::Offset;
+use highwater_client_machine::{
+    Command, Completion, ConsumeError, GroupOffsets, MemberError, OutOfRange, Position, TopicPartition,
+};
+use highwater_wire::records::Record;
+
+use super::cluster::{Boundary, Cluster, Commits, Partitions, fetch_failure};
+use super::settings::Settings;
+use crate::failure::Failure;
+use crate::session::Session;
+
+/// The buffered bytes at which fetching pauses. The fetches in flight come on top.
+const BUFFER_BYTES_MAX: usize = 1 << 20;
+/// How long a fetch waits for records. A seek or a heartbeat can wait as long behind it.
+const FETCH_WAIT: Duration = Duration::from_millis(250);
+/// How soon a group's leader notices new topics and partitions.
+const METADATA_AGE_MAX: Duration = Duration::from_secs(5);
+
+/// See the [module](self). It serves one assignment, or one membership of a group.
+pub(super) struct Feed {
+    session: Session,
+    reset: Boundary,
+    phase: Phase,
+    partitions: BTreeMap<TopicPartition, Partition>,
+    buffered_bytes: usize,
+    is_paused: bool,
+    /// A failure of the whole feed that has not been reported.
+    failure: Option<Failure>,
+}
+
+/// The state of the group membership.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// There is none: partitions are assigned by hand.
+    Standalone,
+    Joining,
+    Member,
+    /// The group waits for [`Feed::release`].
+    Revoked,
+    /// The membership has failed, or one of its topics is deleted. A new feed must join.
+    Stale,
+}
+
+#[derive(Default)]
+struct Partition {
+    records: VecDeque<Record>,
+    /// The offset after what has been fetched; unknown until the first fetch of a group's member.
+    fetched_end: Option<Offset>,
+    /// The offset below which the caller has processed everything.
+    acknowledged: Option<Offset>,
+    /// Whether `acknowledged` has yet to be committed.
+    is_commit_due: bool,
+    /// Whether fetching has ended with a failure.
+    is_stopped: bool,
+    /// That failure, until it is reported.
+    failure: Option<Failure>,
+}
+
+impl Feed {
+    pub(super) fn new(cluster: &Cluster, settings: &Settings) -> Self {
+        let host = &cluster.proxy.host;
+        let mut config = Session::config(&**host);
+        config.metadata_age_max = METADATA_AGE_MAX;
+        config.consumer.fetch_wait_max = FETCH_WAIT;
+        config.consumer.isolation = settings.isolation;
+        config.consumer.out_of_range = match settings.reset {
+            Boundary::Start => OutOfRange::Earliest,
+            Boundary::End => OutOfRange::Latest,
+        };
+        Self {
+            session: Session::new(Rc::clone(host), &cluster.caller, &config),
+            reset: settings.reset,
+            phase: Phase::Standalone,
+            partitions: BTreeMap::new(),
+            buffered_bytes: 0,
+            is_paused: false,
+            failure: None,
+        }
+    }
+
+    pub(super) fn phase(&self) -> Phase {
+        self.phase
+    }
+
+    pub(super) fn member(&self) -> Option<GroupOffsets> {
+        self.session.client().group_offsets()
+    }
+
+    pub(super) fn partitions(&self) -> Partitions {
+        self.partitions.keys().cloned().collect()
+    }
+
+    pub(super) fn join(&mut self, group: String, topics: Vec<String>) {
+        assert!(self.phase == Phase::Standalone && self.partitions.is_empty(), "only a new feed joins a group");
+        let from = match self.reset {
+            Boundary::Start => Position::Earliest,
+            Boundary::End => Position::Latest,
+        };
+        self.phase = Phase::Joining;
+        self.session.submit([Command::Join { group, topics, from }]);
+    }
+
+    /// Gives up the revoked partitions, and joins the next generation.
+    pub(super) fn release(&mut self) {
+        if self.phase == Phase::Revoked {
+            self.phase = Phase::Joining;
+            self.partitions.clear();
+            self.session.submit([Command::Release]);
+        }
+    }
+
+    /// Assigns a partition by hand.
+    pub(super) fn assign(&mut self, partition: TopicPartition, offset: Offset) {
+        self.partitions.insert(partition.clone(), Partition::default());
+        self.seek(&partition, offset);
+    }
+
+    pub(super) fn unassign(&mut self, partition: &TopicPartition) {
+        self.drop_records(partition);
+        self.partitions.remove(partition);
+        self.session.submit([Command::Unassign(partition.clone())]);
+    }
+
+    /// Whether a partition is assigned, and not revoked.
+    pub(super) fn owns(&self, partition: &TopicPartition) -> bool {
+        self.phase != Phase::Revoked && self.partitions.contains_key(partition)
+    }
+
+    /// Continues a partition at an offset, if it is still assigned.
+    pub(super) fn seek(&mut self, partition: &TopicPartition, offset: Offset) {
+        self.drop_records(partition);
+        let Some(state) = self.partitions.get_mut(partition).filter(|_| self.phase != Phase::Revoked) else { return };
+        (state.fetched_end, state.is_stopped, state.failure) = (Some(offset), false, None);
+        self.session.submit([Command::Assign { partition: partition.clone(), from: Position::Offset(offset) }]);
+    }
+
+    /// Whether this many bytes are buffered, or as many as will be.
+    pub(super) fn has_buffered(&self, bytes: usize) -> bool {
+        self.buffered_bytes >= bytes.clamp(1, BUFFER_BYTES_MAX)
+    }
+
+    /// The next partition after `previous` that has records, in a circle.
+    pub(super) fn next_with_records(&self, previous: Option<&TopicPartition>) -> Option<TopicPartition> {
+        let start = previous.map_or(Bound::Unbounded, Bound::Excluded);
+        let after = self.partitions.range::<TopicPartition, _>((start, Bound::Unbounded));
+        after.chain(&self.partitions).find(|(_, state)| !state.records.is_empty()).map(|(it, _)| it.clone())
+    }
+
+    pub(super) fn peek(&self, partition: &TopicPartition) -> Option<&Record> {
+        self.partitions.get(partition)?.records.front()
+    }
+
+    /// Moves past the record that [`peek`](Self::peek) has returned. Returns false if it has been revoked since.
+    pub(super) fn pop(&mut self, partition: &TopicPartition) -> bool {
+        let record = self.partitions.get_mut(partition).and_then(|state| state.records.pop_front());
+        record.inspect(|record| self.buffered_bytes -= footprint(record)).is_some()
+    }
+
+    /// The offset of the next record of each partition, where it is known.
+    pub(super) fn positions(&self) -> Commits {
+        self.partitions.iter().filter_map(|(it, state)| Some((it.clone(), (state.position()?, None)))).collect()
+    }
+
+    /// Notes that the caller has processed all that was handed out.
+    pub(super) fn acknowledge(&mut self) {
+        self.partitions.values_mut().for_each(Partition::acknowledge);
+    }
+
+    pub(super) fn is_commit_due(&self) -> bool {
+        self.partitions.values().any(|state| state.is_commit_due)
+    }
+
+    /// The acknowledged offsets that are not committed.
+    pub(super) fn due_commits(&self) -> Commits {
+        let due = self.partitions.iter().filter(|(_, state)| state.is_commit_due);
+        due.filter_map(|(it, state)| Some((it.clone(), (state.acknowledged?, None)))).collect()
+    }
+
+    /// Notes that these partitions need no commit until they are acknowledged again.
+    pub(super) fn settle(&mut self, commits: &Commits) {
+        let settled = self.partitions.iter_mut().filter(|(partition, _)| commits.contains_key(partition));
+        settled.for_each(|(_, state)| state.is_commit_due = false);
+    }
+
+    /// Keeps a failure for the next request for records.
+    pub(super) fn fail(&mut self, failure: Failure) {
+        self.failure = Some(failure);
+    }
+
+    pub(super) fn has_failure(&self) -> bool {
+        self.failure.is_some() || self.partitions.values().any(|it| it.failure.is_some() && it.records.is_empty())
+    }
+
+    /// Returns the failures that no buffered record precedes as one error, once.
+    pub(super) fn report_failure(&mut self) -> Result<(), Failure> {
+        let drained = self.partitions.values_mut().filter(|state| state.records.is_empty());
+        let failures = self.failure.take().into_iter().chain(drained.filter_map(|state| state.failure.take()));
+        failures.min_by_key(|failure| failure.status).map_or(Ok(()), Err)
+    }
+
+    /// The partitions whose failure has been reported, each with its position.
+    pub(super) fn stopped(&self) -> BTreeMap<TopicPartition, Option<Offset>> {
+        let stopped = self.partitions.iter().filter(|(_, state)| state.is_stopped && state.failure.is_none());
+        stopped.map(|(partition, state)| (partition.clone(), state.position())).collect()
+    }
+
+    /// Keeps heartbeats and fetches going while `work` runs.
+    pub(super) async fn during<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        poll_fn(|context| {
+            let outcome = work.as_mut().poll(context);
+            if outcome.is_pending() {
+                self.drive(context);
+            }
+            outcome
+        })
+        .await
+    }
+
+    /// Handles all that the session has received. Returns whether there was anything.
+    pub(super) fn drive(&mut self, context: &mut Context<'_>) -> bool {
+        let mut has_changed = false;
+        loop {
+            let is_full = self.buffered_bytes >= BUFFER_BYTES_MAX;
+            if std::mem::replace(&mut self.is_paused, is_full) != is_full {
+                self.session.pause_fetching(is_full);
+            }
+            let Poll::Ready(completion) = self.session.poll_next(context) else { return has_changed };
+            self.handle(completion);
+            has_changed = true;
+        }
+    }
+
+    fn handle(&mut self, completion: Completion) {
+        match completion {
+            Completion::Fetched { partition, records, .. } => {
+                let Some(last) = records.last() else { return };
+                self.handle_fetched(&partition, Offset(last.offset.saturating_add(1)), records);
+            }
+            Completion::ReachedEnd { partition, offset } => self.handle_fetched(&partition, offset, Vec::new()),
+            Completion::ConsumeFailed { partition, error } => self.handle_failed(&partition, &error),
+            Completion::Assigned { partitions } => {
+                self.phase = Phase::Member;
+                self.partitions = partitions.into_iter().map(|partition| (partition, Partition::default())).collect();
+            }
+            Completion::Revoked => {
+                self.phase = Phase::Revoked;
+                self.partitions().iter().for_each(|partition| self.drop_records(partition));
+            }
+            Completion::Left { outcome } => {
+                (self.phase, self.buffered_bytes) = (Phase::Stale, 0);
+                self.partitions.clear();
+                self.failure = outcome.err().map(|error| member_failure(&error));
+            }
+            Completion::Produced { .. }
+            | Completion::Timed(_)
+            | Completion::Transacted(_)
+            | Completion::Answered { .. }
+            | Completion::Unreachable { .. } => {}
+        }
+    }
+
+    fn handle_fetched(&mut self, partition: &TopicPartition, end: Offset, records: Vec<Record>) {
+        let Some(state) = self.partitions.get_mut(partition) else { return };
+        self.buffered_bytes += records.iter().map(footprint).sum::<usize>();
+        state.records.extend(records);
+        // Without a committed start, the partition's next owner would reset to a later end and skip records.
+        if state.fetched_end.replace(end).is_none() && self.reset == Boundary::End {
+            state.acknowledge();
+        }
+    }
+
+    fn handle_failed(&mut self, partition: &TopicPartition, error: &ConsumeError) {
+        let Some(state) = self.partitions.get_mut(partition) else { return };
+        let failure = fetch_failure(partition, error);
+        if failure.status == 404 && self.phase != Phase::Standalone {
+            self.phase = Phase::Stale;
+        } else {
+            (state.is_stopped, state.failure) = (true, Some(failure));
+        }
+    }
+
+    /// Empties a partition's buffer, and keeps its position.
+    fn drop_records(&mut self, partition: &TopicPartition) {
+        let Some(state) = self.partitions.get_mut(partition) else { return };
+        state.fetched_end = state.position();
+        self.buffered_bytes -= std::mem::take(&mut state.records).iter().map(footprint).sum::<usize>();
+    }
+}
+
+impl Partition {
+    fn position(&self) -> Option<Offset> {
+        self.records.front().map(|record| Offset(record.offset)).or(self.fetched_end)
+    }
+
+    fn acknowledge(&mut self) {
+        let position = self.position();
+        self.is_commit_due |= std::mem::replace(&mut self.acknowledged, position) != position;
+    }
+}
+
+/// The bytes of a record's key and value.
+pub(super) fn payload_bytes(record: &Record) -> usize {
+    [&record.key, &record.value].into_iter().flatten().map(Bytes::len).sum()
+}
+
+/// The memory that a record takes.
+fn footprint(record: &Record) -> usize {
+    let header = |it: &(String, Option<Bytes>)| size_of_val(it) + it.0.len() + it.1.as_ref().map_or(0, Bytes::len);
+    size_of::<Record>() + payload_bytes(record) + record.headers.iter().map(header).sum::<usize>()
+}
+
+fn member_failure(error: &MemberError) -> Failure {
+    match error {
+        MemberError::Refused(code) => Failure::of_kafka(*code, Some("the instance cannot join its group")),
+        MemberError::TimedOut(_) | MemberError::NotCommitted => Failure::new(503, error),
+        MemberError::Senseless(_) => Failure::new(50002, error),
+    }
+}

@@ -1,0 +1,194 @@
+//! The consumer instances of one broker, and the queues that bring requests to their tasks.
+//!
+//! Instances are named within their creator's principal, so nobody else can use one or learn that it exists.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+
+use highwater_security::Principal;
+
+use super::instance::Action;
+use super::partition::Readers;
+use crate::call::Outcome;
+use crate::failure::Failure;
+use crate::records::Format;
+
+/// The most instances on one broker.
+const INSTANCES_MAX: usize = 512;
+/// The most requests that wait for one instance.
+const QUEUED_MAX: usize = 16;
+
+type Table = RefCell<BTreeMap<Key, Rc<Mailbox>>>;
+
+/// See the [module](self).
+#[derive(Default)]
+pub(crate) struct Instances {
+    table: Rc<Table>,
+    /// The reads that have no instance.
+    pub(super) readers: Readers,
+}
+
+/// Identifies an instance.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Key {
+    pub(super) principal: Principal,
+    pub(super) group: String,
+    pub(super) name: String,
+}
+
+/// The handlers' side of an instance.
+pub(super) struct Mailbox {
+    pub(super) format: Format,
+    jobs: RefCell<VecDeque<Job>>,
+    task: Cell<Option<Waker>>,
+}
+
+/// The task's side of an instance. Dropping it removes the instance, and fails the requests that wait.
+pub(super) struct Inbox {
+    table: Rc<Table>,
+    key: Key,
+    mailbox: Rc<Mailbox>,
+}
+
+/// A request to an instance.
+pub(super) struct Job {
+    pub(super) action: Action,
+    /// The media type of the response.
+    pub(super) media_type: &'static str,
+    /// Whether it arrived before the latest records were handed out, and so cannot acknowledge them.
+    pub(super) is_early: bool,
+    pub(super) responder: Responder,
+}
+
+/// Ends a request. If it is dropped unused, the instance is reported as not found.
+pub(super) struct Responder(Rc<Slot>);
+
+#[derive(Default)]
+struct Slot {
+    outcome: Cell<Option<Outcome>>,
+    handler: Cell<Option<Waker>>,
+}
+
+impl Instances {
+    pub(super) fn add(&self, key: Key, format: Format) -> Result<Inbox, Failure> {
+        let mut table = self.table.borrow_mut();
+        if table.contains_key(&key) {
+            return Err(Failure::new(40902, "A consumer instance with this name exists already."));
+        }
+        if table.len() >= INSTANCES_MAX {
+            let advice = "Delete those that are no longer used.";
+            return Err(Failure::new(
+                429,
+                format_args!("This broker has {INSTANCES_MAX} consumer instances. {advice}"),
+            ));
+        }
+        let mailbox = Rc::new(Mailbox { format, jobs: RefCell::default(), task: Cell::new(None) });
+        table.insert(key.clone(), Rc::clone(&mailbox));
+        Ok(Inbox { table: Rc::clone(&self.table), key, mailbox })
+    }
+
+    pub(super) fn find(&self, key: &Key) -> Result<Rc<Mailbox>, Failure> {
+        self.table.borrow().get(key).cloned().ok_or_else(not_found)
+    }
+}
+
+impl Mailbox {
+    /// Queues a request and waits for its response. Nothing may be awaited between [`Instances::find`] and this.
+    pub(super) async fn send(&self, action: Action, media_type: &'static str) -> Outcome {
+        if self.jobs.borrow().len() >= QUEUED_MAX {
+            return Err(Failure::new(429, format_args!("{QUEUED_MAX} requests wait for this instance already.")));
+        }
+        let slot = Rc::new(Slot::default());
+        let responder = Responder(Rc::clone(&slot));
+        self.jobs.borrow_mut().push_back(Job { action, media_type, is_early: false, responder });
+        self.task.take().into_iter().for_each(Waker::wake);
+        poll_fn(|context| {
+            slot.handler.set(Some(context.waker().clone()));
+            slot.outcome.take().map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
+    }
+}
+
+impl Inbox {
+    pub(super) fn pop(&self) -> Option<Job> {
+        self.mailbox.jobs.borrow_mut().pop_front()
+    }
+
+    pub(super) fn has_jobs(&self) -> bool {
+        !self.mailbox.jobs.borrow().is_empty()
+    }
+
+    /// Wakes the task when the next request arrives.
+    pub(super) fn watch(&self, context: &Context<'_>) {
+        self.mailbox.task.set(Some(context.waker().clone()));
+    }
+
+    /// Notes that records are being handed out.
+    pub(super) fn note_delivery(&self) {
+        self.mailbox.jobs.borrow_mut().iter_mut().for_each(|job| job.is_early = true);
+    }
+}
+
+impl Drop for Inbox {
+    fn drop(&mut self) {
+        self.table.borrow_mut().remove(&self.key);
+        self.mailbox.jobs.take();
+    }
+}
+
+impl Responder {
+    pub(super) fn respond(self, outcome: Outcome) {
+        self.0.outcome.set(Some(outcome));
+    }
+}
+
+impl Drop for Responder {
+    fn drop(&mut self) {
+        let Slot { outcome, handler } = &*self.0;
+        outcome.set(outcome.take().or_else(|| Some(Err(not_found()))));
+        handler.take().into_iter().for_each(Waker::wake);
+    }
+}
+
+fn not_found() -> Failure {
+    Failure::new(40403, "Consumer instance not found.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(name: usize) -> Key {
+        Key { principal: Principal::anonymous(), group: "g".to_owned(), name: name.to_string() }
+    }
+
+    #[test]
+    fn an_instance_that_ends_frees_its_place() {
+        let instances = Instances::default();
+        let add = |name| instances.add(key(name), Format::Binary);
+        let mut inboxes: Vec<_> = (0..INSTANCES_MAX).map(|name| add(name).unwrap()).collect();
+        assert_eq!(add(INSTANCES_MAX).err().unwrap().status, 429);
+        inboxes.pop();
+        assert!(add(INSTANCES_MAX).is_ok());
+    }
+
+    #[test]
+    fn the_queue_is_bounded_and_fails_when_the_instance_ends() {
+        let instances = Instances::default();
+        let inbox = instances.add(key(0), Format::Binary).unwrap();
+        let mailbox = instances.find(&key(0)).unwrap();
+        let mut requests: Vec<_> = (0..=QUEUED_MAX).map(|_| Box::pin(mailbox.send(Action::Delete, ""))).collect();
+        let mut poll = |at: usize| {
+            let outcome = requests[at].as_mut().poll(&mut Context::from_waker(Waker::noop()));
+            outcome.map(|outcome| outcome.unwrap_err().error_code)
+        };
+        assert!((0..QUEUED_MAX).all(|at| poll(at).is_pending()));
+        assert_eq!(poll(QUEUED_MAX), Poll::Ready(429));
+        drop(inbox);
+        assert!((0..QUEUED_MAX).all(|at| poll(at) == Poll::Ready(40403)));
+    }
+}

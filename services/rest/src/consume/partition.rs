@@ -1,0 +1,397 @@
+//! Reads one partition without a consumer instance: a range as a JSON array, or new records as server-sent events.
+//!
+//! A read has a session of its own, which is not polled while the response is blocked. It therefore holds one fetch
+//! and one chunk. The response begins after the first fetch, so that a denial is still an HTTP error.
+//!
+//! Sources: the HTML standard, section 9.2 (server-sent events).
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use highwater_base::ids::{Offset, PartitionIndex};
+use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
+use highwater_http::{Response, Stream, StreamError};
+use highwater_wire::records::Record;
+use serde::Serialize;
+use serde_json::json;
+use serde_json::value::RawValue;
+
+use super::api::EVENT_STREAM;
+use super::cluster::{Boundary, Cluster, Partitions, decode_failure, fetch_failure};
+use super::settings::{format_name, parse_format, parse_isolation};
+use crate::call::Call;
+use crate::failure::Failure;
+use crate::records::{Decoder, Format, Part};
+use crate::routes::JSON;
+use crate::session::Session;
+
+/// The most reads of a range at once, and the most followers.
+const READERS_MAX: usize = 128;
+/// The default number of records in a range.
+const COUNT: u64 = 100;
+/// The size at which a chunk is sent without waiting for the rest of its fetch.
+const CHUNK_BYTES: usize = 64 << 10;
+/// The time without records after which a follower gets a comment, and any other read fails.
+const SILENCE_MAX: Duration = Duration::from_secs(15);
+/// How long the fetch of a range waits. Its records exist, so only an empty range waits at all.
+const RANGE_FETCH_WAIT: Duration = Duration::from_millis(10);
+
+/// The reads in progress on this broker.
+#[derive(Default)]
+pub(super) struct Readers {
+    ranges: Cell<usize>,
+    followers: Cell<usize>,
+}
+
+/// Counts one read until it is dropped.
+struct Permit<'a>(&'a Cell<usize>);
+
+/// The parameters of a read.
+struct Query {
+    partition: TopicPartition,
+    start: Start,
+    end_offset: Option<i64>,
+    count: u64,
+    /// `None` detects the format of each key and value.
+    format: Option<Format>,
+    isolation: Isolation,
+    is_following: bool,
+}
+
+#[derive(Clone, Copy)]
+enum Start {
+    Beginning,
+    Offset(i64),
+    /// This many offsets before the end.
+    BeforeEnd(u64),
+    Timestamp(i64),
+}
+
+/// A read in progress.
+struct Reader<'a> {
+    call: &'a Call,
+    query: Query,
+    /// The offset at which it stops.
+    end: i64,
+    session: Session,
+    decoder: Decoder,
+    output: Output<'a>,
+}
+
+/// The response, as an array or as events.
+struct Output<'a> {
+    stream: &'a mut dyn Stream,
+    is_events: bool,
+    has_begun: bool,
+    records: u64,
+    chunk: Vec<u8>,
+}
+
+/// Why a read ends early.
+enum Interruption {
+    Failed(Failure),
+    Disconnected,
+}
+
+#[derive(Serialize)]
+struct Row<'a> {
+    topic: &'a str,
+    partition: i32,
+    offset: i64,
+    timestamp: i64,
+    key: Option<Box<RawValue>>,
+    value: Option<Box<RawValue>>,
+    key_format: Option<&'static str>,
+    value_format: Option<&'static str>,
+    headers: Vec<Header<'a>>,
+}
+
+#[derive(Serialize)]
+struct Header<'a> {
+    name: &'a str,
+    value: Option<String>,
+    format: Option<&'static str>,
+}
+
+pub(super) async fn records(call: Call, stream: &mut dyn Stream) -> Result<(), Failure> {
+    let query = Query::parse(&call)?;
+    let readers = &call.proxy.instances.readers;
+    let _permit = Permit::acquire(if query.is_following { &readers.followers } else { &readers.ranges })?;
+    let (start, end) = query.resolve(&call).await?;
+    let mut reader = Reader {
+        session: query.session(&call, start),
+        decoder: Decoder::new(&call.request.caller),
+        output: Output { stream, is_events: query.is_following, has_begun: false, records: 0, chunk: Vec::new() },
+        call: &call,
+        query,
+        end,
+    };
+    let failure = match reader.run(start).await {
+        Ok(()) => None,
+        Err(Interruption::Disconnected) => return Ok(()),
+        Err(Interruption::Failed(failure)) if reader.output.is_untouched() => return Err(failure),
+        Err(Interruption::Failed(failure)) => Some(failure),
+    };
+    // If the client has gone, there is nobody to report that to.
+    _ = reader.output.finish(failure).await;
+    Ok(())
+}
+
+impl<'a> Permit<'a> {
+    fn acquire(count: &'a Cell<usize>) -> Result<Self, Failure> {
+        if count.get() >= READERS_MAX {
+            return Err(Failure::new(429, format_args!("{READERS_MAX} reads of this kind are in progress already.")));
+        }
+        count.update(|count| count + 1);
+        Ok(Self(count))
+    }
+}
+
+impl Drop for Permit<'_> {
+    fn drop(&mut self) {
+        self.0.update(|count| count - 1);
+    }
+}
+
+impl Query {
+    fn parse(call: &Call) -> Result<Self, Failure> {
+        let text = |name| call.arguments.text(name).filter(|text| !text.is_empty());
+        let is_following = call.arguments.flag("follow") || call.media_type == EVENT_STREAM;
+        let formats = "auto, binary, string, json, avro, jsonschema or protobuf";
+        let format = text("format").filter(|name| !name.eq_ignore_ascii_case("auto"));
+        let isolation = text("isolation").map_or(Some(Isolation::default()), parse_isolation);
+        Ok(Self {
+            partition: TopicPartition::new(call.path("topic_name"), PartitionIndex(call.path_integer("partition_id"))),
+            start: Start::parse(call, is_following)?,
+            end_offset: non_negative(call, "end_offset")?,
+            count: non_negative(call, "count")?.map_or(if is_following { u64::MAX } else { COUNT }, i64::unsigned_abs),
+            format: format.map(|name| parse_format(name).ok_or_else(|| invalid("format", formats))).transpose()?,
+            isolation: isolation.ok_or_else(|| invalid("isolation", "read_uncommitted or read_committed"))?,
+            is_following,
+        })
+    }
+
+    /// The offsets at which the read starts and stops.
+    async fn resolve(&self, call: &Call) -> Result<(i64, i64), Failure> {
+        let cluster = Cluster { proxy: Rc::clone(&call.proxy), caller: call.request.caller.clone() };
+        let partitions = Partitions::from([self.partition.clone()]);
+        let look_up = async |timestamp| {
+            cluster.list_offsets(&partitions, timestamp, self.isolation).await.map(|found| found[&self.partition].0)
+        };
+        let log_start = look_up(Boundary::Start.timestamp()).await?;
+        let log_end = look_up(Boundary::End.timestamp()).await?;
+        let start = match self.start {
+            Start::Beginning => log_start,
+            Start::BeforeEnd(distance) => log_end.saturating_sub_unsigned(distance).max(log_start),
+            Start::Timestamp(timestamp) => Some(look_up(timestamp).await?).filter(|it| *it >= 0).unwrap_or(log_end),
+            Start::Offset(offset) if (log_start..=log_end).contains(&offset) => offset,
+            Start::Offset(offset) => {
+                let range = format!("the partition starts at {log_start} and ends at {log_end}");
+                return Err(Failure::new(416, format_args!("Offset {offset} is out of range: {range}.")));
+            }
+        };
+        let end = if self.is_following { i64::MAX } else { log_end };
+        Ok((start, self.end_offset.map_or(end, |offset| offset.min(end))))
+    }
+
+    fn session(&self, call: &Call, start: i64) -> Session {
+        let mut config = Session::config(&*call.proxy.host);
+        config.consumer.isolation = self.isolation;
+        config.consumer.out_of_range = OutOfRange::Fail;
+        // The broker would keep a fetch session long after the read.
+        config.consumer.fetch_sessions = false;
+        if !self.is_following {
+            config.consumer.fetch_wait_max = RANGE_FETCH_WAIT;
+        }
+        let mut session = Session::new(Rc::clone(&call.proxy.host), &call.request.caller, &config);
+        session.submit([Command::Assign { partition: self.partition.clone(), from: Position::Offset(Offset(start)) }]);
+        session
+    }
+}
+
+impl Start {
+    fn parse(call: &Call, is_following: bool) -> Result<Self, Failure> {
+        if let Some(id) = call.request.headers.get("last-event-id").filter(|id| is_following && !id.is_empty()) {
+            let next = id.parse::<i64>().ok().and_then(|offset| offset.checked_add(1));
+            return next.map(Self::Offset).ok_or_else(|| invalid("Last-Event-ID", "an offset"));
+        }
+        Ok(match (call.arguments.long("offset"), non_negative(call, "timestamp")?) {
+            (Some(_), Some(_)) => return Err(Failure::new(400, "Give either offset or timestamp.")),
+            (Some(offset @ ..0), None) => Self::BeforeEnd(offset.unsigned_abs()),
+            (Some(offset), None) => Self::Offset(offset),
+            (None, Some(timestamp)) => Self::Timestamp(timestamp),
+            (None, None) if is_following => Self::BeforeEnd(0),
+            (None, None) => Self::Beginning,
+        })
+    }
+}
+
+impl Reader<'_> {
+    async fn run(&mut self, mut position: i64) -> Result<(), Interruption> {
+        loop {
+            match self.next().await? {
+                Some(Completion::Fetched { records, .. }) => {
+                    for record in records {
+                        if record.offset >= self.end || self.output.records >= self.query.count {
+                            return Ok(());
+                        }
+                        self.send(&record).await?;
+                        position = record.offset + 1;
+                    }
+                }
+                Some(Completion::ReachedEnd { offset, .. }) => position = offset.0,
+                Some(Completion::ConsumeFailed { partition, error }) => {
+                    return Err(fetch_failure(&partition, &error).into());
+                }
+                Some(_) => continue,
+                None if self.query.is_following && self.output.has_begun => self.output.chunk.extend(b": idle\n\n"),
+                None => return Err(Failure::new(503, "The partition's leader does not respond.").into()),
+            }
+            if position >= self.end || self.output.records >= self.query.count {
+                return Ok(());
+            }
+            self.output.flush().await?;
+        }
+    }
+
+    /// The next completion; `None` after [`SILENCE_MAX`].
+    async fn next(&mut self) -> Result<Option<Completion>, StreamError> {
+        let host = &self.call.proxy.host;
+        let mut timer = host.sleep_until(host.now().mono + SILENCE_MAX);
+        poll_fn(|context| {
+            // A follower that has gone frees its place without waiting for the next write.
+            if self.output.has_begun
+                && let Poll::Ready(Err(error)) = self.output.stream.poll_writable(context)
+            {
+                return Poll::Ready(Err(error));
+            }
+            match self.session.poll_next(context) {
+                Poll::Ready(completion) => Poll::Ready(Ok(Some(completion))),
+                Poll::Pending => timer.as_mut().poll(context).map(|()| Ok(None)),
+            }
+        })
+        .await
+    }
+
+    async fn send(&mut self, record: &Record) -> Result<(), Interruption> {
+        let (key_format, key) = self.decode(record, Part::Key).await?.unzip();
+        let (value_format, value) = self.decode(record, Part::Value).await?.unzip();
+        let is_binary = self.query.format == Some(Format::Binary);
+        self.output.push(&Row {
+            topic: &self.query.partition.topic,
+            partition: self.query.partition.index.0,
+            offset: record.offset,
+            timestamp: record.timestamp,
+            key,
+            value,
+            key_format: key_format.map(format_name),
+            value_format: value_format.map(format_name),
+            headers: record.headers.iter().map(|(name, value)| Header::new(name, value.as_ref(), is_binary)).collect(),
+        });
+        if self.output.chunk.len() >= CHUNK_BYTES {
+            self.output.flush().await?;
+        }
+        Ok(())
+    }
+
+    async fn decode(&mut self, record: &Record, part: Part) -> Result<Option<(Format, Box<RawValue>)>, Failure> {
+        let proxy = &self.call.proxy;
+        let Some(format) = self.query.format else { return Ok(self.decoder.detect(proxy, record, part).await) };
+        let json = self.decoder.decode(proxy, format, record, part).await;
+        let json = json.map_err(|failure| decode_failure(&self.query.partition, record.offset, failure))?;
+        Ok(json.map(|json| (format, json)))
+    }
+}
+
+impl Output<'_> {
+    /// Whether the response can still be an HTTP error without losing records.
+    fn is_untouched(&self) -> bool {
+        !self.has_begun && self.records == 0
+    }
+
+    fn push(&mut self, row: &Row<'_>) {
+        self.push_item(&format!("id: {}", row.offset), row);
+        self.records += 1;
+    }
+
+    /// Appends an element, or an event that has `field` besides its data.
+    fn push_item(&mut self, field: &str, item: &impl Serialize) {
+        let mut json = serde_json::to_vec(item).expect("records and errors have a JSON form");
+        // In JSON a line break is only white space, but it would end the data of an event.
+        json.iter_mut().filter(|byte| matches!(byte, b'\n' | b'\r')).for_each(|byte| *byte = b' ');
+        let parts: &[&[u8]] = match (self.is_events, self.records) {
+            (true, _) => &[field.as_bytes(), b"\ndata: ", &json, b"\n\n"],
+            (false, 0) => &[b"[", &json],
+            (false, _) => &[b",\n", &json],
+        };
+        parts.iter().for_each(|part| self.chunk.extend_from_slice(part));
+    }
+
+    async fn finish(&mut self, failure: Option<Failure>) -> Result<(), StreamError> {
+        if let Some(Failure { error_code, message, .. }) = &failure {
+            self.push_item("event: error", &json!({ "error_code": error_code, "message": message }));
+        }
+        match (self.is_events, failure) {
+            (true, Some(_)) => {}
+            (true, None) => self.push_item("event: end", &json!({})),
+            (false, None) if self.records == 0 => self.chunk.extend(b"[]\n"),
+            (false, _) => self.chunk.extend(b"]\n"),
+        }
+        self.flush().await
+    }
+
+    async fn flush(&mut self) -> Result<(), StreamError> {
+        let chunk = Bytes::from(std::mem::take(&mut self.chunk));
+        if !std::mem::replace(&mut self.has_begun, true) {
+            let media_type = if self.is_events { EVENT_STREAM } else { JSON };
+            // Some proxies hold the headers back until there is a body.
+            let chunk = if self.is_events && chunk.is_empty() { Bytes::from_static(b": idle\n\n") } else { chunk };
+            self.stream.begin(Response::new(200, media_type, chunk).with_header("cache-control", "no-store"));
+        } else if !chunk.is_empty() {
+            poll_fn(|context| self.stream.poll_writable(context)).await?;
+            self.stream.write(chunk);
+        }
+        Ok(())
+    }
+}
+
+impl<'a> Header<'a> {
+    /// The value is a string if it is UTF-8, unless `is_binary`.
+    fn new(name: &'a str, value: Option<&Bytes>, is_binary: bool) -> Self {
+        let encode = |bytes: &Bytes| match str::from_utf8(bytes) {
+            Ok(text) if !is_binary => (text.to_owned(), format_name(Format::String)),
+            Ok(_) | Err(_) => (STANDARD.encode(bytes), format_name(Format::Binary)),
+        };
+        let (value, format) = value.map(encode).unzip();
+        Self { name, value, format }
+    }
+}
+
+impl From<Failure> for Interruption {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+impl From<StreamError> for Interruption {
+    fn from(_: StreamError) -> Self {
+        Self::Disconnected
+    }
+}
+
+fn non_negative(call: &Call, name: &str) -> Result<Option<i64>, Failure> {
+    match call.arguments.long(name) {
+        Some(..0) => Err(invalid(name, "at least 0")),
+        number => Ok(number),
+    }
+}
+
+fn invalid(name: &str, expected: &str) -> Failure {
+    Failure::new(400, format_args!("{name} must be {expected}."))
+}

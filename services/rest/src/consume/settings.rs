@@ -1,0 +1,113 @@
+//! The configuration of a consumer instance, and the names of formats and isolation levels.
+
+use std::time::Duration;
+
+use highwater_client_machine::Isolation;
+use highwater_formats::SchemaType;
+use serde_json::{Map, Value};
+
+use super::cluster::Boundary;
+use crate::failure::Failure;
+use crate::records::Format;
+
+/// The longest name of an instance.
+const NAME_BYTES_MAX: usize = 255;
+/// How long a request waits for records by default.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+const FORMATS: [Format; 6] = [
+    Format::Binary,
+    Format::String,
+    Format::Json,
+    Format::Schema(SchemaType::Avro),
+    Format::Schema(SchemaType::Json),
+    Format::Schema(SchemaType::Protobuf),
+];
+
+/// What the creator of an instance has chosen.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Settings {
+    pub(super) name: Option<String>,
+    pub(super) format: Format,
+    /// Where a partition starts if the group has no offset for it, or the offset is out of range.
+    pub(super) reset: Boundary,
+    pub(super) is_auto_commit: bool,
+    /// The buffered bytes at which a request for records stops waiting.
+    pub(super) bytes_min: usize,
+    /// How long a request for records waits, unless it has its own timeout.
+    pub(super) timeout: Duration,
+    pub(super) isolation: Isolation,
+}
+
+impl Settings {
+    /// Parses the body that creates an instance. Values may be quoted, and unknown keys are ignored.
+    pub(super) fn parse(body: &Map<String, Value>) -> Result<Self, Failure> {
+        let name = |text: &str| (1..=NAME_BYTES_MAX).contains(&text.len()).then(|| text.to_owned());
+        let name = |key| setting(body, key, &format!("1 to {NAME_BYTES_MAX} bytes long"), name);
+        // A negative number stands for the default.
+        let number = |key| setting(body, key, "an integer", |text| Some(u32::try_from(text.parse::<i32>().ok()?).ok()));
+        let format = |text: &str| parse_format(text).filter(|format| *format != Format::String);
+        let boolean = |text: &str| text.to_ascii_lowercase().parse().ok();
+        Ok(Self {
+            name: name("name")?.or(name("id")?),
+            format: setting(body, "format", "binary, json, avro, jsonschema or protobuf", format)?
+                .unwrap_or(Format::Binary),
+            reset: setting(body, "auto.offset.reset", "earliest or latest", parse_reset)?.unwrap_or(Boundary::End),
+            is_auto_commit: setting(body, "auto.commit.enable", "true or false", boolean)?.unwrap_or(true),
+            bytes_min: number("fetch.min.bytes")?.flatten().map_or(1, |bytes| bytes as usize),
+            timeout: number("consumer.request.timeout.ms")?
+                .flatten()
+                .map_or(TIMEOUT, |millis| Duration::from_millis(millis.into())),
+            isolation: setting(body, "isolation.level", "read_uncommitted or read_committed", parse_isolation)?
+                .unwrap_or_default(),
+        })
+    }
+}
+
+pub(super) fn format_name(format: Format) -> &'static str {
+    match format {
+        Format::Binary => "binary",
+        Format::String => "string",
+        Format::Json => "json",
+        Format::Schema(SchemaType::Avro) => "avro",
+        Format::Schema(SchemaType::Json) => "jsonschema",
+        Format::Schema(SchemaType::Protobuf) => "protobuf",
+    }
+}
+
+pub(super) fn parse_format(name: &str) -> Option<Format> {
+    FORMATS.into_iter().find(|format| format_name(*format).eq_ignore_ascii_case(name))
+}
+
+pub(super) fn parse_isolation(name: &str) -> Option<Isolation> {
+    match name.to_ascii_lowercase().as_str() {
+        "read_uncommitted" => Some(Isolation::ReadUncommitted),
+        "read_committed" => Some(Isolation::ReadCommitted),
+        _ => None,
+    }
+}
+
+fn parse_reset(name: &str) -> Option<Boundary> {
+    match name.to_ascii_lowercase().as_str() {
+        "earliest" | "smallest" => Some(Boundary::Start),
+        "latest" | "largest" => Some(Boundary::End),
+        _ => None,
+    }
+}
+
+/// The value of a key; `None` if it is absent or null.
+fn setting<T>(
+    body: &Map<String, Value>,
+    key: &str,
+    expected: &str,
+    parse: impl Fn(&str) -> Option<T>,
+) -> Result<Option<T>, Failure> {
+    let parsed = match body.get(key) {
+        None | Some(Value::Null) => return Ok(None),
+        Some(Value::String(text)) => parse(text),
+        Some(scalar @ (Value::Bool(_) | Value::Number(_))) => parse(&scalar.to_string()),
+        Some(Value::Array(_) | Value::Object(_)) => None,
+    };
+    let invalid = || Failure::new(42204, format_args!("Invalid consumer configuration: {key} must be {expected}."));
+    parsed.map(Some).ok_or_else(invalid)
+}
