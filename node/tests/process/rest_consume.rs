@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::broker::{Broker, highwater};
 use crate::cli::{Fixture, finish};
+use crate::registry::http;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -449,4 +450,29 @@ fn an_instance_belongs_to_its_creator_and_has_only_the_creators_permissions() {
     }
     until(|| consumer.send("GET /records", Value::Null).1[0]["value"] == 0);
     assert_eq!([alice.read("").0, bob.read("").0], [200, 403]);
+}
+
+#[test]
+fn records_with_a_registered_schema_are_decoded_in_each_format() {
+    let (fixture, client) = start("1", "");
+    let avro = r#"{"type": "record", "name": "Order", "fields": [{"name": "id", "type": "int"}]}"#;
+    let protobuf = r#"syntax = "proto3"; message Order { int32 id = 1; }"#;
+    for (format, kind, schema) in
+        [("avro", "AVRO", avro), ("jsonschema", "JSON", r#"{"type": "object"}"#), ("protobuf", "PROTOBUF", protobuf)]
+    {
+        let body = json!({"schemaType": kind, "schema": schema}).to_string();
+        assert_eq!(http(&fixture.broker, &format!("POST /subjects/{format}-value/versions"), "", &body).0, 200);
+        fixture.lines(&["topic", "create", format, "--partitions", "1"]);
+        fixture.produce("{\"id\": 7}\n", &[format, "--schema", "--registry", &fixture.broker.registry_url()]);
+        fixture.produce("plain\n", &[format]);
+
+        let consumer = client.create(format, json!({"format": format, "auto.offset.reset": "earliest"}));
+        consumer.ok("POST /subscription", json!({"topics": [format]}));
+        assert_eq!(values(&consumer.take(1)), json!([{"id": 7}]), "{format}");
+        assert!(consumer.failure()["message"].as_str().unwrap().contains("offset 1"), "{format}");
+
+        let detected = client.send(&format!("GET /topics/{format}/partitions/0/records"), Value::Null).1;
+        assert_eq!(values(&detected), json!([{"id": 7}, "plain"]));
+        assert_eq!(column(&detected, "value_format"), json!([format, "string"]));
+    }
 }
