@@ -394,12 +394,16 @@ fn a_follower_gets_new_records_resumes_after_its_last_and_learns_of_a_failure() 
 
 #[test]
 fn followers_are_limited_and_do_not_keep_others_from_reading() {
-    let (_fixture, client) = start("1", "0\n");
+    let (fixture, client) = start("1", "0\n");
     let mut followers: Vec<_> = (0..128).map(|_| client.follow("follow=true&offset=0")).collect();
     assert!(followers.iter().all(|follower| follower.status == 200));
     assert_eq!([client.follow("follow=true").status, client.read("").0], [429, 200]);
     followers.pop();
-    until(|| client.follow("follow=true&offset=0").status == 200);
+    until(|| {
+        // Only a write shows that a client has closed its connection.
+        produce(&fixture, "1\n");
+        client.follow("follow=true&offset=0").status == 200
+    });
 }
 
 #[test]
