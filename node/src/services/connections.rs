@@ -61,8 +61,8 @@ impl Transport for Connections {
                 self.in_process.insert(connection, InProcessLink::open(&self.brokers.shards));
                 self.opened.push_back(connection);
             }
-            Effect::Send { connection, frame } if self.in_process.contains_key(&connection) => {
-                self.in_process[&connection].send(&frame);
+            Effect::Send { connection, frame } if let Some(link) = self.in_process.get_mut(&connection) => {
+                link.send(frame)
             }
             Effect::Close { connection } if self.in_process.remove(&connection).is_some() => {}
             effect => self.peers.carry_out(effect),

@@ -26,12 +26,23 @@ const PREFIX_BYTES: usize = 4;
 pub struct InProcessLink {
     id: ConnectionId,
     shard: InboxSender,
-    replies: UnboundedReceiver<Reply>,
+    replies: UnboundedReceiver<Delivery>,
+    /// While the shard has paused the connection, as for a quota: the frames that wait.
+    unsent: Option<Vec<Bytes>>,
+}
+
+/// What a shard sends to a service.
+#[derive(Debug)]
+pub enum Delivery {
+    /// A response.
+    Reply(Reply),
+    /// Whether the service must stop sending.
+    Paused(bool),
 }
 
 /// The shard's ends.
 #[derive(Default)]
-pub(super) struct InProcessConnections(HashMap<ConnectionId, UnboundedSender<Reply>>);
+pub(super) struct InProcessConnections(HashMap<ConnectionId, UnboundedSender<Delivery>>);
 
 impl InProcessLink {
     /// Connects to one of the data shards, as a node of the cluster.
@@ -41,12 +52,15 @@ impl InProcessLink {
             (ConnectionId(NEXT_ID.fetch_add(1, Ordering::Relaxed)), mpsc::unbounded_channel());
         let shard = shards[(id.0 % shards.len() as u64) as usize].clone();
         shard.send(Message::OpenedInProcess(id, sender));
-        Self { id, shard, replies }
+        Self { id, shard, replies, unsent: None }
     }
 
     /// Sends a whole request frame, length prefix included.
-    pub fn send(&self, frame: &Bytes) {
-        self.tell(ConnectionInput::Frame(frame.slice(PREFIX_BYTES..), None));
+    pub fn send(&mut self, frame: Bytes) {
+        match &mut self.unsent {
+            Some(unsent) => unsent.push(frame),
+            None => self.tell(ConnectionInput::Frame(frame.slice(PREFIX_BYTES..), None)),
+        }
     }
 
     /// The next response frame, without its length prefix. Reading its records may block.
@@ -54,8 +68,14 @@ impl InProcessLink {
     /// # Errors
     /// The shard has closed the connection, or a log cannot be read.
     pub fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Bytes>> {
-        let reply = ready!(self.replies.poll_recv(context))
-            .ok_or_else(|| io::Error::other("the broker is starting or stopping"))?;
+        let reply = loop {
+            match ready!(self.replies.poll_recv(context)) {
+                Some(Delivery::Reply(reply)) => break reply,
+                Some(Delivery::Paused(true)) => _ = self.unsent.get_or_insert_default(),
+                Some(Delivery::Paused(false)) => self.unsent.take().into_iter().flatten().for_each(|it| self.send(it)),
+                None => return Poll::Ready(Err(io::Error::other("the broker has closed the connection"))),
+            }
+        };
         let mut frame = Vec::new();
         for part in reply.parts {
             match part {
@@ -84,20 +104,22 @@ impl InProcessConnections {
     }
 
     /// Returns the machine's input for a new connection.
-    pub(super) fn open(&mut self, id: ConnectionId, replies: UnboundedSender<Reply>) -> Input {
+    pub(super) fn open(&mut self, id: ConnectionId, replies: UnboundedSender<Delivery>) -> Input {
         self.0.retain(|_, replies| !replies.is_closed());
         self.0.insert(id, replies);
         Input::Connection(id, ConnectionInput::OpenedInProcess)
     }
 
-    /// Sends a response, unless the connection has ended meanwhile.
-    pub(super) fn reply(&self, id: ConnectionId, reply: Reply) {
-        let _ = self.0.get(&id).map(|replies| replies.send(reply));
+    /// Does nothing if the connection has ended meanwhile.
+    pub(super) fn deliver(&self, id: ConnectionId, delivery: Delivery) {
+        let _ = self.0.get(&id).map(|replies| replies.send(delivery));
     }
 
     pub(super) fn flow(&mut self, id: ConnectionId, flow: &Flow) {
-        if matches!(flow, Flow::Close(_)) {
-            self.0.remove(&id);
+        match flow {
+            Flow::Pause | Flow::Resume => self.deliver(id, Delivery::Paused(*flow == Flow::Pause)),
+            Flow::Authenticated => {}
+            Flow::Close(_) => _ = self.0.remove(&id),
         }
     }
 }

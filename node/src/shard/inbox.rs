@@ -11,10 +11,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use highwater_core::Input;
 use highwater_core::ids::ConnectionId;
 use highwater_core::measure::Measures;
-use highwater_core::outbox::Reply;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::sync::oneshot;
 
+use super::in_process::Delivery;
 use crate::host::Handed;
 use crate::limits::ConnectionPermit;
 
@@ -29,7 +29,7 @@ pub enum Message {
     /// A connection that this shard owns from now on.
     Accepted(Accepted),
     /// A connection from a service in this process, and where its responses go.
-    OpenedInProcess(ConnectionId, UnboundedSender<Reply>),
+    OpenedInProcess(ConnectionId, UnboundedSender<Delivery>),
     /// A request for the machine's counters.
     Measure(oneshot::Sender<Measures>),
 }

@@ -35,8 +35,8 @@ use tokio::sync::{oneshot, watch};
 pub use self::connections::ConnectionConfig;
 use self::connections::Connections;
 pub use self::frames::FrameQueue;
-use self::in_process::InProcessConnections;
 pub use self::in_process::InProcessLink;
+use self::in_process::{Delivery, InProcessConnections};
 pub use self::inbox::{Accepted, Inbox, InboxSender, Message, inbox};
 pub use self::peers::PeerConnections;
 use self::sync_worker::SyncWorker;
@@ -264,7 +264,7 @@ impl<M: Machine> Shard<M> {
         }
         for (connection, reply) in self.out.replies.drain(..) {
             match InProcessConnections::has_kind_of(connection) {
-                true => self.in_process.reply(connection, reply),
+                true => self.in_process.deliver(connection, Delivery::Reply(reply)),
                 false => self.connections.reply(connection, reply),
             }
         }
