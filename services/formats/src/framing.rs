@@ -79,6 +79,12 @@ impl<'a> Framed<'a> {
     /// Reads the prefix from the last of the record's `headers` that is named `header`, or else from `bytes`.
     pub fn new(headers: &'a [(String, Option<Bytes>)], header: &str, bytes: &'a [u8]) -> Result<Self, CodecError> {
         let prefix = headers.iter().rfind(|(name, _)| name == header).and_then(|(_, prefix)| prefix.as_deref());
+        Self::with_header(prefix, bytes)
+    }
+
+    /// Reads the prefix from the value of that header if there is one, as deserializers do, or else from `bytes`.
+    #[inline]
+    pub fn with_header(prefix: Option<&'a [u8]>, bytes: &'a [u8]) -> Result<Self, CodecError> {
         let (schema, after_schema) = SchemaRef::split(prefix.unwrap_or(bytes))?;
         Ok(Self { schema, after_schema, bare: prefix.map(|_| bytes) })
     }

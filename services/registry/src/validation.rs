@@ -15,7 +15,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_base::limits::{RECORD_ERRORS_MAX, VALIDATED_BATCH_BYTES_MAX};
-use highwater_formats::framing::{KEY_HEADER, SchemaRef, VALUE_HEADER, split_message_indexes};
+use highwater_formats::SchemaType;
+use highwater_formats::framing::{Framed, KEY_HEADER, SchemaRef, VALUE_HEADER};
 use highwater_formats::model::{Codec, CodecError};
 use highwater_metadata::config::{SchemaValidation, SubjectNameStrategy};
 use highwater_metadata::validation::{ProducedBatch, RecordValidator, Verdict};
@@ -64,13 +65,10 @@ enum Payload {
 
 /// A key or value that names a schema.
 #[derive(Clone, Copy)]
-struct Framed<'a> {
+struct Field<'a> {
     part: Part,
     strategy: SubjectNameStrategy,
-    schema: SchemaRef,
-    after_schema: &'a [u8],
-    /// The payload, if the prefix is in a header.
-    bare: Option<&'a [u8]>,
+    framed: Framed<'a>,
 }
 
 enum Problem {
@@ -94,16 +92,16 @@ impl Validator {
         let mut lookup = Lookup { batch, state, loader: Loader::new(state, cache) };
         let key = (Arc::clone(&batch.topic), batch.rules);
         let mut table = self.topics.remove(&key).unwrap_or_default();
-        let verdict = judge(batch, |framed| {
-            if matches!(framed.find(&table), Err(Problem::Unknown)) {
-                let (accepted, text_bytes) = lookup.accept(framed).map_err(|problem| problem.unless(is_confirmed))?;
-                add(Arc::make_mut(&mut table), framed, accepted);
+        let verdict = judge(batch, |field| {
+            if matches!(field.find(&table), Err(Problem::Unknown)) {
+                let (accepted, text_bytes) = lookup.accept(field).map_err(|problem| problem.unless(is_confirmed))?;
+                add(Arc::make_mut(&mut table), field, accepted);
                 (self.accepted, self.text_bytes) = (self.accepted + 1, self.text_bytes + text_bytes);
             }
-            match framed.find(&table)? {
+            match field.find(&table)? {
                 (Payload::Unchecked, _) => Ok(()),
                 (Payload::Checked(codec) | Payload::CheckedByRegistry(codec), payload) => {
-                    framed.check(&**codec, payload)
+                    field.check(&**codec, payload)
                 }
             }
         });
@@ -125,16 +123,16 @@ impl RecordValidator for Validator {
         let table = self.topics.get(&(Arc::clone(&batch.topic), batch.rules)).map_or(&empty, |table| table);
         // Nearly all records of a batch have the same schemas.
         let mut passed = [None; 2];
-        judge(batch, |framed| {
-            if passed[framed.part as usize] == Some(framed.schema) {
+        judge(batch, |field| {
+            if passed[field.part as usize] == Some(field.framed.schema) {
                 return Ok(());
             }
-            if let Some(Accepted::Schema(Payload::Unchecked)) = table.get(&(framed.part, framed.schema)) {
-                passed[framed.part as usize] = Some(framed.schema);
+            if let Some(Accepted::Schema(Payload::Unchecked)) = table.get(&(field.part, field.framed.schema)) {
+                passed[field.part as usize] = Some(field.framed.schema);
             }
-            match framed.find(table)? {
+            match field.find(table)? {
                 (Payload::Unchecked, _) => Ok(()),
-                (Payload::Checked(codec), payload) => framed.check(&**codec, payload),
+                (Payload::Checked(codec), payload) => field.check(&**codec, payload),
                 (Payload::CheckedByRegistry(_), _) => Err(Problem::Unknown),
             }
         })
@@ -150,32 +148,29 @@ impl Part {
     }
 }
 
-impl<'a> Framed<'a> {
+impl<'a> Field<'a> {
     /// `None` for a null key or value, which has no schema.
     #[inline]
     fn of(record: &RecordView<'a>, part: Part, strategy: SubjectNameStrategy) -> Result<Option<Self>, Problem> {
         let (data, header) = if part == Part::Key { (record.key, KEY_HEADER) } else { (record.value, VALUE_HEADER) };
         let Some(data) = data else { return Ok(None) };
-        // Deserializers prefer the header, so it is the header that must be valid.
-        let header = record.header(header);
-        let (schema, after_schema) = SchemaRef::split(header.unwrap_or(data))?;
-        Ok(Some(Self { part, strategy, schema, after_schema, bare: header.map(|_| data) }))
+        Ok(Some(Self { part, strategy, framed: Framed::with_header(record.header(header), data)? }))
     }
 
     /// How its payload is checked, and that payload.
     fn find<'t>(&self, table: &'t Table) -> Result<(&'t Payload, &'a [u8]), Problem> {
-        let (check, rest) = match table.get(&(self.part, self.schema)).ok_or(Problem::Unknown)? {
-            Accepted::Schema(check) => (check, self.after_schema),
+        match table.get(&(self.part, self.framed.schema)).ok_or(Problem::Unknown)? {
+            Accepted::Schema(check) => Ok((check, self.framed.payload(SchemaType::Avro)?.1)),
             Accepted::Messages(messages) => {
-                let (indexes, rest) = split_message_indexes(self.after_schema)?;
-                (messages.get(&indexes).ok_or(Problem::Unknown)?, rest)
+                let (indexes, payload) = self.framed.payload(SchemaType::Protobuf)?;
+                Ok((messages.get(&indexes).ok_or(Problem::Unknown)?, payload))
             }
-        };
-        Ok((check, self.bare.unwrap_or(rest)))
+        }
     }
 
     fn check(&self, codec: &dyn Codec, payload: &[u8]) -> Result<(), Problem> {
-        let invalid = |error| Problem::Invalid(format!("the payload does not fit the schema {}: {error}", self.schema));
+        let invalid =
+            |error| Problem::Invalid(format!("the payload does not fit the schema {}: {error}", self.framed.schema));
         codec.validate(payload).map_err(invalid)
     }
 }
@@ -193,8 +188,8 @@ impl From<CodecError> for Problem {
     }
 }
 
-fn add(table: &mut Table, framed: Framed<'_>, accepted: Accepted) {
-    let key = (framed.part, framed.schema);
+fn add(table: &mut Table, field: Field<'_>, accepted: Accepted) {
+    let key = (field.part, field.framed.schema);
     match (table.get_mut(&key), accepted) {
         (Some(Accepted::Messages(known)), Accepted::Messages(mut more)) => known.append(&mut more),
         (_, accepted) => _ = table.insert(key, accepted),
@@ -202,7 +197,7 @@ fn add(table: &mut Table, framed: Framed<'_>, accepted: Accepted) {
 }
 
 /// Passes every key and value that the topic validates to `check`.
-fn judge(batch: &ProducedBatch, mut check: impl FnMut(Framed<'_>) -> Result<(), Problem>) -> Verdict {
+fn judge(batch: &ProducedBatch, mut check: impl FnMut(Field<'_>) -> Result<(), Problem>) -> Verdict {
     let malformed = |index, message| Verdict::Invalid(vec![RecordError { index, message }]);
     let records = match records(&batch.bytes, VALIDATED_BATCH_BYTES_MAX) {
         Ok(records) => records,
@@ -213,7 +208,7 @@ fn judge(batch: &ProducedBatch, mut check: impl FnMut(Framed<'_>) -> Result<(), 
         let Some(record) = record else { return malformed(index, "the record is malformed".to_owned()) };
         for (part, strategy) in [(Part::Key, batch.rules.key), (Part::Value, batch.rules.value)] {
             let Some(strategy) = strategy else { continue };
-            match Framed::of(&record, part, strategy).and_then(|framed| framed.map_or(Ok(()), &mut check)) {
+            match Field::of(&record, part, strategy).and_then(|field| field.map_or(Ok(()), &mut check)) {
                 Ok(()) => continue,
                 Err(Problem::Unknown) => return Verdict::Unknown,
                 Err(Problem::Invalid(why)) => {

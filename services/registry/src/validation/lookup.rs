@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use highwater_formats::framing::{SchemaRef, split_message_indexes};
+use highwater_formats::framing::SchemaRef;
 use highwater_formats::{ParsedSchema, SchemaType};
 use highwater_metadata::config::SubjectNameStrategy;
 use highwater_metadata::validation::ProducedBatch;
 
-use super::{Accepted, Framed, Payload, Problem};
+use super::{Accepted, Field, Payload, Problem};
 use crate::api::Loader;
 use crate::state::{ContextName, Found, Guid, SchemaId, State, Subject};
 
@@ -22,15 +22,15 @@ impl<'a> Lookup<'a> {
     /// The entry for a schema, and the bytes of text that its codec was built from.
     ///
     /// A soft-deleted version counts, since consumers can still fetch its schema.
-    pub(super) fn accept(&mut self, framed: Framed<'_>) -> Result<(Accepted, usize), Problem> {
-        let (schema, checks_payload) = (framed.schema, self.batch.rules.checks_payload);
+    pub(super) fn accept(&mut self, field: Field<'_>) -> Result<(Accepted, usize), Problem> {
+        let (schema, checks_payload) = (field.framed.schema, self.batch.rules.checks_payload);
         let unknown = || Problem::Invalid(format!("the schema {schema} is not in the registry"));
         let found @ (_, registration) = self.first_from(schema, &Subject::default()).ok_or_else(unknown)?;
         let kind = registration.schema.kind;
         let is_by_message =
-            kind == SchemaType::Protobuf && (checks_payload || framed.strategy != SubjectNameStrategy::TopicName);
-        let indexes = if is_by_message { split_message_indexes(framed.after_schema)?.0 } else { Vec::new() };
-        let subject = self.subject(framed, found, &indexes)?;
+            kind == SchemaType::Protobuf && (checks_payload || field.strategy != SubjectNameStrategy::TopicName);
+        let indexes = if is_by_message { field.framed.payload(kind)?.0 } else { Vec::new() };
+        let subject = self.subject(field, found, &indexes)?;
         if self.first_from(schema, &subject).is_none_or(|(at, _)| at.subject != subject) {
             return Err(Problem::Invalid(format!(
                 "the schema {schema} is not registered under the subject '{subject}'"
@@ -50,14 +50,14 @@ impl<'a> Lookup<'a> {
     }
 
     /// The subject that must have the schema.
-    fn subject(&mut self, framed: Framed<'_>, found: Found<'_>, indexes: &[usize]) -> Result<Subject, Problem> {
+    fn subject(&mut self, field: Field<'_>, found: Found<'_>, indexes: &[usize]) -> Result<Subject, Problem> {
         let topic = &*self.batch.topic;
         let mut record_name = || {
-            let nameless = || Problem::Invalid(format!("the schema {} has no such record name", framed.schema));
+            let nameless = || Problem::Invalid(format!("the schema {} has no such record name", field.framed.schema));
             self.parse(found)?.record_name(indexes).ok_or_else(nameless)
         };
-        let name = match framed.strategy {
-            SubjectNameStrategy::TopicName => format!("{topic}-{}", framed.part.name()),
+        let name = match field.strategy {
+            SubjectNameStrategy::TopicName => format!("{topic}-{}", field.part.name()),
             SubjectNameStrategy::RecordName => record_name()?,
             SubjectNameStrategy::TopicRecordName => format!("{topic}-{}", record_name()?),
         };

@@ -111,7 +111,7 @@ fn the_payload_is_checked_on_request() {
 
 #[test]
 fn a_header_names_the_schema_and_takes_precedence() {
-    let guid = state().with_id(&ContextName::default(), SchemaId(1)).next().unwrap().1.digest;
+    let guid = state().with_id(&ContextName::default(), SchemaId(1)).next().unwrap().1.guid;
     let with = |prefix, bytes| Record { headers: vec![(VALUE_HEADER.to_owned(), prefix)], ..value(bytes) };
     check("t", values(TopicName, true), with(Some([&[1], &guid.0[..]].concat().into()), Some(vec![1].into())), "");
     check("t", values(TopicName, false), with(framed(2, b""), framed(1, b"")), "value: the schema 2 is not");
