@@ -38,7 +38,8 @@ impl<Op: Debug> Api<Op> {
         for schema in self.schemas {
             let parsed = serde_json::from_str(schema.json);
             let parsed = parsed.unwrap_or_else(|error| panic!("the schema {} must be JSON: {error}", schema.name));
-            schemas.insert(schema.name.to_owned(), parsed);
+            let earlier = schemas.insert(schema.name.to_owned(), parsed);
+            assert!(earlier.is_none(), "the schema {} must be defined once", schema.name);
         }
         let document = json!({
             "openapi": "3.1.0",

@@ -34,8 +34,10 @@ impl<Op: Copy> Api<Op> {
         if let Some(body) = route.body {
             media::check_body(&request.headers, body.media_types)?;
         }
-        let reply = route.replies.first().and_then(|reply| reply.body).unwrap_or(self.error);
-        let media_type = media::choose(&request.headers, reply.media_types)?;
+        let media_type = match route.replies.first().and_then(|reply| reply.body) {
+            Some(success) => media::choose(&request.headers, success.media_types)?,
+            None => self.error.media_types[0],
+        };
         Ok(Resolved { operation: route.operation, arguments, media_type })
     }
 

@@ -25,17 +25,13 @@ const GROUP: Parameter = Parameter::new("group_name", ParameterType::Text, "The 
 const INSTANCE: Parameter = Parameter::new("instance", ParameterType::Text, "The name of the consumer instance.");
 
 const DONE: Reply = Reply::status(204, "Done.");
-/// It comes first where success has no body, because `Accept` is checked against a route's first reply.
-const NOT_FOUND: Reply = Reply {
-    status: 404,
-    description: "The instance (40403), a topic (40401) or a partition (40402) does not exist.",
-    body: Some(v2("Error")),
-};
+const NOT_FOUND: Reply =
+    Reply::status(404, "The instance (40403), a topic (40401) or a partition (40402) does not exist.");
 const CONFLICT: Reply = Reply::status(409, "The state of the instance or of its group does not allow this.");
 const INVALID: Reply = Reply::status(422, "The body is not valid.");
 const UNDECODABLE: Reply = Reply::status(422, "The next record does not have the format.");
 const BROKEN: Reply = Reply::status(500, "A broker or the schema registry has failed.");
-const CHANGE_REPLIES: &[Reply] = &[NOT_FOUND, DONE, CONFLICT, INVALID, BROKEN];
+const CHANGE_REPLIES: &[Reply] = &[DONE, NOT_FOUND, CONFLICT, INVALID, BROKEN];
 
 const fn v2(schema: &'static str) -> Content {
     Content { media_types: MEDIA_TYPES, schema }
@@ -64,7 +60,7 @@ pub(crate) const ROUTES: &[Route<Operation>] = &[
             Reply::status(422, "The configuration is not valid (42204)."),
             BROKEN,
         ]),
-    instance_route!(Delete, "", consumers::delete, "Deletes a consumer instance.").replies(&[NOT_FOUND, DONE, BROKEN]),
+    instance_route!(Delete, "", consumers::delete, "Deletes a consumer instance.").replies(&[DONE, NOT_FOUND, BROKEN]),
     instance_route!(Post, "/subscription", consumers::subscribe, "Subscribes to topics, or to a pattern.")
         .body(v2("ConsumerSubscription"))
         .replies(CHANGE_REPLIES),
@@ -74,7 +70,7 @@ pub(crate) const ROUTES: &[Route<Operation>] = &[
         BROKEN,
     ]),
     instance_route!(Delete, "/subscription", consumers::unsubscribe, "Ends the subscription or the assignment.")
-        .replies(&[NOT_FOUND, DONE, BROKEN]),
+        .replies(&[DONE, NOT_FOUND, BROKEN]),
     instance_route!(Post, "/assignments", consumers::assign, "Assigns partitions without joining the group.")
         .body(v2("ConsumerPartitions"))
         .replies(CHANGE_REPLIES),
