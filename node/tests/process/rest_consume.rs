@@ -184,6 +184,15 @@ fn values(records: &Value) -> Value {
 }
 
 #[test]
+fn a_head_request_takes_no_records() {
+    let (_fixture, client) = start("1", "1\n");
+    let consumer = client.subscribe("g", true);
+    until(|| consumer.get("/assignments")["partitions"] != json!([]));
+    assert_eq!(consumer.send("HEAD /records?timeout=5000", Value::Null).0, 200);
+    assert_eq!(values(&consumer.take(1)), json!([1]));
+}
+
+#[test]
 fn records_are_committed_by_the_next_request_for_records_or_by_the_deletion() {
     let (fixture, client) = start("1", "0\n1\n2\n");
     let first = client.subscribe("g", true);

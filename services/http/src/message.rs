@@ -10,8 +10,10 @@ use serde::Serialize;
 /// A request whose caller is authenticated and whose body is complete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// The method. The server passes HEAD as GET, and drops the body of the response.
+    /// The method. HEAD is passed as GET.
     pub method: Method,
+    /// Whether it is HEAD, so that the server drops the body of the response.
+    pub is_head: bool,
     /// The path, still percent-encoded.
     pub path: String,
     /// The query without its `?`, still percent-encoded.
@@ -30,6 +32,7 @@ impl Request {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         Self {
             method,
+            is_head: false,
             path: path.to_owned(),
             query: query.to_owned(),
             headers: Headers::default(),

@@ -131,7 +131,8 @@ fn decode(head: &Parts, caller: Caller) -> Request {
             headers.append(name.as_str(), String::from_utf8_lossy(value.as_bytes()));
         }
     }
-    let method = if head.method == hyper::Method::HEAD { Method::Get } else { Method::parse(head.method.as_str()) };
+    let is_head = head.method == hyper::Method::HEAD;
+    let method = if is_head { Method::Get } else { Method::parse(head.method.as_str()) };
     let (path, query) = (head.uri.path().to_owned(), head.uri.query().unwrap_or_default().to_owned());
-    Request { method, path, query, headers, body: Bytes::new(), caller }
+    Request { method, is_head, path, query, headers, body: Bytes::new(), caller }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_client_machine::TopicPartition;
 use highwater_coordinator::pattern::Pattern;
-use highwater_http::percent;
+use highwater_http::{Response, percent};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -104,6 +104,10 @@ pub(super) async fn assignment(call: Call) -> Outcome {
 pub(super) async fn records(call: Call) -> Outcome {
     let mailbox = find(&call)?;
     let media_type = negotiate(&call, mailbox.format)?;
+    // Records would count as delivered, although nobody gets them.
+    if call.request.is_head {
+        return Ok(Response::new(200, media_type, "[]"));
+    }
     // A negative number stands for the default.
     let number = |name| call.arguments.long(name).and_then(|number| u64::try_from(number).ok());
     let timeout = number("timeout").map(Duration::from_millis);

@@ -91,7 +91,7 @@ impl Service for Echo {
     }
 
     async fn respond(&self, request: Request) -> Response {
-        let Request { method, path, query, headers, body, caller } = request;
+        let Request { method, path, query, headers, body, caller, .. } = request;
         assert_eq!(headers.get("authorization"), None);
         match path.as_str() {
             "/huge" => return Response::new(200, "text/plain", vec![0; HUGE]),
