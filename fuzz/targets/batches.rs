@@ -14,7 +14,17 @@ fn check(batch: &Bytes) {
     let mut walked = 0;
     let whole = walk(&mut Codecs::default(), batch, DECOMPRESSED_BYTES_MAX, |_| walked += 1).is_ok();
     let read: Vec<_> = match records(batch, DECOMPRESSED_BYTES_MAX) {
-        Ok(all) => all.collect(),
+        Ok(all) => {
+            // Schema validation must see what a consumer will.
+            for (view, record) in all.views().zip(all.clone()).filter(|_| whole) {
+                let (view, record) = (view.expect("it was walked"), record.expect("it was walked"));
+                assert_eq!((view.key, view.value), (record.key.as_deref(), record.value.as_deref()));
+                let header = record.headers.iter().rfind(|(name, _)| name == "a");
+                assert_eq!(view.header("a"), header.and_then(|(_, value)| value.as_deref()));
+            }
+            assert!(all.views().flatten().count() == walked || !whole);
+            all.collect()
+        }
         Err(_) => {
             assert!(!whole, "a batch that can be walked can be read");
             return;
