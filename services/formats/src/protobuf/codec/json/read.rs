@@ -223,7 +223,7 @@ fn parse(field: &FieldDescriptor, json: &Json) -> Result<Value, CodecError> {
         }
         _ => number(&Scalar::of(field).model()),
     };
-    value.ok_or_else(|| unexpected(excerpt(&type_name(&kind)), json))
+    value.ok_or_else(|| unexpected(excerpt(type_name(&kind)), json))
 }
 
 /// The field of `google.protobuf.Value` that holds this kind of JSON.
