@@ -26,8 +26,9 @@ def is_zombie(pid):
 class LocalCluster:
     """Ends with the test, however that ends."""
 
-    def __init__(self, binary, nodes=3):
+    def __init__(self, binary, nodes=3, settings=()):
         self.binary, self.nodes = binary, nodes
+        self.flags = [flag for setting in settings for flag in ("--set", setting)]
         self.dir = tempfile.mkdtemp(prefix="highwater-cluster-")
         self.bootstrap = None
 
@@ -51,7 +52,7 @@ class LocalCluster:
 
     def start(self, *flags):
         """Starts what is down, or only what is named; returns when it serves."""
-        done = self.command("start", "--detach", *flags)
+        done = self.command("start", "--detach", *self.flags, *flags)
         if done.returncode:
             raise RuntimeError(done.stderr)
 
