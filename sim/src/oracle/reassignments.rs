@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use highwater_core::config::SCHEMAS_TOPIC;
 use highwater_core::ids::{BrokerId, PartitionId, PartitionIndex};
 use highwater_core::metadata::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
@@ -89,7 +90,7 @@ impl Reassignments {
         };
         for (id, wish) in self.requested.iter().filter(is_clear) {
             let is_drained = wish.after.iter().flatten().any(|broker| self.drained.contains(broker));
-            let grows = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&&*wish.topic);
+            let grows = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SCHEMAS_TOPIC].contains(&&*wish.topic);
             let Some(row) = newest.partition(*id).filter(|_| !is_drained && !grows) else { continue };
             let is_lost = row.isr.is_empty() && row.elr.is_empty();
             if !is_lost && !wish.after.contains(&sorted(row.replicas.iter().copied())) {
