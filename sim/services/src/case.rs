@@ -107,7 +107,9 @@ mod tests {
     fn seeds_hold_and_repeat() {
         // In seed 20 an unregistered broker is the active controller. It named its outdated image in its responses.
         // In seeds 61 and 81 the fault budget overlooked the topic, and destroyed its only complete replica.
-        for seed in [0, 1, 2, 3, 20, 61, 81] {
+        // In seed 718 an operator shrinks the topic, which grows again.
+        // In seed 1068 an append is written in a newer epoch than its registry knows, which then took it for lost.
+        for seed in [0, 1, 2, 3, 20, 61, 81, 718, 1068] {
             let case = ServiceCase::of_seed(seed, None);
             let outcome = case.run(None);
             assert!(outcome.violation.is_none(), "{:?}; replay it with: sim-services replay {seed}", outcome.violation);

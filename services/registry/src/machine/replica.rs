@@ -30,8 +30,11 @@ pub(super) struct Replica {
     pub(super) goal: Option<(Offset, u64)>,
     /// Whether `end` is below the log start offset.
     pub(super) needs_start: bool,
+    /// Whether the leader's epochs suggest that it lacks the last record.
+    pub(super) doubts_last_append: bool,
     is_loaded: bool,
-    ends_with_own_record: bool,
+    /// The offset of the last record and the value of its [`APPEND_HEADER`], if it has one.
+    last_append: Option<(Offset, Bytes)>,
     /// When it last had all records.
     caught_up_at: Instant,
     /// Appends of this registry since it last read a record of another.
@@ -63,8 +66,9 @@ impl Replica {
             epoch: None,
             goal: None,
             needs_start: false,
+            doubts_last_append: false,
             is_loaded: false,
-            ends_with_own_record: false,
+            last_append: None,
             caught_up_at: now,
             streak: 0,
             next_append,
@@ -93,7 +97,12 @@ impl Replica {
     }
 
     pub(super) fn ends_with_own_record(&self) -> bool {
-        self.ends_with_own_record
+        self.last_append.is_some()
+    }
+
+    /// Whether this is the last record that was applied. If a leader has it, it has all earlier ones too.
+    pub(super) fn is_last_append(&self, record: &Record) -> bool {
+        self.last_append.is_some() && self.last_append == append_of(record)
     }
 
     /// What has to be read before the state can be used, if anything.
@@ -101,6 +110,7 @@ impl Replica {
         let current = topic.partition(PartitionIndex(0))?.leader_epoch;
         match self.epoch {
             _ if self.needs_start => Some(Step::FindStart),
+            _ if self.doubts_last_append => self.last_append.as_ref().map(|(offset, _)| Step::CheckLastAppend(*offset)),
             Some(epoch) if epoch != current => Some(Step::CheckEpoch(epoch)),
             Some(_) | None => self.goal.map(|_| Step::Fetch),
         }
@@ -120,7 +130,7 @@ impl Replica {
             }
         }
         if let Some(last) = records.last() {
-            self.ends_with_own_record = last.headers.iter().any(|(name, _)| name == APPEND_HEADER);
+            self.last_append = append_of(last);
         }
         self.end = end;
     }
@@ -179,4 +189,10 @@ impl Append {
     pub(super) fn is_among(&self, records: &[Record]) -> bool {
         records.first().is_some_and(|first| first.headers == self.records[0].headers)
     }
+}
+
+/// A copy of the header, which would otherwise keep a whole fetch response in memory.
+fn append_of(record: &Record) -> Option<(Offset, Bytes)> {
+    let (_, value) = record.headers.iter().find(|(name, _)| name == APPEND_HEADER)?;
+    Some((Offset(record.offset), Bytes::copy_from_slice(value.as_deref().unwrap_or_default())))
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_base::ids::{BrokerId, LeaderEpoch, Offset};
 use highwater_base::time::Instant;
-use highwater_client_machine::{Answer, decode_fetched};
+use highwater_client_machine::{Answer, Decoded, decode_fetched};
 use highwater_metadata::Image;
 use highwater_metadata::config::SCHEMAS_TOPIC;
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
@@ -41,6 +41,8 @@ const EARLIEST: i64 = -2;
 /// The protocol type of the group in which Confluent's registry and Karapace elect their writer.
 const REGISTRY_PROTOCOL: &str = "sr";
 
+const RECORDS_REMOVED: &str = "an unclean leader election has removed records";
+
 /// The registry closest to the leader would win every race, so it pauses after this many appends in a row.
 const STREAK_MAX: u32 = 16;
 const PAUSE_MAX: Duration = Duration::from_millis(100);
@@ -60,6 +62,8 @@ pub(super) enum Step {
     FindStart,
     /// Asks a new leader whether it has all records that were read in an earlier epoch.
     CheckEpoch(LeaderEpoch),
+    /// Reads the last record again, at this offset.
+    CheckLastAppend(Offset),
     Fetch,
     /// A fetch that waits for records.
     AwaitRecords,
@@ -89,8 +93,11 @@ impl Registry {
             (Step::ConfirmEnd { .. }, Some((leader, epoch))) => (leader, list_offset(CONFIRMED_LATEST, epoch)),
             (Step::FindStart, Some((leader, epoch))) => (leader, list_offset(EARLIEST, epoch)),
             (Step::CheckEpoch(earlier), Some((leader, epoch))) => (leader, epoch_end(earlier, epoch)),
-            (Step::Fetch, Some((leader, epoch))) => (leader, self.fetch(0, epoch)),
-            (Step::AwaitRecords, Some((leader, epoch))) => (leader, self.fetch(RECORDS_WAIT_MS, epoch)),
+            (Step::CheckLastAppend(offset), Some((leader, epoch))) => (leader, self.fetch(offset, 0, epoch)),
+            (Step::Fetch, Some((leader, epoch))) => (leader, self.fetch(self.replica.end(), 0, epoch)),
+            (Step::AwaitRecords, Some((leader, epoch))) => {
+                (leader, self.fetch(self.replica.end(), RECORDS_WAIT_MS, epoch))
+            }
             (Step::Append { .. }, Some((leader, _))) => (leader, self.produce()),
         };
         self.link.send(now, step, to, request);
@@ -105,6 +112,7 @@ impl Registry {
             Step::ConfirmEnd { calls } => listed(answer).map(|end| self.handle_end(now, end, calls, out)),
             Step::FindStart => listed(answer).map(|start| self.handle_start(now, start, out)),
             Step::CheckEpoch(_) => self.handle_epoch_end(now, answer, out),
+            Step::CheckLastAppend(offset) => self.handle_last_append(now, offset, answer, out),
             Step::Fetch | Step::AwaitRecords => self.handle_fetched(answer, out),
             Step::ListGroups(broker) => self.handle_groups(broker, answer, out),
             Step::Append { calls } => self.handle_produced(now, calls, reply, out),
@@ -123,10 +131,10 @@ impl Registry {
         Uuid(self.replica.topic().expect("only a topic has a leader").0)
     }
 
-    fn fetch(&self, max_wait_ms: i32, epoch: LeaderEpoch) -> AnyRequest {
+    fn fetch(&self, offset: Offset, max_wait_ms: i32, epoch: LeaderEpoch) -> AnyRequest {
         let partition = FetchPartition {
             current_leader_epoch: epoch.0,
-            fetch_offset: self.replica.end().0,
+            fetch_offset: offset.0,
             partition_max_bytes: FETCH_BYTES_MAX,
             ..Default::default()
         };
@@ -164,10 +172,33 @@ impl Registry {
         let topics = decode::<OffsetForLeaderEpochRequest>(answer)?.topics;
         let row = only(topics.into_iter().flat_map(|topic| topic.partitions))?;
         check(row.error_code)?;
-        if Offset(row.end_offset) < self.replica.end() {
-            self.restart(now, self.replica.topic(), "an unclean leader election has removed records", out);
-        } else {
+        if Offset(row.end_offset) >= self.replica.end() {
             self.note_epoch();
+        } else if self.replica.ends_with_own_record() {
+            // A produce request names no epoch, so an append may have been written in a later one than the image had.
+            self.replica.doubts_last_append = true;
+        } else {
+            self.restart(now, self.replica.topic(), RECORDS_REMOVED, out);
+        }
+        Ok(())
+    }
+
+    fn handle_last_append(
+        &mut self,
+        now: Instant,
+        offset: Offset,
+        answer: &Answer,
+        out: &mut Outbox,
+    ) -> Result<(), Failure> {
+        match fetched(answer, offset) {
+            Ok(fetched) if fetched.records.first().is_some_and(|record| self.replica.is_last_append(record)) => {
+                self.replica.doubts_last_append = false;
+                self.note_epoch();
+            }
+            Ok(_) | Err(Failure::Code(ErrorCode::OffsetOutOfRange)) => {
+                self.restart(now, self.replica.topic(), RECORDS_REMOVED, out)
+            }
+            Err(failure) => return Err(failure),
         }
         Ok(())
     }
@@ -177,15 +208,9 @@ impl Registry {
     }
 
     fn handle_fetched(&mut self, answer: &Answer, out: &mut Outbox) -> Result<(), Failure> {
-        let response = decode::<FetchRequest>(answer)?;
-        check(response.error_code)?;
-        let row = only(response.responses.into_iter().flat_map(|topic| topic.partitions))?;
-        self.replica.needs_start = row.error_code == ErrorCode::OffsetOutOfRange.code();
-        check(row.error_code)?;
-        let bytes = if let Records::Inline(bytes) = row.records { bytes } else { Default::default() };
-        let aborted = row.aborted_transactions.unwrap_or_default();
-        let fetched = decode_fetched(bytes, self.replica.end(), Isolation::ReadCommitted, &aborted)
-            .map_err(|error| Failure::Other(error.to_string()))?;
+        let fetched = fetched(answer, self.replica.end());
+        self.replica.needs_start = matches!(fetched, Err(Failure::Code(ErrorCode::OffsetOutOfRange)));
+        let fetched = fetched?;
         let has_advanced = fetched.next_offset > self.replica.end();
         if !has_advanced {
             // The batch may have been lost on its way, so it is sent again if anybody still waits for it.
@@ -286,6 +311,16 @@ fn epoch_end(earlier: LeaderEpoch, current: LeaderEpoch) -> AnyRequest {
 fn created(answer: &Answer) -> Result<(), Failure> {
     let topic = only(decode::<CreateTopicsRequest>(answer)?.topics)?;
     check(topic.error_code).map_err(|failure| topic.error_message.map_or(failure, Failure::Other))
+}
+
+fn fetched(answer: &Answer, from: Offset) -> Result<Decoded, Failure> {
+    let response = decode::<FetchRequest>(answer)?;
+    check(response.error_code)?;
+    let row = only(response.responses.into_iter().flat_map(|topic| topic.partitions))?;
+    check(row.error_code)?;
+    let bytes = if let Records::Inline(bytes) = row.records { bytes } else { Default::default() };
+    let aborted = row.aborted_transactions.unwrap_or_default();
+    decode_fetched(bytes, from, Isolation::ReadCommitted, &aborted).map_err(|error| Failure::Other(error.to_string()))
 }
 
 fn listed(answer: &Answer) -> Result<Offset, Failure> {
