@@ -88,7 +88,8 @@ def main(binary):
     with LocalCluster(binary, settings=settings) as cluster:
 
         def highwater(*arguments):
-            subprocess.run([binary, *arguments, "--bootstrap", cluster.bootstrap], check=True, stdout=subprocess.DEVNULL)
+            command = [binary, *arguments, "--bootstrap", cluster.bootstrap]
+            subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
 
         url = f"http://{cluster.status()[0]['http']}"
         acls_follow_the_caller(url, highwater)

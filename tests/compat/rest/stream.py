@@ -50,8 +50,8 @@ def main(port, pid, records):
         for count, line in enumerate(response, 1):
             receipt = json.loads(line)
             assert (receipt.get("offset"), receipt["value"]["size"]) == (count - 1, len(value(count - 1))), receipt
-    growth = peak_mib(pid) - before
-    print(f"stream: {count} receipts in order after {time.monotonic() - began:.0f} s; peak memory grew by {growth:.0f} MiB")
+    growth, seconds = peak_mib(pid) - before, time.monotonic() - began
+    print(f"stream: {count} receipts in order after {seconds:.0f} s; peak memory grew by {growth:.0f} MiB")
     assert count == records and growth < GROWTH_MAX_MIB
 
 
