@@ -13,7 +13,7 @@ use crate::failover::Failover;
 use crate::planted::Bug;
 use crate::registries::Registries;
 
-/// See the [module](self).
+/// A cluster with its faults, and a registry on every broker.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ServiceCase {
     /// The cluster and its faults. Its seed also determines how the callers behave.
