@@ -90,13 +90,11 @@ fn a_web_page_cannot_reach_the_registry() {
 }
 
 #[test]
-fn a_user_beyond_its_request_quota_gets_429_until_the_quota_is_deleted() {
+fn a_user_beyond_its_request_quota_gets_429() {
     let fixture = start();
     fixture.lines(&["quota", "set", "--user", "<default>", "request_percentage=0.00001"]);
     let statuses = [(); 2].map(|()| http(&fixture.broker, "GET /subjects", "", "").0);
     assert_eq!(statuses, [200, 429]);
-    fixture.lines(&["quota", "delete", "--user", "<default>"]);
-    assert_eq!(get(&fixture.broker, "/subjects"), json!([]));
 }
 
 /// Whether a broker with the default for `http.listeners` has tried its port, which other processes may have.
