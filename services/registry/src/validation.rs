@@ -32,7 +32,7 @@ use crate::state::State;
 const ACCEPTED_MAX: usize = 10_000;
 const TEXT_BYTES_MAX: usize = 16 << 20;
 
-/// See the [module](self). A copy shares the tables of the topics.
+/// The schemas that each topic has accepted so far. A copy shares the tables of the topics.
 #[derive(Clone, Debug, Default)]
 pub struct Validator {
     topics: BTreeMap<(Arc<str>, SchemaValidation), Arc<Table>>,

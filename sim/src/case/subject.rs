@@ -9,7 +9,7 @@ use std::str::FromStr;
 use super::{Case, ParseError};
 use crate::options::Variation;
 
-/// See the [module](self).
+/// What a command works on: a seed, or a case file.
 #[derive(Clone, Debug)]
 pub enum Subject {
     /// A seed.
