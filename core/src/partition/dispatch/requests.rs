@@ -200,7 +200,10 @@ impl Partitions {
     /// Records a follower's progress: it has everything below its fetch offset.
     fn handle_follower_fetch(&mut self, now: Now, target: &FetchTarget, out: &mut Outbox) {
         let id = target.partition;
-        if let Some(FetchingReplica { broker, wall: Some(wall), .. }) = target.replica {
+        // A broker that has taken over a leader's address gets its own fetches. Its clock must not count twice.
+        if let Some(FetchingReplica { broker, wall: Some(wall), .. }) = target.replica
+            && broker != self.config.broker
+        {
             self.cleaning.clocks_mut().record(now.mono, broker, wall);
         }
         self.advance_repairs(now, target);
