@@ -21,7 +21,9 @@ SYMMETRIC = {"stream_outer"}
 # Java merges a late record into a session that has closed and was emitted.
 PUNCTUAL = {"session_final"}
 # Java remembers a later time than that of its oldest unmatched record, and then emits that record late.
-UNMATCHED, LATE = {"stream_left", "stream_outer"}, "late"
+UNMATCHED, LATE = {"stream_left", "stream_outer"}, "are equal until Java is late"
+# Java's versioned store loses a deletion that has replaced a value of the same timestamp, when an older value follows.
+UNDELETED = "are equal until Java loses a deletion"
 # These changelogs have other keys than Java's.
 OWN_LAYOUT = ("shared-join-store", "-open-")
 # Java's changelogs of these have records that their stores have refused as expired.
@@ -78,6 +80,16 @@ def is_java_late(theirs, own):
     return more and all(b"null" in bytes.fromhex(it[1]) for it in more) and theirs == [it for it in own if it in theirs]
 
 
+def has_java_lost_deletion(records, own):
+    """Whether the last record looks up a key whose version is such a deletion, and we have found nothing."""
+    *earlier, (_, key, _, time) = (record.split(",") for record in records)
+    versions = [(int(at), value) for topic, other, value, at in earlier if (topic, other) == ("b", key)]
+    newest = max((at for at, _ in versions if at <= int(time)), default=None)
+    values = [value for at, value in versions if at == newest]
+    is_replaced = len(values) > 1 and values[-1] == "-"
+    return is_replaced and versions[-1][0] < newest and all(b"null" in bytes.fromhex(it[1]) for it in own)
+
+
 def difference(line, java, ours):
     words = line.split()
     for number, (theirs, own) in enumerate(zip(steps(words[0], java), steps(words[0], ours), strict=True)):
@@ -85,6 +97,8 @@ def difference(line, java, ours):
         if words[0] in UNMATCHED and is_logged and is_java_late(theirs[0].get("out", []), own[0].get("out", [])):
             return LATE
         if theirs[0] != own[0] or not is_logged:
+            if words[0] == "lookup_versioned" and has_java_lost_deletion(words[4:5 + number], own[0].get("out", [])):
+                return UNDELETED
             return f"{' '.join(words[:5 + number])}\n  Java {theirs}\n  ours {own}"
     return None
 
@@ -95,18 +109,18 @@ def main(program, count, seed, operators):
     with tempfile.TemporaryDirectory(dir="/dev/shm") as state:
         judge = ["java", "-XX:+UseSerialGC", "-Xmx1g", "-cp", os.environ["STREAMS_CLASSPATH"], "Judge.java", state]
         compared = list(zip(cases, results(judge, cases), results([program], cases), strict=True))
-    records, late, found = Counter(), Counter(), {}
+    records, known, found = Counter(), Counter(), {}
     for line, java, ours in compared:
         operator = line.split()[0]
         records[operator] += java.count("out,")
-        if (text := difference(line, java, ours)) == LATE:
-            late[operator] += 1
+        if (text := difference(line, java, ours)) in (LATE, UNDELETED):
+            known[operator, text] += 1
         elif text:
             found.setdefault(operator, []).append(text)
     for operator, outputs in records.items():
         different = found.get(operator, [])
         print(f"{operator:18} {count} cases, {outputs} output records, {len(different)} cases differ"
-              + (f", {late[operator]} are equal until Java is late" if late[operator] else ""))
+              + "".join(f", {number} {why}" for (name, why), number in known.items() if name == operator))
         print(*sorted(different, key=len)[:2], sep="\n", end="\n" if different else "")
     replay = f"replay with: tests/run streams-operators {count} {seed} {' '.join(operators)}"
     assert all(records.values()) and not found, replay
