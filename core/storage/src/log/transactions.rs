@@ -81,7 +81,9 @@ pub(super) struct AbortedBatches(BTreeMap<(ProducerId, Offset), Offset>);
 impl Log {
     /// Up to where every transaction has ended, by markers below the high watermark.
     pub fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
-        let unreplicated = ending_from(&self.ended.recent, high_watermark).next().map(|ended| ended.oldest_open);
+        // After a restart from a checkpoint only the aborted ones are known, and a compaction must not act on those early.
+        let first = |list| ending_from(list, high_watermark).next().map(|ended| ended.oldest_open);
+        let unreplicated = [&self.ended.recent, &self.ended.aborted].into_iter().filter_map(first).min();
         let Some(open) = unreplicated.or(self.producers.oldest_open()) else { return high_watermark };
         open.advanced(planted::is(Bug::StableOffsetOffByOne).into()).max(self.start).min(high_watermark)
     }

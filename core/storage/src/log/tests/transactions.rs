@@ -65,6 +65,17 @@ fn recovery_knows_what_is_aborted_what_is_open_and_who_coordinates() {
     }
 }
 
+/// Regression: a checkpoint does not say which markers were replicated, so after a restart a compaction removed an aborted
+/// record whose marker was above the high watermark.
+#[test]
+fn an_abort_in_a_checkpoint_is_stable_only_when_its_marker_is_replicated() {
+    let (mut log, mut disk) = interleaved(small());
+    sync(&mut log, &disk);
+    log.checkpoint(&mut disk, now(2000)).unwrap();
+    let (log, _) = reopen(&mut disk, small(), Offset(0));
+    assert_eq!([3, 4].map(|high_watermark| log.last_stable_offset(Offset(high_watermark)).0), [1, 4]);
+}
+
 #[test]
 fn a_truncated_marker_leaves_its_transaction_open() {
     let (mut log, mut disk) = interleaved(small());
