@@ -301,7 +301,10 @@ impl Client {
             }
             // The application has yet to see the event that took the partition away.
             Command::Assign { partition, .. } if self.cooperative.has_given_up(&partition) => {}
-            Command::Assign { partition, from } => self.consumer.assign(partition, from, out),
+            Command::Assign { partition, from } => {
+                self.metadata.forget_absence(&partition);
+                self.consumer.assign(partition, from, out);
+            }
             Command::Unassign(partition) => self.consumer.unassign(&partition),
             Command::Join { group, topics, from } => self.member.join(group, topics, from),
             Command::Advance { partition, next } => self.member.advance(&partition, next),

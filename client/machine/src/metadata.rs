@@ -160,6 +160,13 @@ impl Metadata {
         Err(code)
     }
 
+    /// Drops a cached answer that a partition does not exist, which may be of any age.
+    pub fn forget_absence(&mut self, partition: &TopicPartition) {
+        if self.topics.contains_key(&partition.topic) {
+            _ = self.leader_or_error(partition);
+        }
+    }
+
     pub fn maybe_send(&mut self, now: Instant, network: &mut Network<Purpose>, wake: &mut Wake, out: &mut Outbox) {
         if self.in_flight {
             return;

@@ -165,6 +165,15 @@ fn a_topic_that_is_not_there_fails() {
     assert!(lines.len() == 1 && lines[0].starts_with("failed t-0 UNKNOWN_TOPIC_OR_PARTITION"), "{lines:?}");
 }
 
+/// Regression: an assignment failed at once on metadata of any age, such as a lagging broker's from before the topic was created.
+#[test]
+fn a_partition_that_old_metadata_lacks_is_asked_for_again() {
+    let mut script = Script::with_topic(&config(), 1);
+    script.advance(1_000);
+    assert_eq!(script.assign(1, Position::Earliest), ["send 0 Metadata v13"]);
+    assert_eq!(script.answer(0, metadata(&[(1, "boot")], &[1, 1])), ["send 0 ListOffsets v11 1@-2"]);
+}
+
 #[test]
 fn a_topic_that_no_request_can_name_is_refused_at_once() {
     let mut script = Script::new(&config());
