@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use highwater_streams::{
-    Builder, Config, Description, DropReason, Dropped, Error, ErrorKind, JoinWindow, Streams, TestDriver, Topology,
-    Windowed, Windows,
+    Builder, Config, Description, DropReason, Dropped, Error, ErrorKind, JoinWindow, Record, Streams, TestDriver,
+    Topology, Windowed, Windows,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -73,6 +73,19 @@ fn a_description_is_printed_saved_and_compared() {
         describe("v", SECOND).check_upgrade_from(&saved).unwrap_err().to_string().contains("store w would be orphaned")
     );
     assert!(describe("w", 2 * SECOND).check_upgrade_from(&saved).unwrap_err().to_string().contains("needs a new name"));
+}
+
+/// Regression: such a record moved the join's clock and closed nothing, so the result came with the next restart.
+#[test]
+fn a_dropped_record_closes_the_windows_of_a_join() {
+    let topology = build(|it| {
+        let [left, right] = ["a", "b"].map(|name| it.stream::<i64, Option<i64>>(name));
+        left.left_join("pairs", &right, JoinWindow::within(SECOND), |left, _| left).to("out");
+    });
+    let mut driver = TestDriver::new(&topology.unwrap()).unwrap();
+    driver.pipe("a", 1_i64, Some(7_i64), 0).unwrap();
+    driver.pipe("b", 2_i64, None::<i64>, 5_000).unwrap();
+    assert_eq!(driver.read::<i64, i64>("out").unwrap(), [Record::new(1, 7, 0)]);
 }
 
 #[test]

@@ -140,6 +140,10 @@ impl<L: Data, R: Data, W: Clone + 'static> Join<L, R, W> {
         let (own, is_preserved) = (self.stores[usize::from(side)], self.preserved[usize::from(side)]);
         let (is_null, stream_time) =
             (left.is_null() && right.is_null(), self.unmatched.map(|it| cx.state.observe(it, time)));
+        // Also for a record that is dropped. What it leaves due would otherwise be emitted by the next restart.
+        if stream_time == Some(time) {
+            self.close::<K>(cx, node, time)?;
+        }
         if key.is_null() && is_preserved && !is_null {
             return self.emit(cx, node, Record::new(key, (left, right), time));
         }
@@ -148,9 +152,6 @@ impl<L: Data, R: Data, W: Clone + 'static> Join<L, R, W> {
         }
         if cx.drops_null(node, key.is_null(), is_null)? {
             return Ok(());
-        }
-        if stream_time == Some(time) {
-            self.close::<K>(cx, node, time)?;
         }
         let bytes = cx.bytes(&key)?;
         let partners = self.partners(cx, side, &bytes, time)?;
