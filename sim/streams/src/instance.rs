@@ -97,6 +97,8 @@ pub(crate) fn client_config(brokers: usize, seed: u64) -> ClientConfig {
     (config.request_timeout, config.connect_timeout, config.call_timeout) =
         (REQUEST_TIMEOUT, REQUEST_TIMEOUT, 2 * REQUEST_TIMEOUT);
     (config.producer.linger, config.producer.ack_timeout) = (Duration::ZERO, REQUEST_TIMEOUT / 2);
+    // A batch must fit a segment, and simulated brokers have segments from 4 KiB on.
+    config.producer.batch_bytes = 2048;
     config.consumer.fetch_wait_max = Duration::from_millis(300);
     config
 }

@@ -89,7 +89,11 @@ impl Run {
                 Phase::Reading
             }
             Phase::Processing(since) => Phase::Processing(since.or(Some(now))),
-            Phase::Reading if self.user.has_read() => {
+            Phase::Reading if let Some(unread) = self.user.unread() => {
+                self.last_obstacle = unread;
+                Phase::Reading
+            }
+            Phase::Reading => {
                 let difference = self.compare().err();
                 host.require(difference.is_none(), "SameOutput", || difference.unwrap_or_default());
                 self.instances.iter_mut().for_each(|instance| instance.stop(SimTime::NEVER));
@@ -99,7 +103,7 @@ impl Run {
                 self.user.leave(host);
                 Phase::Over
             }
-            phase @ (Phase::Writing | Phase::Reading | Phase::Stopping | Phase::Over) => phase,
+            phase @ (Phase::Writing | Phase::Stopping | Phase::Over) => phase,
         };
     }
 

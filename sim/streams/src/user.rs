@@ -66,10 +66,15 @@ impl User {
         self.client.handle_commands(clock(now), self.read.keys().map(assign), &mut self.out);
     }
 
-    /// An open transaction could hide records.
-    pub fn has_read(&self) -> bool {
-        matches!(&self.phase, Phase::Reading(left) if left.is_empty())
-            && self.read.keys().all(|it| self.client.lag(it) == Some(0))
+    /// A partition that it has not read to its high watermark. An open transaction could hide records.
+    pub fn unread(&self) -> Option<String> {
+        let is_at_end = |it| matches!(&self.phase, Phase::Reading(left) if !left.contains(it));
+        let (partition, records) = self.read.iter().find(|(it, _)| !is_at_end(it) || self.client.lag(it) != Some(0))?;
+        Some(format!(
+            "{partition} is read up to record {}, with the lag {:?}",
+            records.len(),
+            self.client.lag(partition)
+        ))
     }
 
     pub fn owns(&self, id: ConnectionId) -> bool {
