@@ -16,6 +16,7 @@ mod dsl;
 mod error;
 mod layout;
 mod member;
+mod planted;
 mod query;
 mod settings;
 mod state;
@@ -32,7 +33,8 @@ pub use self::dsl::{
 };
 pub use self::error::{Error, ErrorKind, Result};
 pub use self::member::{Endpoint, Flush, Flushed, Input, Level, Member, Outbox, Routes, Stats};
+pub use self::planted::Bug;
 pub use self::query::{Query, Rows};
-pub use self::settings::{Bug, KEYS, Settings};
+pub use self::settings::{KEYS, Settings};
 pub use self::state::{Directory, File};
 pub use self::topology::Topology;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::Result;
 use crate::error::fail;
+use crate::{Bug, Result};
 
 const DAY_MS: i64 = 86_400_000;
 const INT_MAX: i64 = i32::MAX as i64;
@@ -76,33 +76,6 @@ pub enum Policy {
     Fail,
     Skip,
     DeadLetter(std::sync::Arc<str>),
-}
-
-/// A guard that the simulator can take out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bug {
-    /// Offsets are committed without the member's generation.
-    NoGeneration,
-    /// A task starts although a transaction with its offsets is pending.
-    UnstableOffsets,
-    /// A task starts from its local state, without the rest of its changelogs.
-    NoTailRestored,
-    /// The local disk gets changes that are not committed.
-    FlushUncommitted,
-    /// The changes of an aborted transaction stay in the state.
-    KeepAborted,
-    /// A task starts with the clocks of a new one.
-    ClocksNotRestored,
-    /// Topics are read with the records of aborted transactions.
-    ReadUncommitted,
-    /// Deletions are not written to changelogs.
-    NoTombstones,
-    /// Pages of the local state are read without their checksums.
-    NoChecksums,
-    /// A task gets its new owner while the old one still runs it.
-    TwoOwners,
-    /// A task does not wait for an input that has records on the way.
-    NoIdling,
 }
 
 impl Settings {
