@@ -447,7 +447,10 @@ impl Producer {
                     continue;
                 }
                 match metadata.leader(&partition) {
-                    Some(leader) => due.entry(leader.broker).or_default().push(partition),
+                    Some(leader) => {
+                        metadata.want_broker(leader.broker);
+                        due.entry(leader.broker).or_default().push(partition);
+                    }
                     None => metadata.refresh(),
                 }
             }

@@ -118,6 +118,18 @@ fn a_leader_that_has_moved_gets_the_same_sequence_again() {
     assert_eq!(script.answer(1, produced(0, Ok(1))), ["ok 2 0@1"]);
 }
 
+/// Regression: a lagging broker knew neither the topic nor its leader. The cached leader then had no address, and nothing asked
+/// again until the metadata had aged.
+#[test]
+fn a_leader_without_an_address_is_asked_for() {
+    let mut script = Script::with_topic(&ClientConfig { create_topics: false, ..plain() }, 1);
+    script.advance(200);
+    script.produce(1, Some(0), "a");
+    script.answer(0, produced(0, Err(ErrorCode::NotLeaderOrFollower)));
+    script.answer(0, MetadataResponse { brokers: Vec::new(), ..unknown_topic() });
+    assert_eq!(script.advance(200), ["connect 1 boot:9092"], "the connection to the unknown broker was closed");
+}
+
 #[test]
 fn batches_in_flight_on_a_lost_connection_are_repeated_in_order_with_their_sequences() {
     let mut script = idempotent();
