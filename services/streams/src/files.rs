@@ -11,19 +11,23 @@ use highwater_streams_engine::{Directory, File, Settings};
 use crate::{Error, ErrorKind, Result};
 
 /// The application's folder. It is locked for as long as this exists.
-pub(crate) struct StateDir {
+pub struct StateDir {
     path: PathBuf,
     _lock: fs::File,
     /// It stays the same across restarts, so a new process ends the transactions of the last.
     pub process: String,
 }
 
-pub(crate) struct Folder(PathBuf);
+/// That of one thread.
+pub struct Folder(pub PathBuf);
 
 struct LocalFile(fs::File);
 
 impl StateDir {
     /// Also deletes the state of threads that there no longer are.
+    ///
+    /// # Errors
+    /// It cannot be created, or another process has it.
     pub fn open(settings: &Settings, random: u64) -> Result<Self> {
         let path = Path::new(&settings.state_dir).join(&settings.application);
         let open = || {
@@ -50,6 +54,7 @@ impl StateDir {
         Ok(Self { path, _lock: lock, process })
     }
 
+    /// The folder of a thread.
     pub fn of_thread(&self, number: usize) -> Folder {
         Folder(self.path.join(format!("thread-{number}")))
     }

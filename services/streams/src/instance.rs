@@ -4,7 +4,7 @@ use std::net::TcpListener;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use highwater_streams_engine::{Endpoint, Member, Settings};
+use highwater_streams_engine::{Endpoint, Level, Member, Routes, Settings};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 
@@ -15,7 +15,7 @@ use crate::{Config, Error, ErrorKind, Queries, Result, Topology, server};
 
 /// The client keys that differ from Kafka's defaults. Records are submitted in batches, so lingering would only add latency.
 /// A partition that is resumed waits for the fetch in flight.
-const CLIENT_KEYS: [(&str, &str); 5] = [
+pub const CLIENT_KEYS: [(&str, &str); 5] = [
     ("linger.ms", "0"),
     ("batch.size", "262144"),
     ("retry.backoff.ms", "20"),
@@ -23,7 +23,7 @@ const CLIENT_KEYS: [(&str, &str); 5] = [
     ("request.timeout.ms", "15000"),
 ];
 /// As much as the main thread has, since a record passes through its operators by recursion.
-const STACK_BYTES: usize = 8 << 20;
+pub const STACK_BYTES: usize = 8 << 20;
 
 /// A running instance of an application. All instances with one `application.id` share its tasks.
 ///
@@ -75,11 +75,13 @@ impl Streams {
         let mut streams = Self { queries: Queries(Arc::new(inner)), stop, threads: Vec::new(), state };
         for (number, requests) in receivers.into_iter().enumerate() {
             let ((client, connector), directory) = (resolve()?, Box::new(streams.state.of_thread(number)));
-            let thread = Thread { number, connector, requests, stop: streams.stop.subscribe(), routes: routes.clone() };
+            let thread = Thread { connector, requests, stop: streams.stop.subscribe() };
+            let routes = routes.clone();
             let endpoint = Endpoint { instance, server: address.clone(), thread: number };
             let (topology, settings, process) = (topology.clone(), settings.clone(), streams.state.process.clone());
             streams.spawn(&format!("streams-{number}"), move || {
-                runtime()?.block_on(thread.run(Member::new(&topology, settings, client, directory, &process, endpoint)))
+                let member = Member::new(&topology, settings, client, directory, &process, endpoint);
+                runtime()?.block_on(thread.run(member, observer(number, routes)))
             })?;
         }
         if let Some(listener) = listener {
@@ -141,6 +143,22 @@ impl Drop for StopOthers {
     }
 }
 
+/// Logs a member's lines, and publishes its routes when they change.
+fn observer(thread: usize, routes: watch::Sender<Arc<Routes>>) -> impl FnMut(&mut Member, Vec<(Level, String)>) {
+    let mut published = None;
+    move |member, lines| {
+        if published.replace(Arc::clone(member.routes())).is_some_and(|it| !Arc::ptr_eq(&it, member.routes())) {
+            routes.send_replace(Arc::clone(member.routes()));
+        }
+        for (level, line) in lines {
+            log::log!(
+                if level == Level::Warn { log::Level::Warn } else { log::Level::Info },
+                "thread {thread}: {line}"
+            );
+        }
+    }
+}
+
 /// `application.server` with the port that the listener has got.
 fn advertised(settings: &Settings, listener: Option<&TcpListener>) -> Result<String> {
     let Some(((host, _), listener)) = settings.server.rsplit_once(':').zip(listener) else { return Ok(String::new()) };
@@ -150,7 +168,10 @@ fn advertised(settings: &Settings, listener: Option<&TcpListener>) -> Result<Str
 }
 
 /// The blocking threads flush state and resolve names.
-fn runtime() -> Result<tokio::runtime::Runtime> {
+///
+/// # Errors
+/// The system has no resources for it.
+pub fn runtime() -> Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(2).build().map_err(unavailable)
 }
 

@@ -38,3 +38,11 @@ pub use highwater_streams_engine::{
 
 pub use self::instance::Streams;
 pub use self::queries::Queries;
+
+/// For the SQL server, which drives many members on each thread.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::files::{Folder, StateDir};
+    pub use crate::instance::{CLIENT_KEYS, STACK_BYTES, runtime};
+    pub use crate::thread::{REQUESTS_MAX, Request, Thread};
+}

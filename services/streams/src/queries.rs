@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_streams_engine::{Endpoint, Query, Routes, Rows, Stats};
+use highwater_streams_engine::{Endpoint, Member, Query, Routes, Rows, Stats};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
@@ -38,7 +38,7 @@ pub struct Queries(pub(crate) Arc<Inner>);
 pub(crate) struct Inner {
     topology: Topology,
     instance: u64,
-    threads: Vec<mpsc::Sender<Request>>,
+    threads: Vec<mpsc::Sender<Request<Member>>>,
     routes: watch::Receiver<Arc<Routes>>,
     pub secret: String,
     /// By address.
@@ -103,7 +103,7 @@ impl Inner {
     pub fn new(
         topology: &Topology,
         instance: u64,
-        threads: Vec<mpsc::Sender<Request>>,
+        threads: Vec<mpsc::Sender<Request<Member>>>,
         routes: watch::Receiver<Arc<Routes>>,
         secret: &str,
     ) -> Self {
@@ -122,7 +122,7 @@ impl Inner {
         let thread = self.threads.get(endpoint.thread).filter(|_| endpoint.instance == self.instance);
         let (thread, (reply, rows)) =
             (thread.ok_or_else(|| unavailable("the store's owner has ended"))?, oneshot::channel());
-        _ = thread.send(Request::Query(query, partition, reply)).await;
+        _ = thread.send(Box::new(move |member| _ = reply.send(member.query(&query, partition)))).await;
         rows.await.unwrap_or_else(|_| Err(unavailable("the instance has stopped")))
     }
 
@@ -131,7 +131,7 @@ impl Inner {
         let mut all = Vec::new();
         for thread in &self.threads {
             let (reply, stats) = oneshot::channel();
-            _ = thread.send(Request::Stats(reply)).await;
+            _ = thread.send(Box::new(|member| _ = reply.send(member.stats()))).await;
             all.push(stats.await.unwrap_or_default());
         }
         all

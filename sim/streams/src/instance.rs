@@ -10,7 +10,9 @@ use highwater_core::time::Instant;
 use highwater_sim::clock::SimTime;
 use highwater_sim::rng::Stream;
 use highwater_sim::tenant::Host;
-use highwater_streams_engine::{Endpoint, ErrorKind, Flush, Input, Member, Outbox, Settings, Stats, Topology};
+use highwater_streams_engine::{
+    Endpoint, ErrorKind, Flush, Input, Machine as _, Member, Outbox, Settings, Stats, Topology,
+};
 use highwater_wire::ApiKey;
 
 use crate::disk::Disk;
@@ -97,7 +99,7 @@ pub(crate) fn client_config(brokers: usize, seed: u64) -> ClientConfig {
     (config.request_timeout, config.connect_timeout, config.call_timeout) =
         (REQUEST_TIMEOUT, REQUEST_TIMEOUT, 2 * REQUEST_TIMEOUT);
     (config.producer.linger, config.producer.ack_timeout) = (Duration::ZERO, REQUEST_TIMEOUT / 2);
-    // A batch must fit a segment, and simulated brokers have segments from 4 KiB on.
+    // A batch must fit a segment, and internal topics have segments from 4 KiB on.
     config.producer.batch_bytes = 2048;
     config.consumer.fetch_wait_max = Duration::from_millis(300);
     config

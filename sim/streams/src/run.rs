@@ -198,9 +198,10 @@ impl Tenant for Run {
         64
     }
 
-    /// The timestamps of an application's records are not those of the simulated clocks.
+    /// The timestamps of an application's records are not those of the simulated clocks. A segment must hold the record of its group,
+    /// also while that has the members of killed instances.
     fn broker_configs(&self) -> &'static [(&'static str, &'static str)] {
-        &[("log.retention.ms", "-1")]
+        &[("log.retention.ms", "-1"), ("internal.log.segment.bytes", "16384")]
     }
 
     fn poll_timeout(&self) -> Option<SimTime> {
@@ -229,6 +230,7 @@ fn draw_settings(simulation: &Simulation, rng: &mut Stream) -> Settings {
         ("topic.min.insync.replicas", 2),
         // Small segments let the brokers compact the changelogs within a run.
         ("topic.segment.ms", 2_000),
+        ("topic.internal.segment.bytes", rng.skewed(4_096, 20_000)),
     ];
     let texts =
         [("application.id", "app"), ("topic.min.cleanable.dirty.ratio", "0.01")].map(|(key, it)| (key, it.to_owned()));

@@ -15,7 +15,7 @@ use crate::layout::Layout;
 use crate::state::State;
 use crate::task::Task;
 use crate::topology::TopicRole;
-use crate::{Query, Record, Result, Rows, Session, Settings, Topology, Windowed};
+use crate::{Query, Record, Result, Rows, Session, Settings, Stats, Topology, Windowed};
 
 /// Pipes records through a topology in a test. Each record is processed to its end, also through repartitions, before
 /// `pipe` returns.
@@ -152,6 +152,17 @@ impl TestDriver {
         std::mem::take(&mut self.written)
     }
 
+    /// The memory of all stores, and the records that each operator has dropped.
+    #[doc(hidden)]
+    pub fn stats(&self) -> Stats {
+        let mut stats = Stats::default();
+        stats.state_bytes = self.tasks.iter().flat_map(|(_, state)| state.bytes()).sum();
+        for ((node, reason), count) in &self.out.dropped {
+            *stats.dropped.entry((self.topology.0.nodes[*node].name.clone(), *reason)).or_default() += count;
+        }
+        stats
+    }
+
     /// Appends a record without processing it. Returns whether the topology reads its topic.
     #[doc(hidden)]
     pub fn append(&mut self, topic: &str, partition: Option<i32>, record: RawRecord) -> Result<bool> {
@@ -167,7 +178,7 @@ impl TestDriver {
         let Some(input) = inputs.find(|it| it.topic == topic && it.partition.index.0 == partition) else {
             return Ok(false);
         };
-        let offset = input.fetched.unwrap_or(0);
+        let offset = input.fetched.unwrap_or(0).max(record.offset);
         input.extend(vec![RawRecord { offset, ..record }]);
         input.reach_end(offset + 1);
         Ok(true)
@@ -193,14 +204,16 @@ impl TestDriver {
         for (task, state) in &mut self.tasks {
             if task.step(shared, state, &mut self.out, self.now)? {
                 crate::member::log_changes(shared, task, state, &mut self.out);
-                state.commit();
+                state.commit_without_disk();
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    fn query(&self, query: &Query) -> Result<Rows> {
+    /// Reads a store as a member does.
+    #[doc(hidden)]
+    pub fn query(&self, query: &Query) -> Result<Rows> {
         let (graph, mut rows) = (&self.topology.0, Rows::default());
         let store = query.store_in(graph)?;
         let owners = self.tasks.iter().filter(|(task, _)| graph.parts[task.id.part].stores.contains(&store));

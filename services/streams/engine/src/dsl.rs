@@ -101,9 +101,20 @@ impl Builder {
         if mistakes.is_empty() { graph.finish() } else { Err(Error::new(ErrorKind::Topology, mistakes.join("; "))) }
     }
 
+    /// For SQL, whose rows are made of all parts of a record and its partition. The keys count as unchanged.
+    #[doc(hidden)]
+    pub fn decoded<K: Data, V: Data>(
+        &self,
+        topic: &str,
+        is_table: bool,
+        decode: impl Fn(i32, &Fetched) -> Result<Record<K, V>> + Send + Sync + 'static,
+    ) -> Stream<K, V> {
+        self.decoding(self.external(topic), is_table, decode)
+    }
+
     fn updates<K: Data, V: Data>(&self, topic: Topic<K, V>) -> Stream<K, Option<V>> {
         let (id, has_key_serde) = (self.external(topic.name()), topic.has_key_serde());
-        let updates = self.decoding(id, true, move |record| {
+        let updates = self.decoding(id, true, move |_, record| {
             let key = topic.decode_key(record.key.as_deref())?;
             let value = record.value.as_deref().map(|bytes| topic.decode_value(Some(bytes))).transpose()?;
             let timestamp = value.as_ref().and_then(|value| topic.timestamp_of(&key, value));
@@ -115,7 +126,7 @@ impl Builder {
     /// Keys in another format than their own are in other partitions than their own bytes would be.
     fn source<K: Data, V: Data>(&self, id: TopicId, topic: Topic<K, V>, is_table: bool) -> Stream<K, V> {
         let has_key_serde = topic.has_key_serde();
-        let stream = self.decoding(id, is_table, move |record| {
+        let stream = self.decoding(id, is_table, move |_, record| {
             let (key, value) = (topic.decode_key(record.key.as_deref())?, topic.decode_value(record.value.as_deref())?);
             let timestamp = topic.timestamp_of(&key, &value).unwrap_or(record.timestamp);
             Ok(Record::new(key, value, timestamp))
@@ -127,13 +138,15 @@ impl Builder {
         &self,
         topic: TopicId,
         is_table: bool,
-        decode: impl Fn(&Fetched) -> Result<Record<K, V>> + Send + Sync + 'static,
+        decode: impl Fn(i32, &Fetched) -> Result<Record<K, V>> + Send + Sync + 'static,
     ) -> Stream<K, V> {
         let node = self.node("source", &[], &[], |cx, node, record: Record<K, V>| cx.forward(node, record));
         let source = Source {
             topic,
             is_table,
-            decode: Box::new(move |record| decode(record).map(|it| (it.timestamp, Box::new(it) as Box<dyn Any>))),
+            decode: Box::new(move |partition, record| {
+                decode(partition, record).map(|it| (it.timestamp, Box::new(it) as Box<dyn Any>))
+            }),
             forward: |cx, node, decoded| {
                 cx.forward(node, *decoded.downcast::<Record<K, V>>().expect("it was decoded so"))
             },

@@ -32,7 +32,7 @@ pub use self::dsl::{
     WindowStore, Windowed, Windows,
 };
 pub use self::error::{Error, ErrorKind, Result};
-pub use self::member::{Endpoint, Flush, Flushed, Input, Level, Member, Outbox, Routes, Stats};
+pub use self::member::{Endpoint, Flush, Flushed, Input, Level, Machine, Member, Outbox, Routes, Stats};
 pub use self::planted::Bug;
 pub use self::query::{Query, Rows};
 pub use self::settings::{KEYS, Settings};

@@ -78,6 +78,16 @@ pub struct Member {
     has_ended: bool,
 }
 
+/// What a thread and the simulator drive: a [`Member`], or something that has several.
+pub trait Machine {
+    /// Handles an input.
+    fn handle(&mut self, now: Now, input: Input, out: &mut Outbox);
+    /// When [`Input::Timeout`] is due.
+    fn poll_timeout(&self) -> Instant;
+    /// Why it has ended, once it has.
+    fn outcome(&self) -> Option<&Result<()>>;
+}
+
 /// An input of a [`Member`].
 pub enum Input {
     /// Something has happened on a connection.
@@ -86,7 +96,7 @@ pub enum Input {
     Flushed(Flushed),
     /// It is to commit, leave its group and end.
     Stop,
-    /// The deadline from [`Member::poll_timeout`] has passed.
+    /// The deadline from [`Machine::poll_timeout`] has passed.
     Timeout,
 }
 
@@ -152,52 +162,9 @@ impl Member {
         }
     }
 
-    /// Handles an input.
-    pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
-        let mut received = ClientOutput::default();
-        let outcome = match input {
-            _ if self.has_ended => return,
-            Input::Connection(id, input) => {
-                self.client.receive(now, input.on(id), &mut received);
-                Ok(())
-            }
-            Input::Flushed(flushed) => self.handle_flushed(flushed, out),
-            Input::Stop => {
-                self.stop(now, Ok(()));
-                Ok(())
-            }
-            Input::Timeout => {
-                if self.client.poll_timeout().is_some_and(|at| at <= now.mono) {
-                    self.client.receive(now, highwater_client_machine::Input::Timeout, &mut received);
-                }
-                self.drain(now, &mut received, out);
-                self.work(now, out)
-            }
-        };
-        self.check(now, outcome);
-        loop {
-            self.drain(now, &mut received, out);
-            let outcome = self.review(now, out);
-            self.check(now, outcome);
-            if self.requests.operations.is_empty() {
-                return;
-            }
-            self.client.operate(now, std::mem::take(&mut self.requests.operations), &mut received);
-        }
-    }
-
-    /// When [`Input::Timeout`] is due.
-    pub fn poll_timeout(&self) -> Instant {
-        let work = self.work_at.map(|at| at.max(self.paused_until));
-        [self.client.poll_timeout(), work, self.writer.due_at(&self.settings)]
-            .into_iter()
-            .flatten()
-            .fold(self.review_at, Instant::min)
-    }
-
-    /// Why it has ended, once it has.
-    pub fn outcome(&self) -> Option<&Result<()>> {
-        self.ending.as_ref().filter(|_| self.has_ended).map(|(_, outcome)| outcome)
+    /// Sets its share of the memory. The caches of stores that are open keep their size.
+    pub fn set_memory_bytes(&mut self, bytes: usize) {
+        self.settings.memory_bytes = bytes;
     }
 
     /// Sets [`Settings::slice`].
@@ -420,6 +387,53 @@ impl Member {
         if has_failed {
             self.abandon(now);
         }
+    }
+}
+
+impl Machine for Member {
+    fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        let mut received = ClientOutput::default();
+        let outcome = match input {
+            _ if self.has_ended => return,
+            Input::Connection(id, input) => {
+                self.client.receive(now, input.on(id), &mut received);
+                Ok(())
+            }
+            Input::Flushed(flushed) => self.handle_flushed(flushed, out),
+            Input::Stop => {
+                self.stop(now, Ok(()));
+                Ok(())
+            }
+            Input::Timeout => {
+                if self.client.poll_timeout().is_some_and(|at| at <= now.mono) {
+                    self.client.receive(now, highwater_client_machine::Input::Timeout, &mut received);
+                }
+                self.drain(now, &mut received, out);
+                self.work(now, out)
+            }
+        };
+        self.check(now, outcome);
+        loop {
+            self.drain(now, &mut received, out);
+            let outcome = self.review(now, out);
+            self.check(now, outcome);
+            if self.requests.operations.is_empty() {
+                return;
+            }
+            self.client.operate(now, std::mem::take(&mut self.requests.operations), &mut received);
+        }
+    }
+
+    fn poll_timeout(&self) -> Instant {
+        let work = self.work_at.map(|at| at.max(self.paused_until));
+        [self.client.poll_timeout(), work, self.writer.due_at(&self.settings)]
+            .into_iter()
+            .flatten()
+            .fold(self.review_at, Instant::min)
+    }
+
+    fn outcome(&self) -> Option<&Result<()>> {
+        self.ending.as_ref().filter(|_| self.has_ended).map(|(_, outcome)| outcome)
     }
 }
 

@@ -89,15 +89,20 @@ impl Clock {
 
 impl Layer {
     fn insert(&mut self, key: Blob, value: Option<Blob>) -> Option<Option<Blob>> {
-        let heap = |blob: &Blob| if blob.spilled() { blob.len() } else { 0 };
-        let key_bytes = ENTRY_BYTES + heap(&key);
-        self.bytes += value.as_ref().map_or(0, heap);
+        let key_bytes = ENTRY_BYTES + heap_bytes(&key);
+        self.bytes += value.as_ref().map_or(0, heap_bytes);
         let old = self.entries.insert(key, value);
         match &old {
-            Some(old) => self.bytes -= old.as_ref().map_or(0, heap),
+            Some(old) => self.bytes -= old.as_ref().map_or(0, heap_bytes),
             None => self.bytes += key_bytes,
         }
         old
+    }
+
+    fn remove(&mut self, key: &[u8]) {
+        if let Some((key, value)) = self.entries.remove_entry(key) {
+            self.bytes -= ENTRY_BYTES + heap_bytes(&key) + value.as_ref().map_or(0, heap_bytes);
+        }
     }
 
     fn absorb(&mut self, newer: Self) {
@@ -230,6 +235,18 @@ impl State {
         self.own_mut().for_each(|(_, store)| store.committed.absorb(std::mem::take(&mut store.committing)));
     }
 
+    /// Nothing lies below the committed layer then, so it keeps no deletions.
+    pub fn commit_without_disk(&mut self) {
+        for (_, store) in self.own_mut() {
+            for (key, value) in std::mem::take(&mut store.committing).entries {
+                match value {
+                    Some(value) => _ = store.committed.insert(key, Some(value)),
+                    None => store.committed.remove(&key),
+                }
+            }
+        }
+    }
+
     pub fn roll_back(&mut self) {
         for (_, store) in self.own_mut() {
             (store.open, store.committing, store.earliest) = Default::default();
@@ -312,6 +329,10 @@ impl Store {
     fn layers(&self) -> [&Layer; 4] {
         [&self.open, &self.committing, &self.committed, &self.flushing]
     }
+}
+
+fn heap_bytes(blob: &Blob) -> usize {
+    if blob.spilled() { blob.len() } else { 0 }
 }
 
 pub(crate) fn join(parts: &[&[u8]]) -> Blob {

@@ -111,7 +111,7 @@ impl Input {
     fn time(&mut self, shared: Shared<'_>, wall: WallMs) -> Option<i64> {
         let (record, source) = (self.queue.front()?, shared.graph.source(self.source?));
         let head = self.head.get_or_insert_with(|| {
-            let (time, decoded) = catching(|| (source.decode)(record))?;
+            let (time, decoded) = catching(|| (source.decode)(self.partition.index.0, record))?;
             let is_own = shared.graph.topics[source.topic].role != TopicRole::External;
             if time < 0 {
                 fail!(Record, "its timestamp {time} is negative");

@@ -53,7 +53,8 @@ pub(crate) struct Node {
     pub punctuation: Option<(Schedule, Timer)>,
 }
 
-type Decoder = Box<dyn Fn(&Fetched) -> Result<Decoded> + Send + Sync>;
+/// Takes the partition too.
+type Decoder = Box<dyn Fn(i32, &Fetched) -> Result<Decoded> + Send + Sync>;
 
 pub(crate) struct Source {
     pub topic: TopicId,

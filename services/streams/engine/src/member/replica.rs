@@ -84,6 +84,8 @@ struct Local {
 
 /// Writes committed state to the local disk.
 pub struct Flush {
+    /// For whoever has several members. It comes back in [`Flushed`].
+    pub owner: u64,
     id: CommandId,
     disk: Disk,
     stores: Vec<(String, Arc<Layer>)>,
@@ -91,12 +93,17 @@ pub struct Flush {
 }
 
 /// The outcome of a [`Flush`].
-pub struct Flushed(CommandId, Result<(), DiskError>);
+pub struct Flushed {
+    /// That of the [`Flush`].
+    pub owner: u64,
+    id: CommandId,
+    outcome: Result<(), DiskError>,
+}
 
 impl Flush {
     /// Blocks until it is done.
     pub fn run(self) -> Flushed {
-        Flushed(self.id, self.disk.write(&self.stores, &self.marks))
+        Flushed { owner: self.owner, id: self.id, outcome: self.disk.write(&self.stores, &self.marks) }
     }
 }
 
@@ -312,6 +319,7 @@ impl Replica {
         (local.marks.current_at, local.is_flushing, local.flush_at) =
             (self.current_at, true, now.mono + settings.flush_interval);
         out.flushes.push(Flush {
+            owner: 0,
             id: local.id,
             disk: local.disk.clone(),
             stores: self.state.begin_flush(),
@@ -442,7 +450,7 @@ impl Member {
         Ok(())
     }
 
-    pub(super) fn handle_flushed(&mut self, Flushed(id, outcome): Flushed, out: &mut Outbox) -> Result<()> {
+    pub(super) fn handle_flushed(&mut self, Flushed { id, outcome, .. }: Flushed, out: &mut Outbox) -> Result<()> {
         let Some(replica) = self.replicas.values_mut().find(|it| it.local.as_ref().is_some_and(|local| local.id == id))
         else {
             return Ok(());
