@@ -117,14 +117,37 @@ impl Endpoint {
         headers: &[(&str, &str)],
         body: Option<&[u8]>,
     ) -> Result<(u16, Vec<u8>), FetchError> {
-        let request = Request::builder().method(method).uri(format!("{}{target}", self.url));
-        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
-        let mut response = match body {
-            Some(body) => self.agent.run(request.body(body).map_err(ureq::Error::from)?),
-            None => self.agent.run(request.body(()).map_err(ureq::Error::from)?),
-        }?;
+        let mut response = self.run(method, target, headers, body)?;
         let body = response.body_mut().with_config().limit(ENDPOINT_BODY_BYTES_MAX).read_to_vec()?;
         Ok((response.status().as_u16(), body))
+    }
+
+    /// Posts a request whose response has no limit on its size, and returns the status and the body as it arrives.
+    ///
+    /// # Errors
+    /// There is no response.
+    pub fn stream(
+        &self,
+        target: &str,
+        headers: &[(&str, &str)],
+        body: &[u8],
+    ) -> Result<(u16, impl std::io::Read + use<>), FetchError> {
+        self.run("POST", target, headers, Some(body)).map(|it| (it.status().as_u16(), it.into_body().into_reader()))
+    }
+
+    fn run(
+        &self,
+        method: &str,
+        target: &str,
+        headers: &[(&str, &str)],
+        body: Option<&[u8]>,
+    ) -> Result<ureq::http::Response<ureq::Body>, FetchError> {
+        let request = Request::builder().method(method).uri(format!("{}{target}", self.url));
+        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+        Ok(match body {
+            Some(body) => self.agent.run(request.body(body).map_err(ureq::Error::from)?),
+            None => self.agent.run(request.body(()).map_err(ureq::Error::from)?),
+        }?)
     }
 }
 

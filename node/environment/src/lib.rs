@@ -7,6 +7,7 @@
 
 pub mod entropy;
 pub mod exit;
+pub mod failure;
 #[cfg(not(madsim))]
 pub mod http;
 #[cfg(not(madsim))]

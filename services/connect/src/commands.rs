@@ -13,8 +13,8 @@ use highwater_http::Method::{self, Delete, Get, Patch, Post, Put};
 use highwater_http::percent::encode;
 use serde_json::{Value, json};
 
-use crate::failure::{Failure, one_line};
 use crate::files;
+use highwater_environment::failure::{Failure, one_line};
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {

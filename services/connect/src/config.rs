@@ -17,9 +17,9 @@ use highwater_connect_worker::{Mode, Settings, StorageTopic};
 
 use self::keys::{CLIENT_KEYS, WORKER_KEYS};
 pub(crate) use self::standalone::host_name;
-use crate::failure::Failure;
 use crate::files::{self, Contents};
 use crate::providers::Providers;
+use highwater_environment::failure::Failure;
 
 /// Where a worker's configuration comes from.
 #[derive(clap::Args)]

@@ -7,7 +7,7 @@ use highwater_connect_api::Properties;
 use highwater_environment::{properties, text};
 use serde_json::value::RawValue;
 
-use crate::failure::Failure;
+use highwater_environment::failure::Failure;
 
 /// The largest file.
 pub(crate) const FILE_BYTES_MAX: u64 = 1024 * 1024;

@@ -20,8 +20,8 @@ use slog::Logger;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::{LocalSet, spawn_local};
 
-use crate::failure::one_line;
 use crate::providers::Providers;
+use highwater_environment::failure::one_line;
 
 /// As much as the main thread has, so that a value that can be validated can also be converted.
 const STACK_BYTES: usize = 8 << 20;

@@ -13,7 +13,6 @@
 
 mod commands;
 mod config;
-mod failure;
 mod files;
 mod host;
 #[cfg(test)]
@@ -28,7 +27,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use highwater_connect_api::Plugins;
-use highwater_environment::exit;
+use highwater_environment::{exit, failure};
 
 pub use self::plugins::plugins;
 
@@ -53,5 +52,5 @@ pub fn main_with(plugins: Plugins) -> ExitCode {
         Command::Try(args) => trial::run(&args, plugins),
         Command::Client(command) => commands::run(&command),
     };
-    failure::report(outcome).into()
+    failure::report("highwater connect", outcome).into()
 }

@@ -10,10 +10,10 @@ use highwater_environment::signals::Signals;
 use slog::{Logger, info, warn};
 
 use crate::config::{Sources, WorkerConfig, invalid};
-use crate::failure::{Failure, one_line};
 use crate::host::Process;
 use crate::plugins::with_programs;
 use crate::server::Server;
+use highwater_environment::failure::{Failure, one_line};
 
 /// Runs a worker until it gets SIGTERM or SIGINT.
 pub(crate) fn run(sources: &Sources, plugins: Plugins) -> Result<(), Failure> {

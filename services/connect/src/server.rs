@@ -1,7 +1,5 @@
 //! The HTTP listeners in front of the REST API, `/ready` and `/metrics`.
 
-mod callers;
-mod listener;
 pub(crate) mod metrics;
 mod permissions;
 
@@ -9,20 +7,18 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use highwater_connect_api::Config;
+use highwater_connect_api::{Config, Properties};
 use highwater_connect_rest::{AllowAll, BODY_BYTES_MAX, Permission, Permissions, Rest, error};
 use highwater_connect_worker::Worker;
 use highwater_http::{Method, Request, Response};
+use highwater_http_access::{Callers, Certificate, Listener, Listeners, UNAUTHENTICATED};
 use highwater_http_server::{BrowserPolicy, Credentials, Rejection, Service};
 use highwater_security::Principal;
 use slog::{Logger, info};
 
-use self::callers::Callers;
-use self::listener::{Certificate, Listener};
 use self::permissions::BrokerPermissions;
-use crate::config::keys::UNAUTHENTICATED;
-use crate::config::{WorkerConfig, host_name, invalid};
-use crate::failure::Failure;
+use crate::config::{WorkerConfig, host_name};
+use highwater_environment::failure::Failure;
 
 /// The bound listeners.
 pub(crate) struct Server {
@@ -30,6 +26,7 @@ pub(crate) struct Server {
     certificate: Option<Rc<Certificate>>,
     /// Set if callers need Kafka credentials.
     callers: Option<Rc<Callers>>,
+    client_keys: Properties,
     browsers: BrowserPolicy,
     log: Logger,
 }
@@ -41,29 +38,22 @@ struct Routes {
     certificate: Option<Rc<Certificate>>,
     /// Set if callers need Kafka credentials.
     callers: Option<Rc<Callers>>,
+    client_keys: Properties,
 }
 
 impl Server {
     /// Binds `listeners`. It fails if one of them would be open to callers that it must not be open to.
     pub fn bind(config: &WorkerConfig, log: &Logger) -> Result<Self, Failure> {
         let keys = &config.keys;
-        let listeners = keys.list("listeners").into_iter().map(Listener::bind).collect::<Result<Vec<_>, _>>()?;
-        let listeners: Vec<_> = listeners.into_iter().flatten().collect();
-        let certificate = listeners.iter().any(|it| it.is_https).then(|| Certificate::new(keys, log)).transpose();
-        let certificate = certificate.map_err(|why| invalid(format_args!("the HTTPS listener: {why}")))?.map(Rc::new);
-        let callers = Callers::new(config, log).map_err(invalid)?.map(Rc::new);
-        for listener in &listeners {
-            let has_client_certificates =
-                listener.is_https && certificate.as_ref().is_some_and(|it| it.authenticates());
-            if let Some(why) = exposure(listener, keys, callers.as_deref(), has_client_certificates) {
-                return Err(invalid(format_args!("the listener {} {why}", listener.url())));
-            }
-        }
+        let (urls, allows_anybody) = (keys.list("listeners"), keys.boolean(UNAUTHENTICATED));
+        let Listeners { bound, certificate, callers } =
+            Listeners::bind(&urls, keys.properties(), config.client_keys(), allows_anybody, log)?;
+        let listeners: Vec<_> = bound.into_iter().flatten().collect();
         let list = |key| keys.list(key).into_iter().map(str::to_owned);
         let hosts = list("http.allowed.hosts").chain(list("rest.advertised.host.name"));
         let hosts = hosts.chain(listeners.iter().map(|listener| listener.host.clone())).collect();
         let browsers = BrowserPolicy { hosts, cors_origins: list("access.control.allow.origin").collect() };
-        Ok(Self { listeners, certificate, callers, browsers, log: log.clone() })
+        Ok(Self { listeners, certificate, callers, client_keys: config.client_keys(), browsers, log: log.clone() })
     }
 
     /// The advertised host and port. They tell the workers of a group apart, so the default listener's is not used.
@@ -88,8 +78,13 @@ impl Server {
         for listener in self.listeners {
             info!(self.log, "REST API on {}", listener.url());
             let certificate = self.certificate.clone().filter(|_| listener.is_https);
-            let routes =
-                Routes { worker: worker.clone(), rest: Rc::clone(&rest), certificate, callers: self.callers.clone() };
+            let routes = Routes {
+                worker: worker.clone(),
+                rest: Rc::clone(&rest),
+                certificate,
+                callers: self.callers.clone(),
+                client_keys: self.client_keys.clone(),
+            };
             let (serving, log) =
                 (highwater_http_server::serve(listener.socket, config.clone(), routes), self.log.clone());
             tokio::task::spawn_local(async move {
@@ -139,40 +134,14 @@ impl Service for Routes {
             return self.respond_with(request, &AllowAll).await;
         };
         match callers.find(&request.caller.principal) {
-            Some(caller) => self.respond_with(request, &BrokerPermissions::new(callers, caller)).await,
+            Some(caller) => {
+                self.respond_with(request, &BrokerPermissions::new(callers, caller, &self.client_keys)).await
+            }
             None => error(503, "The authentication has expired during the request; try again"),
         }
     }
 
     fn error(&self, status: u16, message: &str) -> Response {
         error(status, message)
-    }
-}
-
-/// Why a listener must not be served, if that is so.
-fn exposure(
-    listener: &Listener,
-    keys: &Config,
-    callers: Option<&Callers>,
-    has_client_certificates: bool,
-) -> Option<String> {
-    let is_private = listener.is_https || listener.is_loopback();
-    let is_secured = keys
-        .properties()
-        .iter()
-        .any(|(key, value)| key.ends_with("security.protocol") && !value.trim().eq_ignore_ascii_case("PLAINTEXT"));
-    match callers {
-        Some(callers) if callers.has_tls() && !is_private => {
-            Some("would expose passwords that the brokers take only over TLS; use https".to_owned())
-        }
-        Some(_) => None,
-        None if has_client_certificates => None,
-        None if is_secured => Some(
-            "has no authentication, but the cluster is secured. Name a SASL listener of the brokers in \
-             rest.authentication.*, use https with listeners.https.ssl.client.auth=required, or leave listeners empty"
-                .to_owned(),
-        ),
-        None if listener.is_loopback() || keys.boolean(UNAUTHENTICATED) => None,
-        None => Some(format!("has no authentication; on a trusted network, set {UNAUTHENTICATED}=true")),
     }
 }

@@ -13,9 +13,9 @@ use serde_json::json;
 use slog::warn;
 
 use crate::config::{Sources, WorkerConfig};
-use crate::failure::{Failure, one_line};
 use crate::host::Process;
 use crate::plugins::with_programs;
+use highwater_environment::failure::{Failure, one_line};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

@@ -2,14 +2,12 @@
 
 use highwater_connect_api::KeyType::{Boolean, Choice, Class, Integer, List, String};
 use highwater_connect_api::{Key, KeyType};
+use highwater_http_access::UNAUTHENTICATED;
 
 const DURATION: KeyType = Integer(1, i32::MAX as i64);
 const PARTITIONS: KeyType = Integer(-1, i32::MAX as i64);
 const REPLICAS: KeyType = Integer(-1, i16::MAX as i64);
 const JSON: &str = "org.apache.kafka.connect.json.JsonConverter";
-
-/// The key that opens a listener without authentication to other hosts.
-pub(crate) const UNAUTHENTICATED: &str = "unsafe.allow.unauthenticated.rest";
 
 /// Apart from `bootstrap.servers`, the keys that go to all of the worker's clients.
 pub(super) const CLIENT_KEYS: Key = Key::new(

@@ -6,42 +6,41 @@ use std::rc::Rc;
 
 use highwater_client::Session;
 use highwater_client_machine::Target;
-use highwater_connect_api::{Error, Pending, Result};
+use highwater_connect_api::{Access, Error, Pending, Properties, Result};
+use highwater_connect_net::kafka;
 use highwater_connect_rest::{Permission, Permissions};
 use highwater_environment::entropy;
+use highwater_http_access::{Caller, Callers, READ, WRITE};
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use highwater_wire::heartbeat::HeartbeatRequest;
 use highwater_wire::incremental_alter_configs::{AlterConfigsResource, IncrementalAlterConfigsRequest};
-use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic};
+use highwater_wire::metadata::MetadataRequest;
 use tokio::sync::Mutex;
-
-use super::callers::{Caller, Callers};
 
 /// The resource type of brokers. With an empty name it is their common configuration.
 const BROKER: i8 = 4;
-/// The bits of `Read` and `Write` in a topic's authorized operations (KIP-430).
-const READ: i32 = 1 << 3;
-const WRITE: i32 = 1 << 4;
 
 /// The permissions of one request's caller.
 pub(super) struct BrokerPermissions<'a> {
     callers: &'a Callers,
     caller: Rc<Caller>,
+    /// Of the worker's own clients.
+    client_keys: &'a Properties,
     /// With the caller's credentials; opened by the first check that is not cached.
     session: Mutex<Option<Session>>,
 }
 
 impl<'a> BrokerPermissions<'a> {
-    pub fn new(callers: &'a Callers, caller: Rc<Caller>) -> Self {
-        Self { callers, caller, session: Mutex::default() }
+    pub fn new(callers: &'a Callers, caller: Rc<Caller>, client_keys: &'a Properties) -> Self {
+        Self { callers, caller, client_keys, session: Mutex::default() }
     }
 
     async fn check(&self, permission: &Permission) -> Result<bool> {
         let mut slot = self.session.lock().await;
         let session = match &mut *slot {
             Some(session) => session,
-            None => slot.insert(self.callers.session(Some(&self.caller.login)).await?),
+            None => slot.insert(self.callers.session(&self.caller.login).await.map_err(Error::unavailable)?),
         };
         match permission {
             Permission::DescribeClusterConfigs => may_describe(session).await,
@@ -57,7 +56,11 @@ impl<'a> BrokerPermissions<'a> {
     /// The topics that the worker can list, and one that only a wildcard matches.
     async fn all_topics(&self) -> Result<Vec<String>> {
         let request = MetadataRequest { topics: None, ..Default::default() };
-        let listed = self.callers.session(None).await?.call(Target::Any, request).await.map_err(Error::unavailable)?;
+        let keys = self.client_keys.clone();
+        let client = tokio::task::spawn_blocking(move || kafka::client(&Access::OPERATOR, &keys));
+        let (config, connector) = client.await.map_err(Error::failed)??;
+        let listed =
+            Session::with_connector(&config, connector).call(Target::Any, request).await.map_err(Error::unavailable)?;
         Ok(listed.topics.into_iter().filter_map(|topic| topic.name).chain([random_name()?]).collect())
     }
 }
@@ -65,13 +68,14 @@ impl<'a> BrokerPermissions<'a> {
 impl Permissions for BrokerPermissions<'_> {
     fn allows<'a>(&'a self, permission: &'a Permission) -> Pending<'a, Result<bool>> {
         Box::pin(async move {
-            let cached = self.caller.verdicts.borrow().get(permission).copied();
+            let verdicts = || self.caller.verdicts.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+            let cached = verdicts().get(&permission.to_string()).copied();
             if let Some(is_allowed) = cached {
                 return Ok(is_allowed);
             }
             let is_allowed = self.check(permission).await?;
             if matches!(permission, Permission::DescribeClusterConfigs | Permission::AlterClusterConfigs) {
-                self.caller.verdicts.borrow_mut().insert(permission.clone(), is_allowed);
+                verdicts().insert(permission.to_string(), is_allowed);
             }
             Ok(is_allowed)
         })
@@ -99,16 +103,7 @@ fn cluster_verdict(code: Option<i16>) -> Result<bool> {
 }
 
 async fn may_use(session: &mut Session, names: Vec<String>, operation: i32) -> Result<bool> {
-    let count = names.len();
-    let topics = names.into_iter().map(|name| MetadataRequestTopic { name: Some(name), ..Default::default() });
-    let request = MetadataRequest {
-        topics: Some(topics.collect()),
-        allow_auto_topic_creation: false,
-        include_topic_authorized_operations: true,
-        ..Default::default()
-    };
-    let topics = session.call(Target::Any, request).await.map_err(Error::unavailable)?.topics;
-    Ok(topics.len() == count && topics.iter().all(|topic| topic.topic_authorized_operations & operation != 0))
+    highwater_http_access::may_use(session, names, operation).await.map_err(Error::unavailable)
 }
 
 /// Any broker authorizes a heartbeat before it looks for the group's coordinator or the member.

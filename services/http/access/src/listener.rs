@@ -1,4 +1,4 @@
-//! The sockets of the REST API, and their certificate.
+//! The sockets of a service, and their certificate.
 
 use std::cell::RefCell;
 use std::io;
@@ -8,29 +8,31 @@ use std::time::{Duration, Instant, SystemTime};
 
 use highwater_base::config::{ClientAuth, TlsConfig};
 use highwater_client::tls;
-use highwater_connect_api::{Config, Problem, Properties, with_prefix};
 use rustls::ServerConfig;
 use slog::{Logger, info, warn};
 
-use crate::config::invalid;
-use crate::failure::Failure;
+use crate::{Properties, with_prefix};
+use highwater_environment::failure::Failure;
 
 /// The least time between two looks at the stores' files.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A bound address.
-pub(super) struct Listener {
+pub struct Listener {
+    /// The socket.
     pub socket: TcpListener,
+    /// With the port that it has got.
     pub address: SocketAddr,
     /// As it is configured.
     pub host: String,
+    /// Whether it has TLS.
     pub is_https: bool,
 }
 
 /// The TLS configuration of the HTTPS listeners. It follows changes of its files.
-pub(super) struct Certificate {
+pub struct Certificate {
     config: TlsConfig,
-    /// Whether it is from `listeners.https.*`, and not from the keys of the worker's clients.
+    /// Whether it is from `listeners.https.*`, and not from the keys of the service's clients.
     is_own: bool,
     loaded: RefCell<Loaded>,
     log: Logger,
@@ -44,8 +46,12 @@ struct Loaded {
 
 impl Listener {
     /// Binds one entry of `listeners`. A name may have several addresses, of which one must exist here.
+    ///
+    /// # Errors
+    /// It is malformed, or in use.
     pub fn bind(url: &str) -> Result<Vec<Self>, Failure> {
-        let expected = || invalid(Problem::new("listeners", "expected http://HOST:PORT or https://HOST:PORT"));
+        let expected =
+            || Failure::usage("invalid configuration: listeners: expected http://HOST:PORT or https://HOST:PORT");
         let (is_https, host, port) = parse(url).ok_or_else(expected)?;
         let failed =
             |error| Failure::failed(format_args!("cannot listen on {url}: {error}; set listeners to another address"));
@@ -64,10 +70,12 @@ impl Listener {
         (if present.is_empty() { missing } else { present }).into_iter().collect::<Result<_, _>>().map_err(failed)
     }
 
+    /// Whether only this machine can reach it.
     pub fn is_loopback(&self) -> bool {
         self.address.ip().to_canonical().is_loopback()
     }
 
+    /// Its scheme and address.
     pub fn url(&self) -> String {
         format!("{}://{}", if self.is_https { "https" } else { "http" }, self.address)
     }
@@ -85,10 +93,10 @@ fn parse(url: &str) -> Option<(bool, &str, u16)> {
 }
 
 impl Certificate {
-    pub fn new(keys: &Config, log: &Logger) -> Result<Self, String> {
-        let own = with_prefix(keys.properties(), "listeners.https.");
+    pub(crate) fn new(keys: &Properties, log: &Logger) -> Result<Self, String> {
+        let own = with_prefix(keys, "listeners.https.");
         let is_own = !own.is_empty();
-        let mut ssl_keys: Properties = if is_own { own } else { keys.properties().clone() };
+        let mut ssl_keys: Properties = if is_own { own } else { keys.clone() };
         ssl_keys.insert("security.protocol".to_owned(), "SSL".to_owned());
         let config = TlsConfig::of_client(&ssl_keys).map_err(|error| error.to_string())?.expect("the protocol has TLS");
         let loaded = Loaded { versions: versions(&config), server: load(&config)?, checked_at: Instant::now() };
@@ -97,7 +105,7 @@ impl Certificate {
 
     /// Whether every caller must present a certificate that the listener's own truststore has signed. The cluster's
     /// truststore does not count, since it would make every Kafka user an administrator.
-    pub fn authenticates(&self) -> bool {
+    pub(crate) fn authenticates(&self) -> bool {
         self.is_own && self.config.client_auth == ClientAuth::Required
     }
 

@@ -1,14 +1,16 @@
-//! Why a command fails, in words and as an exit code.
+//! Why a command of Connect or SQL fails, in words and as an exit code.
 
 use std::fmt::Display;
 use std::io::{self, Write as _};
 
-use highwater_environment::exit::Exit;
+use crate::exit::Exit;
 
 /// Why a command fails.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Failure {
+pub struct Failure {
+    /// The exit code.
     pub exit: Exit,
+    /// For standard error.
     pub message: String,
 }
 
@@ -18,6 +20,7 @@ impl Failure {
         Self { exit: Exit::Usage, message: message.to_string() }
     }
 
+    /// The command could not do its work.
     pub fn failed(message: impl Display) -> Self {
         Self { exit: Exit::Failed, message: message.to_string() }
     }
@@ -33,15 +36,15 @@ impl From<io::Error> for Failure {
 }
 
 /// Prints the failure, if there is one, and returns the exit code.
-pub(crate) fn report(outcome: Result<(), Failure>) -> Exit {
+pub fn report(program: &str, outcome: Result<(), Failure>) -> Exit {
     let Err(Failure { exit, message }) = outcome else { return Exit::Ok };
     if exit != Exit::Ok {
-        _ = writeln!(io::stderr(), "highwater connect: {}", one_line(&message));
+        _ = writeln!(io::stderr(), "{program}: {}", one_line(&message));
     }
     exit
 }
 
 /// Foreign text, without the characters that would forge a line or control a terminal.
-pub(crate) fn one_line(text: &str) -> String {
+pub fn one_line(text: &str) -> String {
     text.replace(['\n', '\t'], " ").replace(char::is_control, "\u{fffd}")
 }

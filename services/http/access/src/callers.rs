@@ -1,4 +1,4 @@
-//! Authenticates a caller of the REST API by authenticating to the brokers with the caller's password or token.
+//! Authenticates a caller by authenticating to the brokers with the caller's password or token.
 //!
 //! Invariants:
 //! * The brokers have accepted a request's credentials at most [`VALIDITY`] ago. Failures are not cached.
@@ -9,13 +9,12 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use highwater_base::config::SecurityProtocol;
-use highwater_client::{Session, SessionError};
-use highwater_client_machine::Target;
-use highwater_connect_api::{Access, Error, Problem, Properties, with_prefix};
-use highwater_connect_net::kafka;
+use highwater_client::{Config, Connector, Session, SessionError};
+use highwater_client_machine::{ClientConfig, Target};
 use highwater_environment::entropy;
 use highwater_http_server::{Authorization, Rejection};
 use highwater_security::Principal;
@@ -26,10 +25,10 @@ use slog::{Logger, warn};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use crate::config::WorkerConfig;
-use crate::failure::one_line;
+use crate::{Properties, with_prefix};
+use highwater_environment::failure::one_line;
 
-/// How long the brokers' verdict on credentials and on cluster permissions is reused.
+/// How long the brokers' verdict on credentials and on permissions is reused.
 const VALIDITY: Duration = Duration::from_secs(10);
 /// How long a caller is kept. A request's body may arrive well after its authentication.
 const RETENTION: Duration = Duration::from_secs(60);
@@ -43,11 +42,9 @@ const WAITING_MAX: usize = 256;
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// See the [module](self).
-pub(super) struct Callers {
+pub struct Callers {
     /// The client keys of a caller's connection, without SASL.
-    keys: Properties,
-    /// The client keys of the worker's own connections.
-    worker_keys: Properties,
+    keys: Config,
     has_tls: bool,
     /// The mechanism for passwords. There is none if the brokers are only known to take tokens.
     mechanism: Option<Mechanism>,
@@ -60,34 +57,33 @@ pub(super) struct Callers {
 }
 
 /// Credentials that the brokers have accepted.
-pub(super) struct Caller {
+pub struct Caller {
+    /// They themselves.
     pub login: Login,
-    /// The cluster permissions that have been checked so far.
-    pub verdicts: RefCell<BTreeMap<highwater_connect_rest::Permission, bool>>,
+    /// The permissions that have been checked since, by the service's names for them.
+    pub verdicts: Arc<Mutex<BTreeMap<String, bool>>>,
     checked_at: Instant,
 }
 
 impl Callers {
     /// Returns `None` if the brokers' listener has no SASL.
-    pub fn new(config: &WorkerConfig, log: &Logger) -> Result<Option<Self>, Error> {
-        let worker_keys = config.client_keys();
-        let mut keys = worker_keys.clone();
-        keys.extend(with_prefix(config.keys.properties(), "rest.authentication."));
+    pub(crate) fn new(all_keys: &Properties, mut keys: Properties, log: &Logger) -> Result<Option<Self>, String> {
+        keys.extend(with_prefix(all_keys, "rest.authentication."));
         let protocol = keys.get("security.protocol").and_then(|name| SecurityProtocol::named(name.trim()));
         let Some(has_tls) = protocol.filter(|it| it.has_sasl()).map(|it| it.is_encrypted()) else { return Ok(None) };
         let named = keys.get("sasl.mechanism").or(keys.get("sasl.mechanisms"));
-        let mechanism = named.and_then(|name| Mechanism::named(name.trim())).ok_or_else(|| {
-            Problem::new("sasl.mechanism", format_args!("must be one of {}", Mechanism::NAMES.join(", ")))
-        })?;
+        let mechanism = named
+            .and_then(|name| Mechanism::named(name.trim()))
+            .ok_or_else(|| format!("sasl.mechanism: must be one of {}", Mechanism::NAMES.join(", ")))?;
         keys.retain(|key, _| !key.starts_with("sasl."));
         keys.insert("security.protocol".to_owned(), if has_tls { "SSL" } else { "PLAINTEXT" }.to_owned());
-        kafka::client(&Access::OPERATOR, &keys)?;
+        let keys: Config = keys.into_iter().collect();
+        keys.resolve().map_err(|error| error.to_string())?;
         Ok(Some(Self {
             keys,
-            worker_keys,
             has_tls,
             mechanism: Some(mechanism).filter(|it| *it != Mechanism::OAuthBearer),
-            key: hmac::Key::new(hmac::HMAC_SHA256, &entropy::seed::<32>().map_err(Error::failed)?),
+            key: hmac::Key::new(hmac::HMAC_SHA256, &entropy::seed::<32>().map_err(|error| error.to_string())?),
             known: RefCell::default(),
             waiting: Semaphore::new(WAITING_MAX),
             checking: Semaphore::new(CHECKS_MAX),
@@ -101,6 +97,9 @@ impl Callers {
     }
 
     /// The principal under which [`find`](Self::find) has the caller.
+    ///
+    /// # Errors
+    /// The credentials are wrong, or cannot be checked.
     pub async fn authenticate(&self, authorization: Authorization, peer: IpAddr) -> Result<Principal, Rejection> {
         let login = self.login(authorization)?;
         let credentials = format!("{} {} {}{}", login.mechanism, login.user.len(), login.user, login.secret.expose());
@@ -120,17 +119,33 @@ impl Callers {
         Ok(principal)
     }
 
+    /// A caller who was authenticated a short while ago.
     pub fn find(&self, principal: &Principal) -> Option<Rc<Caller>> {
         self.known.borrow().get(principal).cloned()
     }
 
-    /// A client with a caller's credentials, or without them with the worker's.
-    pub async fn session(&self, login: Option<&Login>) -> Result<Session, Error> {
-        let keys = if login.is_some() { self.keys.clone() } else { self.worker_keys.clone() };
-        let client = tokio::task::spawn_blocking(move || kafka::client(&Access::OPERATOR, &keys));
-        let (mut config, connector) = client.await.map_err(Error::failed)??;
-        config.login = login.cloned().or(config.login);
-        (config.call_timeout, config.create_topics) = (CALL_TIMEOUT, false);
+    /// What makes a client with a caller's credentials. It blocks while it reads the files of the keys.
+    pub fn client(
+        &self,
+        login: &Login,
+    ) -> impl Fn() -> Result<(ClientConfig, Connector), String> + Send + Sync + use<> {
+        let (keys, login) = (self.keys.clone(), login.clone());
+        move || {
+            let (config, connector) = keys.resolve().map_err(|error| error.to_string())?;
+            Ok((
+                ClientConfig { login: Some(login.clone()), call_timeout: CALL_TIMEOUT, create_topics: false, ..config },
+                connector,
+            ))
+        }
+    }
+
+    /// A client with a caller's credentials.
+    ///
+    /// # Errors
+    /// A file of the keys cannot be read.
+    pub async fn session(&self, login: &Login) -> Result<Session, String> {
+        let (config, connector) =
+            tokio::task::spawn_blocking(self.client(login)).await.map_err(|error| error.to_string())??;
         Ok(Session::with_connector(&config, connector))
     }
 
@@ -161,8 +176,8 @@ impl Callers {
     async fn check(&self, login: &Login, peer: IpAddr) -> Result<(), Rejection> {
         let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
         let unavailable = || Rejection::Unavailable("The brokers cannot check the credentials at present".to_owned());
-        let (rejection, reason) = match self.session(Some(login)).await {
-            Err(error) => (unavailable(), error.to_string()),
+        let (rejection, reason) = match self.session(login).await {
+            Err(error) => (unavailable(), error),
             Ok(mut session) => match session.call(Target::Any, request).await {
                 Ok(_) => return Ok(()),
                 Err(SessionError::Refused(reason)) => {
@@ -177,7 +192,7 @@ impl Callers {
 
     fn remember(&self, principal: Principal, login: Login) {
         let mut known = self.known.borrow_mut();
-        known.insert(principal, Rc::new(Caller { login, verdicts: RefCell::default(), checked_at: Instant::now() }));
+        known.insert(principal, Rc::new(Caller { login, verdicts: Arc::default(), checked_at: Instant::now() }));
         if known.len() > CALLERS_MAX {
             let oldest = known.iter().min_by_key(|(_, caller)| caller.checked_at).map(|(key, _)| key.clone());
             known.remove(&oldest.expect("the cache is not empty"));

@@ -1,0 +1,116 @@
+//! Who can reach Connect and SQL: their listeners, their certificate, and callers who authenticate with Kafka credentials.
+//!
+//! Invariant: a secured cluster never gets a listener without authentication.
+
+mod callers;
+mod listener;
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use highwater_client::{Session, SessionError};
+use highwater_client_machine::Target;
+use highwater_environment::failure::Failure;
+use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic};
+use slog::Logger;
+
+pub use self::callers::{Caller, Callers};
+pub use self::listener::{Certificate, Listener};
+
+/// The key that lets anybody on the network use a listener.
+pub const UNAUTHENTICATED: &str = "unsafe.allow.unauthenticated.rest";
+/// The bit of `Read` in a topic's authorized operations (KIP-430).
+pub const READ: i32 = 1 << 3;
+/// That of `Write`.
+pub const WRITE: i32 = 1 << 4;
+
+type Properties = BTreeMap<String, String>;
+
+/// The bound listeners of a service.
+pub struct Listeners {
+    /// For each URL, those of its addresses.
+    pub bound: Vec<Vec<Listener>>,
+    /// Set if one has TLS.
+    pub certificate: Option<Rc<Certificate>>,
+    /// Set if callers need Kafka credentials.
+    pub callers: Option<Rc<Callers>>,
+}
+
+impl Listeners {
+    /// Binds `urls`. `client_keys` are those among `keys` that the service's own clients have, and `allows_anybody` is the value of
+    /// [`UNAUTHENTICATED`].
+    ///
+    /// # Errors
+    /// A key is invalid, an address is in use, or a listener would be open to callers that it must not be open to.
+    pub fn bind(
+        urls: &[&str],
+        keys: &Properties,
+        client_keys: Properties,
+        allows_anybody: bool,
+        log: &Logger,
+    ) -> Result<Self, Failure> {
+        let invalid = |why| Failure::usage(format_args!("invalid configuration: {why}"));
+        let bound = urls.iter().map(|url| Listener::bind(url)).collect::<Result<Vec<_>, _>>()?;
+        let certificate = bound.iter().flatten().any(|it| it.is_https).then(|| Certificate::new(keys, log)).transpose();
+        let certificate = certificate.map_err(|why| invalid(format!("the HTTPS listener: {why}")))?.map(Rc::new);
+        let callers = Callers::new(keys, client_keys, log).map_err(invalid)?.map(Rc::new);
+        for listener in bound.iter().flatten() {
+            let has_client_certificates =
+                listener.is_https && certificate.as_ref().is_some_and(|it| it.authenticates());
+            if let Some(why) = exposure(listener, keys, callers.as_deref(), has_client_certificates, allows_anybody) {
+                return Err(invalid(format!("the listener {} {why}", listener.url())));
+            }
+        }
+        Ok(Self { bound, certificate, callers })
+    }
+}
+
+/// Whether the brokers' own authorizer allows a session [`READ`] or [`WRITE`] on all of some topics. It changes nothing.
+///
+/// # Errors
+/// The brokers do not respond.
+pub async fn may_use(session: &mut Session, names: Vec<String>, operation: i32) -> Result<bool, SessionError> {
+    let count = names.len();
+    let topics = names.into_iter().map(|name| MetadataRequestTopic { name: Some(name), ..Default::default() });
+    let request = MetadataRequest {
+        topics: Some(topics.collect()),
+        allow_auto_topic_creation: false,
+        include_topic_authorized_operations: true,
+        ..Default::default()
+    };
+    let topics = session.call(Target::Any, request).await?.topics;
+    Ok(topics.len() == count && topics.iter().all(|topic| topic.topic_authorized_operations & operation != 0))
+}
+
+/// The keys that start with a prefix, without it.
+pub fn with_prefix(keys: &Properties, prefix: &str) -> Properties {
+    keys.iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?.to_owned(), value.clone()))).collect()
+}
+
+/// Why a listener must not be served, if that is so.
+fn exposure(
+    listener: &Listener,
+    keys: &Properties,
+    callers: Option<&Callers>,
+    has_client_certificates: bool,
+    allows_anybody: bool,
+) -> Option<String> {
+    let is_private = listener.is_https || listener.is_loopback();
+    let is_secured = keys
+        .iter()
+        .any(|(key, value)| key.ends_with("security.protocol") && !value.trim().eq_ignore_ascii_case("PLAINTEXT"));
+    match callers {
+        Some(callers) if callers.has_tls() && !is_private => {
+            Some("would expose passwords that the brokers take only over TLS; use https".to_owned())
+        }
+        Some(_) => None,
+        None if has_client_certificates => None,
+        None if is_secured => Some(
+            "has no authentication, but the cluster is secured. Name a SASL listener of the brokers in \
+             rest.authentication.*, use https with listeners.https.ssl.client.auth=required, or leave listeners empty"
+                .to_owned(),
+        ),
+        None if listener.is_loopback() || allows_anybody => None,
+        None => Some(format!("has no authentication; on a trusted network, set {UNAUTHENTICATED}=true")),
+    }
+}
