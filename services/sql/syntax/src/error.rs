@@ -1,0 +1,97 @@
+//! An error with its place in a statement.
+
+use std::fmt;
+
+/// How many characters of a line are shown on each side of an error's start.
+const CONTEXT_CHARS: usize = 80;
+
+/// A result with an [`Error`].
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// A range of a statement's bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Span {
+    /// The first byte.
+    pub start: usize,
+    /// The byte after the last.
+    pub end: usize,
+}
+
+/// Why a statement or an expression has failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Error {
+    /// What has happened.
+    pub message: String,
+    /// Where, if it is about a part of the statement.
+    pub span: Option<Span>,
+}
+
+impl Span {
+    /// From the start of this to the end of `last`.
+    #[must_use]
+    pub fn to(self, last: Self) -> Self {
+        Self { start: self.start, end: last.end }
+    }
+}
+
+impl Error {
+    /// An error without a place.
+    pub fn new(message: impl fmt::Display) -> Self {
+        Self { message: message.to_string(), span: None }
+    }
+
+    /// Gives it a place, unless it has one.
+    #[must_use]
+    pub fn at(self, span: Span) -> Self {
+        Self { span: self.span.or(Some(span)), ..self }
+    }
+
+    /// The message, and the line of `statement` with a mark under the place. The statement starts in line `first_line`.
+    pub fn render(&self, statement: &str, first_line: usize) -> String {
+        let Some(((before, after), span)) = self.span.and_then(|it| Some((statement.split_at_checked(it.start)?, it)))
+        else {
+            return self.message.clone();
+        };
+        let line = first_line + before.matches('\n').count();
+        let before: Vec<_> = before.rsplit('\n').next().unwrap_or_default().chars().collect();
+        let after = after.lines().next().unwrap_or_default();
+        let marked = after.char_indices().take_while(|(at, _)| span.start + at < span.end).take(CONTEXT_CHARS).count();
+        let shown = &before[before.len().saturating_sub(CONTEXT_CHARS)..];
+        let text = shown.iter().copied().chain(after.chars().take(CONTEXT_CHARS));
+        format!(
+            "line {line}:{}: {}\n  {}\n  {}{}",
+            before.len() + 1,
+            self.message,
+            text.map(|it| if it.is_control() { ' ' } else { it }).collect::<String>(),
+            " ".repeat(shown.len()),
+            "^".repeat(marked.max(1))
+        )
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Error {}
+
+/// The end of a message about an unknown name: the nearest known one, if any is near.
+pub fn nearest<'a>(unknown: &str, known: impl IntoIterator<Item = &'a str>) -> String {
+    let unknown = unknown.to_uppercase();
+    let limit = unknown.len().div_ceil(3).min(4);
+    let alike = known.into_iter().filter(|it| it.len().abs_diff(unknown.len()) <= limit && it.len() <= 256);
+    let distances = alike.map(|it| (strsim::osa_distance(&unknown, &it.to_uppercase()), it));
+    distances
+        .min()
+        .filter(|(distance, _)| *distance <= limit)
+        .map_or_else(String::new, |(_, it)| format!("; did you mean {it}?"))
+}
+
+/// Returns an error with a formatted message, and with `span =>` a place.
+#[macro_export]
+macro_rules! fail {
+    ($span:expr => $($message:tt)*) => { return Err($crate::Error::new(format_args!($($message)*)).at($span)) };
+    ($($message:tt)*) => { return Err($crate::Error::new(format_args!($($message)*))) };
+}
