@@ -1,0 +1,308 @@
+//! The table of aggregate functions.
+//!
+//! A state is a [`Value`] that starts as NULL, so stores can hold it. Its shape is part of the stored format. A step that fails leaves
+//! the state as it was.
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+
+use highwater_sql_syntax::{DECIMAL_DIGITS_MAX, Result, Type, fail};
+
+use crate::functions::calculate;
+use crate::value::{self, compare, is_null};
+use crate::{Expr, Value, signature};
+
+/// The most elements that a function collects. Further ones are ignored, as in ksqlDB.
+const ELEMENTS_MAX: usize = 1000;
+const BY_OFFSET: &str = "T -> T | T, BOOLEAN -> T | T, INT, BOOLEAN? -> ARRAY<T>";
+
+/// A function of a group's rows. Its name is part of stored plans.
+pub struct Aggregate {
+    /// In capitals.
+    pub name: &'static str,
+    /// Its parameters and its result.
+    pub signature: &'static str,
+    /// For the manual.
+    pub description: &'static str,
+    kind: Kind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// The state is the count.
+    Count,
+    /// The sorted values.
+    CountDistinct,
+    /// The count, and the sum.
+    Sum,
+    Average,
+    Extreme(Ordering),
+    /// The values in their order.
+    List,
+    Set,
+    /// A map from values to counts.
+    Histogram,
+    /// The limit, and the values.
+    Earliest,
+    Latest,
+    Top {
+        is_distinct: bool,
+    },
+    /// The count, both means, and the sums of the products of deviations: xx, yy and xy.
+    Deviation,
+    Correlation,
+}
+
+/// All aggregate functions.
+pub const AGGREGATES: &[Aggregate] = &[
+    new("COUNT", "ANY? -> BIGINT", "The rows, or the values that are not NULL.", Kind::Count),
+    new(
+        "COUNT_DISTINCT",
+        "ANY -> BIGINT",
+        "The distinct values, exactly; also `COUNT(DISTINCT a)`.",
+        Kind::CountDistinct,
+    ),
+    new("SUM", "N -> N", "The sum.", Kind::Sum),
+    new("AVG", "DOUBLE -> DOUBLE", "The mean.", Kind::Average),
+    new("MIN", "T -> T", "The least value.", Kind::Extreme(Ordering::Less)),
+    new("MAX", "T -> T", "The greatest value.", Kind::Extreme(Ordering::Greater)),
+    new("COLLECT_LIST", "T -> ARRAY<T>", "The first 1,000 values, with NULL.", Kind::List),
+    new("COLLECT_SET", "T -> ARRAY<T>", "The first 1,000 distinct values, with NULL.", Kind::Set),
+    new(
+        "HISTOGRAM",
+        "STRING -> MAP<STRING, BIGINT>",
+        "The counts of the first 1,000 distinct values.",
+        Kind::Histogram,
+    ),
+    new(
+        "EARLIEST_BY_OFFSET",
+        BY_OFFSET,
+        "The first value, or the first n. With false, NULL counts too.",
+        Kind::Earliest,
+    ),
+    new("LATEST_BY_OFFSET", BY_OFFSET, "The last value, or the last n. With false, NULL counts too.", Kind::Latest),
+    new("TOPK", "T, INT -> ARRAY<T>", "The k greatest values.", Kind::Top { is_distinct: false }),
+    new("TOPKDISTINCT", "T, INT -> ARRAY<T>", "The k greatest distinct values.", Kind::Top { is_distinct: true }),
+    new("STDDEV_SAMPLE", "DOUBLE -> DOUBLE", "The standard deviation of a sample.", Kind::Deviation),
+    new("CORRELATION", "DOUBLE, DOUBLE -> DOUBLE", "Pearson's correlation coefficient.", Kind::Correlation),
+];
+
+const fn new(name: &'static str, signature: &'static str, description: &'static str, kind: Kind) -> Aggregate {
+    Aggregate { name, signature, description, kind }
+}
+
+impl Aggregate {
+    /// The one of this name.
+    pub fn named(name: &str) -> Option<&'static Self> {
+        AGGREGATES.iter().find(|it| it.name == name)
+    }
+
+    /// The converted arguments, and the type of the result.
+    ///
+    /// # Errors
+    /// It does not take these arguments.
+    pub fn resolve(&self, args: Vec<Expr>) -> Result<(Vec<Expr>, Type)> {
+        let args = args.into_iter().map(Some).collect();
+        let (args, ty) = signature::resolve(self.name, self.signature, args, &mut |_, _| fail!("there is no lambda"))?;
+        let is_valid =
+            |arg: &Expr| arg.value().is_some_and(|it| value::integer(&it).is_none_or(|it| (1..=1000).contains(&it)));
+        if self.kind != Kind::Correlation && !args.iter().skip(1).all(is_valid) {
+            fail!("the further arguments of {} must be literals, and a count from 1 to {ELEMENTS_MAX}", self.name);
+        }
+        Ok(match (self.kind, ty) {
+            (Kind::Sum, Type::Decimal(_, scale)) => (args, Type::Decimal(DECIMAL_DIGITS_MAX, scale)),
+            (_, ty) => (args, ty),
+        })
+    }
+
+    /// Whether a row can be taken out again, as the aggregation of a table needs.
+    pub fn can_subtract(&self) -> bool {
+        matches!(
+            self.kind,
+            Kind::Count
+                | Kind::Sum
+                | Kind::Average
+                | Kind::List
+                | Kind::Histogram
+                | Kind::Deviation
+                | Kind::Correlation
+        )
+    }
+
+    /// Adds a row's arguments to a state, or takes them out with a `sign` of -1. `ty` is that of the result.
+    ///
+    /// # Errors
+    /// A sum overflows.
+    pub fn update(&self, state: &mut Value, args: &[Cow<'_, Value>], sign: i64, ty: &Type) -> Result<()> {
+        let first = args.first().map_or(&Value::Boolean(true), |it| it);
+        let takes_null =
+            matches!(self.kind, Kind::List | Kind::Set) || args.iter().skip(1).any(|it| **it == Value::Boolean(false));
+        if !takes_null && args.iter().any(|it| is_null(it)) {
+            return Ok(());
+        }
+        let limit = args.get(1).and_then(|it| value::integer(it)).unwrap_or(1);
+        match self.kind {
+            Kind::Count => *state = Value::Int64(value::integer(state).unwrap_or(0) + sign),
+            Kind::Sum | Kind::Average => add_to_sum(state, sign, first, sign < 0, ty)?,
+            Kind::Histogram => add_to_histogram(state, first, sign),
+            Kind::List if sign < 0 => {
+                let values = elements(state);
+                _ = values.iter().rposition(|it| compare(it, first).is_eq()).map(|at| values.remove(at));
+            }
+            Kind::Extreme(_)
+            | Kind::CountDistinct
+            | Kind::List
+            | Kind::Set
+            | Kind::Earliest
+            | Kind::Latest
+            | Kind::Top { .. } => {
+                self.collect(state, first, limit);
+            }
+            Kind::Deviation | Kind::Correlation => {
+                let [x, y] = [first, args.get(1).map_or(first, |it| it)].map(double);
+                add_to_moments(state, [sign as f64, x, y, 0.0, 0.0, 0.0]);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the state of a later session.
+    ///
+    /// # Errors
+    /// A sum overflows.
+    pub fn merge(&self, state: &mut Value, later: Value, ty: &Type) -> Result<()> {
+        match (self.kind, later) {
+            (_, Value::Null) => {}
+            (_, later) if is_null(state) => *state = later,
+            (Kind::Count, later) => {
+                *state = Value::Int64([&*state, &later].into_iter().filter_map(value::integer).sum())
+            }
+            (Kind::Sum | Kind::Average, Value::Array(ref later)) if let [Value::Int64(count), sum] = &later[..] => {
+                add_to_sum(state, *count, sum, false, ty)?;
+            }
+            (Kind::Histogram, Value::Map(later)) => {
+                later.iter().for_each(|(key, count)| add_to_histogram(state, key, value::integer(count).unwrap_or(0)));
+            }
+            (Kind::Deviation | Kind::Correlation, later) => add_to_moments(state, moments(&later)),
+            (Kind::Extreme(_), later) => self.collect(state, &later, 1),
+            (_, mut later) => {
+                let (later, has_limit) = (elements(&mut later), self.has_limit());
+                let limit = later.first().and_then(value::integer).unwrap_or(1);
+                later.iter().skip(has_limit.into()).for_each(|it| self.collect(state, it, limit));
+            }
+        }
+        Ok(())
+    }
+
+    /// The result of a state, for a call with `args`.
+    pub fn finish(&self, state: &Value, args: &[Expr]) -> Value {
+        let parts = if let Value::Array(parts) = state {
+            parts.get(self.has_limit().into()..).unwrap_or_default()
+        } else {
+            &[]
+        };
+        let [count, _, _, xx, yy, xy] = moments(state);
+        match (self.kind, parts) {
+            (Kind::Count, _) => Value::Int64(value::integer(state).unwrap_or(0)),
+            (Kind::CountDistinct, _) => Value::Int64(parts.len() as i64),
+            (Kind::Sum, [_, sum]) => sum.clone(),
+            (Kind::Average, [Value::Int64(count), sum]) => Value::Float64(double(sum) / *count as f64),
+            (Kind::Histogram, _) if is_null(state) => Value::Map(Vec::new()),
+            (Kind::Extreme(_) | Kind::Histogram, _) => state.clone(),
+            (Kind::Earliest | Kind::Latest, _) if args.get(1).is_none_or(|it| it.ty != Type::Int) => {
+                parts.first().cloned().unwrap_or(Value::Null)
+            }
+            (Kind::List | Kind::Set | Kind::Earliest | Kind::Latest | Kind::Top { .. }, _) => {
+                Value::Array(parts.to_vec())
+            }
+            (Kind::Deviation, _) if count > 1.0 => Value::Float64((xx.max(0.0) / (count - 1.0)).sqrt()),
+            (Kind::Correlation, _) if count > 1.0 => Value::Float64(xy / (xx * yy).sqrt()),
+            (Kind::Sum | Kind::Average | Kind::Deviation | Kind::Correlation, _) => Value::Null,
+        }
+    }
+
+    fn has_limit(&self) -> bool {
+        matches!(self.kind, Kind::Earliest | Kind::Latest | Kind::Top { .. })
+    }
+
+    fn collect(&self, state: &mut Value, value: &Value, limit: i64) {
+        if let Kind::Extreme(wanted) = self.kind {
+            if is_null(state) || compare(value, state) == wanted {
+                state.clone_from(value);
+            }
+            return;
+        }
+        let (values, first) = (elements(state), usize::from(self.has_limit()));
+        if values.len() < first {
+            values.push(Value::Int64(limit));
+        }
+        let end = if self.has_limit() { 1 + limit as usize } else { ELEMENTS_MAX };
+        let position = match self.kind {
+            Kind::CountDistinct => values.binary_search_by(|it| compare(it, value)).err(),
+            Kind::Top { is_distinct } => values[1..]
+                .binary_search_by(|it| compare(value, it))
+                .map_or_else(Some, |at| (!is_distinct).then_some(at))
+                .map(|at| at + 1),
+            Kind::Set if values.iter().any(|it| compare(it, value).is_eq()) => None,
+            Kind::Latest if values.len() == end => (values.remove(1), Some(end - 1)).1,
+            _ => Some(values.len()).filter(|at| *at < end),
+        };
+        position.into_iter().for_each(|at| values.insert(at, value.clone()));
+        if self.kind != Kind::CountDistinct {
+            values.truncate(end);
+        }
+    }
+}
+
+fn elements(state: &mut Value) -> &mut Vec<Value> {
+    if !matches!(state, Value::Array(_)) {
+        *state = Value::Array(Vec::new());
+    }
+    let Value::Array(values) = state else { unreachable!("it was made an array") };
+    values
+}
+
+fn double(value: &Value) -> f64 {
+    if let Value::Float64(number) = value { *number } else { 0.0 }
+}
+
+fn add_to_sum(state: &mut Value, count: i64, amount: &Value, subtracts: bool, ty: &Type) -> Result<()> {
+    match &mut elements(state)[..] {
+        [Value::Int64(own), _] if *own + count == 0 => *state = Value::Null,
+        [Value::Int64(own), sum] => {
+            (*sum, *own) = (calculate(if subtracts { '-' } else { '+' }, sum, amount, ty)?, *own + count)
+        }
+        _ if subtracts => *state = Value::Null,
+        _ => *state = Value::Array(vec![Value::Int64(count), amount.clone()]),
+    }
+    Ok(())
+}
+
+fn add_to_histogram(state: &mut Value, key: &Value, count: i64) {
+    let mut entries = if let Value::Map(entries) = state { std::mem::take(entries) } else { Vec::new() };
+    match entries.binary_search_by(|(other, _)| compare(other, key)) {
+        Ok(at) => match value::integer(&entries[at].1).unwrap_or(0) + count {
+            ..=0 => _ = entries.remove(at),
+            total => entries[at].1 = Value::Int64(total),
+        },
+        Err(at) if count > 0 && entries.len() < ELEMENTS_MAX => entries.insert(at, (key.clone(), Value::Int64(count))),
+        Err(_) => {}
+    }
+    *state = Value::Map(entries);
+}
+
+fn moments(state: &Value) -> [f64; 6] {
+    std::array::from_fn(
+        |index| if let Value::Array(parts) = state { parts.get(index).map_or(0.0, double) } else { 0.0 },
+    )
+}
+
+/// The pairwise update of Chan, Golub and LeVeque. With a count of -1 it takes a row out.
+fn add_to_moments(state: &mut Value, [m, other_x, other_y, other_xx, other_yy, other_xy]: [f64; 6]) {
+    let [n, x, y, xx, yy, xy] = moments(state);
+    let (count, dx, dy) = (n + m, other_x - x, other_y - y);
+    let (share, weight) = (m / count, n * m / count);
+    let sums = [xx + other_xx + dx * dx * weight, yy + other_yy + dy * dy * weight, xy + other_xy + dx * dy * weight];
+    let all = [count, x + dx * share, y + dy * share].into_iter().chain(sums);
+    *state = if count < 1.0 { Value::Null } else { Value::Array(all.map(Value::Float64).collect()) };
+}

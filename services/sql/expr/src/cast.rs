@@ -1,0 +1,153 @@
+//! Conversions between types.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use highwater_sql_syntax::{Error, Result, Type};
+
+use crate::value::{self, Text};
+use crate::{Value, decimal, time};
+
+/// The narrowest type to which both convert without a cast.
+pub fn common_type(one: &Type, other: &Type) -> Option<Type> {
+    Some(match (one, other) {
+        _ if one == other => one.clone(),
+        (Type::Null, it) | (it, Type::Null) => it.clone(),
+        (Type::Int, Type::BigInt) | (Type::BigInt, Type::Int) => Type::BigInt,
+        (Type::Double, it) | (it, Type::Double) if it.is_number() => Type::Double,
+        (Type::Date, Type::Timestamp) | (Type::Timestamp, Type::Date) => Type::Timestamp,
+        (Type::Array(a), Type::Array(b)) => Type::Array(common_type(a, b)?.into()),
+        (Type::Map(a, b), Type::Map(c, d)) => Type::Map(common_type(a, c)?.into(), common_type(b, d)?.into()),
+        (Type::Struct(a), Type::Struct(b)) if a.len() == b.len() => {
+            let field = |(name, ty): &(String, Type)| {
+                Some((name.clone(), common_type(ty, &b.iter().find(|(other, _)| other == name)?.1)?))
+            };
+            Type::Struct(a.iter().map(field).collect::<Option<_>>()?)
+        }
+        _ => {
+            let ((precision, scale), (other_precision, other_scale)) = (decimal::digits(one)?, decimal::digits(other)?);
+            decimal::ty((precision - scale).max(other_precision - other_scale), scale.max(other_scale))
+        }
+    })
+}
+
+/// Whether `CAST` takes these types.
+pub(crate) fn is_castable(from: &Type, to: &Type) -> bool {
+    match (from, to) {
+        (Type::Null, _) | (_, Type::String) => true,
+        (Type::String, _) => !to.is_nested(),
+        (Type::Timestamp, Type::Date | Type::Time) | (Type::Date, Type::Timestamp) => true,
+        (Type::Array(a), Type::Array(b)) => is_castable(a, b),
+        (Type::Map(a, b), Type::Map(c, d)) => is_castable(a, c) && is_castable(b, d),
+        (Type::Struct(a), Type::Struct(b)) => {
+            b.iter().all(|(name, to)| position(a, name).is_none_or(|at| is_castable(&a[at].1, to)))
+        }
+        _ => from == to || from.is_number() && to.is_number(),
+    }
+}
+
+/// Converts a value of one type to another. Fields of structs are matched by name, and integers are made by truncation.
+///
+/// # Errors
+/// The value has no counterpart.
+pub fn cast(value: Value, from: &Type, to: &Type) -> Result<Value> {
+    match (value, from, to) {
+        (value, ..) if from == to || value::is_null(&value) => Ok(value),
+        (value, _, Type::String) => Ok(Value::String(Text(&value, from).to_string())),
+        (Value::String(text), ..) => parse(&text, to),
+        (Value::Array(parts), Type::Array(from), Type::Array(to)) => {
+            parts.into_iter().map(|it| cast(it, from, to)).collect::<Result<_>>().map(Value::Array)
+        }
+        (Value::Map(entries), Type::Map(from_keys, from), Type::Map(to_keys, to)) => {
+            let entry = |(key, it)| Ok((cast(key, from_keys, to_keys)?, cast(it, from, to)?));
+            entries.into_iter().map(entry).collect::<Result<_>>().map(value::map)
+        }
+        (Value::Struct(parts), Type::Struct(from), Type::Struct(to)) => {
+            let field = |(name, to): &(String, Type)| {
+                let found = position(from, name).and_then(|at| Some((parts.get(at)?, &from[at].1)));
+                found.map_or(Ok(Value::Null), |(it, from)| cast(it.clone(), from, to))
+            };
+            to.iter().map(field).collect::<Result<_>>().map(Value::Struct)
+        }
+        (value, ..) => convert(&value, to)?.ok_or_else(|| Error::new(format_args!("cannot convert {from} to {to}"))),
+    }
+}
+
+/// The field of this name, or else of this name in another case.
+pub(crate) fn position(fields: &[(String, Type)], name: &str) -> Option<usize> {
+    let is_alike = |other: &str| {
+        other.eq_ignore_ascii_case(name) || !name.is_ascii() && other.to_uppercase() == name.to_uppercase()
+    };
+    fields.iter().position(|(other, _)| other == name).or_else(|| fields.iter().position(|(other, _)| is_alike(other)))
+}
+
+/// Between numbers and times.
+fn convert(value: &Value, to: &Type) -> Result<Option<Value>> {
+    let whole = match (value, to) {
+        (Value::Float64(_) | Value::Decimal(_), Type::Decimal(..)) => {
+            return decimal::parse(&Text(value, to).to_string(), to).map(Some);
+        }
+        (Value::Int32(_) | Value::Int64(_), Type::Decimal(..)) => {
+            return decimal::fit(decimal::parts(value)?, to).map(Some);
+        }
+        (Value::Decimal(number), Type::Double) => return parse(&number.to_string(), to).map(Some),
+        (Value::Date(_) | Value::Timestamp(_), Type::Date | Type::Time | Type::Timestamp) => {
+            return time::milliseconds(value).map(|ms| time::at(ms, to)).transpose();
+        }
+        (Value::Float64(number), _) => {
+            Some(*number as i128).filter(|_| number.is_finite()).ok_or_else(decimal::overflow)?
+        }
+        (Value::Decimal(_), _) => {
+            let (unscaled, scale) = decimal::parts(value)?;
+            10_i128.checked_pow(scale.unsigned_abs()).map_or(0, |factor| unscaled / factor)
+        }
+        (other, _) if let Some(number) = value::integer(other) => number.into(),
+        _ => return Ok(None),
+    };
+    from_integer(whole, to)
+}
+
+fn from_integer(number: i128, to: &Type) -> Result<Option<Value>> {
+    let out_of_range = |_| Error::new(format_args!("{number} does not fit {to}"));
+    Ok(Some(match to {
+        Type::Int => Value::Int32(number.try_into().map_err(out_of_range)?),
+        Type::BigInt => Value::Int64(number.try_into().map_err(out_of_range)?),
+        Type::Double => Value::Float64(number as f64),
+        Type::Date => Value::Date(number.try_into().map_err(out_of_range)?),
+        Type::Time if (0..time::DAY_MS.into()).contains(&number) => Value::Time(number as i32),
+        Type::Timestamp => Value::Timestamp(number.try_into().map_err(out_of_range)?),
+        _ => return Ok(None),
+    }))
+}
+
+/// Reads the text of a value without parts.
+pub(crate) fn parse(text: &str, to: &Type) -> Result<Value> {
+    let trimmed = text.trim();
+    let parsed = match to {
+        Type::String => Some(Value::String(text.to_owned())),
+        Type::Boolean => match trimmed.to_ascii_lowercase().as_str() {
+            "true" | "t" | "yes" | "y" => Some(Value::Boolean(true)),
+            "false" | "f" | "no" | "n" => Some(Value::Boolean(false)),
+            _ => None,
+        },
+        Type::Int => trimmed.parse().ok().map(Value::Int32),
+        Type::BigInt => trimmed.parse().ok().map(Value::Int64),
+        Type::Double => trimmed.parse().ok().map(Value::Float64),
+        Type::Decimal(..) => decimal::parse(trimmed, to).ok(),
+        Type::Bytes => BASE64.decode(trimmed).ok().map(|bytes| Value::Bytes(bytes.into())),
+        Type::Date | Type::Time | Type::Timestamp => time::parse_iso(trimmed, to),
+        Type::Null | Type::Array(_) | Type::Map(..) | Type::Struct(_) | Type::Named(_) => None,
+    };
+    parsed.ok_or_else(|| Error::new(format_args!("'{text:.60}' is not a value of {to}")))
+}
+
+/// Reads a JSON number. It counts days or milliseconds for a date or a time, and loses its fraction for an integer.
+pub(crate) fn parse_number(text: &str, to: &Type) -> Result<Value> {
+    let converted = match to {
+        Type::Date | Type::Time | Type::Timestamp => {
+            text.parse().ok().map(|it| from_integer(it, to)).transpose()?.flatten()
+        }
+        Type::Int | Type::BigInt if text.contains(['.', 'e', 'E']) => convert(&parse(text, &Type::Double)?, to)?,
+        _ => return parse(text, to),
+    };
+    converted.ok_or_else(|| Error::new(format_args!("{text:.60} is not a value of {to}")))
+}

@@ -1,0 +1,259 @@
+//! Evaluation. An expression is compiled once for a query: its functions are looked up, and constant patterns are prepared.
+
+use std::borrow::Cow;
+use std::cell::Cell;
+use std::sync::Arc;
+
+use highwater_sql_syntax::{Error, Result, Type, fail};
+use smallvec::SmallVec;
+
+use crate::functions::{Body, Function};
+use crate::value::{self, is_null, weight};
+use crate::{Expr, Op, TimePattern, Value};
+
+/// The bytes of all intermediate results of one evaluation. It bounds the time of nested lambdas too.
+pub(crate) const WORK_BYTES_MAX: usize = 64 << 20;
+
+/// What functions know beyond their arguments.
+pub trait Environment: Send + Sync {
+    /// Milliseconds since the Unix epoch.
+    fn now_ms(&self) -> i64;
+    /// 64 random bits.
+    fn random(&self) -> u64;
+}
+
+/// What an expression is compiled with.
+#[derive(Clone)]
+pub struct Context {
+    /// See [`Environment`].
+    pub environment: Arc<dyn Environment>,
+    /// The results of a statement's subqueries.
+    pub subqueries: Vec<Value>,
+}
+
+/// An expression that is ready for rows.
+pub struct Compiled(Node);
+
+enum Node {
+    Column(usize),
+    Constant(Value),
+    Variable(usize),
+    Lazy(fn(&[Compiled], Frame<'_>) -> Result<Value>, Vec<Compiled>),
+    Eager(Box<Call>),
+}
+
+type Evaluate = Box<dyn Fn(&Args<'_>) -> Result<Value> + Send + Sync>;
+
+struct Call {
+    about: About,
+    args: Vec<Compiled>,
+    /// Whether a NULL argument makes the result NULL.
+    is_strict: bool,
+    evaluate: Evaluate,
+}
+
+pub(crate) struct About {
+    name: &'static str,
+    /// Of the result.
+    pub ty: Type,
+    pub arg_types: Vec<Type>,
+    pub environment: Arc<dyn Environment>,
+}
+
+/// The state of one evaluation.
+#[derive(Clone, Copy)]
+pub(crate) struct Frame<'a> {
+    row: &'a [Value],
+    variables: &'a [&'a Value],
+    work_bytes: &'a Cell<usize>,
+}
+
+/// The evaluated arguments of a call. An accessor returns its type's default for an argument of another type, which only a damaged
+/// plan can cause.
+pub(crate) struct Args<'a> {
+    pub values: &'a [Cow<'a, Value>],
+    pub about: &'a About,
+}
+
+impl Compiled {
+    /// Compiles an expression.
+    ///
+    /// # Errors
+    /// This version has no such function, or a constant pattern is invalid.
+    pub fn new(expr: &Expr, context: &Context) -> Result<Self> {
+        let malformed = || Error::new("an expression of the plan is malformed");
+        Ok(Self(match &expr.op {
+            Op::Column(position, _) => Node::Column(*position),
+            Op::Literal(_) => Node::Constant(expr.value().ok_or_else(malformed)?),
+            Op::Subquery(index) => Node::Constant(context.subqueries.get(*index).ok_or_else(malformed)?.clone()),
+            Op::Lambda => return Self::new(expr.args.first().ok_or_else(malformed)?, context),
+            Op::Variable(index) => Node::Variable(*index),
+            Op::Call(name) => {
+                let Some(function) = Function::named(name) else { fail!("this version has no function {name}") };
+                compile_call(function, expr, context)?
+            }
+        }))
+    }
+
+    /// Compiles each.
+    ///
+    /// # Errors
+    /// As for [`new`](Self::new).
+    pub fn all(exprs: &[Expr], context: &Context) -> Result<Vec<Self>> {
+        exprs.iter().map(|expr| Self::new(expr, context)).collect()
+    }
+
+    /// Its value for a row.
+    ///
+    /// # Errors
+    /// A function fails.
+    #[inline]
+    pub fn eval<'a>(&'a self, row: &'a [Value]) -> Result<Cow<'a, Value>> {
+        match &self.0 {
+            Node::Column(position) => Ok(Cow::Borrowed(row.get(*position).unwrap_or(&Value::Null))),
+            Node::Constant(value) => Ok(Cow::Borrowed(value)),
+            Node::Variable(_) | Node::Lazy(..) | Node::Eager(_) => {
+                self.owned(Frame { row, variables: &[], work_bytes: &Cell::new(0) }).map(Cow::Owned)
+            }
+        }
+    }
+
+    /// Whether it is true for a row, and neither false nor NULL.
+    ///
+    /// # Errors
+    /// A function fails.
+    pub fn holds(&self, row: &[Value]) -> Result<bool> {
+        Ok(matches!(*self.eval(row)?, Value::Boolean(true)))
+    }
+
+    pub(crate) fn value<'a>(&'a self, frame: Frame<'a>) -> Result<Cow<'a, Value>> {
+        let computed = match &self.0 {
+            Node::Column(position) => return Ok(Cow::Borrowed(frame.row.get(*position).unwrap_or(&Value::Null))),
+            Node::Constant(value) => return Ok(Cow::Borrowed(value)),
+            Node::Variable(index) => return Ok(Cow::Borrowed(frame.variables.get(*index).unwrap_or(&&Value::Null))),
+            Node::Lazy(evaluate, args) => evaluate(args, frame)?,
+            Node::Eager(call) => call.value(frame)?,
+        };
+        frame.charge(weight(&computed)).map(|()| Cow::Owned(computed))
+    }
+
+    pub(crate) fn owned(&self, frame: Frame<'_>) -> Result<Value> {
+        self.value(frame).map(Cow::into_owned)
+    }
+
+    /// The value of a lambda's body.
+    pub(crate) fn applied(&self, frame: Frame<'_>, parameters: &[&Value]) -> Result<Value> {
+        let variables: SmallVec<[_; 4]> = frame.variables.iter().chain(parameters).copied().collect();
+        let result = self.owned(Frame { variables: &variables, ..frame })?;
+        frame.charge(weight(&result)).map(|()| result)
+    }
+}
+
+fn compile_call(function: &'static Function, expr: &Expr, context: &Context) -> Result<Node> {
+    let (args, arg_types) = (Compiled::all(&expr.args, context)?, expr.args.iter().map(|it| it.ty.clone()).collect());
+    let about =
+        About { name: function.name, ty: expr.ty.clone(), arg_types, environment: Arc::clone(&context.environment) };
+    let evaluate: Evaluate = match function.body {
+        Body::Lazy(evaluate) => return Ok(Node::Lazy(evaluate, args)),
+        Body::Strict(evaluate) | Body::Lenient(evaluate) => Box::new(evaluate),
+        Body::Regex(inputs, prepare, evaluate) => prepared(expr, &about, inputs, prepare, evaluate)?,
+        Body::Timed(evaluate) => {
+            let prepare = |args: &Args<'_>| TimePattern::new(args.text(1), args.has(2).then(|| args.text(2)));
+            prepared(expr, &about, &[1, 2], prepare, evaluate)?
+        }
+    };
+    Ok(Node::Eager(Call { about, args, is_strict: !matches!(function.body, Body::Lenient(_)), evaluate }.into()))
+}
+
+/// Calls `prepare` now if the arguments at `inputs` are literals, and else for each row.
+fn prepared<T: Send + Sync + 'static>(
+    expr: &Expr,
+    about: &About,
+    inputs: &[usize],
+    prepare: fn(&Args<'_>) -> Result<T>,
+    evaluate: fn(&Args<'_>, &T) -> Result<Value>,
+) -> Result<Evaluate> {
+    let values: Vec<_> = expr.args.iter().map(|arg| Cow::Owned(arg.value().unwrap_or(Value::Null))).collect();
+    if inputs.iter().filter_map(|index| values.get(*index)).any(|it| is_null(it)) {
+        return Ok(Box::new(move |args| evaluate(args, &prepare(args)?)));
+    }
+    let constant = prepare(&Args { values: &values, about })?;
+    Ok(Box::new(move |args| evaluate(args, &constant)))
+}
+
+impl Call {
+    fn value(&self, frame: Frame<'_>) -> Result<Value> {
+        let mut values = SmallVec::<[_; 3]>::new();
+        for arg in &self.args {
+            let value = arg.value(frame)?;
+            if self.is_strict && is_null(&value) {
+                return Ok(Value::Null);
+            }
+            // A function may walk all of a large argument, once for each element of an enclosing lambda.
+            if !frame.variables.is_empty() || self.args.len() > 3 {
+                frame.charge(weight(&value))?;
+            }
+            values.push(value);
+        }
+        (self.evaluate)(&Args { values: &values, about: &self.about })
+            .map_err(|error| Error::new(format_args!("{}: {error}", self.about.name)))
+    }
+}
+
+impl Frame<'_> {
+    fn charge(self, bytes: usize) -> Result<()> {
+        self.work_bytes.set(self.work_bytes.get() + bytes);
+        check_size(self.work_bytes.get())
+    }
+}
+
+/// For a function that would make a result of this size.
+pub(crate) fn check_size(bytes: usize) -> Result<()> {
+    if bytes > WORK_BYTES_MAX {
+        fail!("the expression handles more than {} MiB for one row", WORK_BYTES_MAX >> 20);
+    }
+    Ok(())
+}
+
+impl Args<'_> {
+    pub fn has(&self, index: usize) -> bool {
+        index < self.values.len()
+    }
+
+    pub fn get(&self, index: usize) -> &Value {
+        self.values.get(index).map_or(&Value::Null, |it| it)
+    }
+
+    pub fn from(&self, first: usize) -> impl Iterator<Item = &Value> + Clone {
+        self.values.iter().skip(first).map(|it| &**it)
+    }
+
+    pub fn text(&self, index: usize) -> &str {
+        if let Value::String(text) = self.get(index) { text } else { "" }
+    }
+
+    /// Also those of a string.
+    pub fn bytes(&self, index: usize) -> &[u8] {
+        if let Value::Bytes(bytes) = self.get(index) { bytes } else { self.text(index).as_bytes() }
+    }
+
+    pub fn long(&self, index: usize) -> i64 {
+        self.long_or(index, 0)
+    }
+
+    pub fn long_or(&self, index: usize, default: i64) -> i64 {
+        value::integer(self.get(index)).unwrap_or(default)
+    }
+
+    pub fn double(&self, index: usize) -> f64 {
+        if let Value::Float64(number) = self.get(index) { *number } else { 0.0 }
+    }
+
+    pub fn array(&self, index: usize) -> &[Value] {
+        if let Value::Array(parts) = self.get(index) { parts } else { &[] }
+    }
+
+    pub fn entries(&self, index: usize) -> &[(Value, Value)] {
+        if let Value::Map(entries) = self.get(index) { entries } else { &[] }
+    }
+}

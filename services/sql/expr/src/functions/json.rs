@@ -1,0 +1,101 @@
+//! Functions on JSON in strings. A text that is not JSON gives NULL.
+
+use std::collections::BTreeMap;
+
+use highwater_sql_syntax::{DEPTH_MAX, Error, Result, Type, fail};
+use serde_json::value::RawValue;
+
+use super::Body::Lenient;
+use super::{Function, count, function, strict, string, strings};
+use crate::Value;
+use crate::compile::Args;
+use crate::json::{self, Times, compact};
+use crate::value::compare;
+
+type Object<'a> = BTreeMap<String, &'a RawValue>;
+
+pub(super) const TABLE: &[Function] = &[
+    strict("EXTRACTJSONFIELD", "STRING, STRING -> STRING", "The text at a path such as `'$.items[0].name'`.", extract),
+    function(
+        "IS_JSON_STRING",
+        "STRING -> BOOLEAN",
+        "Whether it is JSON.",
+        Lenient(|a| Ok(Value::Boolean(serde_json::from_str::<&RawValue>(a.text(0)).is_ok()))),
+    ),
+    function(
+        "TO_JSON_STRING",
+        "ANY -> STRING",
+        "A value as JSON.",
+        Lenient(|a| string(json::to_string(a.get(0), &a.about.arg_types[0], Times::Text))),
+    ),
+    function("JSON_ARRAY_CONTAINS", "STRING, ANY -> BOOLEAN", "Whether an array has an element.", Lenient(contains)),
+    strict("JSON_ARRAY_LENGTH", "STRING -> INT", "The length of an array.", |a| {
+        items(a.text(0)).map_or(Ok(Value::Null), |items| count(items.len()))
+    }),
+    strict("JSON_ITEMS", "STRING -> ARRAY<STRING>", "The elements of an array, each as JSON.", |a| {
+        items(a.text(0)).map_or(Ok(Value::Null), |items| strings(items.iter().map(|it| compact(it.get()))))
+    }),
+    strict("JSON_KEYS", "STRING -> ARRAY<STRING>", "The keys of an object, sorted.", |a| {
+        object(a.text(0)).map_or(Ok(Value::Null), |object| strings(object.into_keys()))
+    }),
+    strict("JSON_RECORDS", "STRING -> MAP<STRING, STRING>", "The entries of an object, each value as JSON.", |a| {
+        let entry = |(key, it): (_, &RawValue)| (Value::String(key), Value::String(compact(it.get()).into_owned()));
+        Ok(object(a.text(0)).map_or(Value::Null, |object| Value::Map(object.into_iter().map(entry).collect())))
+    }),
+    strict("JSON_CONCAT", "STRING... -> STRING", "Merges objects. Anything else is joined into one array.", concat),
+];
+
+fn items(text: &str) -> Option<Vec<&RawValue>> {
+    serde_json::from_str(text).ok()
+}
+
+fn object(text: &str) -> Option<Object<'_>> {
+    serde_json::from_str(text).ok()
+}
+
+fn extract(args: &Args<'_>) -> Result<Value> {
+    let Some(mut path) = args.text(1).strip_prefix('$') else { fail!("a path starts with $") };
+    let mut found = serde_json::from_str::<&RawValue>(args.text(0)).ok();
+    for _ in 0..DEPTH_MAX {
+        let Some(current) = found.filter(|it| it.get() != "null") else { return Ok(Value::Null) };
+        if path.is_empty() {
+            return json::text_of(current).and_then(string);
+        }
+        let (step, rest) = first_step(path).ok_or_else(|| Error::new("the path is malformed"))?;
+        let by_index = || items(current.get())?.get(step.parse::<usize>().ok()?).copied();
+        (found, path) = (object(current.get()).and_then(|mut object| object.remove(step)).or_else(by_index), rest);
+    }
+    fail!("a path has at most {DEPTH_MAX} steps")
+}
+
+/// `.name`, `[0]` or `["name"]`, and the rest.
+fn first_step(path: &str) -> Option<(&str, &str)> {
+    match path.strip_prefix('.') {
+        Some(rest) => Some(rest.split_at(rest.find(['.', '[']).unwrap_or(rest.len()))),
+        None => path.strip_prefix('[')?.split_once(']').map(|(step, rest)| (step.trim_matches(['"', '\'']), rest)),
+    }
+}
+
+fn contains(args: &Args<'_>) -> Result<Value> {
+    let ty = &args.about.arg_types[1];
+    let read_as = if ty.is_number() { &Type::Double } else { ty };
+    let wanted = crate::cast(args.get(1).clone(), ty, read_as)?;
+    let is_equal = |item: &&RawValue| {
+        (item.get() == "null" || item.get().starts_with('"') == (*ty == Type::String))
+            && json::read(item.get().as_bytes(), read_as).is_ok_and(|it| compare(&it, &wanted).is_eq())
+    };
+    Ok(Value::Boolean(items(args.text(0)).is_some_and(|items| items.iter().any(is_equal))))
+}
+
+fn concat(args: &Args<'_>) -> Result<Value> {
+    let texts = (0..args.values.len()).map(|index| args.text(index));
+    let elements = |text| items(text).or_else(|| serde_json::from_str(text).ok().map(|it| vec![it]));
+    let joined = match texts.clone().map(object).collect::<Option<Vec<_>>>() {
+        Some(objects) => serde_json::to_string(&objects.into_iter().flatten().collect::<Object<'_>>()),
+        None if let Some(arrays) = texts.map(elements).collect::<Option<Vec<_>>>() => {
+            serde_json::to_string(&arrays.concat())
+        }
+        None => return Ok(Value::Null),
+    };
+    string(compact(&joined.map_err(Error::new)?))
+}

@@ -1,0 +1,186 @@
+//! Values as JSON, by the rules of ksqlDB's format.
+//!
+//! Names match in any case, numbers may be quoted, and anything can be read as a string. Fields that the type lacks are skipped
+//! without being built. The codec of `highwater-formats` checks a document against its schema instead.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use highwater_sql_syntax::{Error, Result, Type};
+use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_json::value::RawValue;
+
+use crate::value::{self, Text};
+use crate::{Value, cast};
+
+/// How dates and times are written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Times {
+    /// As days or milliseconds, for topics.
+    Numbers,
+    /// In ISO 8601, for people.
+    Text,
+}
+
+#[derive(Clone, Copy)]
+struct Typed<'a>(&'a Type);
+
+#[derive(serde::Deserialize)]
+struct FieldName<'a>(#[serde(borrow)] Cow<'a, str>);
+
+/// Reads a document.
+///
+/// # Errors
+/// It is not JSON, or not of this type.
+pub fn read(bytes: &[u8], ty: &Type) -> Result<Value> {
+    let text = str::from_utf8(bytes).map_err(|_| Error::new("it is not JSON in UTF-8"))?;
+    let mut reader = serde_json::Deserializer::from_str(text.strip_prefix('\u{feff}').unwrap_or(text));
+    Typed(ty).deserialize(&mut reader).and_then(|value| reader.end().map(|()| value)).map_err(Error::new)
+}
+
+/// Appends a value.
+pub fn write(value: &Value, ty: &Type, times: Times, out: &mut Vec<u8>) {
+    match (value, ty) {
+        (Value::Null, _) => out.extend(b"null"),
+        (Value::String(text), _) => write_string(text, out),
+        (Value::Float64(number), _) if number.is_finite() => _ = serde_json::to_writer(out, number),
+        (Value::Boolean(_) | Value::Decimal(_), _) => out.extend(Text(value, ty).to_string().bytes()),
+        (Value::Array(parts), Type::Array(ty)) => write_list(*b"[]", parts, out, |it, out| write(it, ty, times, out)),
+        (Value::Struct(parts), Type::Struct(fields)) => write_object(fields, parts, times, out),
+        (Value::Map(entries), Type::Map(keys, values)) => write_list(*b"{}", entries, out, |(key, it), out| {
+            write_string(&Text(key, keys).to_string(), out);
+            out.push(b':');
+            write(it, values, times, out);
+        }),
+        _ if let Some(number) = value::integer(value).filter(|_| times == Times::Numbers || ty.is_number()) => {
+            out.extend(itoa::Buffer::new().format(number).as_bytes());
+        }
+        _ => write_string(&Text(value, ty).to_string(), out),
+    }
+}
+
+/// Appends an object with these fields.
+pub fn write_object(fields: &[(String, Type)], values: &[Value], times: Times, out: &mut Vec<u8>) {
+    write_list(*b"{}", fields.iter().zip(values), out, |((name, ty), it), out| {
+        write_string(name, out);
+        out.push(b':');
+        write(it, ty, times, out);
+    });
+}
+
+/// Appends an array of the values of a row.
+pub fn write_array(columns: &[(String, Type)], values: &[Value], out: &mut Vec<u8>) {
+    write_list(*b"[]", columns.iter().zip(values), out, |((_, ty), it), out| write(it, ty, Times::Text, out));
+}
+
+/// The text of a value.
+pub fn to_string(value: &Value, ty: &Type, times: Times) -> String {
+    let mut out = Vec::new();
+    write(value, ty, times, &mut out);
+    String::from_utf8(out).expect("JSON is written in UTF-8")
+}
+
+/// A string's content, or the text of anything else without white space.
+pub(crate) fn text_of(raw: &RawValue) -> Result<Cow<'_, str>> {
+    let text = raw.get();
+    Ok(match text.as_bytes().first() {
+        Some(b'"') if text.contains('\\') => Cow::Owned(serde_json::from_str(text).map_err(Error::new)?),
+        Some(b'"') => Cow::Borrowed(&text[1..text.len() - 1]),
+        _ => compact(text),
+    })
+}
+
+/// Valid JSON without its white space.
+pub(crate) fn compact(text: &str) -> Cow<'_, str> {
+    if !text.bytes().any(|byte| byte.is_ascii_whitespace()) {
+        return Cow::Borrowed(text);
+    }
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    let is_kept = |next: &char| {
+        is_quoted ^= *next == '"' && !is_escaped;
+        is_escaped = *next == '\\' && !is_escaped;
+        is_quoted || !next.is_ascii_whitespace()
+    };
+    text.chars().filter(is_kept).collect()
+}
+
+fn write_string(text: &str, out: &mut Vec<u8>) {
+    serde_json::to_writer(out, text).expect("a vector takes all bytes");
+}
+
+fn write_list<T>(
+    ends: [u8; 2],
+    parts: impl IntoIterator<Item = T>,
+    out: &mut Vec<u8>,
+    write: impl Fn(T, &mut Vec<u8>),
+) {
+    out.push(ends[0]);
+    for (index, part) in parts.into_iter().enumerate() {
+        out.extend((index > 0).then_some(b','));
+        write(part, out);
+    }
+    out.push(ends[1]);
+}
+
+impl<'de> DeserializeSeed<'de> for Typed<'_> {
+    type Value = Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, reader: D) -> Result<Value, D::Error> {
+        if self.0.is_nested() {
+            return reader.deserialize_any(self);
+        }
+        let raw = <&RawValue>::deserialize(reader)?;
+        match raw.get().as_bytes().first() {
+            Some(b'n') => Ok(Value::Null),
+            Some(b'-' | b'0'..=b'9') => cast::parse_number(raw.get(), self.0),
+            Some(b'"') if *self.0 == Type::Boolean => Err(Error::new("a string is not a BOOLEAN")),
+            _ => text_of(raw).and_then(|text| cast::parse(&text, self.0)),
+        }
+        .map_err(de::Error::custom)
+    }
+}
+
+impl<'de> Visitor<'de> for Typed<'_> {
+    type Value = Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if matches!(self.0, Type::Array(_)) { "an array" } else { "an object" })
+    }
+
+    fn visit_unit<E>(self) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Value, A::Error> {
+        let Type::Array(ty) = self.0 else { return Err(de::Error::invalid_type(de::Unexpected::Seq, &self)) };
+        std::iter::from_fn(|| elements.next_element_seed(Typed(ty)).transpose())
+            .collect::<Result<_, _>>()
+            .map(Value::Array)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
+        match self.0 {
+            Type::Map(keys, values) => {
+                let mut read = Vec::new();
+                while let Some(FieldName(key)) = entries.next_key()? {
+                    read.push((
+                        cast::parse(&key, keys).map_err(de::Error::custom)?,
+                        entries.next_value_seed(Typed(values))?,
+                    ));
+                }
+                Ok(value::map(read))
+            }
+            Type::Struct(fields) => {
+                let mut read = vec![Value::Null; fields.len()];
+                while let Some(FieldName(name)) = entries.next_key()? {
+                    match cast::position(fields, &name) {
+                        Some(at) => read[at] = entries.next_value_seed(Typed(&fields[at].1))?,
+                        None => _ = entries.next_value::<IgnoredAny>()?,
+                    }
+                }
+                Ok(Value::Struct(read))
+            }
+            _ => Err(de::Error::invalid_type(de::Unexpected::Map, &self)),
+        }
+    }
+}
