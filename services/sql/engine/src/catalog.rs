@@ -1,0 +1,166 @@
+//! What the servers of a cluster agree on: sources, persistent queries and types.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use highwater_sql_syntax::ast::{Name, Role};
+use highwater_sql_syntax::{DEPTH_MAX, Error, Result, Type, fail, nearest, parse_type};
+use serde::{Deserialize, Serialize};
+
+use crate::observer::LOG_COLUMNS;
+use crate::source::Column;
+use crate::{Plan, Source};
+
+/// The version of the plans that this program writes, and the only one that it reads.
+pub(crate) const PLAN_VERSION: u32 = 1;
+/// The most parts of a type. Named types could otherwise double in size with each statement.
+const TYPE_PARTS_MAX: usize = 4000;
+
+/// The result of a sequence of [`Change`]s.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Catalog {
+    /// How many statements have changed it.
+    pub sequence: u64,
+    /// By name.
+    pub sources: BTreeMap<String, Arc<Source>>,
+    /// By id.
+    pub queries: BTreeMap<String, Arc<PersistentQuery>>,
+    /// By name.
+    pub types: BTreeMap<String, Type>,
+}
+
+/// A query that writes to a stream or a table until it is terminated.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct PersistentQuery {
+    /// Such as `CSAS_ORDERS_1`. It is never used again.
+    pub id: String,
+    /// As it was written.
+    pub statement: String,
+    /// The names of what it reads.
+    pub sources: Vec<String>,
+    /// The name of what it writes.
+    pub sink: String,
+    /// Whether its statement has created the sink.
+    pub owns_sink: bool,
+    /// Whether `PAUSE` has stopped it.
+    pub is_paused: bool,
+    /// The keys of Streams that its session had set.
+    pub properties: BTreeMap<String, String>,
+    pub(crate) plan_version: u32,
+    /// It is read only when the query starts, so a plan that cannot be read fails no other query.
+    pub(crate) plan: serde_json::Value,
+}
+
+/// A part of a statement's effect.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Change {
+    /// Creates or replaces it.
+    PutSource(Source),
+    /// By name.
+    DropSource(String),
+    /// Creates or replaces it.
+    PutQuery(PersistentQuery),
+    /// By id.
+    DropQuery(String),
+    /// Pauses a query, or with false resumes it.
+    Pause(String, bool),
+    /// Creates it.
+    PutType(String, Type),
+    /// By name.
+    DropType(String),
+}
+
+impl Catalog {
+    /// One that has only the stream of the processing log, over this topic.
+    pub fn new(log_topic: &str) -> Self {
+        let column = |(name, ty): (&str, &str)| Column {
+            name: name.to_owned(),
+            ty: parse_type(ty).expect("it is valid"),
+            role: Role::Value,
+        };
+        let log = Source {
+            columns: LOG_COLUMNS.map(column).into(),
+            is_read_only: true,
+            ..Source::new("KSQL_PROCESSING_LOG", log_topic, 1)
+        };
+        Self { sources: [(log.name.clone(), Arc::new(log))].into(), ..Self::default() }
+    }
+
+    /// Applies the changes of one statement.
+    pub fn apply(&mut self, changes: impl IntoIterator<Item = Change>) {
+        self.sequence += 1;
+        for change in changes {
+            match change {
+                Change::PutSource(source) => _ = self.sources.insert(source.name.clone(), Arc::new(source)),
+                Change::DropSource(name) => _ = self.sources.remove(&name),
+                Change::PutQuery(query) => _ = self.queries.insert(query.id.clone(), Arc::new(query)),
+                Change::DropQuery(id) => _ = self.queries.remove(&id),
+                Change::Pause(id, is_paused) => {
+                    _ = self.queries.get_mut(&id).map(|it| Arc::make_mut(it).is_paused = is_paused)
+                }
+                Change::PutType(name, ty) => _ = self.types.insert(name, ty),
+                Change::DropType(name) => _ = self.types.remove(&name),
+            }
+        }
+    }
+
+    pub(crate) fn source(&self, name: &Name) -> Result<&Arc<Source>> {
+        find(&self.sources, name, "stream or table")
+    }
+
+    pub(crate) fn query(&self, id: &Name) -> Result<&Arc<PersistentQuery>> {
+        find(&self.queries, id, "query")
+    }
+
+    /// The query whose statement has created a source.
+    pub(crate) fn owner(&self, source: &str) -> Option<&Arc<PersistentQuery>> {
+        self.queries.values().find(|query| query.owns_sink && query.sink == source)
+    }
+
+    /// Replaces the names in a type.
+    pub(crate) fn resolve(&self, ty: &Type) -> Result<Type> {
+        let mut parts = 0;
+        self.expand(ty, 0, &mut parts)
+    }
+
+    fn expand(&self, ty: &Type, depth: usize, parts: &mut usize) -> Result<Type> {
+        *parts += 1;
+        if depth > DEPTH_MAX / 2 || *parts > TYPE_PARTS_MAX {
+            fail!("a type has at most {} levels and {TYPE_PARTS_MAX} parts", DEPTH_MAX / 2);
+        }
+        let Type::Named(name) = ty else { return ty.map_parts(|part| self.expand(part, depth + 1, parts)) };
+        let known = ["BOOLEAN", "INTEGER", "BIGINT", "DOUBLE", "STRING", "VARCHAR", "BYTES", "TIMESTAMP"];
+        match self.types.get(name) {
+            Some(defined) => self.expand(defined, depth, parts),
+            None => {
+                fail!("there is no type {name}{}", nearest(name, self.types.keys().map(String::as_str).chain(known)))
+            }
+        }
+    }
+}
+
+/// The entry of this name, or else the only one that has it in another case.
+pub(crate) fn find<'a, T>(entries: &'a BTreeMap<String, T>, name: &Name, what: &str) -> Result<&'a T> {
+    let mut alike = entries.iter().filter(|(other, _)| other.eq_ignore_ascii_case(&name.text)).map(|(_, it)| it);
+    entries.get(&name.text).or_else(|| alike.next().filter(|_| alike.next().is_none())).ok_or_else(|| {
+        let hint = nearest(&name.text, entries.keys().map(String::as_str));
+        Error::new(format_args!("there is no {what} {}{hint}", name.text)).at(name.span)
+    })
+}
+
+impl PersistentQuery {
+    /// Its plan.
+    ///
+    /// # Errors
+    /// Another version has written it, or it is damaged.
+    pub fn plan(&self) -> Result<Plan> {
+        if self.plan_version != PLAN_VERSION {
+            fail!(
+                "its plan has version {}, and this server reads version {PLAN_VERSION}: upgrade the server",
+                self.plan_version
+            );
+        }
+        Plan::deserialize(&self.plan).map_err(|error| Error::new(format_args!("its plan cannot be read: {error}")))
+    }
+}

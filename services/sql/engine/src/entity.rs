@@ -1,0 +1,114 @@
+//! The result of a statement that is not a query.
+
+use serde_json::{Value, json};
+
+/// An element of the response of ksqlDB's `/ksql`. A shell reads the same from a server, and shows it as text or as a table.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Entity(pub Value);
+
+/// By `@type`: where the rows are, and each column's name and place in a row.
+const TABLES: &[(&str, &str, &[(&str, &str)])] = &[
+    ("streams", "/streams", SOURCES),
+    ("tables", "/tables", SOURCES),
+    (
+        "source_descriptions",
+        "/sourceDescriptions",
+        &[("NAME", "/name"), ("TOPIC", "/topic"), ("STATEMENT", "/statement")],
+    ),
+    (
+        "sourceDescription",
+        "/sourceDescription/fields",
+        &[("COLUMN", "/name"), ("TYPE", "/schema/text"), ("ROLE", "/type")],
+    ),
+    ("kafka_topics", "/topics", &[("TOPIC", "/name"), ("PARTITIONS", "/replicaInfo"), ("REPLICAS", "/replicaInfo/0")]),
+    ("queries", "/queries", &[("ID", "/id"), ("STATE", "/state"), ("SINK", "/sinks/0"), ("STATEMENT", "/queryString")]),
+    ("function_names", "/functions", &[("NAME", "/name"), ("TYPE", "/type")]),
+    ("describe_function", "/functions", &[("PARAMETERS", "/arguments/0/type"), ("RESULT", "/returnType")]),
+    ("properties", "/properties", &[("NAME", "/name"), ("SCOPE", "/scope"), ("VALUE", "/value")]),
+    ("variables", "/variables", &[("NAME", "/name"), ("VALUE", "/value")]),
+    ("type_list", "/types", &[("NAME", "/name"), ("TYPE", "/value/text")]),
+    (
+        "connector_list",
+        "/connectors",
+        &[("NAME", "/name"), ("TYPE", "/type"), ("CLASS", "/className"), ("STATE", "/state")],
+    ),
+    ("connector_description", "/status/tasks", &[("TASK", "/id"), ("STATE", "/state"), ("ERROR", "/trace")]),
+];
+const SOURCES: &[(&str, &str)] = &[
+    ("NAME", "/name"),
+    ("TOPIC", "/topic"),
+    ("KEY_FORMAT", "/keyFormat"),
+    ("VALUE_FORMAT", "/valueFormat"),
+    ("WINDOWED", "/isWindowed"),
+];
+
+impl Entity {
+    pub(crate) fn new(kind: &str, mut fields: Value) -> Self {
+        (fields["@type"], fields["warnings"]) = (kind.into(), json!([]));
+        Self(fields)
+    }
+
+    pub(crate) fn notice(message: impl Into<String>) -> Self {
+        Self::new("warning_entity", json!({"message": message.into()}))
+    }
+
+    pub(crate) fn inserted(rows: usize) -> Self {
+        Self::new("warning_entity", json!({"message": "", "rows": rows}))
+    }
+
+    pub(crate) fn of_statement(mut self, text: &str) -> Self {
+        self.0["statementText"] = text.into();
+        self
+    }
+
+    /// Whether it says nothing, as for `SET` and `INSERT`. ksqlDB's response has no element then.
+    pub fn is_silent(&self) -> bool {
+        self.0["message"] == ""
+    }
+
+    /// What it says beyond its table. It may be empty.
+    pub fn text(&self) -> String {
+        let at = |pointer: &str| cell(self.0.pointer(pointer));
+        match &*at("/@type") {
+            "currentStatus" => at("/commandStatus/message"),
+            "queryDescription" => {
+                at("/queryDescription/executionPlan") + &at("/queryDescription/queryErrors/0/errorMessage")
+            }
+            "sourceDescription" => {
+                let [kind, name, topic, key, value] = ["type", "name", "topic", "keyFormat", "valueFormat"]
+                    .map(|it| at(&format!("/sourceDescription/{it}")));
+                format!("{kind} {name} over the topic {topic}, with keys in {key} and values in {value}")
+            }
+            "describe_function" => at("/description"),
+            "connector_info" => format!("Created connector {}", at("/info/name")),
+            "drop_connector" => format!("Dropped connector {}", at("/connectorName")),
+            "connector_description" => format!("{} is {}", at("/connectorClass"), at("/status/connector/state")),
+            _ => at("/message"),
+        }
+        .trim_end()
+        .to_owned()
+    }
+
+    /// The names of its columns and its rows, if it is a list.
+    pub fn table(&self) -> Option<(Vec<&'static str>, Vec<Vec<String>>)> {
+        let (_, place, columns) = TABLES.iter().find(|(kind, ..)| self.0["@type"] == *kind)?;
+        let row = |row: &Value| columns.iter().map(|(_, pointer)| cell(row.pointer(pointer))).collect();
+        let rows = match self.0.pointer(place)? {
+            Value::Object(entries) => {
+                entries.iter().map(|(name, value)| row(&json!({"name": name, "value": value}))).collect()
+            }
+            rows => rows.as_array()?.iter().map(row).collect(),
+        };
+        Some((columns.iter().map(|(name, _)| *name).collect(), rows))
+    }
+}
+
+/// An array stands for its length.
+fn cell(value: Option<&Value>) -> String {
+    match value {
+        None | Some(Value::Null) => String::new(),
+        Some(Value::String(text)) => text.clone(),
+        Some(Value::Array(items)) => items.len().to_string(),
+        Some(other) => other.to_string(),
+    }
+}

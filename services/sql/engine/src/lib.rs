@@ -1,0 +1,44 @@
+//! Plans and runs statements. It reaches brokers, the registry and other servers through a [`Platform`].
+//!
+//! * `planner` turns a query into a [`Plan`], which is the same for all kinds of queries and is what a cluster stores.
+//! * `topology` runs a plan on Streams, for persistent and push queries. `batch` runs it up to the present end of its topics.
+//! * [`Session`] executes statements, and changes the [`Catalog`] by [`Change`]s.
+//! * [`Sandbox`] is a platform in memory.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod batch;
+mod catalog;
+mod codec;
+mod entity;
+mod explain;
+mod inference;
+mod observer;
+mod plan;
+mod planner;
+mod platform;
+mod push;
+mod records;
+mod sandbox;
+mod session;
+mod source;
+pub mod testing;
+mod topology;
+
+pub use highwater_sql_expr::{Environment, Value};
+pub use highwater_sql_syntax::{Error, Piece, Result, Type};
+
+pub use self::catalog::{Catalog, Change, PersistentQuery};
+pub use self::codec::Registry;
+pub use self::entity::Entity;
+pub use self::observer::{Counts, LogEntry, Observer};
+pub use self::plan::Plan;
+pub use self::platform::{
+    Access, Feed, NewTopic, Output, Platform, Polled, QueryState, QueryStatus, Services, TopicInfo,
+};
+pub use self::sandbox::Sandbox;
+pub use self::session::{Discard, IDLE_PROPERTY, Inserter, Outcome, PROPERTIES, Parameter, Session, Settings, Venue};
+pub use self::source::Source;
+
+/// The names and types of a result's columns.
+pub type Columns = Vec<(String, Type)>;

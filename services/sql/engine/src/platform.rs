@@ -1,0 +1,159 @@
+//! What a session needs of the world. Every call may block its thread, for a bounded time.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use highwater_client_machine::Position;
+use highwater_sql_expr::{Context, Environment, Value};
+use highwater_sql_syntax::{Result, Type};
+use highwater_streams_engine::{Query, RawRecord, Rows};
+
+use crate::{Catalog, Change, Counts, LogEntry, Registry};
+
+/// Brokers and servers, as one caller may use them.
+#[expect(clippy::missing_errors_doc, reason = "each fails if its peer is unavailable or rejects the caller")]
+pub trait Platform {
+    /// What queries are compiled with.
+    fn services(&self) -> &Services;
+    /// The latest catalog that this server knows.
+    fn catalog(&self) -> Arc<Catalog>;
+    /// Applies a statement's changes to the catalog of this sequence. Returns false, and has a newer one, if that is outdated.
+    fn submit(&self, sequence: u64, changes: Vec<Change>) -> Result<bool>;
+    /// Of a persistent query, on this server.
+    fn status(&self, query: &str) -> QueryStatus;
+    /// Reads a store of a persistent query, on whichever server has the key.
+    fn look_up(&self, query: &str, lookup: &Query) -> Result<Rows>;
+    /// Adds to the processing log.
+    fn log(&self, entries: Vec<LogEntry>);
+
+    /// All topics, or the one of this name if it exists.
+    fn topics(&self, only: Option<&str>) -> Result<BTreeMap<String, TopicInfo>>;
+    /// Creates a topic, unless it exists.
+    fn create_topic(&self, topic: &NewTopic) -> Result<()>;
+    /// Deletes a topic.
+    fn delete_topic(&self, name: &str) -> Result<()>;
+    /// Fails unless the caller has a permission, for what the server then does under its own name.
+    fn authorize(&self, topic: &str, access: Access) -> Result<()>;
+    /// Appends records to partitions, and waits for their acknowledgement.
+    fn produce(&self, topic: &str, records: Vec<(i32, RawRecord)>) -> Result<()>;
+    /// The offset of a position in each of some partitions. Only committed records count.
+    fn offsets(&self, topic: &str, partitions: &[i32], at: Position) -> Result<Vec<i64>>;
+    /// Reads the committed records of partitions, each from an offset.
+    fn consume(&self, starts: &[(&str, i32, i64)]) -> Result<Box<dyn Feed + '_>>;
+
+    /// Sends a request to Connect's REST API, and returns the status and the body.
+    fn call_connect(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<&serde_json::Value>,
+    ) -> Result<(u16, serde_json::Value)>;
+    /// Waits.
+    fn sleep(&self, ms: u64);
+}
+
+/// What functions and formats use, on any thread.
+#[derive(Clone)]
+pub struct Services {
+    /// The clock, and random numbers.
+    pub environment: Arc<dyn Environment>,
+    /// The schema registry.
+    pub registry: Arc<dyn Registry>,
+}
+
+/// A topic's size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TopicInfo {
+    /// Its partitions.
+    pub partitions: i32,
+    /// Its replication factor.
+    pub replicas: i32,
+}
+
+/// A topic to create.
+#[derive(Clone, Debug)]
+pub struct NewTopic {
+    /// Its name.
+    pub name: String,
+    /// Its partitions.
+    pub partitions: i32,
+    /// Without it, the brokers' default.
+    pub replicas: Option<i32>,
+    /// Its configuration.
+    pub configs: Vec<(&'static str, String)>,
+}
+
+/// A permission on a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Access {
+    /// To consume.
+    Read,
+    /// To produce.
+    Write,
+}
+
+/// The records of some partitions, which are named by their index in [`Platform::consume`].
+pub trait Feed {
+    /// Waits for records, for a fraction of a second at most.
+    ///
+    /// # Errors
+    /// A partition cannot be read.
+    fn poll(&mut self) -> Result<Polled>;
+
+    /// Stops fetching a partition, or goes on.
+    fn pause(&mut self, index: usize, is_paused: bool);
+}
+
+/// The result of [`Feed::poll`].
+pub enum Polled {
+    /// Of one partition, with the offset of whatever comes next.
+    Records(usize, Vec<RawRecord>, i64),
+    /// Nothing has come.
+    Idle,
+    /// Nothing will come.
+    End,
+}
+
+/// Where the rows of a query go. An error ends the query.
+#[expect(clippy::missing_errors_doc, reason = "each fails if the client has gone or has cancelled")]
+pub trait Output {
+    /// Is called once, before any row. `is_endless` is true for a push query.
+    fn begin(&mut self, columns: &[(String, Type)], is_endless: bool) -> Result<()>;
+    /// A row. The deletion of a table's row has only its key.
+    fn row(&mut self, row: &[Value], is_deletion: bool) -> Result<()>;
+    /// Is called several times a second while a query waits or works, with the offsets that its present scan has read and must read.
+    fn progress(&mut self, done: u64, total: u64) -> Result<()>;
+    /// Something that the user should know about the result.
+    fn warn(&mut self, message: &str);
+}
+
+/// A persistent query on one server.
+#[derive(Clone, Debug, Default)]
+pub struct QueryStatus {
+    /// Whether it runs.
+    pub state: QueryState,
+    /// Since it has started.
+    pub counts: Counts,
+    /// The tasks that this server runs.
+    pub tasks: Vec<String>,
+    /// The offsets that these have yet to process.
+    pub lag: u64,
+}
+
+/// Whether a persistent query runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum QueryState {
+    /// It is paused, or unknown.
+    #[default]
+    Stopped,
+    /// It runs, or waits for its tasks.
+    Running,
+    /// With the cause. It is started again after a pause.
+    Failed(String),
+}
+
+impl Services {
+    pub(crate) fn context(&self) -> Context {
+        Context { environment: Arc::clone(&self.environment), subqueries: Vec::new() }
+    }
+}

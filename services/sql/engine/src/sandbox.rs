@@ -1,0 +1,313 @@
+//! Topics, a registry and persistent queries in memory. A write returns when every query has processed it.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use highwater_client_machine::{Position, partition_of_key};
+use highwater_formats::ParsedSchema;
+use highwater_formats::framing::SchemaRef;
+use highwater_serdes::SerdeError;
+use highwater_sql_syntax::{Error, Result, fail};
+use highwater_streams_engine::{Query, RawRecord, Rows, Settings, TestDriver};
+
+use crate::{
+    Access, Catalog, Change, Environment, Feed, LogEntry, NewTopic, Observer, PersistentQuery, Platform, Polled,
+    QueryState, QueryStatus, Registry, Services, TopicInfo,
+};
+
+const LOG_TOPIC: &str = "default_ksql_processing_log";
+/// Queries that feed each other would go on for ever.
+const RECORDS_MAX: usize = 1_000_000;
+
+/// A [`Platform`] for tests. Its clock stands at zero, its random numbers repeat, and a push query ends with its topics.
+pub struct Sandbox {
+    services: Services,
+    state: RefCell<State>,
+}
+
+#[derive(Default)]
+struct State {
+    catalog: Arc<Catalog>,
+    topics: BTreeMap<String, Vec<Vec<RawRecord>>>,
+    /// The topic, partition and offset of every record, in the order of their writing.
+    written: Vec<(String, usize, usize)>,
+    queries: BTreeMap<String, Running>,
+    /// Those of the last statement that had any.
+    submitted: Vec<Change>,
+}
+
+struct Running {
+    query: Arc<PersistentQuery>,
+    driver: TestDriver,
+    observer: Arc<Observer>,
+    /// Into `written`.
+    position: usize,
+}
+
+#[derive(Default)]
+struct Memory {
+    /// Subjects and schemas, by their ids from 1.
+    schemas: Mutex<Vec<(String, ParsedSchema)>>,
+    draws: AtomicU64,
+}
+
+struct Snapshot(std::vec::IntoIter<Polled>);
+
+impl Default for Sandbox {
+    fn default() -> Self {
+        let memory = Arc::new(Memory::default());
+        let state = State {
+            catalog: Arc::new(Catalog::new(LOG_TOPIC)),
+            topics: [(LOG_TOPIC.to_owned(), vec![Vec::new()])].into(),
+            ..State::default()
+        };
+        Self { services: Services { environment: memory.clone(), registry: memory }, state: RefCell::new(state) }
+    }
+}
+
+impl Sandbox {
+    /// One that has a catalog, with empty topics.
+    ///
+    /// # Errors
+    /// A query cannot start.
+    pub fn with_catalog(catalog: Arc<Catalog>) -> Result<Self> {
+        let sandbox = Self::default();
+        let topics = catalog.sources.values().map(|it| (it.topic.clone(), vec![Vec::new(); it.partitions as usize]));
+        sandbox.state.borrow_mut().topics.extend(topics);
+        sandbox.follow(catalog).map(|()| sandbox)
+    }
+
+    /// The changes of the last statement that had any.
+    pub fn submitted(&self) -> Vec<Change> {
+        self.state.borrow().submitted.clone()
+    }
+
+    fn follow(&self, catalog: Arc<Catalog>) -> Result<()> {
+        let state = &mut *self.state.borrow_mut();
+        state.queries.retain(|id, _| catalog.queries.contains_key(id));
+        for (id, query) in &catalog.queries {
+            if state.queries.get(id).is_none_or(|it| it.query.plan != query.plan) {
+                state.queries.insert(id.clone(), self.start(state, query)?);
+            }
+        }
+        state.catalog = catalog;
+        state.run()
+    }
+
+    /// The records of a topic in the order of their writing.
+    pub fn records(&self, topic: &str) -> Vec<RawRecord> {
+        let state = self.state.borrow();
+        state
+            .written
+            .iter()
+            .filter(|it| it.0 == topic)
+            .map(|(_, partition, offset)| state.topics[topic][*partition][*offset].clone())
+            .collect()
+    }
+
+    /// A new version of a query starts over here, and what it writes again is dropped, since a driver cannot hand over its stores.
+    fn start(&self, state: &State, query: &Arc<PersistentQuery>) -> Result<Running> {
+        let (topology, observer) = query.plan()?.topology(&query.id, &self.services, None)?;
+        let settings = Settings::parse(&crate::push::driver_keys()).map_err(Error::new)?;
+        let driver =
+            TestDriver::with_partitions(&topology, settings, |it| state.topics.get(it).map_or(1, |it| it.len() as i32));
+        let mut running =
+            Running { query: Arc::clone(query), driver: driver.map_err(Error::new)?, observer, position: 0 };
+        while running.position < state.queries.get(&query.id).map_or(0, |old| old.position) {
+            running.step(&state.topics, &state.written)?;
+        }
+        Ok(running)
+    }
+}
+
+impl State {
+    fn append(&mut self, topic: &str, partition: Option<usize>, record: RawRecord) -> Result<()> {
+        let Some(partitions) = self.topics.get_mut(topic) else { fail!("the topic {topic} does not exist") };
+        let partition =
+            partition.or(record.key.as_ref().map(|key| partition_of_key(key, partitions.len()) as usize)).unwrap_or(0);
+        let offset = partitions[partition].len();
+        partitions[partition].push(RawRecord { offset: offset as i64, ..record });
+        self.written.push((topic.to_owned(), partition, offset));
+        if self.written.len() > RECORDS_MAX { fail!("a test has at most {RECORDS_MAX} records") } else { Ok(()) }
+    }
+
+    fn log(&mut self, entries: Vec<LogEntry>) -> Result<()> {
+        entries.iter().try_for_each(|it| {
+            self.append(LOG_TOPIC, None, RawRecord { value: Some(it.to_json(0).into()), ..RawRecord::default() })
+        })
+    }
+
+    fn run(&mut self) -> Result<()> {
+        let is_paused = |catalog: &Catalog, id: &str| catalog.queries[id].is_paused;
+        while let Some(running) = (self.queries.values_mut())
+            .filter(|it| it.position < self.written.len() && !is_paused(&self.catalog, &it.query.id))
+            .min_by_key(|it| it.position)
+        {
+            let (topic, mut written) =
+                (self.catalog.sources[&running.query.sink].topic.clone(), running.step(&self.topics, &self.written)?);
+            let entries = running.observer.take_entries();
+            written.remove(&*topic).into_iter().flatten().try_for_each(|record| self.append(&topic, None, record))?;
+            self.log(entries)?;
+        }
+        Ok(())
+    }
+}
+
+impl Running {
+    fn step(
+        &mut self,
+        topics: &BTreeMap<String, Vec<Vec<RawRecord>>>,
+        written: &[(String, usize, usize)],
+    ) -> Result<BTreeMap<Arc<str>, Vec<RawRecord>>> {
+        let (topic, partition, offset) = &written[self.position];
+        self.position += 1;
+        if let Some(record) = topics.get(topic).and_then(|it| it.get(*partition)?.get(*offset)) {
+            self.driver
+                .append(topic, Some(*partition as i32), record.clone())
+                .and_then(|_| self.driver.run())
+                .map_err(Error::new)?;
+        }
+        Ok(self.driver.read_all())
+    }
+}
+
+impl Platform for Sandbox {
+    fn services(&self) -> &Services {
+        &self.services
+    }
+
+    fn catalog(&self) -> Arc<Catalog> {
+        Arc::clone(&self.state.borrow().catalog)
+    }
+
+    fn submit(&self, _: u64, changes: Vec<Change>) -> Result<bool> {
+        let mut catalog = self.catalog();
+        self.state.borrow_mut().submitted.clone_from(&changes);
+        Arc::make_mut(&mut catalog).apply(changes);
+        self.follow(catalog).map(|()| true)
+    }
+
+    fn status(&self, query: &str) -> QueryStatus {
+        let status = |it: &Running| QueryStatus {
+            state: QueryState::Running,
+            counts: it.observer.counts(&it.driver.stats()),
+            ..QueryStatus::default()
+        };
+        self.state.borrow().queries.get(query).map(status).unwrap_or_default()
+    }
+
+    fn look_up(&self, query: &str, lookup: &Query) -> Result<Rows> {
+        self.state.borrow().queries[query].driver.query(lookup).map_err(Error::new)
+    }
+
+    fn log(&self, entries: Vec<LogEntry>) {
+        _ = self.state.borrow_mut().log(entries);
+    }
+
+    fn topics(&self, only: Option<&str>) -> Result<BTreeMap<String, TopicInfo>> {
+        let state = self.state.borrow();
+        let wanted = state.topics.iter().filter(|(name, _)| only.is_none_or(|it| it == *name));
+        Ok(wanted.map(|(name, it)| (name.clone(), TopicInfo { partitions: it.len() as i32, replicas: 1 })).collect())
+    }
+
+    fn create_topic(&self, topic: &NewTopic) -> Result<()> {
+        self.state.borrow_mut().topics.entry(topic.name.clone()).or_insert(vec![
+            Vec::new();
+            topic.partitions.clamp(1, 1000)
+                as usize
+        ]);
+        Ok(())
+    }
+
+    fn delete_topic(&self, name: &str) -> Result<()> {
+        let state = &mut *self.state.borrow_mut();
+        state.topics.remove(name);
+        state.written.iter_mut().filter(|it| it.0 == name).for_each(|it| it.0.clear());
+        Ok(())
+    }
+
+    fn authorize(&self, _: &str, _: Access) -> Result<()> {
+        Ok(())
+    }
+
+    fn produce(&self, topic: &str, records: Vec<(i32, RawRecord)>) -> Result<()> {
+        let state = &mut *self.state.borrow_mut();
+        records.into_iter().try_for_each(|(partition, record)| {
+            state.append(topic, Some(partition as usize), record).and_then(|()| state.run())
+        })
+    }
+
+    fn offsets(&self, topic: &str, partitions: &[i32], at: Position) -> Result<Vec<i64>> {
+        let is_at = |record: &RawRecord| match at {
+            Position::Earliest => true,
+            Position::Latest => false,
+            Position::Offset(offset) => record.offset >= offset.0,
+            Position::Timestamp(time) => record.timestamp >= time.0,
+        };
+        let all = &self.state.borrow().topics[topic];
+        Ok(partitions
+            .iter()
+            .map(|it| &all[*it as usize])
+            .map(|it| it.iter().position(is_at).unwrap_or(it.len()) as i64)
+            .collect())
+    }
+
+    fn consume(&self, starts: &[(&str, i32, i64)]) -> Result<Box<dyn Feed + '_>> {
+        let topics = &self.state.borrow().topics;
+        let rest = |(index, (topic, partition, start)): (usize, &(&str, i32, i64))| {
+            let records = &topics[*topic][*partition as usize];
+            Polled::Records(index, records[*start as usize..].to_vec(), records.len() as i64)
+        };
+        Ok(Box::new(Snapshot(starts.iter().enumerate().map(rest).collect::<Vec<_>>().into_iter())))
+    }
+
+    fn call_connect(&self, _: &str, _: &str, _: Option<&serde_json::Value>) -> Result<(u16, serde_json::Value)> {
+        fail!("a test has no Connect")
+    }
+
+    fn sleep(&self, _: u64) {}
+}
+
+impl Feed for Snapshot {
+    fn poll(&mut self) -> Result<Polled> {
+        Ok(self.0.next().unwrap_or(Polled::End))
+    }
+
+    fn pause(&mut self, _: usize, _: bool) {}
+}
+
+impl Memory {
+    fn schemas(&self) -> MutexGuard<'_, Vec<(String, ParsedSchema)>> {
+        self.schemas.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Environment for Memory {
+    fn now_ms(&self) -> i64 {
+        0
+    }
+
+    fn random(&self) -> u64 {
+        (self.draws.fetch_add(1, Ordering::Relaxed) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    }
+}
+
+impl Registry for Memory {
+    fn schema(&self, schema: SchemaRef) -> Result<ParsedSchema, SerdeError> {
+        let found =
+            self.schemas().iter().zip(1..).find(|(_, id)| schema == SchemaRef::Id(*id)).map(|((_, it), _)| it.clone());
+        found.ok_or_else(|| SerdeError::new(format_args!("there is no schema {schema}")))
+    }
+
+    fn latest(&self, subject: &str) -> Result<Option<i32>, SerdeError> {
+        Ok(self.schemas().iter().rposition(|(other, _)| other == subject).map(|at| at as i32 + 1))
+    }
+
+    fn register(&self, subject: &str, schema: &ParsedSchema) -> Result<i32, SerdeError> {
+        let (mut all, text) = (self.schemas(), schema.canonical());
+        let known = all.iter().position(|(other, it)| other == subject && it.canonical() == text);
+        Ok(known.unwrap_or_else(|| (all.len(), all.push((subject.to_owned(), schema.clone()))).0) as i32 + 1)
+    }
+}

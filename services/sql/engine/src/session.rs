@@ -1,0 +1,297 @@
+//! Executes the statements of one client, with its properties and variables.
+
+mod assert;
+mod connectors;
+mod define;
+mod describe;
+mod insert;
+mod persistent;
+mod print;
+
+use std::collections::BTreeMap;
+
+use highwater_sql_expr::Value;
+use highwater_sql_syntax::ast::{Explained, Query, Statement};
+use highwater_sql_syntax::{Error, Piece, Result, Type, fail, parse, substitute};
+use serde_json::json;
+
+pub use self::insert::Inserter;
+use crate::batch;
+use crate::planner::{Mode, Planner};
+use crate::push::{self, Extent};
+use crate::{Catalog, Columns, Entity, Output, Platform};
+
+/// The properties that a session may set. Streams gets them for the persistent queries that it creates.
+pub const PROPERTIES: [&str; 5] =
+    ["auto.offset.reset", "commit.interval.ms", "max.task.idle.ms", "num.standby.replicas", IDLE_PROPERTY];
+/// After how long without a record the windows of a persistent query close by the wall clock.
+pub const IDLE_PROPERTY: &str = "highwater.idle.advance.ms";
+const HEADLESS: &str = "this server is headless, so only its queries file can change anything";
+const VARIABLES_MAX: usize = 1000;
+
+/// The value of `$1`, `$2` and so on. A string also stands for whatever it spells, as a literal does.
+pub type Parameter = (Value, Type);
+
+/// A client's state between statements.
+#[derive(Clone)]
+pub struct Session {
+    settings: Settings,
+    properties: BTreeMap<String, String>,
+    variables: BTreeMap<String, String>,
+}
+
+/// What the operator has decided for all sessions.
+#[derive(Clone)]
+pub struct Settings {
+    /// Of one plain SELECT or push query.
+    pub memory_bytes: usize,
+    /// Which statements there can be.
+    pub venue: Venue,
+    /// What `SHOW PROPERTIES` lists. It has no secret.
+    pub properties: BTreeMap<String, String>,
+}
+
+/// Where a session runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Venue {
+    /// On a server that takes all statements.
+    Interactive,
+    /// In the file of a headless server, which runs at each start. The ids of its queries do not depend on their positions.
+    QueriesFile,
+    /// On a headless server, where nothing can be changed.
+    Headless,
+    /// In a shell without a server, which has no persistent queries.
+    Shell,
+}
+
+/// The end of a statement.
+#[derive(Debug)]
+pub enum Outcome {
+    /// A query has sent its rows. True if a push query has reached its limit.
+    Rows(bool),
+    /// What any other statement returns.
+    Entity(Entity),
+}
+
+/// One statement of a session.
+struct Execution<'a> {
+    session: &'a Session,
+    platform: &'a dyn Platform,
+    catalog: &'a Catalog,
+    text: &'a str,
+    parameters: &'a [Parameter],
+}
+
+/// Drops the rows of a query, and passes its progress on.
+pub struct Discard<'a>(pub Option<&'a mut dyn Output>);
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self { memory_bytes: 256 << 20, venue: Venue::Interactive, properties: BTreeMap::new() }
+    }
+}
+
+impl Session {
+    /// One without properties and variables.
+    pub fn new(settings: Settings) -> Self {
+        Self { settings, properties: BTreeMap::new(), variables: BTreeMap::new() }
+    }
+
+    /// The properties and the variables that it has set.
+    pub fn state(&self) -> [&BTreeMap<String, String>; 2] {
+        [&self.properties, &self.variables]
+    }
+
+    /// Sets or unsets a property. Returns false for one that has no effect here.
+    ///
+    /// # Errors
+    /// The value is invalid.
+    pub fn set(&mut self, key: &str, value: Option<&str>) -> Result<bool> {
+        let Some(key) = PROPERTIES.into_iter().find(|it| *it == key.trim_start_matches("ksql.streams.")) else {
+            return Ok(false);
+        };
+        let Some(value) = value.map(|it| it.trim().to_lowercase()) else {
+            self.properties.remove(key);
+            return Ok(true);
+        };
+        if key == IDLE_PROPERTY && value.parse::<u32>().is_err() {
+            fail!("{key} must be a number of milliseconds");
+        }
+        let keys = [("application.id", "check"), (key, &value)].map(|(key, it)| (key.to_owned(), it.to_owned()));
+        highwater_streams_engine::Settings::parse(&keys.into()).map_err(Error::new)?;
+        self.properties.insert(key.to_owned(), value);
+        Ok(true)
+    }
+
+    /// Defines or undefines a variable.
+    ///
+    /// # Errors
+    /// There are too many.
+    pub fn define(&mut self, name: &str, value: Option<String>) -> Result<()> {
+        match value {
+            Some(_) if self.variables.len() >= VARIABLES_MAX => {
+                fail!("a session has at most {VARIABLES_MAX} variables")
+            }
+            Some(value) => self.variables.insert(name.to_uppercase(), value),
+            None => self.variables.remove(&name.to_uppercase()),
+        };
+        Ok(())
+    }
+
+    /// A statement with its variables replaced.
+    ///
+    /// # Errors
+    /// It is malformed. The message shows the place.
+    pub fn parse(&self, piece: Piece<'_>) -> Result<(String, Statement)> {
+        let text = substitute(piece.text, &self.variables)?;
+        let statement = parse(&text).map_err(|error| Error::new(error.render(&text, piece.line)))?;
+        Ok((text, statement))
+    }
+
+    /// Executes a statement.
+    ///
+    /// # Errors
+    /// It fails. The message shows the place, if it has one.
+    pub fn execute(
+        &mut self,
+        platform: &dyn Platform,
+        piece: Piece<'_>,
+        parameters: &[Parameter],
+        output: &mut dyn Output,
+    ) -> Result<Outcome> {
+        let (text, statement) = self.parse(piece)?;
+        let outcome = match &statement {
+            Statement::Set(key, value) => self.set(key, value.as_deref()).map(|has_effect| {
+                Outcome::Entity(Entity::notice(if has_effect {
+                    String::new()
+                } else {
+                    format!("{key} has no effect in Highwater")
+                }))
+            }),
+            Statement::Define(name, value) => {
+                self.define(&name.text, value.clone()).map(|()| Outcome::Entity(Entity::notice("")))
+            }
+            _ => Execution { session: self, platform, catalog: &platform.catalog(), text: &text, parameters }
+                .run(&statement, output),
+        };
+        match outcome {
+            Ok(Outcome::Entity(entity)) => Ok(Outcome::Entity(entity.of_statement(&text))),
+            other => other.map_err(|error| Error::new(error.render(&text, piece.line))),
+        }
+    }
+
+    /// The columns of a query, without running it. Other statements have none.
+    ///
+    /// # Errors
+    /// As for [`execute`](Self::execute).
+    pub fn columns(
+        &self,
+        platform: &dyn Platform,
+        piece: Piece<'_>,
+        parameters: &[Parameter],
+    ) -> Result<Option<Columns>> {
+        let ((text, statement), catalog) = (self.parse(piece)?, platform.catalog());
+        let planner = |mode| Planner::new(platform, &catalog, parameters, mode);
+        let columns = match &statement {
+            Statement::Query(query) if query.emit.is_some() => {
+                planner(Mode::Push).streaming(query).map(|it| it.plan.columns)
+            }
+            Statement::Query(query) => planner(Mode::Batch).batch(query).map(|it| it.columns),
+            Statement::Print { .. } => Ok(print::columns()),
+            _ => return Ok(None),
+        };
+        columns.map(Some).map_err(|error| Error::new(error.render(&text, piece.line)))
+    }
+
+    fn property(&self, key: &str) -> Option<&String> {
+        self.properties.get(key).or(self.settings.properties.get(&format!("ksql.streams.{key}")))
+    }
+}
+
+impl<'a> Execution<'a> {
+    fn run(&self, statement: &'a Statement, output: &mut dyn Output) -> Result<Outcome> {
+        let entity = match statement {
+            Statement::Query(query) => return self.query(query, output),
+            Statement::Print { topic, from_beginning, interval, limit } => {
+                return self.print(topic, *from_beginning, (*interval, *limit), output);
+            }
+            Statement::Show(listing) => self.show(*listing),
+            Statement::Describe(name) => self.describe(name),
+            Statement::DescribeAll(kind) => Ok(self.describe_all(*kind)),
+            Statement::DescribeFunction(name) => describe::function(name),
+            Statement::Explain { target: Explained::Running(id), analyzes } => self.explain_running(id, *analyzes),
+            Statement::Explain { target: Explained::Statement(inner), analyzes } => {
+                self.explain(inner, *analyzes, output)
+            }
+            Statement::Assert(assert) => self.assert(assert, output),
+            Statement::RunScript(_) => fail!("only the shell can run a script from a file"),
+            _ if self.session.settings.venue == Venue::Headless => fail!("{HEADLESS}"),
+            Statement::InsertValues { target, columns, rows } => self.insert_values(target, columns, rows),
+            Statement::Connector(connector) => self.connector(connector),
+            _ => self.define(statement),
+        };
+        entity.map(Outcome::Entity)
+    }
+
+    fn planner(&self, mode: Mode) -> Planner<'a> {
+        Planner::new(self.platform, self.catalog, self.parameters, mode)
+    }
+
+    fn query(&self, query: &'a Query, output: &mut dyn Output) -> Result<Outcome> {
+        let world = (self.platform, &self.session.settings);
+        if query.emit.is_none() {
+            return batch::run(&self.planner(Mode::Batch).batch(query)?, self.catalog, world, output)
+                .map(|_| Outcome::Rows(false));
+        }
+        let is_earliest = self.session.property("auto.offset.reset").is_some_and(|it| it == "earliest");
+        let extent = if is_earliest { Extent::FromBeginning } else { Extent::FromNow };
+        push::run(&self.planner(Mode::Push).streaming(query)?, extent, world, output)
+            .map(|(_, is_at_limit)| Outcome::Rows(is_at_limit))
+    }
+
+    /// `ANALYZE` runs the query over what its topics have now, and writes nothing.
+    fn explain(&self, statement: &'a Statement, analyzes: bool, output: &mut dyn Output) -> Result<Entity> {
+        let (query, is_streaming) = match statement {
+            Statement::Query(query) => (&**query, query.emit.is_some()),
+            Statement::InsertSelect { query, .. } => (&**query, true),
+            Statement::Create(create) if let Some(query) = &create.query => (query, true),
+            _ => fail!("EXPLAIN takes a query, or the id of one that runs"),
+        };
+        let (world, output) = ((self.platform, &self.session.settings), &mut Discard(Some(output)));
+        let (text, columns) = if is_streaming {
+            let plan = self.planner(Mode::Push).streaming(query)?;
+            let counts = analyzes.then(|| push::run(&plan, Extent::UpToNow, world, output)).transpose()?;
+            (plan.plan.root.explain(counts.as_ref().map(|it| &it.0)), plan.plan.columns)
+        } else {
+            let plan = self.planner(Mode::Batch).batch(query)?;
+            let counts = analyzes.then(|| batch::run(&plan, self.catalog, world, output)).transpose()?;
+            let subqueries = plan
+                .subqueries
+                .iter()
+                .zip(1..)
+                .map(|((step, _), number)| format!("subquery {number}:\n{}", step.explain(counts.as_ref())));
+            (plan.root.explain(counts.as_ref()) + &subqueries.collect::<String>(), plan.columns)
+        };
+        let description =
+            json!({"id": "", "statementText": self.text, "fields": describe::fields(&columns), "executionPlan": text});
+        Ok(Entity::new("queryDescription", json!({"queryDescription": description})))
+    }
+}
+
+impl Output for Discard<'_> {
+    fn begin(&mut self, _: &[(String, Type)], _: bool) -> Result<()> {
+        Ok(())
+    }
+
+    fn row(&mut self, _: &[Value], _: bool) -> Result<()> {
+        Ok(())
+    }
+
+    fn progress(&mut self, done: u64, total: u64) -> Result<()> {
+        self.0.as_mut().map_or(Ok(()), |it| it.progress(done, total))
+    }
+
+    fn warn(&mut self, message: &str) {
+        self.0.iter_mut().for_each(|it| it.warn(message));
+    }
+}

@@ -1,0 +1,141 @@
+//! `INSERT INTO ... VALUES`, and the rows of `/inserts-stream`.
+
+use highwater_sql_expr::value::{integer, is_null};
+use highwater_sql_expr::{Compiled, Value, json};
+use highwater_sql_syntax::ast::{self, Name, Role, SourceKind};
+use highwater_sql_syntax::{Error, Result, Span, Type, fail, nearest};
+use highwater_streams_engine::RawRecord;
+
+use super::{Execution, HEADLESS, Venue};
+use crate::batch::partition_count;
+use crate::planner::{Binder, Mode};
+use crate::records::Writer;
+use crate::source::ROWTIME;
+use crate::{Catalog, Columns, Entity, Platform, Session, Source};
+
+/// Writes rows to a stream or a table.
+pub struct Inserter<'a> {
+    platform: &'a dyn Platform,
+    source: Source,
+    writer: Writer,
+    partitions: i32,
+    /// The key's columns, the value's, and `ROWTIME`.
+    columns: Columns,
+    pending: Vec<(i32, RawRecord)>,
+}
+
+impl Session {
+    /// For the stream or table of this name, which is in capitals unless it is in backticks.
+    ///
+    /// # Errors
+    /// There is none, or it cannot be written to.
+    pub fn inserter<'a>(&self, platform: &'a dyn Platform, target: &str) -> Result<Inserter<'a>> {
+        if self.settings.venue == Venue::Headless {
+            fail!("{HEADLESS}");
+        }
+        let text = target
+            .strip_prefix('`')
+            .and_then(|it| it.strip_suffix('`'))
+            .map_or_else(|| target.to_uppercase(), str::to_owned);
+        Inserter::new(platform, writable(&platform.catalog(), &Name { text, span: Span::default() })?)
+    }
+}
+
+impl<'a> Inserter<'a> {
+    fn new(platform: &'a dyn Platform, source: &Source) -> Result<Self> {
+        let columns =
+            [source.columns_in(&Role::Key), source.columns_in(&Role::Value), vec![(ROWTIME.to_owned(), Type::BigInt)]]
+                .concat();
+        let (writer, partitions) =
+            (Writer::new(source, &platform.services().registry)?, partition_count(platform, &source.topic)?);
+        Ok(Self { platform, source: source.clone(), writer, partitions, columns, pending: Vec::new() })
+    }
+
+    /// Adds a row that is a JSON object.
+    ///
+    /// # Errors
+    /// It does not fit the columns.
+    pub fn add_json(&mut self, object: &[u8]) -> Result<()> {
+        let Value::Struct(row) = json::read(object, &Type::Struct(self.columns.clone()))? else {
+            fail!("a row is an object")
+        };
+        self.add(row)
+    }
+
+    /// Writes the rows that were added, and waits for their acknowledgement.
+    ///
+    /// # Errors
+    /// The brokers have not acknowledged all.
+    pub fn flush(&mut self) -> Result<()> {
+        self.platform.produce(&self.source.topic, std::mem::take(&mut self.pending))
+    }
+
+    fn add(&mut self, mut row: Vec<Value>) -> Result<()> {
+        let time =
+            row.pop().as_ref().and_then(integer).unwrap_or_else(|| self.platform.services().environment.now_ms());
+        let values = row.split_off(self.source.key_types().len());
+        if self.source.kind == SourceKind::Table && row.iter().any(is_null) {
+            fail!("a row of a table needs its PRIMARY KEY");
+        }
+        self.pending.push(self.writer.record(row, Some(values), time, self.partitions).map_err(Error::new)?);
+        Ok(())
+    }
+
+    fn position(&self, name: &Name) -> Result<usize> {
+        let names = || self.columns.iter().map(|(name, _)| name.as_str());
+        let found = names()
+            .position(|it| it == name.text)
+            .or_else(|| names().position(|it| it.eq_ignore_ascii_case(&name.text)));
+        found.ok_or_else(|| {
+            Error::new(format_args!("there is no column {}{}", name.text, nearest(&name.text, names()))).at(name.span)
+        })
+    }
+}
+
+impl<'a> Execution<'a> {
+    pub(super) fn writable(&self, target: &Name) -> Result<&'a Source> {
+        writable(self.catalog, target)
+    }
+
+    pub(super) fn insert_values(&self, target: &Name, names: &[Name], rows: &'a [Vec<ast::Expr>]) -> Result<Entity> {
+        let mut inserter = Inserter::new(self.platform, self.writable(target)?)?;
+        let declared = inserter.source.columns.iter().filter(|it| matches!(it.role, Role::Key | Role::Value));
+        let all: Vec<_> = declared.map(|it| Name { text: it.name.clone(), span: target.span }).collect();
+        let positions = if names.is_empty() { &all } else { names }
+            .iter()
+            .map(|it| inserter.position(it))
+            .collect::<Result<Vec<_>>>()?;
+        for exprs in rows {
+            let (mut row, span) =
+                (vec![Value::Null; inserter.columns.len()], exprs.first().map_or(target.span, |it| it.span));
+            if exprs.len() != positions.len() {
+                fail!(span => "expected {} values, and found {}", positions.len(), exprs.len());
+            }
+            for (expr, at) in exprs.iter().zip(&positions) {
+                row[*at] = self.constant(expr, &inserter.columns[*at].1).map_err(|error| error.at(expr.span))?;
+            }
+            inserter.add(row).map_err(|error| error.at(span))?;
+        }
+        inserter.flush().map(|()| Entity::inserted(rows.len()))
+    }
+
+    /// A number may be rounded to a decimal, and a struct may lack fields.
+    fn constant(&self, expr: &'a ast::Expr, ty: &Type) -> Result<Value> {
+        let bound = Binder::new(&mut self.planner(Mode::Push), &[]).bind(expr)?;
+        let is_cast = ty.is_nested()
+            || bound.ty.is_number()
+                && (matches!(ty, Type::Decimal(..)) || (&bound.ty, ty) == (&Type::BigInt, &Type::Int));
+        let converted = if is_cast { bound.cast(ty) } else { bound.coerce(ty) }?;
+        Ok(Compiled::new(&converted, &self.platform.services().context())?.eval(&[])?.into_owned())
+    }
+}
+
+fn writable<'a>(catalog: &'a Catalog, target: &Name) -> Result<&'a Source> {
+    match catalog.source(target)? {
+        source if source.is_read_only => fail!(target.span => "{} is read-only", source.name),
+        source if source.window.is_some() => {
+            fail!(target.span => "{} has windows, which only its query can write", source.name)
+        }
+        source => Ok(source),
+    }
+}
