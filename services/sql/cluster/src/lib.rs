@@ -1,0 +1,273 @@
+//! One thread of a SQL server, as a machine: it follows the cluster's catalog, and runs its share of every persistent query.
+//!
+//! Each query is a Streams application, so its tasks spread over the servers and move between them by themselves.
+//!
+//! Invariants:
+//! * All servers have the same catalog at the same sequence.
+//! * No query runs before the catalog is as new as this thread's start.
+//! * A query that fails is started again after a pause, and fails no other.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod commands;
+mod connections;
+mod planted;
+mod runner;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_base::time::{Instant, Now};
+use highwater_client_machine::ClientConfig;
+use highwater_sql_engine::{Catalog, Change, LogEntry, QueryStatus, Services};
+use highwater_streams_engine::{
+    Directory, Endpoint, Error, ErrorKind, Input, Machine, Outbox, Query, Result, Rows, Stats,
+};
+
+use self::commands::CommandLog;
+pub use self::commands::Decision;
+use self::connections::Connections;
+pub use self::planted::Bug;
+use self::runner::Runner;
+
+/// How often the entries of the processing log are collected.
+const COLLECT_INTERVAL: Duration = Duration::from_millis(250);
+/// The least memory of a query on a thread.
+const MEMORY_BYTES_MIN: usize = 1 << 20;
+/// The owner of the command log's connections. Those of queries count from 1.
+const COMMAND_LOG: u64 = 0;
+
+/// What a [`Node`] is made from.
+pub struct Config {
+    /// Servers with the same one form a cluster.
+    pub service_id: String,
+    /// Of the service's own clients.
+    pub client: ClientConfig,
+    /// The keys of Streams, other than `application.id`.
+    pub streams: BTreeMap<String, String>,
+    /// Of all queries on this thread.
+    pub memory_bytes: usize,
+    /// Identifies the folder of state, so it stays the same across restarts.
+    pub process: String,
+    /// Where other servers reach this thread.
+    pub endpoint: Endpoint,
+    /// The catalog of a headless server, which has no command topic.
+    pub fixed: Option<Catalog>,
+    /// For functions and formats.
+    pub services: Services,
+    /// For the queries' state.
+    pub folders: Box<dyn Folders>,
+    /// As in the settings of Streams.
+    pub slice: Option<(usize, Duration)>,
+    /// For the simulator.
+    pub bug: Option<Bug>,
+}
+
+/// The local state of a thread's queries.
+pub trait Folders {
+    /// That of one query.
+    fn of_query(&self, id: &str) -> Box<dyn Directory>;
+    /// Deletes that of all queries but some.
+    fn retain(&self, is_kept: &dyn Fn(&str) -> bool);
+}
+
+/// See the [crate](self).
+pub struct Node {
+    config: Config,
+    log: CommandLog,
+    connections: Connections,
+    /// By the ids of their queries.
+    runners: BTreeMap<String, Runner>,
+    /// The sequence of the catalog that `runners` follow.
+    followed: Option<u64>,
+    /// The owner of the last member's connections and flushes.
+    last_owner: u64,
+    collect_at: Instant,
+    is_stopping: bool,
+}
+
+/// What the names of a cluster's groups and internal topics start with. ksqlDB has other names, since its formats are others.
+pub fn prefix(service_id: &str) -> String {
+    format!("_highwater-sql-{service_id}")
+}
+
+/// The `application.id` of a query.
+pub fn application(service_id: &str, query: &str) -> String {
+    format!("{}query_{query}", prefix(service_id))
+}
+
+/// The topic of the processing log.
+pub fn log_topic(service_id: &str) -> String {
+    format!("{service_id}ksql_processing_log")
+}
+
+impl Node {
+    /// A node that starts with its first input.
+    pub fn new(config: Config) -> Self {
+        Self {
+            log: CommandLog::new(&config),
+            config,
+            connections: Connections::default(),
+            runners: BTreeMap::new(),
+            followed: None,
+            last_owner: COMMAND_LOG,
+            collect_at: Instant(0),
+            is_stopping: false,
+        }
+    }
+
+    /// The catalog, once it is as new as this node's start.
+    pub fn catalog(&self) -> Option<&Arc<Catalog>> {
+        self.log.catalog()
+    }
+
+    /// Proposes a statement's changes to the catalog of a sequence, with the next input. Returns the id of its [`Decision`].
+    pub fn submit(&mut self, sequence: u64, changes: &[Change]) -> u64 {
+        self.log.submit(sequence, changes)
+    }
+
+    /// The decisions since the last call. The catalog already has their effect.
+    pub fn take_decisions(&mut self) -> Vec<(u64, Decision)> {
+        std::mem::take(&mut self.log.decisions)
+    }
+
+    /// Adds to the processing log, at most once.
+    pub fn log(&mut self, entries: Vec<LogEntry>) {
+        self.log.report(entries);
+    }
+
+    /// Of a query, on this thread.
+    pub fn status(&self, query: &str) -> QueryStatus {
+        self.runners.get(query).map(Runner::status).unwrap_or_default()
+    }
+
+    /// Those of each query that runs.
+    pub fn stats(&self) -> impl Iterator<Item = (&str, Stats)> {
+        self.runners.iter().filter_map(|(id, runner)| Some((id.as_str(), runner.member()?.1.stats())))
+    }
+
+    /// The partition of a lookup by key, and its owner.
+    ///
+    /// # Errors
+    /// The query does not run here, or the partition is moving.
+    pub fn route(&self, query: &str, lookup: &Query) -> Result<(i32, Endpoint)> {
+        let (topology, member) = self.runners.get(query).and_then(Runner::member).ok_or_else(|| not_running(query))?;
+        match member.routes().find(topology, lookup)?[..] {
+            [(partition, Some(owner))] => Ok((partition, owner.clone())),
+            _ => Err(Error::new(ErrorKind::Config, "a lookup needs a key")),
+        }
+    }
+
+    /// Reads the committed state of a partition.
+    ///
+    /// # Errors
+    /// This thread does not have it at present.
+    pub fn look_up(&self, query: &str, lookup: &Query, partition: i32) -> Result<Rows> {
+        self.runners.get(query).and_then(Runner::member).ok_or_else(|| not_running(query))?.1.query(lookup, partition)
+    }
+
+    /// For the simulator, as in the settings of Streams.
+    pub fn set_slice(&mut self, slice: (usize, Duration)) {
+        self.config.slice = Some(slice);
+        self.runners.values_mut().filter_map(Runner::member_mut).for_each(|member| member.set_slice(slice));
+    }
+
+    /// Passes an input to the command log or to a member.
+    fn pass(&mut self, now: Now, owner: u64, input: Input, out: &mut Outbox) {
+        let mut own = Outbox::default();
+        if owner == COMMAND_LOG {
+            self.log.handle(now, input, &mut own);
+        } else if let Some((id, runner)) = self.runners.iter_mut().find(|(_, it)| it.owner == owner) {
+            let failure = runner.handle(now, input, &mut own);
+            self.log.report(failure.map(|why| LogEntry::failure(id, &why)).into_iter().collect());
+            own.lines.iter_mut().for_each(|(_, line)| *line = format!("{id}: {line}"));
+            if runner.member().is_none() {
+                self.followed = None;
+                self.connections.close_all(owner, &mut own.effects);
+            }
+        }
+        out.effects.extend(own.effects.into_iter().filter_map(|effect| self.connections.outgoing(owner, effect)));
+        own.flushes.iter_mut().for_each(|flush| flush.owner = owner);
+        out.flushes.append(&mut own.flushes);
+        out.lines.append(&mut own.lines);
+    }
+
+    /// Tells each runner which version of its query it is to run. A runner goes when its query has gone and its member has ended.
+    fn follow(&mut self, catalog: &Catalog) {
+        for id in catalog.queries.keys() {
+            self.runners.entry(id.clone()).or_default();
+        }
+        let share = (self.config.memory_bytes / catalog.queries.len().max(4)).max(MEMORY_BYTES_MIN);
+        for (id, runner) in &mut self.runners {
+            let wanted = catalog.queries.get(id).filter(|query| !query.is_paused && !self.is_stopping);
+            if wanted.is_some() || self.is_stopping || self.config.bug != Some(Bug::TerminatedRunsOn) {
+                runner.want(wanted, share);
+            }
+        }
+        self.runners.retain(|id, runner| catalog.queries.contains_key(id) || runner.member().is_some());
+        // The file of a headless server may lack a query by mistake, and its changelogs stay too.
+        if self.config.fixed.is_none() {
+            self.config.folders.retain(&|id| self.runners.contains_key(id));
+        }
+    }
+
+    fn run_due(&mut self, now: Now, out: &mut Outbox) {
+        let due: Vec<_> = self
+            .runners
+            .iter()
+            .filter(|(_, it)| it.due.is_some_and(|at| at <= now.mono))
+            .map(|(id, _)| id.clone())
+            .collect();
+        for id in due {
+            let runner = self.runners.get_mut(&id).expect("only `follow` removes runners");
+            if runner.member().is_none() {
+                self.last_owner += 1;
+                runner.start(self.last_owner, &self.config);
+            }
+            let owner = runner.owner;
+            self.pass(now, owner, Input::Timeout, out);
+        }
+        if self.collect_at <= now.mono {
+            self.collect_at = now.mono + COLLECT_INTERVAL;
+            self.runners.values().for_each(|runner| self.log.report(runner.take_entries()));
+        }
+        if self.log.poll_timeout() <= now.mono {
+            self.pass(now, COMMAND_LOG, Input::Timeout, out);
+        }
+    }
+}
+
+impl Machine for Node {
+    fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        match input {
+            Input::Connection(id, input) => {
+                if let Some((owner, own)) = self.connections.incoming(id, &input) {
+                    self.pass(now, owner, Input::Connection(own, input), out);
+                }
+            }
+            Input::Flushed(flushed) => self.pass(now, flushed.owner, Input::Flushed(flushed), out),
+            Input::Stop => (self.is_stopping, self.followed) = (true, None),
+            Input::Timeout => self.run_due(now, out),
+        }
+        if let Some(catalog) = self.log.catalog().filter(|it| self.followed != Some(it.sequence)).cloned() {
+            self.followed = Some(catalog.sequence);
+            self.follow(&catalog);
+        }
+    }
+
+    fn poll_timeout(&self) -> Instant {
+        self.runners
+            .values()
+            .filter_map(|runner| runner.due)
+            .fold(self.collect_at.min(self.log.poll_timeout()), Instant::min)
+    }
+
+    fn outcome(&self) -> Option<&Result<()>> {
+        (self.is_stopping && self.runners.values().all(|runner| runner.member().is_none())).then_some(&Ok(()))
+    }
+}
+
+fn not_running(query: &str) -> Error {
+    Error::new(ErrorKind::Unavailable, format_args!("the query {query} does not run at present"))
+}

@@ -1,0 +1,14 @@
+//! The bugs that the simulator plants, to see that its checks find them.
+
+/// A guard that the simulator can take out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Bug {
+    /// A command takes effect although it was planned on an older catalog.
+    UnconditionalCommand,
+    /// A statement counts as done when it is sent, and is not sent again.
+    DecidedEarly,
+    /// Queries start from the first commands that are read, before the end of the topic.
+    StaleCatalog,
+    /// A query that is terminated keeps running.
+    TerminatedRunsOn,
+}
