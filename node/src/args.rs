@@ -48,6 +48,8 @@ enum Command {
     Metrics(metrics::Command),
     /// Run Connect's workers and manage connectors, with the program `highwater-connect`.
     Connect(hand_over::Args),
+    /// Query topics with SQL, or run a SQL server, with the program `highwater-sql`.
+    Sql(hand_over::Args),
 }
 
 /// The flags of `serve`.
@@ -106,6 +108,7 @@ pub fn run() -> ExitCode {
         Some(Command::Bench(command)) => cli::report(cli::wait_for(bench::run(command))),
         Some(Command::Metrics(command)) => cli::report(metrics::run(&command)),
         Some(Command::Connect(_)) => cli::report(hand_over::run("highwater-connect")),
+        Some(Command::Sql(_)) => cli::report(hand_over::run("highwater-sql")),
     };
     exit.into()
 }

@@ -52,7 +52,8 @@ struct Cache {
     writers: BTreeMap<SchemaRef, Transcoder>,
 }
 
-struct Connection {
+#[doc(hidden)]
+pub struct Connection {
     endpoint: Endpoint,
     authorization: Option<String>,
 }
@@ -106,6 +107,12 @@ impl Registry {
     /// The schema is invalid.
     pub fn json_schema(&self, subject: &str, schema: &str) -> Result<Format, Error> {
         self.format(subject, SchemaType::Json, schema)
+    }
+
+    /// For SQL, which has formats of its own.
+    #[doc(hidden)]
+    pub fn client(&self) -> &RegistryClient<Connection> {
+        &self.client
     }
 
     fn format(&self, subject: &str, schema_type: SchemaType, text: &str) -> Result<Format, Error> {

@@ -1,0 +1,331 @@
+//! The engine's platform on real brokers, with one caller's credentials. It blocks, while another thread serves its sockets.
+
+mod feed;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use highwater_base::config::TlsConfig;
+use highwater_base::ids::PartitionIndex;
+use highwater_base::time::WallMs;
+use highwater_client::{Connector, Session};
+use highwater_client_machine::{
+    Acks, ClientConfig, Command, Completion, Isolation, NewRecord, OutOfRange, Position, Target, TopicPartition,
+};
+use highwater_environment::failure::Failure;
+use highwater_environment::http::Endpoint;
+use highwater_http_access::{Callers, READ, WRITE, may_use};
+use highwater_security::sasl::Mechanism;
+use highwater_sql_engine::{
+    Access, Catalog, Change, Error, Feed, LogEntry, NewTopic, Platform, QueryStatus, Result, Services, TopicInfo,
+};
+use highwater_sql_syntax::fail;
+use highwater_streams_engine::{Query, RawRecord, Rows};
+use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
+use highwater_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic};
+use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
+use tokio::runtime::Handle;
+
+use crate::cluster::Cluster;
+use crate::config::{Config, invalid};
+
+/// How long an error that may pass is retried.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const ADMIN_TIMEOUT_MS: i32 = 10_000;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// What all statements of a process share.
+pub(crate) struct Context {
+    pub services: Services,
+    /// The service's own credentials.
+    pub own: Identity,
+    pub tls: Option<TlsConfig>,
+    connect: Endpoint,
+    runtime: Handle,
+}
+
+/// Whose credentials a statement runs with.
+#[derive(Clone)]
+pub(crate) struct Identity {
+    client: Arc<dyn Fn() -> Result<(ClientConfig, Connector), String> + Send + Sync>,
+    /// For a caller with Kafka credentials: the `Authorization` header that has them, and the permissions that are known.
+    caller: Option<(String, Arc<Mutex<BTreeMap<String, bool>>>)>,
+}
+
+pub(crate) struct Brokers {
+    context: Arc<Context>,
+    cluster: Arc<dyn Cluster>,
+    pub identity: Identity,
+    /// It connects when it is first needed.
+    session: RefCell<Option<Session>>,
+}
+
+impl Context {
+    pub fn new(config: &Config, runtime: Handle) -> Result<Self, Failure> {
+        let (keys, tls): (highwater_client::Config, _) = (config.client_keys().into_iter().collect(), config.tls()?);
+        keys.resolve().map_err(invalid)?;
+        let own =
+            Identity { client: Arc::new(move || keys.resolve().map_err(|error| error.to_string())), caller: None };
+        let connect = Endpoint::new(config.text("ksql.connect.url"), tls.as_ref(), CONNECT_TIMEOUT);
+        let connect = connect.map_err(|error| invalid(format_args!("ksql.connect.url: {error}")))?;
+        Ok(Self { services: crate::services::of(config)?, own, tls, connect, runtime })
+    }
+}
+
+impl Identity {
+    pub fn of(callers: &Callers, caller: &highwater_http_access::Caller) -> Self {
+        let (login, secret) = (&caller.login, caller.login.secret.expose());
+        let header = match login.mechanism {
+            Mechanism::OAuthBearer => format!("Bearer {secret}"),
+            _ => format!("Basic {}", BASE64.encode(format!("{}:{secret}", login.user))),
+        };
+        Self { client: Arc::new(callers.client(login)), caller: Some((header, Arc::clone(&caller.verdicts))) }
+    }
+
+    pub fn client(&self) -> Result<(ClientConfig, Connector)> {
+        (self.client)().map_err(Error::new)
+    }
+
+    /// Sends JSON to another service, as this caller.
+    pub fn send(&self, to: &Endpoint, method: &str, path: &str, body: Option<Vec<u8>>) -> Result<(u16, Vec<u8>)> {
+        if self.caller.is_some() && !to.is_private() {
+            fail!("{} would get the caller's credentials without TLS", to.url());
+        }
+        let authorization = self.caller.as_ref().map(|(header, _)| ("Authorization", header.as_str()));
+        let headers: Vec<_> = [("Content-Type", "application/json")].into_iter().chain(authorization).collect();
+        to.send(method, path, &headers, body.as_deref())
+            .map_err(|error| Error::new(format_args!("cannot reach {}: {error}", to.url())))
+    }
+}
+
+impl Brokers {
+    pub fn new(context: &Arc<Context>, cluster: Arc<dyn Cluster>, identity: Identity) -> Self {
+        Self { context: Arc::clone(context), cluster, identity, session: RefCell::default() }
+    }
+
+    pub fn cluster_id(&self) -> Result<Option<String>> {
+        Ok(self.call(Target::Any, MetadataRequest { topics: Some(Vec::new()), ..Default::default() })?.cluster_id)
+    }
+
+    fn connect(&self) -> Result<Session> {
+        let (mut config, connector) = self.identity.client()?;
+        (config.create_topics, config.producer.acks, config.producer.delivery_timeout) =
+            (false, Acks::All, 2 * RETRY_TIMEOUT);
+        (config.consumer.isolation, config.consumer.out_of_range) = (Isolation::ReadCommitted, OutOfRange::Fail);
+        let _runtime = self.context.runtime.enter();
+        Ok(Session::with_connector(&config, connector))
+    }
+
+    fn with_session<T>(&self, work: impl AsyncFnOnce(&mut Session) -> Result<T>) -> Result<T> {
+        let mut session = self.session.take().map_or_else(|| self.connect(), Ok)?;
+        // After an error it may have requests under way, and is dropped.
+        self.context.runtime.block_on(work(&mut session)).inspect(|_| _ = self.session.replace(Some(session)))
+    }
+
+    fn call<R: RequestMessage + Into<AnyRequest>>(&self, target: Target, request: R) -> Result<R::Response> {
+        self.with_session(async |session| session.call(target, request).await.map_err(Error::new))
+    }
+
+    /// Repeats an attempt while its error code may pass. `about` starts the message of any other.
+    fn retrying<T>(&self, about: &str, mut attempt: impl FnMut() -> Result<(i16, Option<String>, T)>) -> Result<T> {
+        let deadline = Instant::now() + RETRY_TIMEOUT;
+        loop {
+            let (code, message, result) = attempt()?;
+            match ErrorCode::try_from(code).unwrap_or(ErrorCode::UnknownServerError) {
+                _ if code == 0 => return Ok(result),
+                code if code.retriable() && Instant::now() < deadline => std::thread::sleep(RETRY_PAUSE),
+                code => fail!("{about}: {}", message.unwrap_or_else(|| code.to_string())),
+            }
+        }
+    }
+
+    fn offset(&self, topic: &str, partition: i32, timestamp: i64) -> Result<i64> {
+        self.retrying(&format!("cannot read {topic}-{partition}"), || {
+            let partitions = vec![ListOffsetsPartition { partition_index: partition, timestamp, ..Default::default() }];
+            let topics = vec![ListOffsetsTopic { name: topic.to_owned(), partitions }];
+            let request = ListOffsetsRequest {
+                replica_id: -1,
+                isolation_level: Isolation::ReadCommitted.code(),
+                topics,
+                ..Default::default()
+            };
+            let response = self.call(Target::Leader(TopicPartition::new(topic, PartitionIndex(partition))), request)?;
+            Ok(response
+                .topics
+                .iter()
+                .flat_map(|it| &it.partitions)
+                .next()
+                .map_or((-1, None, 0), |it| (it.error_code, None, it.offset)))
+        })
+    }
+}
+
+impl Platform for Brokers {
+    fn services(&self) -> &Services {
+        &self.context.services
+    }
+
+    fn catalog(&self) -> Arc<Catalog> {
+        self.cluster.catalog()
+    }
+
+    fn submit(&self, sequence: u64, changes: Vec<Change>) -> Result<bool> {
+        self.cluster.submit(sequence, changes)
+    }
+
+    fn status(&self, query: &str) -> QueryStatus {
+        self.cluster.status(query)
+    }
+
+    fn look_up(&self, query: &str, lookup: &Query) -> Result<Rows> {
+        self.cluster.look_up(self, query, lookup)
+    }
+
+    fn log(&self, entries: Vec<LogEntry>) {
+        if !entries.is_empty() {
+            self.cluster.log(entries);
+        }
+    }
+
+    fn topics(&self, only: Option<&str>) -> Result<BTreeMap<String, TopicInfo>> {
+        self.retrying(&format!("cannot describe the topic {}", only.unwrap_or_default()), || {
+            let topics =
+                only.map(|name| vec![MetadataRequestTopic { name: Some(name.to_owned()), ..Default::default() }]);
+            let mut found = self
+                .call(Target::Any, MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() })?
+                .topics;
+            found.retain(|it| {
+                it.error_code != ErrorCode::UnknownTopicOrPartition.code() && (only.is_some() || it.error_code == 0)
+            });
+            let code = found.first().map_or(0, |it| it.error_code);
+            let topics = found.into_iter().filter_map(|it| {
+                Some((
+                    it.name?,
+                    TopicInfo {
+                        partitions: it.partitions.len() as i32,
+                        replicas: it.partitions.first()?.replica_nodes.len() as i32,
+                    },
+                ))
+            });
+            Ok((code, None, topics.collect()))
+        })
+    }
+
+    /// It returns when a broker describes the topic.
+    fn create_topic(&self, NewTopic { name, partitions, replicas, configs }: &NewTopic) -> Result<()> {
+        let configs = configs
+            .iter()
+            .map(|(name, value)| CreatableTopicConfig { name: (*name).to_owned(), value: Some(value.clone()) });
+        let replication_factor = replicas.map_or(-1, |it| it.try_into().unwrap_or(i16::MAX));
+        let topic = CreatableTopic {
+            name: name.clone(),
+            num_partitions: *partitions,
+            replication_factor,
+            configs: configs.collect(),
+            ..Default::default()
+        };
+        self.retrying(&format!("cannot create the topic {name}"), || {
+            let request =
+                CreateTopicsRequest { topics: vec![topic.clone()], timeout_ms: ADMIN_TIMEOUT_MS, validate_only: false };
+            Ok(match self.call(Target::Controller, request)?.topics.pop() {
+                Some(it) if it.error_code != 0 && it.error_code != ErrorCode::TopicAlreadyExists.code() => {
+                    (it.error_code, it.error_message, ())
+                }
+                _ if self.topics(Some(name))?.is_empty() => (ErrorCode::LeaderNotAvailable.code(), None, ()),
+                _ => (0, None, ()),
+            })
+        })
+    }
+
+    fn delete_topic(&self, name: &str) -> Result<()> {
+        self.retrying(&format!("cannot delete the topic {name}"), || {
+            let topics = vec![DeleteTopicState { name: Some(name.to_owned()), ..Default::default() }];
+            let response = self.call(
+                Target::Controller,
+                DeleteTopicsRequest { topics, timeout_ms: ADMIN_TIMEOUT_MS, ..Default::default() },
+            )?;
+            let failure =
+                response.responses.into_iter().find(|it| it.error_code != ErrorCode::UnknownTopicOrPartition.code());
+            Ok(failure.map_or((0, None, ()), |it| (it.error_code, it.error_message, ())))
+        })
+    }
+
+    fn authorize(&self, topic: &str, access: Access) -> Result<()> {
+        let Some((_, verdicts)) = &self.identity.caller else { return Ok(()) };
+        let (verdicts, name) =
+            (|| verdicts.lock().unwrap_or_else(PoisonError::into_inner), format!("{access:?} on the topic {topic}"));
+        if verdicts().contains_key(&name) {
+            return Ok(());
+        }
+        let operation = if access == Access::Read { READ } else { WRITE };
+        if !self.with_session(async |session| {
+            may_use(session, vec![topic.to_owned()], operation).await.map_err(Error::new)
+        })? {
+            fail!("the statement needs the permission {name}");
+        }
+        verdicts().insert(name, true);
+        Ok(())
+    }
+
+    fn produce(&self, topic: &str, records: Vec<(i32, RawRecord)>) -> Result<()> {
+        self.with_session(async |session| {
+            let mut waiting = records.len();
+            let commands = records.into_iter().map(|(partition, RawRecord { timestamp, key, value, headers, .. })| {
+                let (partition, timestamp) = (Some(PartitionIndex(partition)), Some(WallMs(timestamp)));
+                Command::Produce {
+                    id: session.next_id(),
+                    record: NewRecord { topic: topic.to_owned(), partition, timestamp, key, value, headers },
+                }
+            });
+            let commands: Vec<_> = commands.collect();
+            session.commands(commands);
+            while waiting > 0 {
+                if let Completion::Produced { outcome, .. } = session.next().await.map_err(Error::new)? {
+                    outcome.map_err(|error| Error::new(format_args!("cannot write to {topic}: {error}")))?;
+                    waiting -= 1;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn offsets(&self, topic: &str, partitions: &[i32], at: Position) -> Result<Vec<i64>> {
+        const LATEST: i64 = -1;
+        const EARLIEST: i64 = -2;
+        let offset = |partition: &i32| match at {
+            Position::Offset(offset) => Ok(offset.0),
+            Position::Earliest => self.offset(topic, *partition, EARLIEST),
+            Position::Latest => self.offset(topic, *partition, LATEST),
+            Position::Timestamp(time) => {
+                self.offset(topic, *partition, time.0).map(|it| if it < 0 { i64::MAX } else { it })
+            }
+        };
+        partitions.iter().map(offset).collect()
+    }
+
+    fn consume(&self, starts: &[(&str, i32, i64)]) -> Result<Box<dyn Feed + '_>> {
+        Ok(Box::new(feed::Fetcher::new(self.connect()?, &self.context.runtime, starts)))
+    }
+
+    fn call_connect(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<&serde_json::Value>,
+    ) -> Result<(u16, serde_json::Value)> {
+        let (status, body) =
+            self.identity.send(&self.context.connect, method, path, body.map(|it| it.to_string().into_bytes()))?;
+        Ok((status, serde_json::from_slice(&body).unwrap_or_default()))
+    }
+
+    fn sleep(&self, ms: u64) {
+        std::thread::sleep(Duration::from_millis(ms));
+    }
+}

@@ -1,0 +1,232 @@
+//! Where a statement finds the catalog and the persistent queries: on the server's threads, or in a shell's own memory.
+
+mod worker;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak, mpsc};
+use std::time::{Duration, Instant};
+
+use highwater_environment::http;
+use highwater_sql_cluster::{Decision, Node, application};
+use highwater_sql_engine::{Access, Catalog, Change, Error, LogEntry, Platform as _, QueryState, QueryStatus, Result};
+use highwater_sql_syntax::fail;
+use highwater_streams::internal::Request;
+use highwater_streams_engine::{Endpoint, Error as StreamsError, ErrorKind, Query, Rows};
+use serde::{Deserialize, Serialize};
+use slog::{Logger, warn};
+
+pub(crate) use self::worker::{Launch, Worker};
+use crate::brokers::{Brokers, Context};
+
+/// The route at which one server asks another for a key.
+pub(crate) const LOOKUP_PATH: &str = "/lookup";
+/// How long a lookup waits for a task that is moving, and for one server.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(20);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// The internal topics of a terminated query are deleted when its members have had the time to end.
+const CLEANUP_DELAY: Duration = Duration::from_secs(3);
+const PEERS_MAX: usize = 256;
+
+/// The part of the engine's platform that the brokers do not have.
+pub(crate) trait Cluster: Send + Sync {
+    fn catalog(&self) -> Arc<Catalog>;
+    fn submit(&self, sequence: u64, changes: Vec<Change>) -> Result<bool>;
+
+    fn status(&self, _query: &str) -> QueryStatus {
+        QueryStatus::default()
+    }
+
+    fn look_up(&self, _caller: &Brokers, query: &str, _lookup: &Query) -> Result<Rows> {
+        fail!("the query {query} does not run")
+    }
+
+    fn log(&self, _entries: Vec<LogEntry>) {}
+}
+
+/// A catalog that only this process has.
+#[derive(Default)]
+pub(crate) struct Local(pub Mutex<Arc<Catalog>>);
+
+/// The threads of a server. The first also takes its statements.
+pub(crate) struct Workers {
+    own: Weak<Self>,
+    context: Arc<Context>,
+    service_id: String,
+    instance: u64,
+    threads: Vec<tokio::sync::mpsc::Sender<Request<Worker>>>,
+    /// `None` until it is up to date.
+    pub catalog: tokio::sync::watch::Receiver<Option<Arc<Catalog>>>,
+    /// By URL.
+    peers: Mutex<BTreeMap<String, Arc<http::Endpoint>>>,
+    log: Logger,
+}
+
+/// The body of a request to [`LOOKUP_PATH`].
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Lookup {
+    query: String,
+    lookup: Query,
+    partition: i32,
+    owner: Endpoint,
+}
+
+impl Cluster for Local {
+    fn catalog(&self) -> Arc<Catalog> {
+        Arc::clone(&lock(&self.0))
+    }
+
+    fn submit(&self, _: u64, changes: Vec<Change>) -> Result<bool> {
+        Arc::make_mut(&mut lock(&self.0)).apply(changes);
+        Ok(true)
+    }
+}
+
+impl Workers {
+    /// Reads a key that one of this server's threads has, if the caller may read its table.
+    pub fn answer(
+        &self,
+        caller: &Brokers,
+        Lookup { query, lookup, partition, owner }: Lookup,
+    ) -> Result<Rows, StreamsError> {
+        self.authorize(caller, &query).map_err(|error| StreamsError::new(ErrorKind::Config, error))?;
+        let thread = if owner.instance == self.instance { owner.thread } else { usize::MAX };
+        self.ask(thread, move |node| node.look_up(&query, &lookup, partition))?
+    }
+
+    fn authorize(&self, caller: &Brokers, query: &str) -> Result<()> {
+        let catalog = self.catalog();
+        let Some(sink) = catalog.queries.get(query).and_then(|it| catalog.sources.get(&it.sink)) else {
+            fail!("there is no query {query}")
+        };
+        caller.authorize(&sink.topic, Access::Read)
+    }
+
+    fn attempt(&self, caller: &Brokers, query: &str, lookup: &Query) -> Result<Rows, StreamsError> {
+        let (id, key) = (query.to_owned(), lookup.clone());
+        let (partition, owner) = self.ask(0, move |node| node.route(&id, &key))??;
+        let request = Lookup { query: query.to_owned(), lookup: lookup.clone(), partition, owner };
+        if request.owner.instance == self.instance {
+            return self.answer(caller, request);
+        }
+        let peer = self.peer(&request.owner.server).map_err(|error| StreamsError::new(ErrorKind::Config, error))?;
+        let (status, body) =
+            caller.identity.send(&peer, "POST", LOOKUP_PATH, serde_json::to_vec(&request).ok()).map_err(unavailable)?;
+        serde_json::from_slice(&body)
+            .map_err(|_| unavailable(format_args!("{} has responded with status {status}", peer.url())))?
+    }
+
+    fn peer(&self, url: &str) -> Result<Arc<http::Endpoint>, http::FetchError> {
+        let mut peers = lock(&self.peers);
+        if !peers.contains_key(url) {
+            if peers.len() == PEERS_MAX {
+                peers.clear();
+            }
+            peers.insert(
+                url.to_owned(),
+                Arc::new(http::Endpoint::new(url, self.context.tls.as_ref(), ATTEMPT_TIMEOUT)?),
+            );
+        }
+        Ok(Arc::clone(&peers[url]))
+    }
+
+    fn ask<T: Send + 'static>(
+        &self,
+        thread: usize,
+        ask: impl FnOnce(&mut Node) -> T + Send + 'static,
+    ) -> Result<T, StreamsError> {
+        self.send(thread, |worker, reply| _ = reply.send(ask(&mut worker.node)))
+    }
+
+    fn send<T: Send + 'static>(
+        &self,
+        thread: usize,
+        work: impl FnOnce(&mut Worker, mpsc::Sender<T>) + Send + 'static,
+    ) -> Result<T, StreamsError> {
+        let (reply, result) = mpsc::channel();
+        _ = self.threads.get(thread).map(|it| it.blocking_send(Box::new(|worker| work(worker, reply))));
+        result.recv().map_err(|_| unavailable("the server is stopping"))
+    }
+
+    fn clean_up(self: Arc<Self>, queries: Vec<String>) {
+        std::thread::sleep(CLEANUP_DELAY);
+        let brokers = Brokers::new(&self.context, self.clone(), self.context.own.clone());
+        let prefixes: Vec<_> = queries.iter().map(|id| application(&self.service_id, id) + "-").collect();
+        let deleted = brokers.topics(None).and_then(|topics| {
+            topics
+                .keys()
+                .filter(|name| prefixes.iter().any(|it| name.starts_with(it)))
+                .try_for_each(|name| brokers.delete_topic(name))
+        });
+        deleted.unwrap_or_else(|error| {
+            warn!(self.log, "the internal topics of {} are left: {}", queries.join(", "), error)
+        });
+    }
+}
+
+impl Cluster for Workers {
+    fn catalog(&self) -> Arc<Catalog> {
+        self.catalog.borrow().clone().unwrap_or_default()
+    }
+
+    fn submit(&self, sequence: u64, changes: Vec<Change>) -> Result<bool> {
+        let dropped: Vec<_> = changes
+            .iter()
+            .filter_map(|it| if let Change::DropQuery(id) = it { Some(id.clone()) } else { None })
+            .collect();
+        match self.send(0, move |worker, reply| worker.submit(sequence, &changes, reply)).map_err(Error::new)? {
+            Decision::Applied => {
+                if let Some(own) = self.own.upgrade().filter(|_| !dropped.is_empty()) {
+                    std::thread::Builder::new().spawn(|| own.clean_up(dropped)).map_err(Error::new)?;
+                }
+                Ok(true)
+            }
+            Decision::Outdated => Ok(false),
+            Decision::Unknown(why) => fail!("{why}"),
+        }
+    }
+
+    fn status(&self, query: &str) -> QueryStatus {
+        let ask = |thread| {
+            let id = query.to_owned();
+            self.ask(thread, move |node| node.status(&id)).ok()
+        };
+        let add = |mut all: QueryStatus, one: QueryStatus| {
+            all.counts.add(&one.counts);
+            all.tasks.extend(one.tasks);
+            QueryStatus {
+                state: if matches!(one.state, QueryState::Failed(_)) { one.state } else { all.state },
+                lag: all.lag + one.lag,
+                ..all
+            }
+        };
+        (0..self.threads.len()).filter_map(ask).reduce(add).unwrap_or_default()
+    }
+
+    fn look_up(&self, caller: &Brokers, query: &str, lookup: &Query) -> Result<Rows> {
+        self.authorize(caller, query)?;
+        let deadline = Instant::now() + LOOKUP_TIMEOUT;
+        loop {
+            match self.attempt(caller, query, lookup) {
+                Err(error)
+                    if error.kind() == ErrorKind::Unavailable
+                        && Instant::now() < deadline
+                        && !self.threads[0].is_closed() => {}
+                outcome => return outcome.map_err(Error::new),
+            }
+            std::thread::sleep(RETRY_PAUSE);
+        }
+    }
+
+    fn log(&self, entries: Vec<LogEntry>) {
+        _ = self.threads[0].try_send(Box::new(|worker| worker.node.log(entries)));
+    }
+}
+
+fn unavailable(why: impl std::fmt::Display) -> StreamsError {
+    StreamsError::new(ErrorKind::Unavailable, why)
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

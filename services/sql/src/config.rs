@@ -1,0 +1,167 @@
+//! The configuration of a server, and of a shell that runs statements by itself.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+use highwater_base::config::TlsConfig;
+use highwater_base::config::secrets::shown_name;
+use highwater_environment::failure::Failure;
+use highwater_environment::{properties, text};
+use highwater_http_access::{UNAUTHENTICATED, with_prefix};
+use highwater_sql_engine::{PROPERTIES, Settings, Venue};
+use highwater_sql_syntax::nearest;
+
+/// The largest file of configuration or statements.
+const FILE_BYTES_MAX: u64 = 4 << 20;
+const STREAMS_PREFIX: &str = "ksql.streams.";
+
+/// Each key with its default and its meaning. One that ends in `*` stands for all that start so.
+pub(crate) const KEYS: &[(&str, &str, &str)] = &[
+    ("bootstrap.servers", "127.0.0.1:9092", "The brokers."),
+    ("listeners", "http://127.0.0.1:8088", "The URLs of the REST API, with `http` or `https`."),
+    (
+        "postgres.listener",
+        "127.0.0.1:5433",
+        "`HOST:PORT` for PostgreSQL's protocol, or empty. It needs TLS if the REST API has it.",
+    ),
+    ("ksql.advertised.listener", "", "The URL at which other servers reach this one. By default the first listener."),
+    ("ksql.service.id", "default_", "Servers with the same one form a cluster. Up to 20 letters, digits, `_` and `-`."),
+    ("ksql.queries.file", "", "Makes the server headless: it runs these statements, and takes no change over REST."),
+    ("ksql.schema.registry.url", "http://127.0.0.1:8081", "The schema registry."),
+    ("ksql.schema.registry.*", "", "Its `basic.auth.user.info`, `bearer.auth.token` and `ssl.*`."),
+    ("ksql.connect.url", "http://127.0.0.1:8083", "Connect's REST API, for the statements about connectors."),
+    ("ksql.streams.state.dir", "sql-state", "The folder for local state. Each server needs its own."),
+    ("ksql.streams.state.memory.bytes", "268435456", "The memory of all persistent queries, which share it evenly."),
+    ("ksql.streams.num.stream.threads", "1", "The threads that all persistent queries share."),
+    ("ksql.streams.session.timeout.ms", "6000", "The time without a heartbeat after which a server loses its tasks."),
+    ("ksql.streams.*", "", "Other keys of Streams. `replication.factor` also applies to the command topic."),
+    ("highwater.query.memory.bytes", "268435456", "The memory of one plain SELECT or push query. With more it fails."),
+    (
+        "highwater.statements.max",
+        "100",
+        "The statements and push queries that run at a time, and the PostgreSQL connections.",
+    ),
+    ("security.protocol", "PLAINTEXT", "Of the server's own clients. With SASL, callers need Kafka credentials too."),
+    ("ssl.*", "", "TLS to the brokers, other servers and Connect."),
+    ("sasl.*", "", "The server's own credentials."),
+    ("listeners.https.*", "", "The `ssl.*` keys of the listeners, if they differ."),
+    ("rest.authentication.*", "", "The client keys of another listener of the brokers, which checks callers."),
+    ("http.allowed.hosts", "", "Further host names that a listener on loopback accepts."),
+    (UNAUTHENTICATED, "false", "Allows a listener beyond loopback without authentication."),
+];
+
+/// Where the configuration comes from.
+#[derive(clap::Args)]
+pub(crate) struct Sources {
+    /// Bootstrap servers [default: from the configuration, or 127.0.0.1:9092].
+    #[arg(long, short = 'b', visible_alias = "bootstrap-server", value_name = "HOST:PORT,...")]
+    pub bootstrap: Option<String>,
+    /// Set a key, which takes precedence over the file; repeatable.
+    #[arg(long, value_name = "KEY=VALUE")]
+    set: Vec<String>,
+}
+
+/// With the defaults.
+pub(crate) struct Config(pub BTreeMap<String, String>);
+
+impl Config {
+    pub fn load(file: Option<&PathBuf>, sources: &Sources) -> Result<Self, Failure> {
+        let defaults = KEYS
+            .iter()
+            .filter(|(key, ..)| !key.ends_with('*'))
+            .map(|(key, default, _)| ((*key).to_owned(), (*default).to_owned()));
+        let mut keys: BTreeMap<_, _> = defaults.collect();
+        keys.extend(file.map(|path| read(path)).transpose()?.iter().flat_map(|text| properties::parse(text)));
+        for pair in &sources.set {
+            let (key, value) = pair.split_once('=').ok_or_else(|| Failure::usage("--set: expected KEY=VALUE"))?;
+            keys.insert(key.trim().to_owned(), value.to_owned());
+        }
+        keys.extend(sources.bootstrap.clone().map(|servers| ("bootstrap.servers".to_owned(), servers)));
+        let (config, is_valid) = (Self(keys), |it: char| it.is_ascii_alphanumeric() || it == '_' || it == '-');
+        if !(1..=20).contains(&config.service_id().len()) || !config.service_id().chars().all(is_valid) {
+            return Err(invalid("ksql.service.id must have 1 to 20 letters, digits, '_' and '-'"));
+        }
+        Ok(config)
+    }
+
+    pub fn text(&self, key: &str) -> &str {
+        self.0[key].trim()
+    }
+
+    pub fn parsed<T: FromStr>(&self, key: &str) -> Result<T, Failure> {
+        self.text(key)
+            .trim_matches('"')
+            .to_lowercase()
+            .parse()
+            .map_err(|_| invalid(format_args!("{key} has an invalid value")))
+    }
+
+    pub fn list(&self, key: &str) -> Vec<&str> {
+        self.text(key).split(',').map(str::trim).filter(|it| !it.is_empty()).collect()
+    }
+
+    pub fn service_id(&self) -> &str {
+        self.text("ksql.service.id")
+    }
+
+    pub fn streams_keys(&self) -> BTreeMap<String, String> {
+        with_prefix(&self.0, STREAMS_PREFIX)
+    }
+
+    pub fn client_keys(&self) -> BTreeMap<String, String> {
+        let usual = highwater_streams::internal::CLIENT_KEYS.into_iter().chain([("client.id", "highwater-sql")]);
+        let own = self
+            .0
+            .iter()
+            .filter(|(key, _)| ["bootstrap.", "security.", "ssl.", "sasl."].iter().any(|it| key.starts_with(it)));
+        usual
+            .chain(own.map(|(key, value)| (&**key, &**value)))
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .collect()
+    }
+
+    /// For HTTPS to other servers and to Connect.
+    pub fn tls(&self) -> Result<Option<TlsConfig>, Failure> {
+        let keys = self.client_keys().into_iter().chain([("security.protocol".to_owned(), "SSL".to_owned())]);
+        TlsConfig::of_client(&keys.collect()).map_err(invalid)
+    }
+
+    pub fn settings(&self, venue: Venue) -> Result<Settings, Failure> {
+        let is_shown = |key: &str| {
+            KEYS.iter().any(|it| it.0 == key)
+                || key.strip_prefix(STREAMS_PREFIX).is_some_and(|it| PROPERTIES.contains(&it))
+        };
+        let properties =
+            self.0.iter().filter(|(key, _)| is_shown(key)).map(|(key, value)| (key.clone(), value.trim().to_owned()));
+        Ok(Settings {
+            memory_bytes: self.parsed("highwater.query.memory.bytes")?,
+            venue,
+            properties: properties.collect(),
+        })
+    }
+
+    /// About the keys that are unknown.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        let covers =
+            |known: &str, key: &str| known.strip_suffix('*').map_or(known == key, |prefix| key.starts_with(prefix));
+        let unknown = self.0.keys().filter(move |key| !KEYS.iter().any(|(known, ..)| covers(known, key)));
+        unknown.map(|key| {
+            format!("unknown key {} is ignored{}", shown_name(key), nearest(key, KEYS.iter().map(|it| it.0)))
+        })
+    }
+}
+
+pub(crate) fn read(path: &Path) -> Result<String, Failure> {
+    let failed = |why: &dyn std::fmt::Display| Failure::usage(format_args!("{}: {why}", path.display()));
+    match text::read(path, FILE_BYTES_MAX).map_err(|error| failed(&error))? {
+        text if text.contains('\0') => {
+            Err(failed(&"the file is not text, or is UTF-16 without a byte-order mark: save it as UTF-8"))
+        }
+        text => Ok(text),
+    }
+}
+
+pub(crate) fn invalid(error: impl std::fmt::Display) -> Failure {
+    Failure::usage(format_args!("invalid configuration: {error}"))
+}

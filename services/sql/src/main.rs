@@ -1,0 +1,54 @@
+//! The `highwater-sql` program: a shell, a server, and a test runner.
+//!
+//! A statement runs on a thread of its own, which blocks on the brokers. Sockets are served by the main thread, and persistent
+//! queries by a few threads that each drive a `Node`.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod brokers;
+mod cluster;
+mod config;
+#[cfg(test)]
+mod manual;
+mod postgres;
+mod rest;
+mod server;
+mod services;
+mod shell;
+mod test_runner;
+
+use std::process::ExitCode;
+
+use clap::{Parser, Subcommand};
+use highwater_environment::{exit, failure};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// SQL over topics. Without a command, it is a shell.
+#[derive(Parser)]
+#[command(name = "highwater-sql", bin_name = "highwater sql", version, after_help = exit::HELP, args_conflicts_with_subcommands = true)]
+struct Arguments {
+    #[command(subcommand)]
+    command: Option<Command>,
+    #[command(flatten)]
+    shell: shell::Args,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Run a server. Those with one ksql.service.id form a cluster.
+    Serve(server::Args),
+    /// Run statements against input and expected output, without a broker.
+    Test(test_runner::Args),
+}
+
+fn main() -> ExitCode {
+    let Arguments { command, shell } = Arguments::parse();
+    let outcome = match command {
+        Some(Command::Serve(args)) => server::run(&args),
+        Some(Command::Test(args)) => test_runner::run(&args),
+        None => shell::run(&shell),
+    };
+    failure::report("highwater sql", outcome).into()
+}

@@ -1,0 +1,133 @@
+//! The messages of one connection, with or without TLS.
+
+use std::io::{self, Read, Write};
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::BytesMut;
+use pgwire::messages::response::{ErrorResponse, NoticeResponse};
+use pgwire::messages::{
+    DecodeContext, PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend, ProtocolVersion,
+    SslNegotiationMetaMessage,
+};
+use rustls::{ServerConfig, ServerConnection};
+
+/// The library would take a gigabyte.
+const MESSAGE_BYTES_MAX: usize = 4 << 20;
+const FLUSH_BYTES: usize = 64 << 10;
+/// For everything up to the authentication, for a client to read, and between two statements.
+const START_TIMEOUT: Duration = Duration::from_secs(10);
+const SEND_TIMEOUT: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(8 * 3600);
+
+pub(super) struct Wire {
+    socket: TcpStream,
+    tls: Option<ServerConnection>,
+    context: DecodeContext,
+    input: BytesMut,
+    output: BytesMut,
+    /// Until it has authenticated.
+    deadline: Option<Instant>,
+}
+
+impl Wire {
+    pub fn new(socket: TcpStream) -> io::Result<Self> {
+        socket.set_nonblocking(false).and(socket.set_nodelay(true))?;
+        socket.set_read_timeout(Some(START_TIMEOUT)).and(socket.set_write_timeout(Some(SEND_TIMEOUT)))?;
+        let (context, deadline) =
+            (DecodeContext::new(ProtocolVersion::PROTOCOL3_0), Some(Instant::now() + START_TIMEOUT));
+        Ok(Self { socket, tls: None, context, input: BytesMut::new(), output: BytesMut::new(), deadline })
+    }
+
+    pub fn authenticated(&mut self) -> io::Result<()> {
+        self.deadline = None;
+        self.socket.set_read_timeout(Some(IDLE_TIMEOUT))
+    }
+
+    pub fn has_tls(&self) -> bool {
+        self.tls.is_some()
+    }
+
+    /// Responds to a request for encryption. Bytes that came with it could be another's, and are refused (CVE-2021-23214).
+    pub fn negotiate(&mut self, tls: Option<Arc<ServerConfig>>) -> io::Result<()> {
+        if !self.input.is_empty() || self.has_tls() {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        self.socket.write_all(if tls.is_some() { b"S" } else { b"N" })?;
+        let without_http = |config: Arc<ServerConfig>| {
+            let mut config = ServerConfig::clone(&config);
+            config.alpn_protocols = vec![b"postgresql".to_vec()];
+            ServerConnection::new(Arc::new(config))
+        };
+        self.tls = tls.map(without_http).transpose().map_err(io::Error::other)?;
+        Ok(())
+    }
+
+    /// Sends what is buffered before it waits.
+    pub fn receive(&mut self) -> io::Result<Frontend> {
+        loop {
+            if let Some(message) = Frontend::decode(&mut self.input, &self.context).map_err(io::Error::other)? {
+                self.context.awaiting_frontend_ssl &=
+                    !matches!(message, Frontend::SslNegotiation(SslNegotiationMetaMessage::None));
+                self.context.awaiting_frontend_startup &= !matches!(message, Frontend::Startup(_));
+                return Ok(message);
+            }
+            if self.input.len() > MESSAGE_BYTES_MAX || self.deadline.is_some_and(|it| it < Instant::now()) {
+                return self
+                    .end("54000", "the message is too long, or too slow")
+                    .and(Err(io::ErrorKind::InvalidData.into()));
+            }
+            self.flush()?;
+            let mut chunk = [0; 16 << 10];
+            let read = match &mut self.tls {
+                Some(tls) => rustls::Stream::new(tls, &mut self.socket).read(&mut chunk),
+                None => self.socket.read(&mut chunk),
+            };
+            self.input.extend(chunk.get(..read?).filter(|it| !it.is_empty()).ok_or(io::ErrorKind::UnexpectedEof)?);
+        }
+    }
+
+    pub fn send(&mut self, message: Backend) -> io::Result<()> {
+        message.encode(&mut self.output).map_err(io::Error::other)?;
+        if self.output.len() >= FLUSH_BYTES { self.flush() } else { Ok(()) }
+    }
+
+    pub fn flush(&mut self) -> io::Result<()> {
+        let output = self.output.split();
+        match &mut self.tls {
+            _ if output.is_empty() => Ok(()),
+            Some(tls) => {
+                let mut stream = rustls::Stream::new(tls, &mut self.socket);
+                stream.write_all(&output).and_then(|()| stream.flush())
+            }
+            None => self.socket.write_all(&output),
+        }
+    }
+
+    /// Whether the client has closed the connection.
+    pub fn is_closed(&self) -> bool {
+        use rustix::net::{RecvFlags, recv};
+        let peeked = recv(&self.socket, &mut [0], RecvFlags::PEEK | RecvFlags::DONTWAIT);
+        !matches!(peeked, Ok((1, _)) | Err(rustix::io::Errno::AGAIN))
+    }
+
+    pub fn error(&mut self, code: &str, message: &str) -> io::Result<()> {
+        self.send(Backend::ErrorResponse(ErrorResponse::new(fields("ERROR", code, message))))
+    }
+
+    pub fn notice(&mut self, message: &str) -> io::Result<()> {
+        self.send(Backend::NoticeResponse(NoticeResponse::new(fields("NOTICE", "00000", message))))
+    }
+
+    /// Sends the error that ends the connection.
+    pub fn end(&mut self, code: &str, message: &str) -> io::Result<()> {
+        self.send(Backend::ErrorResponse(ErrorResponse::new(fields("FATAL", code, message))))
+            .and_then(|()| self.flush())
+    }
+}
+
+fn fields(severity: &str, code: &str, message: &str) -> Vec<(u8, String)> {
+    let message = message[..message.floor_char_boundary(16 << 10)].replace('\0', " ");
+    vec![(b'S', severity.to_owned()), (b'V', severity.to_owned()), (b'C', code.to_owned()), (b'M', message)]
+}

@@ -1,0 +1,96 @@
+//! The routes that describe the server.
+
+use std::fmt::Write as _;
+
+use highwater_http::{Response, percent};
+use highwater_sql_engine::{QueryState, QueryStatus};
+use serde_json::{Map, json};
+
+use super::{JSON, error};
+use crate::brokers::Brokers;
+use crate::cluster::Cluster as _;
+use crate::server::Server;
+
+/// The version of ksqlDB whose API it has. Clients choose their routes by it.
+const API_VERSION: &str = "0.29.0";
+
+/// A name after `highwater_sql_query_`, its meaning, and its value.
+type Metric = (&'static str, &'static str, fn(&QueryStatus) -> u64);
+
+pub(crate) const METRICS: [Metric; 5] = [
+    ("failed", "1 if the query has failed on this server, and has not recovered.", |it| {
+        matches!(it.state, QueryState::Failed(_)).into()
+    }),
+    ("tasks", "The tasks that this server runs.", |it| it.tasks.len() as u64),
+    ("lag_records", "The offsets that these have yet to process.", |it| it.lag),
+    ("written_records_total", "The records that they have written, also in aborted transactions.", |it| {
+        it.counts.totals()[0]
+    }),
+    ("errors_total", "Unreadable records, and expressions that have failed.", |it| it.counts.totals()[1]),
+];
+
+pub(super) fn info(server: &Server, brokers: &Brokers) -> Response {
+    let info = json!({
+        "version": API_VERSION, "highwaterVersion": env!("CARGO_PKG_VERSION"), "kafkaClusterId": brokers.cluster_id().ok(),
+        "ksqlServiceId": server.service_id, "serverStatus": if server.is_ready() { "RUNNING" } else { "DEGRADED" },
+    });
+    Response::json(200, JSON, &json!({"KsqlServerInfo": info}))
+}
+
+/// A server is ready once it has written to the brokers and read from them.
+pub(super) fn health(server: &Server) -> Response {
+    let (part, status) = (json!({"isHealthy": server.is_ready()}), if server.is_ready() { 200 } else { 503 });
+    Response::json(
+        status,
+        JSON,
+        &json!({"isHealthy": server.is_ready(), "details": {"metastore": part, "kafka": part}}),
+    )
+}
+
+/// A statement has its effect when it returns, so the status of ``stream/`NAME`/create`` is whether the catalog has that effect.
+pub(super) fn command(server: &Server, path: &str) -> Response {
+    let (id, catalog) =
+        (percent::decode(path.trim_start_matches("/status/")).unwrap_or_default(), server.workers.catalog());
+    let parts = id.split_once('/').and_then(|(kind, rest)| Some((kind, rest.rsplit_once('/')?)));
+    let Some((kind, (name, action))) = parts else { return error(404, "Command not found") };
+    let name = name.trim_matches('`');
+    let exists = match kind {
+        "stream" | "table" => catalog.sources.contains_key(name),
+        "type" => catalog.types.contains_key(name),
+        _ => catalog.queries.contains_key(name) || name == "ALL" && kind != "terminate",
+    };
+    if exists == (action == "drop" || kind == "terminate") {
+        return error(404, "Command not found");
+    }
+    let query = catalog.queries.values().find(|it| it.owns_sink && it.sink == name).map(|it| &it.id);
+    Response::json(
+        200,
+        JSON,
+        &json!({"status": "SUCCESS", "message": "The command has taken effect", "queryId": query}),
+    )
+}
+
+/// It has only this server. Each knows its own lag.
+pub(super) fn cluster(server: &Server) -> Response {
+    let queries: Map<_, _> =
+        statuses(server).into_iter().map(|(id, it)| (id, json!({"activeTasks": it.tasks, "lag": it.lag}))).collect();
+    let (host, now) =
+        (server.url.split_once("://").map_or("", |it| it.1), server.context.services.environment.now_ms());
+    let status = json!({"hostAlive": true, "lastStatusUpdateMs": now, "activeStandbyPerQuery": queries, "hostStoreLags": {"stateStoreLags": {}}});
+    Response::json(200, JSON, &json!({"clusterStatus": {host: status}}))
+}
+
+pub(super) fn metrics(server: &Server) -> Response {
+    let (statuses, mut text) = (statuses(server), String::new());
+    for (name, help, value) in METRICS {
+        let (name, kind) =
+            (format!("highwater_sql_query_{name}"), if name.ends_with("_total") { "counter" } else { "gauge" });
+        _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
+        statuses.iter().for_each(|(id, status)| _ = writeln!(text, "{name}{{query={}}} {}", json!(id), value(status)));
+    }
+    Response::new(200, "text/plain; version=0.0.4", text)
+}
+
+fn statuses(server: &Server) -> Vec<(String, QueryStatus)> {
+    server.workers.catalog().queries.keys().map(|id| (id.clone(), server.workers.status(id))).collect()
+}

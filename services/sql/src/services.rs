@@ -1,0 +1,72 @@
+//! The system's clock, random numbers and the schema registry, for the engine.
+
+use std::sync::Arc;
+use std::time::UNIX_EPOCH;
+
+use highwater_client::SerdeError;
+use highwater_environment::entropy;
+use highwater_environment::failure::Failure;
+use highwater_formats::ParsedSchema;
+use highwater_formats::framing::SchemaRef;
+use highwater_formats::registry_client::{Definition, RegistryError, Version};
+use highwater_http_access::with_prefix;
+use highwater_sql_engine::{Environment, Registry, Services};
+
+use crate::config::{Config, invalid};
+
+/// The registry's codes for a subject, a version and a schema that do not exist.
+const NOT_FOUND: std::ops::RangeInclusive<u32> = 40401..=40403;
+
+pub(crate) struct System;
+
+struct Remote(highwater_registry_serdes::Registry);
+
+pub(crate) fn of(config: &Config) -> Result<Services, Failure> {
+    let credentials =
+        with_prefix(&config.0, "ksql.schema.registry.").into_iter().filter(|(key, _)| key.contains(".auth."));
+    let keys = with_prefix(&config.0, "ksql.").into_iter().chain(credentials).collect();
+    let registry =
+        highwater_registry_serdes::Registry::new(&keys).map_err(|error| invalid(format_args!("ksql.{error}")))?;
+    Ok(Services { environment: Arc::new(System), registry: Arc::new(Remote(registry)) })
+}
+
+impl Environment for System {
+    fn now_ms(&self) -> i64 {
+        UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64
+    }
+
+    fn random(&self) -> u64 {
+        u64::from_le_bytes(entropy::seed().expect("the kernel has random bytes"))
+    }
+}
+
+impl Registry for Remote {
+    fn schema(&self, schema: SchemaRef) -> Result<ParsedSchema, SerdeError> {
+        let client = self.0.client();
+        let closure = client.schema(schema).and_then(|definition| client.resolve(definition)).map_err(|error| {
+            let message = format!("cannot get schema {schema} from the registry: {error}");
+            if is_missing(&error) { SerdeError::new(message) } else { SerdeError::transient(message) }
+        })?;
+        closure.parse().map_err(SerdeError::new)
+    }
+
+    fn latest(&self, subject: &str) -> Result<Option<i32>, SerdeError> {
+        match self.0.client().version(subject, Version::Latest, false) {
+            Ok(version) => Ok(Some(version.id)),
+            Err(error) if is_missing(&error) => Ok(None),
+            Err(error) => {
+                Err(SerdeError::transient(format_args!("cannot get the subject {subject} from the registry: {error}")))
+            }
+        }
+    }
+
+    fn register(&self, subject: &str, schema: &ParsedSchema) -> Result<i32, SerdeError> {
+        let definition = Definition { schema_type: schema.kind(), text: schema.canonical(), references: Vec::new() };
+        let id = self.0.client().register(subject, &definition, false);
+        id.map_err(|error| SerdeError::transient(format_args!("cannot register the schema of {subject}: {error}")))
+    }
+}
+
+fn is_missing(error: &RegistryError) -> bool {
+    error.code().is_some_and(|code| NOT_FOUND.contains(&code.0))
+}

@@ -1,0 +1,162 @@
+//! The shell. It sends statements to a server, or runs them by itself if there is none.
+
+mod editor;
+mod printer;
+mod remote;
+
+use std::io::{IsTerminal as _, Read as _, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use highwater_environment::exit::Exit;
+use highwater_environment::failure::Failure;
+use highwater_sql_engine::{Error, Outcome, Output, Piece, Result, Session, Venue};
+use highwater_sql_syntax::ast::Statement;
+use highwater_sql_syntax::{fail, split};
+use tokio::signal::unix::{SignalKind, signal};
+
+use self::printer::{Format, Printer};
+use self::remote::Remote;
+use crate::brokers::{Brokers, Context};
+use crate::cluster::Local;
+use crate::config::{self, Config, Sources};
+
+const DEFAULT_SERVER: &str = "http://127.0.0.1:8088";
+/// How deep `RUN SCRIPT` may be nested.
+const SCRIPTS_MAX: usize = 8;
+const STDIN_BYTES_MAX: u64 = 8 << 20;
+
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// Run these statements, and exit.
+    #[arg(long, short = 'e', value_name = "SQL", conflicts_with = "file")]
+    execute: Option<String>,
+    /// Run the statements of this file, and exit. It stops at the first that fails.
+    #[arg(long, short = 'f', value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// How rows are printed.
+    #[arg(long, short = 'o', value_enum, default_value_t = Format::Table)]
+    output: Format,
+    /// Define a variable; repeatable.
+    #[arg(long, short = 'd', value_name = "NAME=VALUE")]
+    define: Vec<String>,
+    /// A server's URL [default: http://127.0.0.1:8088 if it responds and no brokers are named].
+    #[arg(long, value_name = "URL", env = "HIGHWATER_SQL_SERVER")]
+    server: Option<String>,
+    /// The Kafka user to give to the server. The password is in HIGHWATER_PASSWORD.
+    #[arg(long, short = 'u')]
+    user: Option<String>,
+    /// The `.properties` to reach the brokers and the registry with, and the `ssl.*` keys for a server.
+    #[arg(long, visible_alias = "command-config", value_name = "FILE")]
+    config: Option<PathBuf>,
+    #[command(flatten)]
+    sources: Sources,
+}
+
+struct Shell {
+    session: Session,
+    backend: Backend,
+    format: Format,
+    /// Set by SIGINT.
+    is_interrupted: Arc<AtomicBool>,
+}
+
+enum Backend {
+    Local(Box<Brokers>),
+    Remote(Remote),
+}
+
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    let mut shell = Shell::new(args)?;
+    let script = match (&args.execute, &args.file) {
+        (Some(text), _) => text.clone(),
+        (None, Some(path)) => config::read(path)?,
+        (None, None) if std::io::stdin().is_terminal() => return editor::run(&mut shell),
+        (None, None) => std::io::read_to_string(std::io::stdin().take(STDIN_BYTES_MAX)).map_err(Failure::usage)?,
+    };
+    shell.script(&script, 0).map_err(|error| match error.message.as_str() {
+        printer::CLOSED => Failure { exit: Exit::Ok, message: error.message },
+        _ => (report(&error), Failure::failed("a statement has failed")).1,
+    })
+}
+
+impl Shell {
+    fn new(args: &Args) -> Result<Self, Failure> {
+        let (config, is_interrupted) =
+            (Config::load(args.config.as_ref(), &args.sources)?, Arc::<AtomicBool>::default());
+        let runtime = background(Arc::clone(&is_interrupted)).map_err(Failure::failed)?;
+        let remote = |url| Remote::new(url, args.user.as_deref(), &config);
+        let backend = match &args.server {
+            Some(url) => Backend::Remote(remote(url)?),
+            None if args.sources.bootstrap.is_none() && args.config.is_none() && remote(DEFAULT_SERVER)?.responds() => {
+                Backend::Remote(remote(DEFAULT_SERVER)?)
+            }
+            None => {
+                let context = Arc::new(Context::new(&config, runtime)?);
+                Backend::Local(Brokers::new(&context, Arc::new(Local::default()), context.own.clone()).into())
+            }
+        };
+        let mut session = Session::new(config.settings(Venue::Shell)?);
+        for pair in &args.define {
+            let (name, value) = pair.split_once('=').ok_or_else(|| Failure::usage("--define: expected NAME=VALUE"))?;
+            session.define(name, Some(value.to_owned())).map_err(Failure::usage)?;
+        }
+        Ok(Self { session, backend, format: args.output, is_interrupted })
+    }
+
+    fn script(&mut self, script: &str, depth: usize) -> Result<()> {
+        self.is_interrupted.store(false, Ordering::Relaxed);
+        for piece in split(script)? {
+            match self.session.parse(piece)?.1 {
+                Statement::RunScript(_) if depth == SCRIPTS_MAX => {
+                    fail!("scripts are nested more than {SCRIPTS_MAX} times")
+                }
+                Statement::RunScript(path) => {
+                    self.script(&config::read(Path::new(&path)).map_err(|it| Error::new(it.message))?, depth + 1)?
+                }
+                _ => {
+                    let mut printer = Printer::new(self.format, Arc::clone(&self.is_interrupted));
+                    let outcome = self.execute(piece, &mut printer);
+                    printer.finish(outcome)?;
+                }
+            }
+            if self.is_interrupted.load(Ordering::Relaxed) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn execute(&mut self, piece: Piece<'_>, output: &mut dyn Output) -> Result<Outcome> {
+        match &mut self.backend {
+            Backend::Local(brokers) => self.session.execute(&**brokers, piece, &[], output),
+            Backend::Remote(remote) => remote.execute(&mut self.session, piece, output),
+        }
+    }
+}
+
+/// A thread that serves the sockets of statements, and notes SIGINT.
+fn background(is_interrupted: Arc<AtomicBool>) -> std::io::Result<tokio::runtime::Handle> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let (handle, mut interrupts) =
+        (runtime.handle().clone(), runtime.block_on(async { signal(SignalKind::interrupt()) })?);
+    let note = async move {
+        while interrupts.recv().await.is_some() {
+            // The statement does not look at the flag: it waits for a broker or a server.
+            if is_interrupted.swap(true, Ordering::Relaxed) {
+                std::process::exit(130);
+            }
+        }
+    };
+    std::thread::Builder::new().spawn(move || runtime.block_on(note)).map(|_| handle)
+}
+
+fn report(error: &Error) {
+    _ = writeln!(std::io::stderr(), "{}", printable(&error.message));
+}
+
+/// Foreign text without the characters that would control a terminal.
+pub(crate) fn printable(text: &str) -> String {
+    text.replace(|it: char| it.is_control() && it != '\n', "\u{fffd}")
+}

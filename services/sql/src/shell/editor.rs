@@ -1,0 +1,129 @@
+//! The interactive loop: several lines, history and completion.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use highwater_environment::failure::Failure;
+use highwater_sql_engine::{Discard, Entity, Outcome, Piece};
+use highwater_sql_expr::{AGGREGATES, Function};
+use highwater_sql_syntax::is_complete;
+use rustyline::completion::Completer;
+use rustyline::error::ReadlineError;
+use rustyline::highlight::Highlighter;
+use rustyline::hint::Hinter;
+use rustyline::history::FileHistory;
+use rustyline::validate::{ValidationContext, ValidationResult, Validator};
+use rustyline::{CompletionType, Editor, Helper};
+
+use super::{Backend, Shell, report};
+
+const KEYWORDS: &str = "ALTER ANALYZE ASSERT BETWEEN CHANGES CONNECTOR CONNECTORS CREATE DEFINE DESCRIBE DISTINCT DROP EMIT EXISTS EXPLAIN \
+    FINAL FROM FUNCTIONS GRACE GROUP HAVING HOPPING INSERT INTO JOIN KAFKA_TOPIC KEY_FORMAT LIMIT ORDER PARTITION PARTITIONS PAUSE PRIMARY \
+    PRINT PROPERTIES QUERIES RESUME ROWOFFSET ROWPARTITION ROWTIME SELECT SESSION SHOW STREAM STREAMS TABLE TABLES TERMINATE TOPICS \
+    TUMBLING UNION VALUES VALUE_FORMAT WHERE WINDOW WINDOWEND WINDOWSTART WITH WITHIN";
+const HISTORY_MAX: usize = 1000;
+
+/// What can be completed, in capitals.
+struct Words(BTreeSet<String>);
+
+pub(super) fn run(shell: &mut Shell) -> Result<(), Failure> {
+    let config = rustyline::Config::builder()
+        .completion_type(CompletionType::List)
+        .max_history_size(HISTORY_MAX)
+        .map_err(Failure::failed)?;
+    let mut editor = Editor::<Words, FileHistory>::with_config(config.build()).map_err(Failure::failed)?;
+    let history = std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".highwater_sql_history"));
+    history.iter().for_each(|path| _ = editor.load_history(path));
+    match &shell.backend {
+        Backend::Remote(remote) => println!("Statements go to {}.", remote.url()),
+        Backend::Local(_) => println!("There is no server: queries run here, and declarations last until you leave."),
+    }
+    println!("A statement ends with ';'. Ctrl-C ends a query, and Ctrl-D the shell.");
+    editor.set_helper(Some(Words::of(shell)));
+    loop {
+        let input = match editor.readline("sql> ") {
+            Ok(input) if is_exit(&input) => return Ok(()),
+            Ok(input) => input,
+            Err(ReadlineError::Interrupted) => continue,
+            Err(ReadlineError::Eof) => return Ok(()),
+            Err(error) => return Err(Failure::failed(error)),
+        };
+        let upper = input.to_uppercase();
+        // A connector's configuration has passwords.
+        if !["PASSWORD", "SECRET", "TOKEN", "CONNECTOR"].iter().any(|it| upper.contains(it)) {
+            _ = editor.add_history_entry(input.trim());
+            history.iter().for_each(|path| _ = editor.append_history(path));
+        }
+        shell.script(&input, 0).unwrap_or_else(|error| report(&error));
+        if ["CREATE", "ALTER", "DROP"].iter().any(|it| upper.contains(it)) {
+            editor.set_helper(Some(Words::of(shell)));
+        }
+    }
+}
+
+fn is_exit(input: &str) -> bool {
+    matches!(&*input.trim().trim_end_matches(';').to_lowercase(), "exit" | "quit" | "\\q")
+}
+
+impl Words {
+    /// Keywords, functions, and the names of topics, sources and columns.
+    fn of(shell: &mut Shell) -> Self {
+        let functions = Function::all().map(|it| it.name).chain(AGGREGATES.iter().map(|it| it.name));
+        let mut words: BTreeSet<_> = KEYWORDS.split(' ').chain(functions).map(str::to_owned).collect();
+        for (text, list) in [
+            ("SHOW TOPICS", "topics"),
+            ("DESCRIBE STREAMS", "sourceDescriptions"),
+            ("DESCRIBE TABLES", "sourceDescriptions"),
+        ] {
+            let Ok(Outcome::Entity(Entity(entity))) = shell.execute(Piece { text, line: 1 }, &mut Discard(None)) else {
+                continue;
+            };
+            let named = entity[list]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .flat_map(|it| it["fields"].as_array().into_iter().flatten().chain([it]));
+            words.extend(named.filter_map(|it| it["name"].as_str()).map(str::to_uppercase));
+        }
+        words.retain(|word| word.chars().all(is_word_part));
+        Self(words)
+    }
+}
+
+fn is_word_part(next: char) -> bool {
+    next.is_alphanumeric() || next == '_'
+}
+
+impl Completer for Words {
+    type Candidate = String;
+
+    fn complete(
+        &self,
+        line: &str,
+        position: usize,
+        _: &rustyline::Context<'_>,
+    ) -> rustyline::Result<(usize, Vec<String>)> {
+        let start = line[..position].trim_end_matches(is_word_part).len();
+        let (typed, prefix) = (&line[start..position], line[start..position].to_uppercase());
+        let found = self.0.range(prefix.clone()..).take_while(|word| word.starts_with(&prefix));
+        Ok((start, found.map(|word| if typed == prefix { word.clone() } else { word.to_lowercase() }).collect()))
+    }
+}
+
+impl Validator for Words {
+    fn validate(&self, context: &mut ValidationContext<'_>) -> rustyline::Result<ValidationResult> {
+        Ok(if is_complete(context.input()) || is_exit(context.input()) {
+            ValidationResult::Valid(None)
+        } else {
+            ValidationResult::Incomplete
+        })
+    }
+}
+
+impl Hinter for Words {
+    type Hint = String;
+}
+
+impl Highlighter for Words {}
+
+impl Helper for Words {}

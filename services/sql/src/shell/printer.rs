@@ -1,0 +1,230 @@
+//! Prints a result as a table that fits the terminal, as CSV, or as JSON lines.
+
+use std::io::{self, BufWriter, IsTerminal as _, Stdout, Write as _};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use highwater_sql_engine::{Columns, Error, Outcome, Output, Result, Type, Value};
+use highwater_sql_expr::json::{self, Times};
+use highwater_sql_expr::value::Text;
+use highwater_sql_syntax::fail;
+use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
+
+use super::printable;
+
+/// The error when the reader has closed the pipe, as `head` does.
+pub(super) const CLOSED: &str = "standard output is closed";
+/// The rows that the widths of a table are taken from, unless they take longer than the delay.
+const SAMPLE_ROWS: usize = 1000;
+const DELAY: Duration = Duration::from_millis(500);
+/// The least width of a column whose later rows are unknown.
+const OPEN_WIDTH: usize = 12;
+
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Format {
+    Table,
+    Csv,
+    Json,
+}
+
+pub(super) struct Printer {
+    format: Format,
+    is_interrupted: Arc<AtomicBool>,
+    out: BufWriter<Stdout>,
+    columns: Columns,
+    /// Until the table's head is printed.
+    sample: Vec<Vec<String>>,
+    widths: Option<Vec<usize>>,
+    rows: u64,
+    began_at: Instant,
+    shows_progress: bool,
+}
+
+impl Printer {
+    pub fn new(format: Format, is_interrupted: Arc<AtomicBool>) -> Self {
+        let (out, began_at) = (BufWriter::new(io::stdout()), Instant::now());
+        Self {
+            format,
+            is_interrupted,
+            out,
+            columns: Vec::new(),
+            sample: Vec::new(),
+            widths: None,
+            rows: 0,
+            began_at,
+            shows_progress: false,
+        }
+    }
+
+    /// Prints what is left. A query that the user has ended is no error.
+    pub fn finish(mut self, outcome: Result<Outcome>) -> Result<()> {
+        self.clear_progress();
+        if let Ok(Outcome::Entity(entity)) = &outcome {
+            match (printable(&entity.text()), self.format) {
+                (text, _) if text.is_empty() => {}
+                (text, Format::Table) => writeln!(self.out, "{text}").map_err(failed)?,
+                (text, Format::Csv | Format::Json) => eprintln!("{text}"),
+            }
+            if let Some((names, rows)) = entity.table() {
+                self.begin(&names.into_iter().map(|name| (name.to_owned(), Type::String)).collect::<Vec<_>>(), false)?;
+                rows.into_iter()
+                    .try_for_each(|row| self.row(&row.into_iter().map(Value::String).collect::<Vec<_>>(), false))?;
+            }
+        }
+        if self.format == Format::Table && !self.columns.is_empty() && (outcome.is_ok() || self.rows > 0) {
+            self.print_sample(0)?;
+            writeln!(self.out, "({} row{})", self.rows, if self.rows == 1 { "" } else { "s" }).map_err(failed)?;
+        }
+        self.out.flush().map_err(failed)?;
+        if self.is_interrupted.load(Ordering::Relaxed) { Ok(()) } else { outcome.map(drop) }
+    }
+
+    /// Fixes the widths, if that is not done yet. The widest columns give way to the terminal's width, and wrap.
+    fn print_sample(&mut self, width_min: usize) -> Result<()> {
+        if self.widths.is_some() {
+            return Ok(());
+        }
+        let (names, sample) =
+            (self.columns.iter().map(|(name, _)| cell(name)).collect::<Vec<_>>(), std::mem::take(&mut self.sample));
+        let needed =
+            |at: usize| sample.iter().chain([&names]).map(|row| row[at].width()).fold(width_min.max(1), usize::max);
+        let mut widths: Vec<_> = (0..names.len()).map(needed).collect();
+        if let Some(terminal) =
+            rustix::termios::tcgetwinsize(io::stdout()).ok().map(|it| usize::from(it.ws_col)).filter(|it| *it > 0)
+        {
+            let room = terminal.saturating_sub(3 * widths.len() - 1);
+            let most = (4..=terminal.max(4))
+                .rev()
+                .find(|most| widths.iter().map(|it| it.min(most)).sum::<usize>() <= room)
+                .unwrap_or(4);
+            widths.iter_mut().for_each(|width| *width = most.min(*width));
+        }
+        let rule: Vec<_> = widths.iter().map(|width| "-".repeat(width + 2)).collect();
+        self.widths = Some(widths);
+        self.print_line(&names)?;
+        writeln!(self.out, "{}", rule.join("+")).map_err(failed)?;
+        sample.iter().try_for_each(|row| self.print_line(row))
+    }
+
+    fn print_line(&mut self, row: &[String]) -> Result<()> {
+        let (mut rests, wraps): (Vec<_>, _) =
+            (row.iter().map(String::as_str).collect(), self.out.get_ref().is_terminal());
+        loop {
+            let cells = rests.iter_mut().zip(self.widths.iter().flatten()).zip(&self.columns).map(
+                |((rest, width), (_, ty))| {
+                    let mut used = 0;
+                    let end = rest
+                        .char_indices()
+                        .find(|(at, it)| (used += it.width().unwrap_or(0), wraps && used > *width && *at > 0).1);
+                    let (part, after) = rest.split_at(end.map_or(rest.len(), |(at, _)| at));
+                    let padding = " ".repeat(width.saturating_sub(part.width()));
+                    *rest = after;
+                    if ty.is_number() { format!(" {padding}{part} ") } else { format!(" {part}{padding} ") }
+                },
+            );
+            writeln!(self.out, "{}", cells.collect::<Vec<_>>().join("|").trim_end()).map_err(failed)?;
+            if rests.iter().all(|it| it.is_empty()) {
+                return Ok(());
+            }
+        }
+    }
+
+    fn print_csv(&mut self, fields: impl Iterator<Item = String>) -> Result<()> {
+        writeln!(self.out, "{}", fields.collect::<Vec<_>>().join(",")).map_err(failed)
+    }
+
+    fn clear_progress(&mut self) {
+        if std::mem::take(&mut self.shows_progress) {
+            eprint!("\r\x1b[K");
+        }
+    }
+}
+
+impl Output for Printer {
+    fn begin(&mut self, columns: &[(String, Type)], _: bool) -> Result<()> {
+        self.columns = columns.to_vec();
+        if self.format == Format::Csv { self.print_csv(columns.iter().map(|(name, _)| csv_text(name))) } else { Ok(()) }
+    }
+
+    fn row(&mut self, row: &[Value], is_deletion: bool) -> Result<()> {
+        self.clear_progress();
+        self.rows += 1;
+        let text = |value: &Value, ty: &Type| {
+            if ty.is_nested() { json::to_string(value, ty, Times::Text) } else { Text(value, ty).to_string() }
+        };
+        let cells = row.iter().zip(&self.columns).map(|(value, (_, ty))| match (value, self.format) {
+            (Value::Null, Format::Csv) => String::new(),
+            (Value::Null, _) if is_deletion => "<deleted>".to_owned(),
+            (_, Format::Csv) if !ty.is_number() => csv_text(&text(value, ty)),
+            _ => cell(&text(value, ty)),
+        });
+        match self.format {
+            Format::Json => {
+                let mut line = Vec::new();
+                json::write_object(&self.columns, row, Times::Text, &mut line);
+                self.out.write_all(&line).and_then(|()| writeln!(self.out)).map_err(failed)
+            }
+            Format::Csv => self.print_csv(cells.collect::<Vec<_>>().into_iter()),
+            Format::Table if self.widths.is_some() => self.print_line(&cells.collect::<Vec<_>>()),
+            Format::Table => {
+                self.sample.push(cells.collect());
+                if self.sample.len() == SAMPLE_ROWS { self.print_sample(0) } else { Ok(()) }
+            }
+        }
+    }
+
+    fn progress(&mut self, done: u64, total: u64) -> Result<()> {
+        if self.is_interrupted.load(Ordering::Relaxed) {
+            fail!("the query was interrupted");
+        }
+        let is_slow = self.began_at.elapsed() >= DELAY;
+        if is_slow && self.format == Format::Table && !self.sample.is_empty() {
+            self.print_sample(OPEN_WIDTH)?;
+        }
+        self.out.flush().map_err(failed)?;
+        if is_slow && total > 0 && io::stderr().is_terminal() {
+            eprint!("\r\x1b[Kread {done} of {total} records ({} %)", u128::from(done) * 100 / u128::from(total));
+            self.shows_progress = true;
+        }
+        Ok(())
+    }
+
+    fn warn(&mut self, message: &str) {
+        self.clear_progress();
+        eprintln!("warning: {}", printable(message));
+    }
+}
+
+fn cell(text: &str) -> String {
+    printable(&text.replace(['\n', '\r', '\t'], " "))
+}
+
+/// A spreadsheet would run a text that starts like a formula, so that gets an apostrophe. The empty string is quoted, unlike NULL.
+fn csv_text(text: &str) -> String {
+    let guard = if text.trim_start_matches(' ').starts_with(['=', '+', '-', '@', '\t', '\r', '\n']) { "'" } else { "" };
+    if text.is_empty() || text.contains([',', ';', '"', '\n', '\r', '\t']) {
+        format!("\"{guard}{}\"", text.replace('"', "\"\""))
+    } else {
+        format!("{guard}{text}")
+    }
+}
+
+fn failed(error: io::Error) -> Error {
+    if error.kind() == io::ErrorKind::BrokenPipe {
+        Error::new(CLOSED)
+    } else {
+        Error::new(format_args!("cannot write the result: {error}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_in_csv_is_never_a_formula() {
+        let texts = ["a", "", "=1+1", " @x", "-2", "a;=b", "\"\n"].map(csv_text);
+        assert_eq!(texts, ["a", "\"\"", "'=1+1", "' @x", "'-2", "\"a;=b\"", "\"\"\"\n\""]);
+    }
+}

@@ -1,0 +1,148 @@
+//! The shell's client of a server's REST API. Properties and variables stay in the shell, and go with each request.
+
+use std::io::{BufRead as _, BufReader, Read};
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use highwater_environment::failure::Failure;
+use highwater_environment::http::Endpoint;
+use highwater_sql_engine::{Columns, Entity, Error, Outcome, Output, Piece, Result, Sandbox, Session, Type};
+use highwater_sql_expr::json;
+use highwater_sql_syntax::ast::Statement;
+use highwater_sql_syntax::fail;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+
+use crate::config::Config;
+use crate::rest::PROGRESS_HEADER;
+
+/// A push query has no end.
+const TIMEOUT: Duration = Duration::from_secs(365 * 86_400);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const LINE_BYTES_MAX: u64 = 256 << 20;
+
+pub(super) struct Remote {
+    endpoint: Endpoint,
+    authorization: Option<String>,
+    /// Of the last statement that has changed the catalog, so that any server has that change.
+    sequence: u64,
+}
+
+/// A line of `/query-stream` that is not a row.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Control<'a> {
+    column_names: Option<Vec<String>>,
+    #[serde(default)]
+    column_types: Vec<Type>,
+    progress: Option<[u64; 2]>,
+    warning: Option<String>,
+    #[serde(borrow)]
+    deleted: Option<Vec<&'a RawValue>>,
+    message: Option<String>,
+}
+
+impl Remote {
+    pub fn new(url: &str, user: Option<&str>, config: &Config) -> Result<Self, Failure> {
+        let endpoint = Endpoint::new(url, config.tls()?.as_ref(), TIMEOUT)
+            .map_err(|error| Failure::usage(format_args!("--server: {error}")))?;
+        let password = || {
+            std::env::var("HIGHWATER_PASSWORD")
+                .map_err(|_| Failure::usage("--user needs the variable HIGHWATER_PASSWORD"))
+        };
+        let authorization = user
+            .map(|user| password().map(|it| format!("Basic {}", BASE64.encode(format!("{user}:{it}")))))
+            .transpose()?;
+        if authorization.is_some() && !endpoint.is_private() {
+            return Err(Failure::usage("a password needs a --server with https"));
+        }
+        Ok(Self { endpoint, authorization, sequence: 0 })
+    }
+
+    pub fn url(&self) -> &str {
+        self.endpoint.url()
+    }
+
+    pub fn responds(&self) -> bool {
+        let health =
+            Endpoint::new(self.url(), None, PROBE_TIMEOUT).and_then(|it| it.send("GET", "/healthcheck", &[], None));
+        health
+            .is_ok_and(|(_, body)| serde_json::from_slice::<Value>(&body).is_ok_and(|it| it["isHealthy"].is_boolean()))
+    }
+
+    pub fn execute(&mut self, session: &mut Session, piece: Piece<'_>, output: &mut dyn Output) -> Result<Outcome> {
+        let is_query = match session.parse(piece)?.1 {
+            // They need no platform.
+            Statement::Set(..) | Statement::Define(..) => {
+                return session.execute(&Sandbox::default(), piece, &[], output);
+            }
+            statement => matches!(statement, Statement::Query(_) | Statement::Print { .. }),
+        };
+        // The server's messages then have the script's line numbers.
+        let (text, [properties, variables]) = ("\n".repeat(piece.line - 1) + piece.text, session.state());
+        let body = json!({"ksql": text, "streamsProperties": properties, "sessionVariables": variables, "commandSequenceNumber": self.sequence});
+        let headers = [("Content-Type", "application/json"), (PROGRESS_HEADER, "true")].into_iter();
+        let headers: Vec<_> = headers.chain(self.authorization.as_deref().map(|it| ("Authorization", it))).collect();
+        let sent = self.endpoint.stream(
+            if is_query { "/query-stream" } else { "/ksql" },
+            &headers,
+            body.to_string().as_bytes(),
+        );
+        let (status, response) =
+            sent.map_err(|error| Error::new(format_args!("cannot reach {}: {error}", self.url())))?;
+        if is_query && status == 200 {
+            return read_rows(response, output).map(|()| Outcome::Rows(false));
+        }
+        let mut response: Value =
+            serde_json::from_reader(BufReader::new(response.take(LINE_BYTES_MAX))).unwrap_or_default();
+        if status != 200 {
+            fail!(
+                "{}",
+                response["message"]
+                    .as_str()
+                    .map_or_else(|| format!("the server has responded with status {status}"), str::to_owned)
+            );
+        }
+        let entity = response.get_mut(0).map(Value::take).unwrap_or_default();
+        self.sequence = entity["commandSequenceNumber"].as_u64().unwrap_or(self.sequence);
+        Ok(Outcome::Entity(Entity(entity)))
+    }
+}
+
+fn read_rows(response: impl Read, output: &mut dyn Output) -> Result<()> {
+    let (mut response, mut line, mut columns) = (BufReader::new(response), String::new(), Columns::new());
+    let broken =
+        |error: &dyn std::fmt::Display| Error::new(format_args!("the server's response has broken off: {error}"));
+    let row = |columns: &Columns, values: Vec<&RawValue>| {
+        values
+            .iter()
+            .zip(columns)
+            .map(|(value, (_, ty))| json::read(value.get().as_bytes(), ty))
+            .collect::<Result<Vec<_>>>()
+    };
+    loop {
+        if response.buffer().is_empty() {
+            output.progress(0, 0)?;
+        }
+        line.clear();
+        if response.by_ref().take(LINE_BYTES_MAX).read_line(&mut line).map_err(|it| broken(&it))? == 0 {
+            return Ok(());
+        }
+        if line.starts_with('[') {
+            output.row(&row(&columns, serde_json::from_str(&line).map_err(|it| broken(&it))?)?, false)?;
+            continue;
+        }
+        match serde_json::from_str(&line).map_err(|it| broken(&it))? {
+            Control { message: Some(message), .. } => fail!("{message}"),
+            Control { column_names: Some(names), column_types, .. } => {
+                columns = names.into_iter().zip(column_types).collect();
+                output.begin(&columns, true)?;
+            }
+            Control { progress: Some([done, total]), .. } => output.progress(done, total)?,
+            Control { deleted: Some(values), .. } => output.row(&row(&columns, values)?, true)?,
+            Control { warning, .. } => warning.iter().for_each(|it| output.warn(it)),
+        }
+    }
+}
