@@ -16,7 +16,7 @@ use crate::connect::Workers;
 use crate::failover::Failover;
 use crate::planted::Bug;
 use crate::registries::Registries;
-use crate::streams;
+use crate::{sql, streams};
 
 /// How long faults are injected in a run of Connect, whose rebalances and restarts take seconds.
 const CONNECT_CHAOS: Duration = Duration::from_secs(14);
@@ -31,6 +31,8 @@ pub enum Service {
     Connect,
     /// Three instances of a Streams application.
     Streams,
+    /// Three SQL servers.
+    Sql,
 }
 
 /// A cluster with its faults, and a service on it.
@@ -50,7 +52,7 @@ impl ServiceCase {
         let cluster = match service {
             Service::Registry => registry_cluster(seed),
             Service::Connect => tenant::cluster_for_clients(seed, CONNECT_CHAOS),
-            Service::Streams => tenant::cluster_for_clients(seed, highwater_streams_sim::CHAOS),
+            Service::Streams | Service::Sql => tenant::cluster_for_clients(seed, highwater_streams_sim::CHAOS),
         };
         Self { service, cluster, plant }
     }
@@ -91,6 +93,7 @@ impl ServiceCase {
             match self.service {
                 Service::Registry => Box::new(Registries::new(rng_seed, Failover::of_seed(cluster.seed), self.plant)),
                 Service::Connect => Box::new(Workers::new(rng_seed, self.plant.and_then(Bug::of_worker))),
+                Service::Sql => sql::tenant(cluster.seed, rng_seed, self.plant.and_then(Bug::of_sql)),
                 Service::Streams => {
                     streams::application(cluster.seed).tenant(rng_seed, self.plant.and_then(Bug::of_streams))
                 }
@@ -201,6 +204,21 @@ mod tests {
             let replay = format!("sim-services replay {seed} --service streams");
             assert!(outcome.violation.is_none(), "{:?}; replay it with: {replay}", outcome.violation);
             assert!(seed != 43 || outcome.trace_hash == case.run(None).trace_hash, "seed {seed}");
+        }
+    }
+
+    /// Seed 3 is headless. `tests/run sql-sim` runs more, and searches for the planted bugs.
+    #[test]
+    fn sql_seeds_hold_and_repeat() {
+        for seed in [1, 3] {
+            let case = ServiceCase::of_seed(Service::Sql, seed, None);
+            let outcome = case.run(None);
+            assert!(
+                outcome.violation.is_none(),
+                "{:?}; replay it with: sim-services replay {seed} --service sql",
+                outcome.violation
+            );
+            assert!(seed != 1 || outcome.trace_hash == case.run(None).trace_hash, "seed {seed}");
         }
     }
 

@@ -1,6 +1,6 @@
 //! Highwater's services in the deterministic simulator, while the broker's faults are injected: a schema registry on
-//! every simulated broker with callers that use all of them at once, three Connect workers with model connectors, or
-//! three instances of a Streams application.
+//! every simulated broker with callers that use all of them at once, three Connect workers with model connectors,
+//! three instances of a Streams application, or three SQL servers.
 //!
 //! Deliberately absent: pausing a registry together with its broker, and corrupting responses in transit.
 
@@ -12,6 +12,7 @@ mod connect;
 mod failover;
 mod planted;
 mod registries;
+mod sql;
 mod streams;
 
 pub use self::case::{Service, ServiceCase};

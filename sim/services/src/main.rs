@@ -21,7 +21,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// The exit code of a command that could not run.
 const USAGE_ERROR: u8 = 2;
 
-/// Simulates the schema registry, Connect or Streams on simulated brokers.
+/// Simulates the schema registry, Connect, Streams or SQL on simulated brokers.
 #[derive(Debug, Parser)]
 #[command(name = "sim-services")]
 struct Args {

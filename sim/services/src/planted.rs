@@ -1,11 +1,12 @@
 //! Bugs that show whether the checks work. They need no special build: a registry's are planted by rewriting its
-//! requests or their responses, a worker asks its host, and Streams has a setting.
+//! requests or their responses, a worker asks its host, and Streams and SQL have a setting.
 
 use std::fmt;
 
 use bytes::Bytes;
 use clap::ValueEnum;
 use highwater_connect_worker as worker;
+use highwater_sql_cluster as sql;
 use highwater_streams_engine as streams;
 use highwater_wire::list_offsets::CONFIRMED_LATEST;
 use highwater_wire::{AnyRequest, ApiKey, ProduceRequest, Records, decode_request, decode_response, encode_response};
@@ -59,6 +60,14 @@ pub enum Bug {
     TwoOwners,
     /// Streams: a task does not wait for an input that has records on the way.
     NoIdling,
+    /// SQL: a command takes effect although it was planned on an older catalog.
+    UnconditionalCommand,
+    /// SQL: a statement counts as done when it is sent.
+    DecidedEarly,
+    /// SQL: a server uses its catalog before it has read the command topic to its end.
+    StaleCatalog,
+    /// SQL: a query that is terminated keeps running.
+    TerminatedRunsOn,
 }
 
 const IN_WORKERS: &[(Bug, worker::Bug)] = &[
@@ -84,19 +93,30 @@ const IN_STREAMS: &[(Bug, streams::Bug)] = &[
     (Bug::TwoOwners, streams::Bug::TwoOwners),
     (Bug::NoIdling, streams::Bug::NoIdling),
 ];
+const IN_SQL: &[(Bug, sql::Bug)] = &[
+    (Bug::UnconditionalCommand, sql::Bug::UnconditionalCommand),
+    (Bug::DecidedEarly, sql::Bug::DecidedEarly),
+    (Bug::StaleCatalog, sql::Bug::StaleCatalog),
+    (Bug::TerminatedRunsOn, sql::Bug::TerminatedRunsOn),
+];
 
 impl Bug {
     /// The service that it is planted in.
     pub fn service(self) -> Service {
-        match (self.of_worker(), self.of_streams()) {
-            (Some(_), _) => Service::Connect,
-            (_, Some(_)) => Service::Streams,
-            (None, None) => Service::Registry,
+        match (self.of_worker(), self.of_streams(), self.of_sql()) {
+            (Some(_), ..) => Service::Connect,
+            (_, Some(_), _) => Service::Streams,
+            (.., Some(_)) => Service::Sql,
+            (None, None, None) => Service::Registry,
         }
     }
 
     pub(crate) fn of_worker(self) -> Option<worker::Bug> {
         IN_WORKERS.iter().find(|(bug, _)| *bug == self).map(|(_, own)| *own)
+    }
+
+    pub(crate) fn of_sql(self) -> Option<sql::Bug> {
+        IN_SQL.iter().find(|(bug, _)| *bug == self).map(|(_, own)| *own)
     }
 
     pub(crate) fn of_streams(self) -> Option<streams::Bug> {

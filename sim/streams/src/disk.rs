@@ -11,8 +11,9 @@ const SECTOR: usize = 512;
 
 type Sector = Box<[u8; SECTOR]>;
 
+/// A flat folder.
 #[derive(Clone, Default)]
-pub(crate) struct Disk(Arc<Mutex<Device>>);
+pub struct Disk(Arc<Mutex<Device>>);
 
 #[derive(Default)]
 struct Device {
@@ -43,20 +44,20 @@ struct Handle {
 }
 
 impl Disk {
-    pub fn end_process(&self) {
+    pub(crate) fn end_process(&self) {
         let mut device = self.lock();
         (device.process, device.writes_left) = (device.process + 1, None);
     }
 
-    pub fn die_after(&self, writes: u64) {
+    pub(crate) fn die_after(&self, writes: u64) {
         self.lock().writes_left = Some(writes);
     }
 
-    pub fn set_full(&self, is_full: bool) {
+    pub(crate) fn set_full(&self, is_full: bool) {
         self.lock().is_full = is_full;
     }
 
-    pub fn lose_power(&self, rng: &mut Stream) {
+    pub(crate) fn lose_power(&self, rng: &mut Stream) {
         for file in &mut self.lock().files {
             let per_mille = *rng.pick(&[0, 100, 500, 900, 1000]);
             for (number, old) in
@@ -71,7 +72,7 @@ impl Disk {
     }
 
     /// Flips a bit in some of the sectors that have data.
-    pub fn damage(&self, rng: &mut Stream) {
+    pub(crate) fn damage(&self, rng: &mut Stream) {
         let per_mille = *rng.pick(&[20, 100, 300]);
         for sector in self.lock().files.iter_mut().flat_map(|file| file.sectors.values_mut()) {
             let used = sector.iter().rposition(|byte| *byte != 0).unwrap_or(0) + 1;
@@ -81,7 +82,7 @@ impl Disk {
         }
     }
 
-    pub fn wipe(&self) {
+    pub(crate) fn wipe(&self) {
         self.lock().names.clear();
     }
 

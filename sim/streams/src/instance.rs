@@ -1,6 +1,6 @@
 //! The instance on one broker's machine, and the faults that only it suffers. It ends with its broker.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use highwater_core::Now;
@@ -10,35 +10,34 @@ use highwater_core::time::Instant;
 use highwater_sim::clock::SimTime;
 use highwater_sim::rng::Stream;
 use highwater_sim::tenant::Host;
-use highwater_streams_engine::{
-    Endpoint, ErrorKind, Flush, Input, Machine as _, Member, Outbox, Settings, Stats, Topology,
-};
+use highwater_streams_engine::{Endpoint, ErrorKind, Flush, Input, Machine, Outbox, Settings, Stats};
 use highwater_wire::ApiKey;
 
 use crate::disk::Disk;
+use crate::workload::{Start, Workload};
 
 /// The simulator's faults are short, so clients give up on a connection sooner than by default.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// More inputs at one instant mean that the member is busy without waiting for anything.
 const INPUTS_MAX: usize = 100_000;
 
-pub(crate) struct Instance {
+pub(crate) struct Instance<W: Workload> {
     index: usize,
-    topology: Topology,
+    keys: BTreeMap<String, String>,
     settings: Settings,
     rng: Stream,
     disk: Disk,
     /// Whether its disk has ever been full, which makes it end with an error.
     was_full: bool,
-    process: Option<Process>,
+    process: Option<Process<W::Program>>,
     starts: u64,
     pub start_at: SimTime,
 }
 
-struct Process {
+struct Process<P> {
     /// Of the broker, whose connections it shares.
     incarnation: u64,
-    member: Member,
+    program: P,
     wire: Wire,
     inputs: VecDeque<Input>,
     out: Outbox,
@@ -105,15 +104,14 @@ pub(crate) fn client_config(brokers: usize, seed: u64) -> ClientConfig {
     config
 }
 
-impl Instance {
-    pub fn new(index: usize, topology: &Topology, settings: Settings, rng: Stream) -> Self {
-        let (topology, disk) = (topology.clone(), Disk::default());
+impl<W: Workload> Instance<W> {
+    pub fn new(index: usize, keys: BTreeMap<String, String>, settings: Settings, rng: Stream) -> Self {
         Self {
             index,
-            topology,
+            keys,
             settings,
             rng,
-            disk,
+            disk: Disk::default(),
             was_full: false,
             process: None,
             starts: 0,
@@ -121,8 +119,12 @@ impl Instance {
         }
     }
 
-    pub fn stats(&self) -> Option<Stats> {
-        self.process.as_ref().map(|process| process.member.stats())
+    pub fn stats(&self) -> Option<BTreeMap<String, Stats>> {
+        self.process.as_ref().map(|process| W::stats(&process.program))
+    }
+
+    pub fn program(&mut self) -> Option<&mut W::Program> {
+        self.process.as_mut().map(|process| &mut process.program)
     }
 
     pub fn inject_fault(&mut self, host: &mut Host<'_>) {
@@ -186,7 +188,7 @@ impl Instance {
         self.disk.set_full(false);
         self.settings.slice = (self.settings.slice.0 * 8, Duration::from_millis(1));
         if let Some(process) = &mut self.process {
-            process.member.set_slice(self.settings.slice);
+            W::set_slice(&mut process.program, self.settings.slice);
             process.suspended.iter_mut().for_each(|(_, until)| *until = now);
             (process.cut_until, process.trap) = (None, None);
         }
@@ -199,17 +201,17 @@ impl Instance {
     }
 
     /// Lets it do all that it can do now.
-    pub fn run(&mut self, host: &mut Host<'_>) {
+    pub fn run(&mut self, workload: &mut W, host: &mut Host<'_>) {
         if self.process.as_ref().is_some_and(|it| host.incarnation(self.index) != Some(it.incarnation)) {
             let loses_power = self.rng.chance(500);
             self.kill(self.start_at, loses_power, host);
         }
         if self.process.is_none() && self.start_at <= host.now() {
-            self.start(host);
+            self.start(workload, host);
         }
         let Some(process) = &mut self.process else { return };
         process.run(self.index, &mut self.rng, host);
-        if let Some(outcome) = process.member.outcome().cloned() {
+        if let Some(outcome) = process.program.outcome().cloned() {
             if let Err(error) = outcome {
                 host.require(
                     self.was_full && error.kind() == ErrorKind::State && error.to_string().contains("state.dir"),
@@ -245,29 +247,29 @@ impl Instance {
         if loses_power {
             self.disk.lose_power(&mut self.rng);
         }
-        let stats = process.member.stats();
-        (0..stats.rebuilds).for_each(|_| host.count("streams: local state is rebuilt"));
-        (0..stats.aborts).for_each(|_| host.count("streams: a transaction is given up"));
+        for stats in W::stats(&process.program).values() {
+            (0..stats.rebuilds).for_each(|_| host.count("streams: local state is rebuilt"));
+            (0..stats.aborts).for_each(|_| host.count("streams: a transaction is given up"));
+        }
         process.wire.close_all(Some(self.index).filter(|it| host.incarnation(*it) == Some(process.incarnation)), host);
     }
 
-    fn start(&mut self, host: &mut Host<'_>) {
+    fn start(&mut self, workload: &mut W, host: &mut Host<'_>) {
         let Some(incarnation) = host.incarnation(self.index) else { return };
         self.starts += 1;
         let mut config = client_config(host.brokers(), self.rng.bits());
         config.consumer.partition_bytes_max = self.rng.skewed(100, 20_000) as i32;
-        let (directory, endpoint) =
-            (Box::new(self.disk.clone()), Endpoint { instance: self.rng.bits(), ..Endpoint::default() });
+        let (disk, endpoint) = (self.disk.clone(), Endpoint { instance: self.rng.bits(), ..Endpoint::default() });
         self.process = Some(Process {
             incarnation,
-            member: Member::new(
-                &self.topology,
-                self.settings.clone(),
-                config,
-                directory,
-                &self.index.to_string(),
+            program: workload.start(Start {
+                index: self.index,
+                keys: &self.keys,
+                settings: &self.settings,
+                client: config,
+                disk,
                 endpoint,
-            ),
+            }),
             wire: Wire::new(self.starts),
             inputs: [Input::Timeout].into(),
             out: Outbox::default(),
@@ -282,7 +284,7 @@ impl Instance {
     }
 }
 
-impl Process {
+impl<P: Machine> Process<P> {
     fn run(&mut self, index: usize, rng: &mut Stream, host: &mut Host<'_>) {
         let now = host.now();
         if let Some((since, _)) = self.suspended.take_if(|(_, until)| *until <= now) {
@@ -304,14 +306,14 @@ impl Process {
                     Input::Flushed(flush.run())
                 }
                 (Some(input), None) => input,
-                (None, None) if self.member.outcome().is_none() && self.member.poll_timeout() <= clock.mono => {
+                (None, None) if self.program.outcome().is_none() && self.program.poll_timeout() <= clock.mono => {
                     Input::Timeout
                 }
                 (None, None) => break,
             };
-            self.member.handle(clock, input, &mut self.out);
+            self.program.handle(clock, input, &mut self.out);
         }
-        self.due = host.reaches(index, self.member.poll_timeout() + self.behind);
+        self.due = host.reaches(index, self.program.poll_timeout() + self.behind);
         self.flushes
             .extend(self.out.flushes.drain(..).map(|flush| (now + Duration::from_millis(rng.skewed(1, 600)), flush)));
         for (_, line) in self.out.lines.drain(..) {

@@ -18,8 +18,8 @@ mod disk;
 mod instance;
 mod run;
 mod user;
+mod workload;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
@@ -28,6 +28,17 @@ use highwater_serdes::{Data, Topic};
 use highwater_sim::tenant::{self, Tenant};
 use highwater_sim::trace::EventLog;
 use highwater_streams_engine::{Bug, RawRecord, Record, Topology};
+
+use self::run::{Comparison, Run, Scenario};
+use self::workload::Application;
+
+/// For the simulation of SQL.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::disk::Disk;
+    pub use crate::run::{Comparison, Run, Scenario};
+    pub use crate::workload::{Start, Workload, Written};
+}
 
 /// How long faults are injected, in simulated time.
 #[doc(hidden)]
@@ -38,16 +49,7 @@ pub const CHAOS: Duration = Duration::from_secs(10);
 #[must_use]
 pub struct Simulation {
     topology: Topology,
-    partitions: i32,
-    keys: BTreeMap<String, String>,
-    inputs: BTreeMap<String, Vec<RawRecord>>,
-    outputs: BTreeMap<String, Comparison>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Comparison {
-    Records,
-    Table,
+    scenario: Scenario,
 }
 
 /// A seed that violates a property.
@@ -65,18 +67,18 @@ pub struct Failure {
 impl Simulation {
     /// A simulation whose topics have three partitions.
     pub fn new(topology: &Topology) -> Self {
-        let (keys, inputs, outputs) = Default::default();
-        Self { topology: topology.clone(), partitions: 3, keys, inputs, outputs }
+        Self { topology: topology.clone(), scenario: Scenario { partitions: 3, ..Scenario::default() } }
     }
 
     /// Sets the number of partitions of the inputs and outputs.
-    pub fn partitions(self, partitions: i32) -> Self {
-        Self { partitions: partitions.max(1), ..self }
+    pub fn partitions(mut self, partitions: i32) -> Self {
+        self.scenario.partitions = partitions.max(1);
+        self
     }
 
     /// Sets a configuration key. Timeouts and budgets that are not set are drawn from the seed.
     pub fn set(mut self, key: &str, value: impl ToString) -> Self {
-        self.keys.insert(key.to_owned(), value.to_string());
+        self.scenario.keys.insert(key.to_owned(), value.to_string());
         self
     }
 
@@ -101,20 +103,20 @@ impl Simulation {
                 .then(|| value_bytes.into());
             RawRecord { timestamp, key, value, ..RawRecord::default() }
         };
-        self.inputs.entry(topic.name().to_string()).or_default().extend(records.into_iter().map(encode));
+        self.scenario.inputs.entry(topic.name().to_string()).or_default().extend(records.into_iter().map(encode));
         self
     }
 
     /// Requires each key of an output to have the same values and timestamps, in the same order, as without faults. That
     /// cannot hold after a repartition, where the records of several tasks race.
     pub fn expect_records(mut self, topic: &str) -> Self {
-        self.outputs.insert(topic.to_owned(), Comparison::Records);
+        self.scenario.outputs.insert(topic.to_owned(), Comparison::Records);
         self
     }
 
     /// Requires each key of an output to have the same last value as without faults.
     pub fn expect_table(mut self, topic: &str) -> Self {
-        self.outputs.insert(topic.to_owned(), Comparison::Table);
+        self.scenario.outputs.insert(topic.to_owned(), Comparison::Table);
         self
     }
 
@@ -137,12 +139,12 @@ impl Simulation {
     /// For `sim-services`.
     #[doc(hidden)]
     pub fn tenant(&self, seed: u64, plant: Option<Bug>) -> Box<dyn Tenant> {
-        Box::new(run::Run::new(self.clone(), seed, plant))
+        Box::new(Run::new(self.scenario.clone(), Application { topology: self.topology.clone(), bug: plant }, seed))
     }
 
     fn run_seed(&self, seed: u64, log: Option<&EventLog>) -> Result<(), Failure> {
         assert!(
-            !self.outputs.is_empty(),
+            !self.scenario.outputs.is_empty(),
             "a simulation needs an output to compare: call expect_records or expect_table"
         );
         let outcome =

@@ -7,11 +7,12 @@ use bytes::Bytes;
 use highwater_sim::clock::SimTime;
 use highwater_sim::rng::{Concern, Stream};
 use highwater_sim::tenant::{Host, Tenant, TenantEvent};
-use highwater_streams_engine::{Bug, RawRecord, Settings, TestDriver};
+use highwater_streams_engine::{RawRecord, Settings, Stats};
 
+use crate::CHAOS;
 use crate::instance::Instance;
 use crate::user::User;
-use crate::{CHAOS, Comparison, Simulation};
+use crate::workload::Workload;
 
 const STREAM: u64 = 62_000;
 const INSTANCES: usize = 3;
@@ -24,11 +25,34 @@ const SLICES: usize = 120;
 /// Each key's values and timestamps.
 type ByKey = BTreeMap<Option<Bytes>, Vec<(Option<Bytes>, i64)>>;
 
-pub(crate) struct Run {
-    simulation: Simulation,
-    /// Without a planted bug.
+/// The topics of a run.
+#[derive(Clone, Default)]
+pub struct Scenario {
+    /// Of each.
+    pub partitions: i32,
+    /// The keys of Streams that are not drawn.
+    pub keys: BTreeMap<String, String>,
+    /// By topic.
+    pub inputs: BTreeMap<String, Vec<RawRecord>>,
+    /// By topic.
+    pub outputs: BTreeMap<String, Comparison>,
+}
+
+/// What must be equal for each key of an output.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Comparison {
+    /// All values and timestamps, in order.
+    Records,
+    /// The last value.
+    Table,
+}
+
+/// Three instances of a workload, as a tenant of the simulated brokers.
+pub struct Run<W: Workload> {
+    scenario: Scenario,
+    workload: W,
     settings: Settings,
-    instances: Vec<Instance>,
+    instances: Vec<Instance<W>>,
     user: User,
     rng: Stream,
     phase: Phase,
@@ -49,17 +73,19 @@ enum Phase {
     Over,
 }
 
-impl Run {
-    pub fn new(simulation: Simulation, seed: u64, bug: Option<Bug>) -> Self {
+impl<W: Workload> Run<W> {
+    /// It draws the settings and the faults from the seed.
+    pub fn new(scenario: Scenario, workload: W, seed: u64) -> Self {
         let mut rng = Stream::new(seed, Concern::Client, STREAM);
-        let settings = draw_settings(&simulation, &mut rng);
+        let (keys, settings) = draw_settings(&scenario, &mut rng);
         let instance = |index| {
             let rng = Stream::new(seed, Concern::Client, STREAM + 1 + index as u64);
-            Instance::new(index, &simulation.topology, Settings { bug, ..settings.clone() }, rng)
+            Instance::new(index, keys.clone(), settings.clone(), rng)
         };
         let (instances, user) = ((0..INSTANCES).map(instance).collect(), User::new(rng.bits()));
         Self {
-            simulation,
+            scenario,
+            workload,
             settings,
             instances,
             user,
@@ -74,7 +100,9 @@ impl Run {
 
     fn review(&mut self, host: &mut Host<'_>) {
         let now = host.now();
-        self.last_obstacle = self.is_healed.then(|| self.obstacle()).flatten().unwrap_or_default();
+        let awaited =
+            self.workload.review(&mut self.instances.iter_mut().map(Instance::program).collect::<Vec<_>>(), host);
+        self.last_obstacle = self.is_healed.then(|| awaited.or_else(|| self.obstacle())).flatten().unwrap_or_default();
         self.phase = match self.phase {
             Phase::Writing if self.user.has_written() => {
                 // One that starts late is given tasks that are running.
@@ -85,7 +113,7 @@ impl Run {
             }
             Phase::Processing(_) if !self.is_healed || !self.last_obstacle.is_empty() => Phase::Processing(None),
             Phase::Processing(Some(since)) if since + QUIET <= now => {
-                self.user.begin_reading(&self.simulation, now);
+                self.user.begin_reading(&self.scenario, now);
                 Phase::Reading
             }
             Phase::Processing(since) => Phase::Processing(since.or(Some(now))),
@@ -107,34 +135,23 @@ impl Run {
         };
     }
 
-    /// What keeps the application from being idle, with every task on one instance and the tasks evenly spread.
+    /// What keeps an application from being idle, with every task on one instance and the tasks evenly spread.
     fn obstacle(&self) -> Option<String> {
         let Some(all) = self.instances.iter().map(Instance::stats).collect::<Option<Vec<_>>>() else {
             return Some("an instance is not running".to_owned());
         };
-        let mut running: Vec<_> = all.iter().flat_map(|stats| &stats.running).collect();
-        running.sort();
-        let (tasks, counts) = (all[0].tasks, || all.iter().map(|stats| stats.running.len()));
-        let is_spread = running.len() == tasks
-            && running.windows(2).all(|it| it[0] != it[1])
-            && counts().max() <= counts().min().map(|it| it + 1);
-        (!is_spread || !all.iter().all(|stats| stats.is_idle)).then(|| format!("{all:?}"))
+        all.iter().flat_map(BTreeMap::keys).find_map(|application| {
+            let stats: Option<Vec<_>> = all.iter().map(|it| it.get(application)).collect();
+            (!stats.as_deref().is_some_and(is_settled)).then(|| format!("{application} {stats:?}"))
+        })
     }
 
     fn compare(&self) -> Result<(), String> {
-        let Simulation { topology, partitions, inputs, outputs, .. } = &self.simulation;
-        let failed = |error| format!("the run without faults fails: {error}");
-        let mut driver =
-            TestDriver::with_partitions(topology, self.settings.clone(), |_| *partitions).map_err(failed)?;
-        for (partition, records) in self.user.read.iter().filter(|(partition, _)| inputs.contains_key(&partition.topic))
-        {
-            records
-                .iter()
-                .try_for_each(|it| driver.append(&partition.topic, Some(partition.index.0), it.clone()).map(drop))
-                .map_err(failed)?;
-        }
-        driver.run().map_err(failed)?;
-        let written = driver.read_all();
+        let Scenario { partitions, inputs, outputs, .. } = &self.scenario;
+        let read = self.user.read.iter().filter(|(partition, _)| inputs.contains_key(&partition.topic));
+        let read = read.flat_map(|(at, records)| records.iter().map(|record| (at.topic.as_str(), at.index.0, record)));
+        let written = self.workload.expected(read.collect(), &self.settings, *partitions);
+        let written = written.map_err(|error| format!("the run without faults fails: {error}"))?;
         for (topic, comparison) in outputs {
             let found = self
                 .user
@@ -157,7 +174,7 @@ impl Run {
     }
 }
 
-impl Tenant for Run {
+impl<W: Workload> Tenant for Run<W> {
     fn handle(&mut self, event: TenantEvent, host: &mut Host<'_>) {
         let now = host.now();
         match event {
@@ -185,8 +202,8 @@ impl Tenant for Run {
             self.review(host);
         }
         if self.phase != Phase::Over {
-            self.user.run(&self.simulation, host);
-            self.instances.iter_mut().for_each(|instance| instance.run(host));
+            self.user.run(&self.scenario, host);
+            self.instances.iter_mut().for_each(|instance| instance.run(&mut self.workload, host));
         }
     }
 
@@ -214,7 +231,17 @@ impl Tenant for Run {
     }
 }
 
-fn draw_settings(simulation: &Simulation, rng: &mut Stream) -> Settings {
+fn is_settled(all: &[&Stats]) -> bool {
+    let mut running: Vec<_> = all.iter().flat_map(|stats| &stats.running).collect();
+    running.sort();
+    let counts = || all.iter().map(|stats| stats.running.len());
+    running.len() == all[0].tasks
+        && running.windows(2).all(|it| it[0] != it[1])
+        && counts().max() <= counts().min().map(|it| it + 1)
+        && all.iter().all(|stats| stats.is_idle)
+}
+
+fn draw_settings(scenario: &Scenario, rng: &mut Stream) -> (BTreeMap<String, String>, Settings) {
     let session = rng.between(800, 2_000);
     let numbers = [
         ("session.timeout.ms", session),
@@ -239,15 +266,15 @@ fn draw_settings(simulation: &Simulation, rng: &mut Stream) -> Settings {
         .map(|(key, number)| (key, number.to_string()))
         .chain(texts)
         .map(|(key, it)| (key.to_owned(), it));
-    let mut settings =
-        Settings::parse(&drawn.chain(simulation.keys.clone()).collect()).expect("the configuration is valid");
-    let records: usize = simulation.inputs.values().map(Vec::len).sum();
+    let keys = drawn.chain(scenario.keys.clone()).collect();
+    let mut settings = Settings::parse(&keys).expect("the configuration is valid");
+    let records: usize = scenario.inputs.values().map(Vec::len).sum();
     settings.slice = (records.div_ceil(SLICES).max(1), CHAOS * 2 / SLICES as u32);
-    if rng.chance(300) && !simulation.keys.contains_key("state.memory.bytes") {
+    if rng.chance(300) && !scenario.keys.contains_key("state.memory.bytes") {
         // Below what the key allows, so that a few records fill it.
         settings.memory_bytes = rng.between(8_000, 60_000) as usize * records.div_ceil(1_000).max(1);
     }
-    settings
+    (keys, settings)
 }
 
 fn by_key<'a>(records: impl IntoIterator<Item = &'a RawRecord>, comparison: Comparison) -> ByKey {

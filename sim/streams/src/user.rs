@@ -15,7 +15,7 @@ use highwater_streams_engine::RawRecord;
 use highwater_wire::ErrorCode;
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 
-use crate::Simulation;
+use crate::Scenario;
 use crate::instance::{Wire, client_config};
 
 /// Its connections' ids are above those of every instance.
@@ -55,10 +55,10 @@ impl User {
         matches!(self.phase, Phase::Writing(0) | Phase::Reading(_))
     }
 
-    pub fn begin_reading(&mut self, simulation: &Simulation, now: SimTime) {
-        let topics = simulation.inputs.keys().chain(simulation.outputs.keys());
+    pub fn begin_reading(&mut self, scenario: &Scenario, now: SimTime) {
+        let topics = scenario.inputs.keys().chain(scenario.outputs.keys());
         let partitions = topics
-            .flat_map(|topic| (0..simulation.partitions).map(move |it| TopicPartition::new(topic, PartitionIndex(it))));
+            .flat_map(|topic| (0..scenario.partitions).map(move |it| TopicPartition::new(topic, PartitionIndex(it))));
         self.read = partitions.map(|partition| (partition, Vec::new())).collect();
         self.phase = Phase::Reading(self.read.keys().cloned().collect());
         let assign =
@@ -87,7 +87,7 @@ impl User {
         }
     }
 
-    pub fn run(&mut self, simulation: &Simulation, host: &mut Host<'_>) {
+    pub fn run(&mut self, scenario: &Scenario, host: &mut Host<'_>) {
         let now = host.now();
         if self.machine.take_if(|(broker, incarnation)| host.incarnation(*broker) != Some(*incarnation)).is_some() {
             for connection in self.wire.close_all(None, host) {
@@ -106,12 +106,12 @@ impl User {
             let call = Command::Call {
                 id: CommandId(0),
                 target: Target::Controller,
-                request: Box::new(creation(simulation).into()),
+                request: Box::new(creation(scenario).into()),
             };
             self.client.handle(clock(now), Input::Command(call), &mut self.out);
         }
         while !self.out.completions.is_empty() {
-            std::mem::take(&mut self.out.completions).into_iter().for_each(|it| self.complete(it, simulation, now));
+            std::mem::take(&mut self.out.completions).into_iter().for_each(|it| self.complete(it, scenario, now));
         }
         self.machine =
             self.machine.or_else(|| (0..host.brokers()).find_map(|broker| Some((broker, host.incarnation(broker)?))));
@@ -130,13 +130,13 @@ impl User {
     }
 
     /// Whether a record has failed does not matter, since the input is what is read back.
-    fn complete(&mut self, completion: Completion, simulation: &Simulation, now: SimTime) {
+    fn complete(&mut self, completion: Completion, scenario: &Scenario, now: SimTime) {
         match (completion, &mut self.phase) {
             (Completion::Answered { outcome, .. }, _) => {
                 let results = outcome.ok().and_then(|it| it.decode::<CreateTopicsRequest>().ok());
                 let exists = |code| code == 0 || code == ErrorCode::TopicAlreadyExists.code();
                 if results.is_some_and(|it| it.topics.iter().all(|topic| exists(topic.error_code))) {
-                    self.write(simulation, now);
+                    self.write(scenario, now);
                 } else {
                     self.phase = Phase::Creating(Some(now + RETRY_PAUSE));
                 }
@@ -150,13 +150,13 @@ impl User {
         }
     }
 
-    fn write(&mut self, simulation: &Simulation, now: SimTime) {
-        let records = simulation
+    fn write(&mut self, scenario: &Scenario, now: SimTime) {
+        let records = scenario
             .inputs
             .iter()
             .flat_map(|(topic, records)| records.iter().map(move |record| (topic, record.clone())));
         let produce = |(id, (topic, RawRecord { timestamp, key, value, headers, .. })): (u64, (&String, _))| {
-            let partition = key.is_none().then(|| PartitionIndex(id as i32 % simulation.partitions));
+            let partition = key.is_none().then(|| PartitionIndex(id as i32 % scenario.partitions));
             let record =
                 NewRecord { topic: topic.clone(), partition, timestamp: Some(WallMs(timestamp)), key, value, headers };
             Command::Produce { id: CommandId(id), record }
@@ -167,14 +167,14 @@ impl User {
     }
 }
 
-fn creation(simulation: &Simulation) -> CreateTopicsRequest {
+fn creation(scenario: &Scenario) -> CreateTopicsRequest {
     let configs = [("min.insync.replicas", "2"), ("message.timestamp.after.max.ms", "9223372036854775807")];
     let configs =
         configs.map(|(name, value)| CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_owned()) });
-    let names: BTreeSet<_> = simulation.inputs.keys().chain(simulation.outputs.keys()).cloned().collect();
+    let names: BTreeSet<_> = scenario.inputs.keys().chain(scenario.outputs.keys()).cloned().collect();
     let topic = |name| CreatableTopic {
         name,
-        num_partitions: simulation.partitions,
+        num_partitions: scenario.partitions,
         replication_factor: 3,
         configs: configs.to_vec(),
         ..Default::default()
