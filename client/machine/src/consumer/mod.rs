@@ -55,8 +55,8 @@ struct Assigned {
     retry_at: Instant,
     /// The end of the partition has been reported.
     at_end: bool,
-    /// From the last response; `None` before the first, and after a failure.
-    high_watermark: Option<Offset>,
+    /// From the last response, with its sender; `None` before the first, and after a failure of that broker.
+    high_watermark: Option<(BrokerId, Offset)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,7 +128,7 @@ impl Consumer {
     pub fn lag(&self, partition: &TopicPartition) -> Option<u64> {
         let assigned = self.partitions.get(partition)?;
         let Place::At(position) = assigned.place else { return None };
-        Some(u64::try_from(assigned.high_watermark?.0.saturating_sub(position.0)).unwrap_or(0))
+        Some(u64::try_from(assigned.high_watermark?.1.0.saturating_sub(position.0)).unwrap_or(0))
     }
 
     pub fn maybe_send(
@@ -199,7 +199,7 @@ impl Consumer {
         }
         fetching.session.on_answer(response.session_id);
         for (partition, want, row) in self.rows(broker, response) {
-            self.on_row(now, &partition, want, row, metadata, out);
+            self.on_row(now, &partition, (broker, want), row, metadata, out);
         }
     }
 
@@ -270,7 +270,7 @@ impl Consumer {
         &mut self,
         now: Instant,
         partition: &TopicPartition,
-        want: Want,
+        (broker, want): (BrokerId, Want),
         row: PartitionData,
         metadata: &mut Metadata,
         out: &mut Outbox,
@@ -287,7 +287,7 @@ impl Consumer {
         }
         match error_of(row.error_code) {
             None => {
-                assigned.failures = 0;
+                (assigned.failures, assigned.high_watermark) = (0, Some((broker, Offset(row.high_watermark))));
                 if let Err(error) = assigned.take(partition, want.offset, row, self.config.isolation, out) {
                     self.fail(partition, error, out);
                 }
@@ -299,7 +299,7 @@ impl Consumer {
             },
             Some(code) if code.retriable() => {
                 metadata.refresh();
-                assigned.back_off(now, &mut self.backoff);
+                assigned.fetch_has_failed(now, broker, &mut self.backoff);
             }
             Some(code) => self.fail(partition, ConsumeError::Refused(code), out),
         }
@@ -322,7 +322,7 @@ impl Consumer {
         fetching.in_flight = false;
         for partition in fetching.session.partitions() {
             if let Some(assigned) = self.partitions.get_mut(partition) {
-                assigned.back_off(now, &mut self.backoff);
+                assigned.fetch_has_failed(now, broker, &mut self.backoff);
             }
         }
         self.restart_session(broker, broker_forgot);
@@ -362,7 +362,6 @@ impl Assigned {
         };
         let decoded = decode::decode(bytes, from, isolation, row.aborted_transactions.as_deref().unwrap_or_default())?;
         self.move_to(Place::At(decoded.next_offset));
-        self.high_watermark = Some(high_watermark);
         if !decoded.records.is_empty() {
             out.completions.push(Completion::Fetched {
                 partition: partition.clone(),
@@ -383,8 +382,13 @@ impl Assigned {
         self.place = place;
     }
 
+    /// A former leader may fail after the new one has responded, whose session would not report the partition again.
+    fn fetch_has_failed(&mut self, now: Instant, broker: BrokerId, backoff: &mut Backoff) {
+        self.high_watermark.take_if(|(sender, _)| *sender == broker);
+        self.back_off(now, backoff);
+    }
+
     fn back_off(&mut self, now: Instant, backoff: &mut Backoff) {
-        self.high_watermark = None;
         self.failures = self.failures.saturating_add(1);
         self.retry_at = now + backoff.after(self.failures);
     }

@@ -88,6 +88,25 @@ fn a_leader_that_has_moved_is_found_again() {
     assert_eq!(script.answer(1, api_versions()), ["send 1 Fetch v18 session 0/0 0@4"]);
 }
 
+/// Regression: the new leader's session omits an unchanged partition, so its lag stayed unknown until the next record.
+#[test]
+fn a_late_failure_of_the_old_leader_leaves_the_lag_known() {
+    let mut script = Script::with_topic(&config(), 1);
+    script.assign(0, Position::Offset(Offset(4)));
+    script.advance(200);
+    script.answer(0, fetched(9, 0, Some(ErrorCode::NotLeaderOrFollower), Bytes::new(), -1));
+    script.answer(0, metadata(&[(1, "boot"), (2, "second")], &[2]));
+    script.advance(120);
+    script.connected(1);
+    assert_eq!(script.answer(1, api_versions()), ["send 1 Fetch v18 session 0/0 0@4"]);
+    assert_eq!(script.assign(1, Position::Earliest), ["send 0 Metadata v13"]);
+    script.answer(0, metadata(&[(1, "boot"), (2, "second")], &[1]));
+    script.answer(0, fetched(9, 0, None, Bytes::new(), 4));
+    assert_eq!(script.client.lag(&partition(0)), Some(0));
+    script.answer(1, fetched(7, 0, Some(ErrorCode::NotLeaderOrFollower), Bytes::new(), -1));
+    assert_eq!(script.client.lag(&partition(0)), Some(0));
+}
+
 #[test]
 fn a_leader_that_cannot_be_reached_is_looked_for_elsewhere() {
     let mut script = Script::with_topic(&config(), 1);
