@@ -1,0 +1,92 @@
+"""secured.py BOOTSTRAP FOLDER, for the broker and the folder of `secure_start`. The servers run as alice."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+from types import SimpleNamespace
+
+import psycopg
+from servers import wait_for
+from sql_server import SqlServer, declare, shell
+
+BOOTSTRAP, FOLDER = sys.argv[1], Path(sys.argv[2])
+CA, ALICE = os.environ["CLIENT_CA"], ("alice", os.environ["CLIENT_PASSWORD"])
+CLIENT = dict(line.split("=", 1) for line in Path(os.environ["JAVA_CONFIG"]).read_text().splitlines())
+LOOKUP = "SELECT n FROM totals WHERE id IN ('a', 'b', 'c', 'd');"
+
+
+def https_server():
+    server = SqlServer(SimpleNamespace(bootstrap=BOOTSTRAP, registry="http://127.0.0.1:1"), scheme="https",
+                       settings=CLIENT | {"listeners.https.ssl.keystore.location": FOLDER / "broker.pem"})
+    server.http.verify, server.http.auth = CA, ALICE
+    return server
+
+
+def as_root(*arguments):
+    command = [os.environ["HIGHWATER"], *arguments, "-b", BOOTSTRAP, "--config", FOLDER / "root.properties"]
+    return subprocess.check_output(command, text=True).strip()
+
+
+def grant(operation, topic):
+    as_root("acl", "create", "--principal", "bob", "--operation", operation, "--topic", topic)
+
+
+def callers_need_credentials(server):
+    for auth in (lambda request: request, ("alice", "not-her-password"), ("nobody", ALICE[1])):
+        codes = [server.get(path, auth=auth).status_code for path in ("/info", "/metrics", "/ready")]
+        assert codes == [401, 401, 200] and server.post("/query", "SELECT 1;", auth=auth).status_code == 401
+    tls = {"user": "alice", "password": ALICE[1], "sslmode": "verify-full", "sslrootcert": CA}
+    with server.connect(**tls) as connection:
+        assert connection.execute(LOOKUP).fetchall() == [(1,)] * 4
+    for wrong, cause in (({"password": "not-her-password"}, "credentials"), ({"sslmode": "disable"}, "TLS")):
+        try:
+            server.connect(**tls | wrong)
+            raise AssertionError(wrong)
+        except psycopg.OperationalError as error:
+            assert cause in str(error), error
+    done = shell("--server", server.url, "-u", "alice", "--config", os.environ["JAVA_CONFIG"], "-o", "csv",
+                 "-e", LOOKUP, env=os.environ | {"HIGHWATER_PASSWORD": ALICE[1]})
+    assert done.stdout.split() == ["N", "1", "1", "1", "1"], done
+
+
+def callers_need_their_own_permissions(server, bob):
+    def succeeds(statement):
+        response = server.post("/query-stream" if statement.startswith(("SELECT", "PRINT")) else "/ksql", statement,
+                               auth=bob)
+        return response.ok and "error_code" not in response.text
+    copy, insert = "CREATE STREAM copies AS SELECT * FROM events;", "INSERT INTO events VALUES ('e', 1);"
+    reads = ["SELECT * FROM events;", "PRINT events FROM BEGINNING LIMIT 1;"]
+    never = ["INSERT INTO spare SELECT * FROM events;", "TERMINATE ALL;", "PAUSE ALL;", "DROP TABLE totals;",
+             "DROP STREAM spare;", "ALTER STREAM spare ADD COLUMN x INT;", "SELECT * FROM ksql_processing_log;"]
+    for statement in (*reads, LOOKUP, "SELECT * FROM events EMIT CHANGES;", copy, insert, *never):
+        assert not succeeds(statement), statement
+    grant("read", "events")
+    wait_for("permission to read", lambda: all(map(succeeds, reads)))
+    for statement in (LOOKUP, copy, insert, *never):
+        assert not succeeds(statement), statement
+    grant("read", "TOTALS")
+    grant("write", "events")
+    grant("all", "COPIES")
+    for statement in (LOOKUP, copy, insert):
+        wait_for(f"permission for {statement}", lambda statement=statement: succeeds(statement))
+    as_root("user", "delete", "bob")
+    wait_for("rejection of a deleted user", lambda: not succeeds(LOOKUP))
+
+
+def main():
+    bob = ("bob", as_root("user", "create", "bob"))
+    with https_server() as server, https_server() as other:
+        server.run(declare("events", "id STRING KEY, n INT", 4) + declare("spare", "id STRING KEY, n INT") +
+                   "CREATE TABLE totals AS SELECT id, COUNT(*) AS n FROM events GROUP BY id;" +
+                   "".join(f"INSERT INTO events VALUES ('{key}', 1);" for key in "abcd"))
+        other.wait_for_rows(LOOKUP, [[1]] * 4)
+        callers_need_credentials(server)
+        callers_need_their_own_permissions(server, bob)
+        shown = str(server.run("SHOW PROPERTIES;")) + server.log() + other.log()
+        assert not any(secret in shown for secret in (ALICE[1], bob[1], "not-her-password"))
+    print("callers over TLS needed their Kafka credentials and their own permissions")
+
+
+if __name__ == "__main__":
+    main()
