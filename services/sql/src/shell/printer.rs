@@ -179,7 +179,9 @@ impl Output for Printer {
             fail!("the query was interrupted");
         }
         let is_slow = self.began_at.elapsed() >= DELAY;
-        if is_slow && self.format == Format::Table && !self.sample.is_empty() {
+        // A push query has no total. Its head shows that it runs, also while it has no row.
+        let has_head = !self.sample.is_empty() || total == 0 && !self.columns.is_empty();
+        if is_slow && self.format == Format::Table && has_head {
             self.print_sample(OPEN_WIDTH)?;
         }
         self.out.flush().map_err(failed)?;
