@@ -56,8 +56,10 @@ pub(crate) struct Context {
 pub(crate) struct Identity {
     client: Arc<dyn Fn() -> Result<(ClientConfig, Connector), String> + Send + Sync>,
     /// For a caller with Kafka credentials: the `Authorization` header that has them, and the permissions that are known.
-    caller: Option<(String, Arc<Mutex<BTreeMap<String, bool>>>)>,
+    caller: Option<(String, Permissions)>,
 }
+
+type Permissions = Arc<Mutex<BTreeMap<String, bool>>>;
 
 pub(crate) struct Brokers {
     context: Arc<Context>,

@@ -46,8 +46,11 @@ struct Shared {
     /// To the main thread, if callers need credentials.
     checks: Option<tokio::sync::mpsc::UnboundedSender<(Authorization, IpAddr, mpsc::Sender<Verdict>)>>,
     /// By the key of a connection: what cancels its statement.
-    cancellations: Arc<Mutex<BTreeMap<(i32, i32), Arc<AtomicBool>>>>,
+    cancellations: Arc<Mutex<BTreeMap<BackendKey, Arc<AtomicBool>>>>,
 }
+
+/// A process id and a secret.
+type BackendKey = (i32, i32);
 
 /// What a connection has authenticated with.
 struct Login {

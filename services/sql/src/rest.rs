@@ -26,6 +26,8 @@ use slog::info;
 use tokio::task::JoinHandle;
 
 pub(crate) use self::queries::PROGRESS_HEADER;
+#[cfg(test)]
+pub(crate) use self::status::METRICS;
 use crate::brokers::Brokers;
 use crate::cluster::LOOKUP_PATH;
 use crate::server::{Admission, Server};
@@ -72,9 +74,12 @@ struct Rest {
     admission: Rc<Admission>,
     is_https: bool,
     body_bytes_max: usize,
-    /// By the ids of the queries that run: who has started one, and what ends it.
-    queries: Rc<RefCell<BTreeMap<String, (Principal, Arc<AtomicBool>)>>>,
+    /// By their ids.
+    queries: Rc<RefCell<BTreeMap<String, Running>>>,
 }
+
+/// Who has started a query, and what ends it.
+type Running = (Principal, Arc<AtomicBool>);
 
 /// The body of a request with statements.
 #[derive(Deserialize)]

@@ -50,9 +50,11 @@ pub(crate) struct Codec {
     registry: Arc<dyn Registry>,
     delimited: Option<DelimitedCodec>,
     writer: OnceLock<Writer>,
-    /// By the schema that a record names, and its Protobuf message.
-    readers: Mutex<BTreeMap<(Option<SchemaRef>, Vec<usize>), Arc<Decoding>>>,
+    readers: Mutex<BTreeMap<WrittenWith, Arc<Decoding>>>,
 }
+
+/// The schema that a record names, and its Protobuf message.
+type WrittenWith = (Option<SchemaRef>, Vec<usize>);
 
 struct Writer {
     prefix: Vec<u8>,

@@ -6,8 +6,11 @@ use serde_json::{Value, json};
 #[derive(Clone, Debug, PartialEq)]
 pub struct Entity(pub Value);
 
-/// By `@type`: where the rows are, and each column's name and place in a row.
-const TABLES: &[(&str, &str, &[(&str, &str)])] = &[
+/// Each column's name, and its place in a row.
+type Places = &'static [(&'static str, &'static str)];
+
+/// By `@type`: where the rows are, and their columns.
+const TABLES: &[(&str, &str, Places)] = &[
     ("streams", "/streams", SOURCES),
     ("tables", "/tables", SOURCES),
     (

@@ -15,6 +15,9 @@ use crate::codec::Codec;
 use crate::source::{KeyWindow, Slot};
 use crate::{Registry, Source};
 
+/// A record's key, value and timestamp.
+pub(crate) type Encoded = (Option<Vec<u8>>, Option<Vec<u8>>, i64);
+
 type Result<T> = std::result::Result<T, SerdeError>;
 
 /// Reads the columns that a query uses.
@@ -155,12 +158,7 @@ impl Writer {
     }
 
     /// `key` ends in the bounds of its window. Without `values` it is a tombstone.
-    pub fn write(
-        &self,
-        key: Vec<Value>,
-        values: Option<Vec<Value>>,
-        timestamp: i64,
-    ) -> Result<(Option<Vec<u8>>, Option<Vec<u8>>, i64)> {
+    pub fn write(&self, key: Vec<Value>, values: Option<Vec<Value>>, timestamp: i64) -> Result<Encoded> {
         let time = self.time.as_ref().zip(values.as_ref()).and_then(|((at, pattern), values)| {
             key.iter().chain(values).nth(*at).map(|it| time_of(it, pattern.as_ref()))
         });
