@@ -1,8 +1,12 @@
 //! Holds the manual's tables of keys and metrics to the code. `UPDATE_DOCS=1` rewrites them.
 
+#[path = "../../../tests/support/manual.rs"]
+mod tables;
+
 use highwater_connect_api::{Description, Key, KeyType, Presence};
 use highwater_connect_worker::{COMMON_KEYS, SINK_KEYS, SOURCE_KEYS, STEP_KEYS};
 
+use self::tables::check;
 use crate::config::keys::WORKER_KEYS;
 use crate::server::metrics::METRICS;
 
@@ -15,7 +19,7 @@ fn the_tables_of_keys_are_what_can_be_configured() {
         ("Sinks", SINK_KEYS),
         ("Transforms and predicates", STEP_KEYS),
     ] {
-        check("keys.md", heading, &keys.iter().map(key_row).collect::<String>());
+        check("connect/keys.md", heading, &keys.iter().map(key_row).collect::<String>());
     }
 }
 
@@ -23,32 +27,14 @@ fn the_tables_of_keys_are_what_can_be_configured() {
 fn every_connector_has_its_table_of_keys() {
     for connector in crate::plugins().connectors {
         let Description { classes, keys, .. } = connector.description();
-        check("connector-keys.md", &format!("`{}`", classes[0]), &keys.iter().map(key_row).collect::<String>());
+        check("connect/connector-keys.md", &format!("`{}`", classes[0]), &keys.iter().map(key_row).collect::<String>());
     }
 }
 
 #[test]
 fn the_table_of_metrics_is_what_is_served() {
     let rows = METRICS.iter().map(|metric| format!("| `highwater_connect_{}` | {} |\n", metric.name, metric.help));
-    check("workers.md", "Metrics and probes", &rows.collect::<String>());
-}
-
-/// Compares the rows of the first table below a heading, or writes them.
-fn check(page: &str, heading: &str, rows: &str) {
-    let path = format!("{}/../../docs/connect/{page}", env!("CARGO_MANIFEST_DIR"));
-    let text = std::fs::read_to_string(&path).unwrap();
-    let section = text.find(&format!("## {heading}\n")).unwrap_or_else(|| panic!("{page} has no {heading}"));
-    let (before, after) = text.split_at(section + text[section..].find("-|\n").unwrap() + "-|\n".len());
-    let len = after.split_inclusive('\n').take_while(|line| line.starts_with('|')).map(str::len).sum();
-    if std::env::var_os("UPDATE_DOCS").is_some() {
-        std::fs::write(path, format!("{before}{rows}{}", &after[len..])).unwrap();
-    } else {
-        assert_eq!(
-            &after[..len],
-            rows,
-            "{page} is out of date; UPDATE_DOCS=1 cargo test -p highwater-connect writes it"
-        );
-    }
+    check("connect/workers.md", "Metrics and probes", &rows.collect::<String>());
 }
 
 fn key_row(key: &Key) -> String {

@@ -1,4 +1,5 @@
-//! The engine's platform on real brokers, with one caller's credentials. It blocks, while another thread serves its sockets.
+//! The engine's platform on real brokers, with one caller's credentials. It blocks, while another thread serves its
+//! sockets.
 
 mod feed;
 
@@ -55,7 +56,8 @@ pub(crate) struct Context {
 #[derive(Clone)]
 pub(crate) struct Identity {
     client: Arc<dyn Fn() -> Result<(ClientConfig, Connector), String> + Send + Sync>,
-    /// For a caller with Kafka credentials: the `Authorization` header that has them, and the permissions that are known.
+    /// For a caller with Kafka credentials: the `Authorization` header that has them, and the permissions that are
+    /// known.
     caller: Option<(String, Permissions)>,
 }
 

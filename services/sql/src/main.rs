@@ -1,7 +1,7 @@
 //! The `highwater-sql` program: a shell, a server, and a test runner.
 //!
-//! A statement runs on a thread of its own, which blocks on the brokers. Sockets are served by the main thread, and persistent
-//! queries by a few threads that each drive a `Node`.
+//! A statement runs on a thread of its own, which blocks on the brokers. Sockets are served by the main thread, and
+//! persistent queries by a few threads that each drive a `Node`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

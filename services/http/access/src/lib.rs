@@ -1,4 +1,5 @@
-//! Who can reach Connect and SQL: their listeners, their certificate, and callers who authenticate with Kafka credentials.
+//! Who can reach Connect and SQL: their listeners, their certificate, and callers who authenticate with Kafka
+//! credentials.
 //!
 //! Invariant: a secured cluster never gets a listener without authentication.
 
@@ -37,8 +38,8 @@ pub struct Listeners {
 }
 
 impl Listeners {
-    /// Binds `urls`. `client_keys` are those among `keys` that the service's own clients have, and `allows_anybody` is the value of
-    /// [`UNAUTHENTICATED`].
+    /// Binds `urls`. `client_keys` are those among `keys` that the service's own clients have, and `allows_anybody` is
+    /// the value of [`UNAUTHENTICATED`].
     ///
     /// # Errors
     /// A key is invalid, an address is in use, or a listener would be open to callers that it must not be open to.
@@ -65,7 +66,8 @@ impl Listeners {
     }
 }
 
-/// Whether the brokers' own authorizer allows a session [`READ`] or [`WRITE`] on all of some topics. It changes nothing.
+/// Whether the brokers' own authorizer allows a session [`READ`] or [`WRITE`] on all of some topics. It changes
+/// nothing.
 ///
 /// # Errors
 /// The brokers do not respond.

@@ -1,8 +1,9 @@
 //! The command topic, from which every server builds the catalog, and the topic of the processing log.
 //!
-//! A command names the sequence of the catalog that it was planned on, and takes effect only on that. Every reader therefore rejects
-//! the same commands, and a command can be sent again until its author has read it back. That needs neither a leader nor
-//! transactions. A reader is up to date once it has read a command that it has sent since its start.
+//! A command names the sequence of the catalog that it was planned on, and takes effect only on that. Every reader
+//! therefore rejects the same commands, and a command can be sent again until its author has read it back. That needs
+//! neither a leader nor transactions. A reader is up to date once it has read a command that it has sent since its
+//! start.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

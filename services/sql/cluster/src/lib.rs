@@ -1,4 +1,5 @@
-//! One thread of a SQL server, as a machine: it follows the cluster's catalog, and runs its share of every persistent query.
+//! One thread of a SQL server, as a machine: it follows the cluster's catalog, and runs its share of every persistent
+//! query.
 //!
 //! Each query is a Streams application, so its tasks spread over the servers and move between them by themselves.
 //!
@@ -87,7 +88,8 @@ pub struct Node {
     is_stopping: bool,
 }
 
-/// What the names of a cluster's groups and internal topics start with. ksqlDB has other names, since its formats are others.
+/// What the names of a cluster's groups and internal topics start with. ksqlDB has other names, since its formats are
+/// others.
 pub fn prefix(service_id: &str) -> String {
     format!("_highwater-sql-{service_id}")
 }
@@ -122,7 +124,8 @@ impl Node {
         self.log.catalog()
     }
 
-    /// Proposes a statement's changes to the catalog of a sequence, with the next input. Returns the id of its [`Decision`].
+    /// Proposes a statement's changes to the catalog of a sequence, with the next input. Returns the id of its
+    /// [`Decision`].
     pub fn submit(&mut self, sequence: u64, changes: &[Change]) -> u64 {
         self.log.submit(sequence, changes)
     }
@@ -193,7 +196,8 @@ impl Node {
         out.lines.append(&mut own.lines);
     }
 
-    /// Tells each runner which version of its query it is to run. A runner goes when its query has gone and its member has ended.
+    /// Tells each runner which version of its query it is to run. A runner goes when its query has gone and its member
+    /// has ended.
     fn follow(&mut self, catalog: &Catalog) {
         for id in catalog.queries.keys() {
             self.runners.entry(id.clone()).or_default();

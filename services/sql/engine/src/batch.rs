@@ -1,6 +1,7 @@
 //! A plain SELECT. Each step pushes its rows to the next, up to the ends that its topics had when their scans began.
 //!
-//! Sorts, groups, joins and tables hold rows, which count against one limit of memory. An expression that fails ends the statement.
+//! Sorts, groups, joins and tables hold rows, which count against one limit of memory. An expression that fails ends
+//! the statement.
 
 mod group;
 mod join;

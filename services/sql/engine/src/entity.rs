@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-/// An element of the response of ksqlDB's `/ksql`. A shell reads the same from a server, and shows it as text or as a table.
+/// An element of the response of ksqlDB's `/ksql`. A shell reads the same from a server, and shows it as text or as a
+/// table.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Entity(pub Value);
 

@@ -17,8 +17,8 @@ impl Step {
         text
     }
 
-    /// What its state means here, if it has any, and the rows that it stores or repartitions. A new version of a query keeps the state
-    /// only if these are equal for all steps.
+    /// What its state means here, if it has any, and the rows that it stores or repartitions. A new version of a query
+    /// keeps the state only if these are equal for all steps.
     pub fn state_signature(&self) -> Option<String> {
         let reads_table = self.sources().iter().any(|it| it.kind == SourceKind::Table);
         let is_rekeyed = self.steps().iter().any(|it| matches!(it.operation, Operation::Rekey { .. }));

@@ -15,7 +15,8 @@ use highwater_streams_engine::RawRecord;
 use crate::source::{COLUMNS_MAX, Column, Encoding, Format, ROWOFFSET, ROWPARTITION, ROWTIME};
 use crate::{Catalog, Columns, Platform, Polled, Registry, Source, catalog, codec};
 
-/// The records that columns are inferred from, the partitions that they are taken from, and the fetches that this may wait for.
+/// The records that columns are inferred from, the partitions that they are taken from, and the fetches that this may
+/// wait for.
 const SAMPLE_RECORDS: i64 = 1000;
 const SAMPLE_PARTITIONS: usize = 8;
 const SAMPLE_POLLS_MAX: usize = 100;

@@ -1,7 +1,8 @@
 //! Plans and runs statements. It reaches brokers, the registry and other servers through a [`Platform`].
 //!
 //! * `planner` turns a query into a [`Plan`], which is the same for all kinds of queries and is what a cluster stores.
-//! * `topology` runs a plan on Streams, for persistent and push queries. `batch` runs it up to the present end of its topics.
+//! * `topology` runs a plan on Streams, for persistent and push queries. `batch` runs it up to the present end of its
+//!   topics.
 //! * [`Session`] executes statements, and changes the [`Catalog`] by [`Change`]s.
 //! * [`Sandbox`] is a platform in memory.
 

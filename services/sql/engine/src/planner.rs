@@ -17,7 +17,8 @@ use crate::plan::{Operation, Plan, Step};
 use crate::source::{Encoding, KeyWindow, Slot};
 use crate::{Catalog, Columns, Parameter, Platform, Source, inference};
 
-/// The most sources of a statement, counted at each use. It bounds the depth of plans, and the copies of `WITH` queries.
+/// The most sources of a statement, counted at each use. It bounds the depth of plans, and the copies of `WITH`
+/// queries.
 const SCANS_MAX: usize = 40;
 
 /// Wraps a part of the key that no column has any more, so that it equals no expression and still has a text.

@@ -17,7 +17,8 @@ pub trait Platform {
     fn services(&self) -> &Services;
     /// The latest catalog that this server knows.
     fn catalog(&self) -> Arc<Catalog>;
-    /// Applies a statement's changes to the catalog of this sequence. Returns false, and has a newer one, if that is outdated.
+    /// Applies a statement's changes to the catalog of this sequence. Returns false, and has a newer one, if that is
+    /// outdated.
     fn submit(&self, sequence: u64, changes: Vec<Change>) -> Result<bool>;
     /// Of a persistent query, on this server.
     fn status(&self, query: &str) -> QueryStatus;
@@ -121,7 +122,8 @@ pub trait Output {
     fn begin(&mut self, columns: &[(String, Type)], is_endless: bool) -> Result<()>;
     /// A row. The deletion of a table's row has only its key.
     fn row(&mut self, row: &[Value], is_deletion: bool) -> Result<()>;
-    /// Is called several times a second while a query waits or works, with the offsets that its present scan has read and must read.
+    /// Is called several times a second while a query waits or works, with the offsets that its present scan has read
+    /// and must read.
     fn progress(&mut self, done: u64, total: u64) -> Result<()>;
     /// Something that the user should know about the result.
     fn warn(&mut self, message: &str);

@@ -60,7 +60,8 @@ pub(crate) struct Writer {
 }
 
 impl Reader {
-    /// `columns` are distinct positions in the source's layout. Without `needs_time`, records keep their own timestamps.
+    /// `columns` are distinct positions in the source's layout. Without `needs_time`, records keep their own
+    /// timestamps.
     pub fn new(
         source: &Source,
         columns: &[usize],

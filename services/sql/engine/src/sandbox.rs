@@ -21,7 +21,8 @@ const LOG_TOPIC: &str = "default_ksql_processing_log";
 /// Queries that feed each other would go on for ever.
 const RECORDS_MAX: usize = 1_000_000;
 
-/// A [`Platform`] for tests. Its clock stands at zero, its random numbers repeat, and a push query ends with its topics.
+/// A [`Platform`] for tests. Its clock stands at zero, its random numbers repeat, and a push query ends with its
+/// topics.
 pub struct Sandbox {
     services: Services,
     state: RefCell<State>,
@@ -107,7 +108,8 @@ impl Sandbox {
             .collect()
     }
 
-    /// A new version of a query starts over here, and what it writes again is dropped, since a driver cannot hand over its stores.
+    /// A new version of a query starts over here, and what it writes again is dropped, since a driver cannot hand over
+    /// its stores.
     fn start(&self, state: &State, query: &Arc<PersistentQuery>) -> Result<Running> {
         let (topology, observer) = query.plan()?.topology(&query.id, &self.services, None)?;
         let settings = Settings::parse(&crate::push::driver_keys()).map_err(Error::new)?;

@@ -56,7 +56,8 @@ pub struct Settings {
 pub enum Venue {
     /// On a server that takes all statements.
     Interactive,
-    /// In the file of a headless server, which runs at each start. The ids of its queries do not depend on their positions.
+    /// In the file of a headless server, which runs at each start. The ids of its queries do not depend on their
+    /// positions.
     QueriesFile,
     /// On a headless server, where nothing can be changed.
     Headless,

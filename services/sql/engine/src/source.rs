@@ -166,7 +166,8 @@ impl Source {
             .collect()
     }
 
-    /// All that a query can select: the key, its window, the other columns, and the pseudocolumns. Plans store positions in it.
+    /// All that a query can select: the key, its window, the other columns, and the pseudocolumns. Plans store
+    /// positions in it.
     pub(crate) fn layout(&self) -> Vec<(&str, &Type, Slot<'_>)> {
         let keys = self.columns.iter().filter(|it| it.role == Role::Key).map(|it| (&*it.name, &it.ty));
         let bounds = self.window.iter().flat_map(|_| WINDOW_BOUNDS.map(|name| (name, &Type::BigInt)));

@@ -41,8 +41,8 @@ struct Lines {
     lines: Vec<String>,
 }
 
-/// The script with each statement's output in lines that start with `-->`, in the place of those that it had. A test passes if that
-/// changes nothing. Push queries start at the beginning.
+/// The script with each statement's output in lines that start with `-->`, in the place of those that it had. A test
+/// passes if that changes nothing. Push queries start at the beginning.
 ///
 /// # Errors
 /// The script cannot be divided into statements.
@@ -73,8 +73,8 @@ pub fn transcript(script: &str) -> Result<String> {
     Ok(done + &script[copied..])
 }
 
-/// Runs a script, writes the records of `inputs`, and compares each topic of `outputs` with its records. Both are in the JSON of
-/// ksqlDB's test runner.
+/// Runs a script, writes the records of `inputs`, and compares each topic of `outputs` with its records. Both are in
+/// the JSON of ksqlDB's test runner.
 ///
 /// # Errors
 /// A statement fails, a file is malformed, or a record differs.

@@ -1,7 +1,8 @@
 //! Runs a plan on Streams.
 //!
-//! A record's key inside a topology is its *internal key*: Java's bytes for a single number, string or bytes, so that a topic in the
-//! format KAFKA needs no repartition, and otherwise the stored form of its parts. An expression that fails is NULL, and is logged.
+//! A record's key inside a topology is its *internal key*: Java's bytes for a single number, string or bytes, so that a
+//! topic in the format KAFKA needs no repartition, and otherwise the stored form of its parts. An expression that fails
+//! is NULL, and is logged.
 
 mod aggregate;
 mod join;

@@ -1,7 +1,7 @@
 //! The table of aggregate functions.
 //!
-//! A state is a [`Value`] that starts as NULL, so stores can hold it. Its shape is part of the stored format. A step that fails leaves
-//! the state as it was.
+//! A state is a [`Value`] that starts as NULL, so stores can hold it. Its shape is part of the stored format. A step
+//! that fails leaves the state as it was.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;

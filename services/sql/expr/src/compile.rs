@@ -1,4 +1,5 @@
-//! Evaluation. An expression is compiled once for a query: its functions are looked up, and constant patterns are prepared.
+//! Evaluation. An expression is compiled once for a query: its functions are looked up, and constant patterns are
+//! prepared.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -68,8 +69,8 @@ pub(crate) struct Frame<'a> {
     work_bytes: &'a Cell<usize>,
 }
 
-/// The evaluated arguments of a call. An accessor returns its type's default for an argument of another type, which only a damaged
-/// plan can cause.
+/// The evaluated arguments of a call. An accessor returns its type's default for an argument of another type, which
+/// only a damaged plan can cause.
 pub(crate) struct Args<'a> {
     pub values: &'a [Cow<'a, Value>],
     pub about: &'a About,

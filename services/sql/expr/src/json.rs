@@ -1,7 +1,7 @@
 //! Values as JSON, by the rules of ksqlDB's format.
 //!
-//! Names match in any case, numbers may be quoted, and anything can be read as a string. Fields that the type lacks are skipped
-//! without being built. The codec of `highwater-formats` checks a document against its schema instead.
+//! Names match in any case, numbers may be quoted, and anything can be read as a string. Fields that the type lacks are
+//! skipped without being built. The codec of `highwater-formats` checks a document against its schema instead.
 
 use std::borrow::Cow;
 use std::fmt;

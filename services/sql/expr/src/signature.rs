@@ -1,8 +1,8 @@
 //! Matches the arguments of a call against the signatures of its function.
 //!
-//! A signature reads `STRING, INT? -> STRING`, and `|` separates overloads. `?` marks an optional parameter, and `...` one that may
-//! be repeated. A single letter is a variable for the common type of its arguments, and `N` only for numbers. `ANY` takes every
-//! type as it is. `FN<T, U>` is a lambda from `T` to `U`.
+//! A signature reads `STRING, INT? -> STRING`, and `|` separates overloads. `?` marks an optional parameter, and `...`
+//! one that may be repeated. A single letter is a variable for the common type of its arguments, and `N` only for
+//! numbers. `ANY` takes every type as it is. `FN<T, U>` is a lambda from `T` to `U`.
 
 use std::collections::BTreeMap;
 

@@ -79,8 +79,8 @@ pub fn integer(value: &Value) -> Option<i64> {
     }
 }
 
-/// Appends the form in which stores and internal topics have a value. Equal values of one type have equal bytes, apart from the
-/// sign of zero. The tags are part of the stored format.
+/// Appends the form in which stores and internal topics have a value. Equal values of one type have equal bytes, apart
+/// from the sign of zero. The tags are part of the stored format.
 pub fn encode(value: &Value, out: &mut Vec<u8>) {
     match value {
         Value::Boolean(truth) => out.push(1 + u8::from(*truth)),

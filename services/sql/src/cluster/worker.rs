@@ -40,7 +40,8 @@ pub(crate) struct Launch<'a> {
 struct ThreadFolder(PathBuf);
 
 impl Launch<'_> {
-    /// The set has a task for each thread, which ends with it. The folder of state is locked for as long as its value exists.
+    /// The set has a task for each thread, which ends with it. The folder of state is locked for as long as its value
+    /// exists.
     pub fn start(self) -> Result<(Arc<Workers>, JoinSet<()>, StateDir), Failure> {
         let Self { config, context, url, fixed, stop, log } = self;
         let (service_id, streams) = (config.service_id().to_owned(), config.streams_keys());

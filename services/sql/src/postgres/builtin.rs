@@ -1,7 +1,7 @@
 //! What psql and drivers send in PostgreSQL's own language: transactions, settings, and queries of `pg_catalog`.
 //!
-//! Such a query is not planned. Its first table decides about its rows, and each selected item gets the value of the column that it
-//! mentions. That is enough for `\dt` and `\d`. `information_schema` has real views.
+//! Such a query is not planned. Its first table decides about its rows, and each selected item gets the value of the
+//! column that it mentions. That is enough for `\dt` and `\d`. `information_schema` has real views.
 
 use std::sync::Arc;
 

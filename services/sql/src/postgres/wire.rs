@@ -49,7 +49,8 @@ impl Wire {
         self.tls.is_some()
     }
 
-    /// Responds to a request for encryption. Bytes that came with it could be another's, and are refused (CVE-2021-23214).
+    /// Responds to a request for encryption. Bytes that came with it could be another's, and are refused
+    /// (CVE-2021-23214).
     pub fn negotiate(&mut self, tls: Option<Arc<ServerConfig>>) -> io::Result<()> {
         if !self.input.is_empty() || self.has_tls() {
             return Err(io::ErrorKind::InvalidData.into());

@@ -1,4 +1,5 @@
-//! `/inserts-stream`: a line that names the target, and then a row in each line. A row is acknowledged when the brokers have it.
+//! `/inserts-stream`: a line that names the target, and then a row in each line. A row is acknowledged when the brokers
+//! have it.
 
 use std::future::poll_fn;
 use std::task::Poll;

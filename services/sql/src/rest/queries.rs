@@ -1,7 +1,7 @@
 //! `/query` and `/query-stream`. Each row is a chunk of its own, since some clients parse a chunk as one value.
 //!
-//! The header waits for the first row, so that an early error has a status of its own. A client that does not read stops its
-//! query's thread, until the server gives the connection up.
+//! The header waits for the first row, so that an early error has a status of its own. A client that does not read
+//! stops its query's thread, until the server gives the connection up.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -20,7 +20,8 @@ use tokio::sync::mpsc;
 
 use super::{DELIMITED, JSON, Rest, error_body, statement_error, wants_array};
 
-/// Asks `/query-stream` for objects between the rows: `progress`, `warning`, and `deleted` for the deletion of a table's row.
+/// Asks `/query-stream` for objects between the rows: `progress`, `warning`, and `deleted` for the deletion of a
+/// table's row.
 pub(crate) const PROGRESS_HEADER: &str = "highwater-progress";
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// After this long without a row, `/query` gets an empty line, which shows whether its client is still there.

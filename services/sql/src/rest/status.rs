@@ -47,7 +47,8 @@ pub(super) fn health(server: &Server) -> Response {
     )
 }
 
-/// A statement has its effect when it returns, so the status of ``stream/`NAME`/create`` is whether the catalog has that effect.
+/// A statement has its effect when it returns, so the status of ``stream/`NAME`/create`` is whether the catalog has
+/// that effect.
 pub(super) fn command(server: &Server, path: &str) -> Response {
     let (id, catalog) =
         (percent::decode(path.trim_start_matches("/status/")).unwrap_or_default(), server.workers.catalog());

@@ -202,7 +202,8 @@ fn cell(text: &str) -> String {
     printable(&text.replace(['\n', '\r', '\t'], " "))
 }
 
-/// A spreadsheet would run a text that starts like a formula, so that gets an apostrophe. The empty string is quoted, unlike NULL.
+/// A spreadsheet would run a text that starts like a formula, so that gets an apostrophe. The empty string is quoted,
+/// unlike NULL.
 fn csv_text(text: &str) -> String {
     let guard = if text.trim_start_matches(' ').starts_with(['=', '+', '-', '@', '\t', '\r', '\n']) { "'" } else { "" };
     if text.is_empty() || text.contains([',', ';', '"', '\n', '\r', '\t']) {

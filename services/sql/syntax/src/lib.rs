@@ -1,7 +1,7 @@
 //! The text of SQL: scripts, statements, and errors that point into them.
 //!
-//! `sqlparser` makes the tokens. Its expression parser is not used: it hands subqueries to its own grammar, reads `->` and
-//! `=>` otherwise than ksqlDB, and has no position for a missing token.
+//! `sqlparser` makes the tokens. Its expression parser is not used: it hands subqueries to its own grammar, reads `->`
+//! and `=>` otherwise than ksqlDB, and has no position for a missing token.
 //!
 //! Invariant: a statement has at most [`STATEMENT_BYTES_MAX`] bytes and [`DEPTH_MAX`] levels, so its users may recurse.
 

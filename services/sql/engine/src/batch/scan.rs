@@ -18,7 +18,8 @@ use crate::records::Reader;
 use crate::source::Slot;
 use crate::{Platform, Polled, Source};
 
-/// The comparisons of a filter between a column and constants. The filter is still applied, so they may say less than it does.
+/// The comparisons of a filter between a column and constants. The filter is still applied, so they may say less than
+/// it does.
 pub(super) struct Conditions<'a>(Vec<(Slot<'a>, &'static str, Vec<Value>)>);
 
 /// A partition, and its offsets from the first to the end.

@@ -37,7 +37,8 @@ impl Join {
         }
     }
 
-    /// Orders the keys as those of a table on one side, and makes the other equalities tests. Returns false if it lacks a part.
+    /// Orders the keys as those of a table on one side, and makes the other equalities tests. Returns false if it lacks
+    /// a part.
     fn align(&mut self, side: usize, table: &Relation, width: usize) -> bool {
         let position = |part: &Vec<Expr>| self.keys[side].iter().position(|it| part.contains(it));
         let Some(order) = table.key.iter().map(position).collect::<Option<Vec<_>>>() else { return false };

@@ -15,8 +15,8 @@ struct Selected {
     span: Span,
 }
 
-/// The bound clauses, over the columns of `FROM` and those that follow them: the bounds of a window, and then the aggregates or the
-/// elements of `EXPLODE`.
+/// The bound clauses, over the columns of `FROM` and those that follow them: the bounds of a window, and then the
+/// aggregates or the elements of `EXPLODE`.
 struct Clauses {
     /// The columns of the result, and then what is only sorted by.
     selected: Vec<Selected>,

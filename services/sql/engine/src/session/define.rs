@@ -1,7 +1,7 @@
 //! The statements that change the catalog.
 //!
-//! A statement is checked against one version of the catalog, and takes effect only on that version. If another has come first, it is
-//! checked again. What it does to topics and schemas before that may be repeated.
+//! A statement is checked against one version of the catalog, and takes effect only on that version. If another has
+//! come first, it is checked again. What it does to topics and schemas before that may be repeated.
 
 use std::collections::BTreeMap;
 

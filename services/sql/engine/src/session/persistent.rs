@@ -119,7 +119,8 @@ impl<'a> Execution<'a> {
         Ok(planned)
     }
 
-    /// The source that a query creates, and the columns that are its values. Formats are those of the query's first source.
+    /// The source that a query creates, and the columns that are its values. Formats are those of the query's first
+    /// source.
     fn sink_of(&self, create: &Create, with: &With<'_>, planned: &StreamingPlan) -> Result<(Source, Vec<usize>)> {
         let (Plan { root, columns, key, .. }, mut source) = (&planned.plan, self.new_source(create, with));
         let (first, mut positions) = (root.sources()[0], Vec::new());

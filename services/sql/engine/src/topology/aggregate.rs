@@ -34,8 +34,8 @@ impl Accumulators {
         vec![Value::Null; self.0.len()]
     }
 
-    /// Adds a row, or with a `sign` of -1 takes it out. A call with DISTINCT asks `is_new` about its arguments. Returns the last
-    /// error of a call, which has then ignored the row.
+    /// Adds a row, or with a `sign` of -1 takes it out. A call with DISTINCT asks `is_new` about its arguments. Returns
+    /// the last error of a call, which has then ignored the row.
     pub fn update(
         &self,
         states: &mut [Value],

@@ -1,4 +1,5 @@
-//! `LIKE` and regular expressions. Matching is linear, except for look-around and backreferences, whose steps are limited.
+//! `LIKE` and regular expressions. Matching is linear, except for look-around and backreferences, whose steps are
+//! limited.
 
 use fancy_regex::{Captures, Regex, RegexBuilder};
 use highwater_sql_syntax::{Error, Result, fail};
