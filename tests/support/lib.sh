@@ -36,6 +36,17 @@ need() {
 # cached NAME FILE: a directory for what FILE (with its pinned versions) asks for. It is complete once it holds .complete.
 cached() { echo "$CACHE/$1-$(sha256sum "$2" | head -c 16)"; }
 
+# maven_classpath NAME POM: fetches the dependencies of the POM once, and prints their class path.
+maven_classpath() {
+  local home; home=$(cached "$1" "$2")
+  if [ ! -e "$home/.complete" ]; then
+    need mvn maven
+    mvn -q -B -f "$2" dependency:copy-dependencies -DoutputDirectory="$home" >&2 || return
+    touch "$home/.complete"
+  fi
+  echo "$home/*"
+}
+
 python_env() {
   local home; home=$(cached python "$SUPPORT/requirements.txt")
   PYTHON=$home/bin/python

@@ -18,11 +18,6 @@ build_examples() {
 }
 
 streams_jars() {
-  local home
-  home=$(cached streams-java "$SUPPORT/streams/pom.xml")
-  export STREAMS_CLASSPATH="$home/*"
-  [ ! -e "$home/.complete" ] || return 0
-  need mvn maven
-  mvn -q -B -f "$SUPPORT/streams/pom.xml" dependency:copy-dependencies -DoutputDirectory="$home" >&2
-  touch "$home/.complete"
+  STREAMS_CLASSPATH=$(maven_classpath streams-java "$SUPPORT/streams/pom.xml")
+  export STREAMS_CLASSPATH
 }
