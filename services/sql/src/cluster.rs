@@ -102,10 +102,25 @@ impl Workers {
         caller.authorize(&sink.topic, Access::Read)
     }
 
+    /// A key that is not where Java's partitioner puts it is looked for in all partitions, since librdkafka has another
+    /// by default.
     fn attempt(&self, caller: &Brokers, query: &str, lookup: &Query) -> Result<Rows, StreamsError> {
-        let (id, key) = (query.to_owned(), lookup.clone());
-        let (partition, owner) = self.ask(0, move |node| node.route(&id, &key))??;
-        let request = Lookup { query: query.to_owned(), lookup: lookup.clone(), partition, owner };
+        let mut anywhere = lookup.clone();
+        anywhere.key = None;
+        for routed in [lookup.clone(), anywhere] {
+            let id = query.to_owned();
+            for (partition, owner) in self.ask(0, move |node| node.route(&id, &routed))?? {
+                let request = Lookup { query: query.to_owned(), lookup: lookup.clone(), partition, owner };
+                match self.forward(caller, request)? {
+                    rows if rows.is_empty() => {}
+                    rows => return Ok(rows),
+                }
+            }
+        }
+        Ok(Rows::default())
+    }
+
+    fn forward(&self, caller: &Brokers, request: Lookup) -> Result<Rows, StreamsError> {
         if request.owner.instance == self.instance {
             return self.answer(caller, request);
         }

@@ -9,7 +9,7 @@ from decimal import Decimal
 import ksql
 import ksqldb
 import psycopg
-from servers import Broker, wait_for
+from servers import Broker, produce, wait_for
 from sql_server import SqlServer, declare
 
 EARLIEST = {"auto.offset.reset": "earliest"}
@@ -82,6 +82,14 @@ def psycopg_works(server):
         assert connection.execute("SELECT total FROM totals WHERE item = %s", ("tea",)).fetchall() == [(7,)]
 
 
+def keys_of_another_partitioner_are_found(broker, server):
+    """librdkafka hashes keys with CRC32 by default."""
+    server.run(declare("clicks", "page STRING KEY, n INT", 4) +
+               "CREATE TABLE pages AS SELECT page, COUNT(*) AS n FROM clicks GROUP BY page;")
+    produce(broker.bootstrap, "clicks", [(page, "{}") for page in "abcdefgh"])
+    server.wait_for_rows(f"SELECT COUNT(*) FROM pages WHERE page IN {tuple('abcdefghij')};", [[8]], 20)
+
+
 def all_is_there_after_a_kill(server):
     server.kill()
     server.start()
@@ -96,6 +104,7 @@ def main():
         the_client_ksql_python_ng_works(server)
         the_server_describes_itself(server)
         psycopg_works(server)
+        keys_of_another_partitioner_are_found(broker, server)
         all_is_there_after_a_kill(server)
     print("ksqldb, ksql-python-ng and psycopg worked")
 

@@ -150,16 +150,14 @@ impl Node {
         self.runners.iter().filter_map(|(id, runner)| Some((id.as_str(), runner.member()?.1.stats())))
     }
 
-    /// The partition of a lookup by key, and its owner.
+    /// The partitions that a lookup reads, and their owners.
     ///
     /// # Errors
     /// The query does not run here, or the partition is moving.
-    pub fn route(&self, query: &str, lookup: &Query) -> Result<(i32, Endpoint)> {
+    pub fn route(&self, query: &str, lookup: &Query) -> Result<Vec<(i32, Endpoint)>> {
         let (topology, member) = self.runners.get(query).and_then(Runner::member).ok_or_else(|| not_running(query))?;
-        match member.routes().find(topology, lookup)?[..] {
-            [(partition, Some(owner))] => Ok((partition, owner.clone())),
-            _ => Err(Error::new(ErrorKind::Config, "a lookup needs a key")),
-        }
+        let routes = member.routes().find(topology, lookup)?;
+        Ok(routes.into_iter().filter_map(|(partition, owner)| Some((partition, owner?.clone()))).collect())
     }
 
     /// Reads the committed state of a partition.

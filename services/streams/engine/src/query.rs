@@ -82,6 +82,11 @@ impl Query {
 
 #[expect(clippy::missing_errors_doc, reason = "each fails if the store has other types")]
 impl Rows {
+    /// Whether the query has found nothing.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Adds the rows of another partition.
     pub fn merge(&mut self, other: Self) {
         self.0.extend(other.0);
