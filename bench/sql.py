@@ -1,0 +1,205 @@
+"""Measures SQL. `bench/sql` runs it."""
+
+import argparse
+import http.client
+import importlib
+import json
+import os
+import random
+import subprocess
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any
+
+# They have no types.
+footprint: Any = importlib.import_module("footprint")
+kafka: Any = importlib.import_module("confluent_kafka")
+servers: Any = importlib.import_module("servers")
+sql_server: Any = importlib.import_module("sql_server")
+
+COLUMNS = {
+    "person": "id BIGINT, name STRING, email STRING, city STRING, state STRING, ts BIGINT, extra STRING",
+    "auction": "id BIGINT, item STRING, reserve BIGINT, seller BIGINT, category BIGINT, ts BIGINT, extra STRING",
+    "bid": "auction BIGINT, bidder BIGINT, price BIGINT, channel STRING, ts BIGINT, extra STRING",
+}
+SPAN_MS = 400_000
+STATES = ("AZ", "CA", "ID", "OR", "WA", "WY")
+
+
+@dataclass
+class Query:
+    """One of Nexmark's, or the nearest that ksqlDB's language has. Flink runs the same one."""
+
+    label: str
+    inputs: list[str]
+    ours: str
+    flinks: str = ""
+
+
+def windowed(label: str, key: str, aggregate: str, ours: str, flinks: str) -> Query:
+    return Query(label, ["bid"],
+                 f"SELECT {key or 1} AS k, {aggregate} AS n FROM bid WINDOW {ours} GROUP BY {key or 1} EMIT FINAL",
+                 f"SELECT {key or 1} AS k, window_start, {aggregate} AS n FROM TABLE({flinks}) "
+                 f"GROUP BY {key and key + ','} window_start, window_end")
+
+
+SELLERS = "SELECT p.id AS person, p.name, p.city, a.id AS auction FROM auction a JOIN person p"
+LOCAL = "WHERE a.category = 10 AND p.state IN ('OR', 'ID', 'CA')"
+QUERIES = {
+    "q0": Query("pass through", ["bid"], "SELECT auction, bidder, price, ts, extra FROM bid"),
+    "q1": Query("currency", ["bid"], "SELECT auction, bidder, 0.908 * price AS euros, ts, extra FROM bid"),
+    "q2": Query("selection", ["bid"], "SELECT auction, price FROM bid WHERE auction % 123 = 0"),
+    "q3": Query("local sellers", ["auction", "person"],
+                f"{SELLERS.replace('JOIN person', 'JOIN people')} ON a.seller = p.id {LOCAL}",
+                f"{SELLERS} ON a.seller = p.id {LOCAL}"),
+    "q5": windowed("hopping count", "auction", "COUNT(*)", "HOPPING (SIZE 10 SECONDS, ADVANCE BY 2 SECONDS)",
+                   "HOP(TABLE bid, DESCRIPTOR(t), INTERVAL '2' SECOND, INTERVAL '10' SECOND)"),
+    "q7": windowed("highest bid", "", "MAX(price)", "TUMBLING (SIZE 10 SECONDS)",
+                   "TUMBLE(TABLE bid, DESCRIPTOR(t), INTERVAL '10' SECOND)"),
+    "q8": Query("new sellers", ["auction", "person"],
+                f"{SELLERS} WITHIN 10 SECONDS GRACE PERIOD 10 SECONDS ON a.seller = p.id",
+                f"{SELLERS} ON a.seller = p.id AND a.t BETWEEN p.t - INTERVAL '10' SECOND "
+                "AND p.t + INTERVAL '10' SECOND"),
+    "q11": windowed("sessions", "bidder", "COUNT(*)", "SESSION (10 SECONDS)",
+                    "SESSION(TABLE bid PARTITION BY bidder, DESCRIPTOR(t), INTERVAL '10' SECOND)"),
+}
+
+
+def events(topic: str, counts: dict[str, int], began_ms: int) -> Iterator[tuple[bytes | None, str]]:
+    """As in Nexmark, an event refers to recent people and auctions. A person's id is its key."""
+    chance, count = random.Random(topic), counts[topic]
+
+    def recent(other: str, number: int) -> int:
+        return max(0, number * counts[other] // count - chance.randrange(1000))
+    for number in range(count):
+        rest = f'"ts":{began_ms + number * SPAN_MS // count},"extra":"{chance.getrandbits(160):040x}"}}'
+        if topic == "person":
+            yield number.to_bytes(8), (f'{{"id":{number},"name":"name {number}","email":"{number}@example.com",'
+                                       f'"city":"city {number % 10}","state":"{STATES[number % 6]}",{rest}')
+        elif topic == "auction":
+            yield None, (f'{{"id":{number},"item":"item {number}","reserve":{chance.randrange(10_000)},'
+                         f'"seller":{recent("person", number)},"category":{10 + number % 5},{rest}')
+        else:
+            yield None, (f'{{"auction":{recent("auction", number) // 10},"bidder":{recent("person", number) // 10},'
+                         f'"price":{chance.randrange(1_000_000)},"channel":"web",{rest}')
+
+
+class Nexmark:
+    def __init__(self, broker: Any, bids: int) -> None:
+        self.broker, self.counts = broker, {"bid": bids, "auction": bids * 6 // 10, "person": bids * 2 // 10}
+        began_ms = int(time.time() * 1000) - SPAN_MS
+        for topic in self.counts:
+            servers.produce(broker.bootstrap, topic, events(topic, self.counts, began_ms))
+
+    def measure(self, group: str, pid: int, inputs: list[str]) -> Any:
+        """Between two commits. The first third of the input warms the JVM up. The last commit is left out, since the
+        wait for it is idle. A record that is repartitioned counts when it is done there too."""
+        consumer = kafka.Consumer({"bootstrap.servers": self.broker.bootstrap, "group.id": group,
+                                   "isolation.level": "read_uncommitted"})
+        total = sum(self.counts[topic] for topic in inputs)
+        samples: dict[int, tuple[int, float, float]] = {}
+
+        def is_done() -> bool:
+            inner = [it for it in consumer.list_topics().topics if it.startswith(group) and "repartition" in it]
+            offsets = consumer.committed([kafka.TopicPartition(topic, 0) for topic in inputs + inner], timeout=30)
+            read = sum(max(it.offset, 0) for it in offsets if it.topic in inputs)
+            if total // 3 <= read < total and read not in samples:
+                sample = (time.monotonic(), footprint.cpu_seconds(pid))
+                waiting = sum(consumer.get_watermark_offsets(it)[1] - max(it.offset, 0)
+                              for it in offsets if it.topic in inner)
+                samples[read] = (read - waiting, *sample)
+            return bool(read >= total)
+        servers.wait_for("end", is_done, 600)
+        consumer.close()
+        assert len(samples) > 1, "the input is too short for two commits"
+        records, seconds, cpu = (b - a for a, b in zip(samples[min(samples)], samples[max(samples)], strict=True))
+        return footprint.Result(records / seconds, cpu * 1e6 / records, footprint.peak_mib(pid))
+
+    def run_ours(self, name: str, query: Query) -> Any:
+        with sql_server.SqlServer(self.broker, {"ksql.service.id": name}) as server:
+            time_of = ", TIMESTAMP='ts'"
+            for topic, columns in COLUMNS.items():
+                keyed = columns.replace("id BIGINT", "id BIGINT KEY") if topic == "person" else columns
+                server.run(sql_server.declare(topic, keyed, more=time_of))
+            server.run(f"CREATE TABLE people ({COLUMNS['person'].replace('id BIGINT', 'id BIGINT PRIMARY KEY')}) "
+                       f"WITH (KAFKA_TOPIC='person', VALUE_FORMAT='JSON'{time_of});")
+            (created,) = server.run(f"CREATE {'TABLE' if 'WINDOW' in query.ours else 'STREAM'} result "
+                                    f"WITH (KAFKA_TOPIC='{name}') AS {query.ours};")
+            group = f"_highwater-sql-{name}query_{created['commandStatus']['queryId']}"
+            return self.measure(group, server.process.pid, query.inputs)
+
+    def run_flink(self, name: str, query: Query) -> Any:
+        common = f"'connector'='kafka', 'format'='json', 'properties.bootstrap.servers'='{self.broker.bootstrap}'"
+        sources = [f"CREATE TABLE {topic} ({COLUMNS[topic]}, t AS TO_TIMESTAMP_LTZ(ts, 3), WATERMARK FOR t AS t) WITH "
+                   f"({common}, 'topic'='{topic}', 'properties.group.id'='{name}', "
+                   "'scan.startup.mode'='earliest-offset')"
+                   for topic in query.inputs]
+        sink = (f"CREATE TABLE sink WITH ({common}, 'topic'='{name}', 'sink.delivery-guarantee'='exactly-once', "
+                f"'sink.transactional-id-prefix'='{name}', 'properties.transaction.timeout.ms'='600000') "
+                f"AS {query.flinks or query.ours}")
+        command = ["java", "-Xms256m", "-Xmx2g", "-cp", os.environ["SQL_CLASSPATH"], "FlinkSql",
+                   str(self.broker.dir / name), *sources, sink]
+        with subprocess.Popen(command) as process:
+            try:
+                return self.measure(name, process.pid, query.inputs)
+            finally:
+                process.kill()
+
+    def compare(self, names: list[str], rounds: int) -> None:
+        print("| Query | Highwater | Flink | Ratio |\n|---|---|---|---|")
+        for name in names:
+            query = QUERIES[name]
+            pairs = [(self.run_ours(f"{name}-{number}-", query), self.run_flink(f"flink-{name}-{number}", query))
+                     for number in range(rounds)]
+            footprint.print_comparison(f"{name}, {query.label}", "record", *zip(*pairs, strict=True))
+
+
+def alone(broker: Any) -> None:
+    keys, lookups = 100_000, 10_000
+    with sql_server.SqlServer(broker, {"ksql.service.id": "lookups"}) as server:
+        server.run(sql_server.declare("views", "page STRING KEY, n INT", 4) +
+                   "CREATE TABLE totals AS SELECT page, SUM(n) AS n FROM views GROUP BY page;")
+        for part in range(0, keys, 1000):
+            body = '{"target":"views"}' + "".join(f'\n{{"page":"p{key}","n":1}}' for key in range(part, part + 1000))
+            server.http.post(server.url + "/inserts-stream", data=body, timeout=60).raise_for_status()
+        server.wait_for_rows("SELECT COUNT(*) FROM totals;", [[keys]])
+        connection, seconds = http.client.HTTPConnection("127.0.0.1", server.port), []
+        for key in random.Random(0).sample(range(keys), lookups):
+            began = time.perf_counter()
+            connection.request("POST", "/query-stream",
+                               json.dumps({"sql": f"SELECT n FROM totals WHERE page = 'p{key}';"}).encode())
+            body = connection.getresponse().read()
+            assert body.endswith(b"[1]\n"), body
+            seconds.append(time.perf_counter() - began)
+        p50, p99 = (sorted(seconds)[lookups * percent // 100] * 1000 for percent in (50, 99))
+        print(f"Lookups over HTTP in a table of {keys:,} rows: p50 {p50:.2f} ms, p99 {p99:.2f} ms", flush=True)
+    with sql_server.SqlServer(broker, {"ksql.service.id": "idle"}) as server:
+        server.run(sql_server.declare("few", "page STRING KEY, n INT") + "INSERT INTO few VALUES ('a', 1);")
+        for number in range(50):
+            server.run(f"CREATE STREAM s{number} AS SELECT * FROM few WHERE n < {number + 2};"
+                       f"CREATE TABLE t{number} AS SELECT page, COUNT(*) AS n FROM few GROUP BY page;")
+        for number in range(50):
+            server.wait_for_rows(f"SELECT * FROM s{number} s JOIN t{number} t ON s.n = t.n;", [["a", 1, "a", 1]])
+        before = footprint.cpu_seconds(server.process.pid)
+        time.sleep(10)
+        print(f"100 idle queries, half of them with state: {footprint.peak_mib(server.process.pid):.0f} MiB, "
+              f"{(footprint.cpu_seconds(server.process.pid) - before) * 10:.1f} % of a core")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="bench/sql", description=__doc__)
+    parser.add_argument("queries", nargs="*", metavar="QUERY", help=f"some of {', '.join(QUERIES)}")
+    parser.add_argument("--bids", type=int, default=1_500_000, help="auctions and people are 60 and 20 %% of them")
+    parser.add_argument("--rounds", type=int, default=3, help="the runs of each system")
+    parser.add_argument("--alone", action="store_true", help="measure lookups and idle queries instead")
+    options = parser.parse_args()
+    with servers.Broker("num.partitions=1") as broker:
+        if options.alone:
+            alone(broker)
+        else:
+            Nexmark(broker, options.bids).compare(options.queries or list(QUERIES), options.rounds)
+
+
+if __name__ == "__main__":
+    main()
