@@ -169,8 +169,8 @@ def alone(broker: Any) -> None:
             began = time.perf_counter()
             connection.request("POST", "/query-stream",
                                json.dumps({"sql": f"SELECT n FROM totals WHERE page = 'p{key}';"}).encode())
-            body = connection.getresponse().read()
-            assert body.endswith(b"[1]\n"), body
+            result = connection.getresponse().read()
+            assert result.endswith(b"[1]\n"), result
             seconds.append(time.perf_counter() - began)
         p50, p99 = (sorted(seconds)[lookups * percent // 100] * 1000 for percent in (50, 99))
         print(f"Lookups over HTTP in a table of {keys:,} rows: p50 {p50:.2f} ms, p99 {p99:.2f} ms", flush=True)
