@@ -41,7 +41,7 @@ pub(crate) struct Args {
     /// Define a variable; repeatable.
     #[arg(long, short = 'd', value_name = "NAME=VALUE")]
     define: Vec<String>,
-    /// A server's URL [default: http://127.0.0.1:8088 if it responds and no brokers are named].
+    /// A server's URL [default: the one on 127.0.0.1:8088 if it responds and no brokers are named].
     #[arg(long, value_name = "URL", env = "HIGHWATER_SQL_SERVER")]
     server: Option<String>,
     /// The Kafka user to give to the server. The password is in HIGHWATER_PASSWORD.

@@ -41,7 +41,7 @@ const WAITING_MAX: usize = 256;
 /// How long the brokers may take for one request.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// See the [module](self).
+/// The callers whose credentials the brokers have accepted.
 pub struct Callers {
     /// The client keys of a caller's connection, without SASL.
     keys: Config,
