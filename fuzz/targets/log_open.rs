@@ -99,7 +99,7 @@ fn sync(log: &mut Log, disk: &MemoryDisk) {
 fn compact(log: &mut Log, disk: &mut MemoryDisk, steps: u8) {
     let Some(cleanable) = log.cleanable(NOW, log.end_offset()).filter(|_| steps > 0) else { return };
     let tombstones_until = Offset(i64::MAX);
-    let limits = CompactionLimits { map_bytes_max: 0, step_bytes: 0, seed: 0, tombstones_until };
+    let limits = CompactionLimits { map_bytes_max: 0, step_bytes: 0, seed: 0, tombstones_until, clock_behind_ms: 0 };
     log.begin_compaction(disk, &cleanable, limits, NOW).expect("a disk in memory does not fail");
     let mut done = None;
     for _ in 0..steps {

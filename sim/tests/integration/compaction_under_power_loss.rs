@@ -148,7 +148,8 @@ impl Harness {
             let Some(cleanable) = self.log.cleanable(now, self.log.synced_offset()) else { return };
             let map_bytes_max = if self.rng.chance(300) { 0 } else { 1 << 16 };
             let tombstones_until = Offset(i64::MAX);
-            let limits = CompactionLimits { map_bytes_max, step_bytes: 0, seed: 7, tombstones_until };
+            let limits =
+                CompactionLimits { map_bytes_max, step_bytes: 0, seed: 7, tombstones_until, clock_behind_ms: 0 };
             self.log.begin_compaction(&self.disk, &cleanable, limits, now).unwrap();
         }
         let full = self.rng.chance(20);

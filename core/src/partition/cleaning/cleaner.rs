@@ -121,6 +121,7 @@ impl Cleaner {
             step_bytes: io_buffer_bytes,
             seed: id.topic.0,
             tombstones_until: tombstones_until(now, id, resources.replicas),
+            clock_behind_ms: resources.clocks.behind_ms(now),
         };
         let (replica, disk) = resources.replicas.on_disk(id).expect("checked by the caller");
         match replica.log.begin_compaction(disk, &cleanable, limits, now) {

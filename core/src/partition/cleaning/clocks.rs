@@ -6,6 +6,9 @@
 //! persisted for a long time. The clock may also be wrong from the start, so nothing expires until another broker has
 //! reported its time or an hour has passed.
 //!
+//! That time errs on the early side, and a delete horizon must not: it would pass as soon as the clock is right again.
+//! So for horizons it is a backward jump that is ignored for a long time.
+//!
 //! Deliberately absent: protection for a single broker whose clock is wrong at startup.
 
 use std::collections::BTreeMap;
@@ -27,12 +30,14 @@ pub(in crate::partition) struct Clocks {
     own: Option<Now>,
     /// Since when this broker's clock has been ahead of what that reading implies.
     ahead_since: Option<Instant>,
+    /// The last trusted reading before a backward jump, and when the jump was seen.
+    before_jump_back: Option<(Now, Instant)>,
 }
 
 impl Clocks {
     /// Starts without any reports.
     pub(super) fn new(now: Instant) -> Self {
-        Self { began: now, reported: BTreeMap::new(), own: None, ahead_since: None }
+        Self { began: now, reported: BTreeMap::new(), own: None, ahead_since: None, before_jump_back: None }
     }
 
     /// Whether another broker has reported its time, or the wait for that is over.
@@ -59,6 +64,13 @@ impl Clocks {
         Now { wall: clocks[(clocks.len() - 1) / 2], ..now }
     }
 
+    /// How far an agreed time is behind, if a recent backward jump of this broker's clock was wrong.
+    pub(super) fn behind_ms(&self, agreed: Now) -> i64 {
+        self.before_jump_back
+            .filter(|(_, seen)| agreed.mono.since(*seen) < CLOCK_STEP_PATIENCE)
+            .map_or(0, |(before, _)| wall_at(before, agreed.mono).0.saturating_sub(agreed.wall.0).max(0))
+    }
+
     /// This broker's wall clock time, without a recent forward jump.
     fn trusted_own(&mut self, now: Now) -> WallMs {
         let expected = self.own.map_or(now.wall, |own| wall_at(own, now.mono));
@@ -67,6 +79,10 @@ impl Clocks {
             if now.mono.since(since) < CLOCK_STEP_PATIENCE {
                 return expected;
             }
+        }
+        if expected.0.saturating_sub(now.wall.0) > millis(CLOCK_STEP_MAX) {
+            let before = WallMs(expected.0.saturating_add(self.behind_ms(Now { wall: expected, ..now })));
+            self.before_jump_back = Some((Now { wall: before, ..now }, now.mono));
         }
         (self.own, self.ahead_since) = (Some(now), None);
         now.wall
@@ -131,6 +147,20 @@ mod tests {
         clocks.agreed(at(HOUR * 28, YEAR_MS));
         assert_eq!(clocks.agreed(at(HOUR * 29, 0)), at(HOUR * 29, 0));
         assert_eq!(clocks.agreed(at(HOUR * 53, YEAR_MS)), at(HOUR * 53, 0), "another step waits anew");
+    }
+
+    /// Regression: horizons came from the time that is behind, so a restart removed new tombstones at once.
+    #[test]
+    fn delete_horizons_ignore_a_backward_clock_jump_at_first() {
+        let mut clocks = Clocks::new(Instant::default());
+        let mut for_horizons = |hours, off_ms| {
+            let agreed = clocks.agreed(at(HOUR * hours, off_ms));
+            agreed.wall.0 + clocks.behind_ms(agreed) - at(HOUR * hours, 0).wall.0
+        };
+        for (hours, off_ms) in [(1, 0), (2, -YEAR_MS / 2), (3, 0), (4, -YEAR_MS), (27, -YEAR_MS)] {
+            assert_eq!(for_horizons(hours, off_ms), 0, "after {hours} hours");
+        }
+        assert_eq!(for_horizons(28, -YEAR_MS), -YEAR_MS);
     }
 
     #[test]

@@ -59,6 +59,8 @@ pub struct CompactionLimits {
     pub seed: u128,
     /// Tombstones from here on stay, however old: some replica may not have them.
     pub tombstones_until: Offset,
+    /// How far the clock may be behind. New delete horizons are that much later.
+    pub clock_behind_ms: i64,
 }
 
 /// What a compaction has done.
@@ -280,10 +282,11 @@ impl Log {
         let Phase::Indexing(map) = &mut compaction.phase else { unreachable!("the caller looked") };
         let map = map.take().expect("no step is under way");
         let (now, tombstones_until) = (compaction.now.wall.0, compaction.limits.tombstones_until);
+        let retention_ms = self.config.delete_retention_ms.saturating_add(compaction.limits.clock_behind_ms);
         let rules = Box::new(Rules {
             start: self.start,
             now,
-            delete_horizon: now.saturating_add(self.config.delete_retention_ms),
+            delete_horizon: now.saturating_add(retention_ms),
             tombstones_until,
             dropped_tombstones: Offset(0),
             last_offset: Offset(-1),

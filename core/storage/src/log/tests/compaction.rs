@@ -10,8 +10,13 @@ use super::*;
 const BEGIN: i64 = 5000;
 /// How many keys random logs have; a record's timestamp is so many milliseconds late at most.
 const KEYS: i64 = 12;
-const LIMITS: CompactionLimits =
-    CompactionLimits { map_bytes_max: 1 << 20, step_bytes: 0, seed: 7, tombstones_until: Offset(i64::MAX) };
+const LIMITS: CompactionLimits = CompactionLimits {
+    map_bytes_max: 1 << 20,
+    step_bytes: 0,
+    seed: 7,
+    tombstones_until: Offset(i64::MAX),
+    clock_behind_ms: 0,
+};
 
 pub(super) fn compacted() -> LogConfig {
     LogConfig { compact: true, delete: false, delete_retention_ms: 1000, ..small() }
