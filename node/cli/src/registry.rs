@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use highwater_environment::failure::printable;
 use highwater_formats::registry_client::{MEDIA_TYPE, RegistryClient, RegistryError, Transport};
 use highwater_http::{Method, Response};
 
@@ -53,9 +54,4 @@ impl From<RegistryError> for CliError {
             _ => Self::Failed(message),
         }
     }
-}
-
-/// Text from a registry, without the characters that control a terminal.
-pub fn printable(text: &str) -> String {
-    text.replace(|character: char| character.is_control() && !matches!(character, '\n' | '\t'), "\u{fffd}")
 }

@@ -1,4 +1,4 @@
-//! Why a command of Connect or SQL fails, in words and as an exit code.
+//! Why a command of Connect or SQL fails, in words and as an exit code, and how foreign text is printed.
 
 use std::fmt::Display;
 use std::io::{self, Write as _};
@@ -35,6 +35,11 @@ impl From<io::Error> for Failure {
     }
 }
 
+/// The failure for a mistake in the configuration.
+pub fn invalid(error: impl Display) -> Failure {
+    Failure::usage(format_args!("invalid configuration: {error}"))
+}
+
 /// Prints the failure, if there is one, and returns the exit code.
 pub fn report(program: &str, outcome: Result<(), Failure>) -> Exit {
     let Err(Failure { exit, message }) = outcome else { return Exit::Ok };
@@ -47,4 +52,9 @@ pub fn report(program: &str, outcome: Result<(), Failure>) -> Exit {
 /// Foreign text, without the characters that would forge a line or control a terminal.
 pub fn one_line(text: &str) -> String {
     text.replace(['\n', '\t'], " ").replace(char::is_control, "\u{fffd}")
+}
+
+/// The same for foreign text that may have several lines.
+pub fn printable(text: &str) -> String {
+    text.replace(|character: char| character.is_control() && !matches!(character, '\n' | '\t'), "\u{fffd}")
 }

@@ -17,7 +17,7 @@ use highwater_client::{Connector, Session};
 use highwater_client_machine::{
     Acks, ClientConfig, Command, Completion, Isolation, NewRecord, OutOfRange, Position, Target, TopicPartition,
 };
-use highwater_environment::failure::Failure;
+use highwater_environment::failure::{Failure, invalid};
 use highwater_environment::http::Endpoint;
 use highwater_http_access::{Callers, READ, WRITE, may_use};
 use highwater_security::sasl::Mechanism;
@@ -34,7 +34,7 @@ use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
 use tokio::runtime::Handle;
 
 use crate::cluster::Cluster;
-use crate::config::{Config, invalid};
+use crate::config::Config;
 
 /// How long an error that may pass is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);

@@ -6,11 +6,11 @@ use std::str::FromStr;
 
 use highwater_base::config::TlsConfig;
 use highwater_base::config::secrets::shown_name;
-use highwater_environment::failure::Failure;
+use highwater_environment::failure::{Failure, invalid};
 use highwater_environment::{properties, text};
 use highwater_http_access::{UNAUTHENTICATED, with_prefix};
 use highwater_sql_engine::{PROPERTIES, Settings, Venue};
-use highwater_sql_syntax::nearest;
+use highwater_sql_syntax::did_you_mean;
 
 /// The largest file of configuration or statements.
 const FILE_BYTES_MAX: u64 = 4 << 20;
@@ -147,7 +147,7 @@ impl Config {
             |known: &str, key: &str| known.strip_suffix('*').map_or(known == key, |prefix| key.starts_with(prefix));
         let unknown = self.0.keys().filter(move |key| !KEYS.iter().any(|(known, ..)| covers(known, key)));
         unknown.map(|key| {
-            format!("unknown key {} is ignored{}", shown_name(key), nearest(key, KEYS.iter().map(|it| it.0)))
+            format!("unknown key {} is ignored{}", shown_name(key), did_you_mean(key, KEYS.iter().map(|it| it.0)))
         })
     }
 }
@@ -160,8 +160,4 @@ pub(crate) fn read(path: &Path) -> Result<String, Failure> {
         }
         text => Ok(text),
     }
-}
-
-pub(crate) fn invalid(error: impl std::fmt::Display) -> Failure {
-    Failure::usage(format_args!("invalid configuration: {error}"))
 }

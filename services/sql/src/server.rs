@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
-use highwater_environment::failure::{Failure, one_line};
+use highwater_environment::failure::{Failure, invalid, one_line, printable};
 use highwater_environment::logging;
 use highwater_environment::signals::Signals;
 use highwater_http_access::{Listener, Listeners, UNAUTHENTICATED};
@@ -18,7 +18,7 @@ use tokio::sync::{Semaphore, watch};
 
 use crate::brokers::{Brokers, Context, Identity};
 use crate::cluster::{Cluster as _, Launch, Local, Workers};
-use crate::config::{self, Config, Sources, invalid};
+use crate::config::{self, Config, Sources};
 use crate::{postgres, rest};
 
 #[derive(clap::Args)]
@@ -185,7 +185,7 @@ async fn run_file(path: &Path, config: &Config, context: &Arc<Context>) -> Resul
     };
     let outcome = tokio::task::spawn_blocking(run).await.map_err(Failure::failed)?;
     outcome.map(|()| Catalog::clone(&local.catalog())).map_err(|error| {
-        eprintln!("{}", crate::shell::printable(&error.message));
+        eprintln!("{}", printable(&error.message));
         Failure::failed(format_args!("{} has a statement that fails", path.display()))
     })
 }

@@ -5,14 +5,14 @@ use std::time::UNIX_EPOCH;
 
 use highwater_client::SerdeError;
 use highwater_environment::entropy;
-use highwater_environment::failure::Failure;
+use highwater_environment::failure::{Failure, invalid};
 use highwater_formats::ParsedSchema;
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::registry_client::{Definition, RegistryError, Version};
 use highwater_http_access::with_prefix;
 use highwater_sql_engine::{Environment, Registry, Services};
 
-use crate::config::{Config, invalid};
+use crate::config::Config;
 
 /// The registry's codes for a subject, a version and a schema that do not exist.
 const NOT_FOUND: std::ops::RangeInclusive<u32> = 40401..=40403;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use highwater_environment::exit::Exit;
-use highwater_environment::failure::Failure;
+use highwater_environment::failure::{Failure, printable};
 use highwater_sql_engine::{Error, Outcome, Output, Piece, Result, Session, Venue};
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{fail, split};
@@ -154,9 +154,4 @@ fn background(is_interrupted: Arc<AtomicBool>) -> std::io::Result<tokio::runtime
 
 fn report(error: &Error) {
     _ = writeln!(std::io::stderr(), "{}", printable(&error.message));
-}
-
-/// Foreign text without the characters that would control a terminal.
-pub(crate) fn printable(text: &str) -> String {
-    text.replace(|it: char| it.is_control() && it != '\n', "\u{fffd}")
 }

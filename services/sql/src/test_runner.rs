@@ -3,11 +3,10 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use highwater_environment::failure::Failure;
+use highwater_environment::failure::{Failure, printable};
 use highwater_sql_engine::testing;
 
 use crate::config::read;
-use crate::shell::printable;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use highwater_client_machine::TopicPartition;
+use highwater_environment::failure::printable;
 use highwater_formats::framing::{Framed, KEY_HEADER, VALUE_HEADER};
 use highwater_formats::model::CodecError;
 use highwater_formats::registry_client::{Closure, SchemaCache};
@@ -10,7 +11,7 @@ use highwater_wire::records::Record;
 
 use crate::error::CliError;
 use crate::options::ClientOptions;
-use crate::registry::{Registry, RegistryOption, printable};
+use crate::registry::{Registry, RegistryOption};
 
 /// The text of the schemas that are kept.
 const CACHE_BYTES_MAX: usize = 16 << 20;

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Subcommand, value_parser};
+use highwater_environment::failure::printable;
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::registry_client::{ErrorCode, Verdict, Version};
 use serde_json::{Value, json};
@@ -19,7 +20,7 @@ use self::source::SourceOptions;
 use super::error::CliError;
 use super::json;
 use super::properties::PropertiesOption;
-use super::registry::{Registry, RegistryOption, printable};
+use super::registry::{Registry, RegistryOption};
 use super::table::{self, print_line};
 
 const LEVELS: [&str; 7] =

@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::Target;
-use highwater_environment::failure::Failure;
+use highwater_environment::failure::{Failure, invalid};
 use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic};
 use slog::Logger;
 
@@ -50,7 +50,6 @@ impl Listeners {
         allows_anybody: bool,
         log: &Logger,
     ) -> Result<Self, Failure> {
-        let invalid = |why| Failure::usage(format_args!("invalid configuration: {why}"));
         let bound = urls.iter().map(|url| Listener::bind(url)).collect::<Result<Vec<_>, _>>()?;
         let certificate = bound.iter().flatten().any(|it| it.is_https).then(|| Certificate::new(keys, log)).transpose();
         let certificate = certificate.map_err(|why| invalid(format!("the HTTPS listener: {why}")))?.map(Rc::new);

@@ -12,7 +12,7 @@ use rustls::ServerConfig;
 use slog::{Logger, info, warn};
 
 use crate::{Properties, with_prefix};
-use highwater_environment::failure::Failure;
+use highwater_environment::failure::{self, Failure};
 
 /// The least time between two looks at the stores' files.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
@@ -50,8 +50,7 @@ impl Listener {
     /// # Errors
     /// It is malformed, or in use.
     pub fn bind(url: &str) -> Result<Vec<Self>, Failure> {
-        let expected =
-            || Failure::usage("invalid configuration: listeners: expected http://HOST:PORT or https://HOST:PORT");
+        let expected = || failure::invalid("listeners: expected http://HOST:PORT or https://HOST:PORT");
         let (is_https, host, port) = parse(url).ok_or_else(expected)?;
         let failed =
             |error| Failure::failed(format_args!("cannot listen on {url}: {error}; set listeners to another address"));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_sql_syntax::ast::{Name, Role};
-use highwater_sql_syntax::{DEPTH_MAX, Error, Result, Type, fail, nearest, parse_type};
+use highwater_sql_syntax::{DEPTH_MAX, Error, Result, Type, did_you_mean, fail, parse_type};
 use serde::{Deserialize, Serialize};
 
 use crate::observer::LOG_COLUMNS;
@@ -134,7 +134,10 @@ impl Catalog {
         match self.types.get(name) {
             Some(defined) => self.expand(defined, depth, parts),
             None => {
-                fail!("there is no type {name}{}", nearest(name, self.types.keys().map(String::as_str).chain(known)))
+                fail!(
+                    "there is no type {name}{}",
+                    did_you_mean(name, self.types.keys().map(String::as_str).chain(known))
+                )
             }
         }
     }
@@ -144,7 +147,7 @@ impl Catalog {
 pub(crate) fn find<'a, T>(entries: &'a BTreeMap<String, T>, name: &Name, what: &str) -> Result<&'a T> {
     let mut alike = entries.iter().filter(|(other, _)| other.eq_ignore_ascii_case(&name.text)).map(|(_, it)| it);
     entries.get(&name.text).or_else(|| alike.next().filter(|_| alike.next().is_none())).ok_or_else(|| {
-        let hint = nearest(&name.text, entries.keys().map(String::as_str));
+        let hint = did_you_mean(&name.text, entries.keys().map(String::as_str));
         Error::new(format_args!("there is no {what} {}{hint}", name.text)).at(name.span)
     })
 }

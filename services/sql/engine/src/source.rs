@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_formats::SchemaType;
 use highwater_sql_expr::TimePattern;
 use highwater_sql_syntax::ast::{Name, Properties, Role, SourceKind, unit_ms};
-use highwater_sql_syntax::{Error, Result, Type, fail, nearest};
+use highwater_sql_syntax::{Error, Result, Type, did_you_mean, fail};
 use serde::{Deserialize, Serialize};
 
 use crate::Columns;
@@ -223,7 +223,7 @@ impl Source {
         let (layout, wanted) = (self.layout(), name.trim_matches('`'));
         let exact = layout.iter().position(|(it, ..)| *it == wanted);
         let Some(at) = exact.or_else(|| layout.iter().position(|(it, ..)| it.eq_ignore_ascii_case(wanted))) else {
-            fail!("TIMESTAMP names no column: {name}{}", nearest(name, layout.iter().map(|it| it.0)))
+            fail!("TIMESTAMP names no column: {name}{}", did_you_mean(name, layout.iter().map(|it| it.0)))
         };
         match (layout[at].1, pattern) {
             (Type::String, Some(pattern)) => Ok(Some((at, Some(TimePattern::new(pattern, None)?)))),
@@ -271,7 +271,7 @@ impl<'a> With<'a> {
         for property @ (name, _) in properties {
             let key = name.text.to_uppercase().replace("VALUE_AVRO_SCHEMA", "VALUE_SCHEMA");
             if !PROPERTIES.contains(&&*key) {
-                fail!(name.span => "there is no property {key}{}", nearest(&key, PROPERTIES));
+                fail!(name.span => "there is no property {key}{}", did_you_mean(&key, PROPERTIES));
             }
             if known.insert(key, property).is_some() {
                 fail!(name.span => "the property is set twice");

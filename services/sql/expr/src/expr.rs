@@ -104,7 +104,10 @@ impl Expr {
     pub fn field(self, name: &str) -> Result<Self> {
         let Type::Struct(fields) = &self.ty else { fail!("-> needs a STRUCT, and this is {}", self.ty) };
         let Some(at) = cast::position(fields, name) else {
-            fail!("there is no field {name}{}", highwater_sql_syntax::nearest(name, fields.iter().map(|it| &*it.0)))
+            fail!(
+                "there is no field {name}{}",
+                highwater_sql_syntax::did_you_mean(name, fields.iter().map(|it| &*it.0))
+            )
         };
         Ok(Self::apply("->", fields[at].1.clone(), vec![self, Self::literal(&Value::Int32(at as i32), Type::Int)]))
     }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_sql_syntax::{Error, Result, Type, fail, nearest, parse_type};
+use highwater_sql_syntax::{Error, Result, Type, did_you_mean, fail, parse_type};
 
 use crate::{AGGREGATES, Expr, Function, Op, common_type, decimal};
 
@@ -32,7 +32,7 @@ impl Expr {
     pub fn call_with_lambdas(name: &str, args: Vec<Option<Self>>, bind: BindLambda<'_>) -> Result<Self> {
         let Some(function) = Function::named(name) else {
             let names = Function::all().map(|it| it.name).chain(AGGREGATES.iter().map(|it| it.name));
-            fail!("there is no function {name}{}", nearest(name, names))
+            fail!("there is no function {name}{}", did_you_mean(name, names))
         };
         // The operands of exact arithmetic keep their own scales.
         if let ("+" | "-" | "*" | "/" | "%", [Some(one), Some(other)]) = (name, &args[..])

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, mpsc};
 
 use highwater_base::time::{Instant, Now};
-use highwater_environment::failure::{Failure, one_line};
+use highwater_environment::failure::{Failure, invalid, one_line};
 use highwater_sql_cluster::{self as cluster, Decision, Folders, Node};
 use highwater_sql_engine::{Catalog, Change};
 use highwater_streams::internal::{Folder, REQUESTS_MAX, STACK_BYTES, StateDir, Thread, runtime};
@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 
 use super::Workers;
 use crate::brokers::Context;
-use crate::config::{Config, invalid};
+use crate::config::Config;
 
 /// A node, and the statements that wait for its decisions.
 pub(crate) struct Worker {

@@ -5,13 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use highwater_environment::failure::printable;
 use highwater_sql_engine::{Columns, Error, Outcome, Output, Result, Type, Value};
 use highwater_sql_expr::json::{self, Times};
 use highwater_sql_expr::value::Text;
 use highwater_sql_syntax::fail;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
-
-use super::printable;
 
 /// The error when the reader has closed the pipe, as `head` does.
 pub(super) const CLOSED: &str = "standard output is closed";

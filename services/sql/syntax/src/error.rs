@@ -78,7 +78,7 @@ impl fmt::Display for Error {
 impl std::error::Error for Error {}
 
 /// The end of a message about an unknown name: the nearest known one, if any is near.
-pub fn nearest<'a>(unknown: &str, known: impl IntoIterator<Item = &'a str>) -> String {
+pub fn did_you_mean<'a>(unknown: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     let unknown = unknown.to_uppercase();
     let limit = unknown.len().div_ceil(3).min(4);
     let alike = known.into_iter().filter(|it| it.len().abs_diff(unknown.len()) <= limit && it.len() <= 256);

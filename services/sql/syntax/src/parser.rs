@@ -8,7 +8,7 @@ mod tests;
 
 use crate::ast::{Name, Properties, Statement, unit_ms};
 use crate::tokens::{Token, tokenize};
-use crate::{DECIMAL_DIGITS_MAX, DEPTH_MAX, Error, Result, Span, Type, fail, nearest, script};
+use crate::{DECIMAL_DIGITS_MAX, DEPTH_MAX, Error, Result, Span, Type, did_you_mean, fail, script};
 
 /// 1,000 years. Sums of such durations and timestamps cannot overflow.
 const DURATION_MS_MAX: i64 = 365_000 * 86_400_000;
@@ -101,7 +101,7 @@ impl<'a> Parser<'a> {
         let Span { start, end } = self.span();
         let (found, hint) = match self.peek(0) {
             Token::End => ("the end", String::new()),
-            Token::Word(word) => (&self.text[start..end], nearest(word, self.tried.iter().copied())),
+            Token::Word(word) => (&self.text[start..end], did_you_mean(word, self.tried.iter().copied())),
             Token::Quoted(_) | Token::Number(_) | Token::Text(_) | Token::Symbol(_) => {
                 (&self.text[start..end], String::new())
             }

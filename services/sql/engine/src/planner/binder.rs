@@ -2,7 +2,7 @@
 
 use highwater_sql_expr::{Aggregate, Expr, Op, Value, common_type};
 use highwater_sql_syntax::ast::{self, ExprKind, Name, Query, unit_ms};
-use highwater_sql_syntax::{Result, Type, fail, nearest};
+use highwater_sql_syntax::{Result, Type, did_you_mean, fail};
 
 use super::{Column, Planner, Wanted};
 use crate::plan::{Call, Operation};
@@ -89,11 +89,15 @@ impl<'p, 'a> Binder<'p, 'a> {
             ([_, ..], ..) => fail!("several columns are named {}: put the name of its source before it", name.text),
             ([], Some((_, expr)), _) => Ok(expr.clone()),
             ([], None, Some(qualifier)) if candidates().next().is_none() => {
-                let hint = nearest(&qualifier.text, self.scope.iter().filter_map(|it| it.qualifier.as_deref()));
+                let hint = did_you_mean(&qualifier.text, self.scope.iter().filter_map(|it| it.qualifier.as_deref()));
                 fail!(qualifier.span => "FROM has no {}, and a subquery cannot refer to an outer query{hint}", qualifier.text)
             }
             ([], None, _) => {
-                fail!("there is no column {}{}", name.text, nearest(&name.text, candidates().map(|(_, it)| &*it.name)))
+                fail!(
+                    "there is no column {}{}",
+                    name.text,
+                    did_you_mean(&name.text, candidates().map(|(_, it)| &*it.name))
+                )
             }
         }
     }

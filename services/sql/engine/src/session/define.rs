@@ -211,7 +211,7 @@ impl Execution<'_> {
             (Some(found), _) => fail!("the topic {name} exists, and has {} partitions", found.partitions),
             (None, None) => {
                 let all: BTreeMap<_, _> = self.platform.topics(None)?;
-                let hint = highwater_sql_syntax::nearest(name, all.keys().map(String::as_str));
+                let hint = highwater_sql_syntax::did_you_mean(name, all.keys().map(String::as_str));
                 fail!("the topic {name} does not exist, and WITH has no PARTITIONS to create it with{hint}")
             }
             (None, Some(partitions)) => {

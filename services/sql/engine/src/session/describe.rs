@@ -2,7 +2,7 @@
 
 use highwater_sql_expr::{AGGREGATES, FUNCTIONS};
 use highwater_sql_syntax::ast::{Listing, Name, Role, SourceKind};
-use highwater_sql_syntax::{Result, Type, fail, nearest};
+use highwater_sql_syntax::{Result, Type, did_you_mean, fail};
 use serde_json::{Map, Value, json};
 
 use super::Execution;
@@ -148,7 +148,7 @@ fn functions() -> impl Iterator<Item = (&'static str, &'static str, &'static str
 pub(super) fn function(name: &Name) -> Result<Entity> {
     let Some((name, kind, signature, description)) = functions().find(|it| it.0.eq_ignore_ascii_case(&name.text))
     else {
-        fail!(name.span => "there is no function {}{}", name.text, nearest(&name.text, functions().map(|it| it.0)))
+        fail!(name.span => "there is no function {}{}", name.text, did_you_mean(&name.text, functions().map(|it| it.0)))
     };
     let overload =
         |(parameters, result): (&str, &str)| json!({"arguments": [{"type": parameters.trim()}], "returnType": result});

@@ -3,7 +3,7 @@
 use highwater_sql_expr::value::{integer, is_null};
 use highwater_sql_expr::{Compiled, Value, json};
 use highwater_sql_syntax::ast::{self, Name, Role, SourceKind};
-use highwater_sql_syntax::{Error, Result, Span, Type, fail, nearest};
+use highwater_sql_syntax::{Error, Result, Span, Type, did_you_mean, fail};
 use highwater_streams_engine::RawRecord;
 
 use super::{Execution, HEADLESS, Venue};
@@ -87,7 +87,8 @@ impl<'a> Inserter<'a> {
             .position(|it| it == name.text)
             .or_else(|| names().position(|it| it.eq_ignore_ascii_case(&name.text)));
         found.ok_or_else(|| {
-            Error::new(format_args!("there is no column {}{}", name.text, nearest(&name.text, names()))).at(name.span)
+            Error::new(format_args!("there is no column {}{}", name.text, did_you_mean(&name.text, names())))
+                .at(name.span)
         })
     }
 }
