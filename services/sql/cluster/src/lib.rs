@@ -11,8 +11,8 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod commands;
-mod connections;
 mod planted;
+mod pool;
 mod runner;
 
 use std::collections::BTreeMap;
@@ -28,11 +28,11 @@ use highwater_streams_engine::{
 
 use self::commands::CommandLog;
 pub use self::commands::Decision;
-use self::connections::Connections;
 pub use self::planted::Bug;
+use self::pool::Pool;
 use self::runner::Runner;
 
-/// How often the entries of the processing log are collected.
+/// How often the entries of the processing log are collected, and connections expire.
 const COLLECT_INTERVAL: Duration = Duration::from_millis(250);
 /// The least memory of a query on a thread.
 const MEMORY_BYTES_MIN: usize = 1 << 20;
@@ -77,7 +77,7 @@ pub trait Folders {
 pub struct Node {
     config: Config,
     log: CommandLog,
-    connections: Connections,
+    pool: Pool,
     /// By the ids of their queries.
     runners: BTreeMap<String, Runner>,
     /// The sequence of the catalog that `runners` follow.
@@ -106,11 +106,13 @@ pub fn log_topic(service_id: &str) -> String {
 
 impl Node {
     /// A node that starts with its first input.
-    pub fn new(config: Config) -> Self {
+    pub fn new(mut config: Config) -> Self {
+        let pool = Pool::new(&config.client);
+        config.client.login = None;
         Self {
             log: CommandLog::new(&config),
             config,
-            connections: Connections::default(),
+            pool,
             runners: BTreeMap::new(),
             followed: None,
             last_owner: COMMAND_LOG,
@@ -176,19 +178,20 @@ impl Node {
 
     /// Passes an input to the command log or to a member.
     fn pass(&mut self, now: Now, owner: u64, input: Input, out: &mut Outbox) {
-        let mut own = Outbox::default();
+        let (mut own, mut has_ended) = (Outbox::default(), false);
         if owner == COMMAND_LOG {
             self.log.handle(now, input, &mut own);
         } else if let Some((id, runner)) = self.runners.iter_mut().find(|(_, it)| it.owner == owner) {
             let failure = runner.handle(now, input, &mut own);
             self.log.report(failure.map(|why| LogEntry::failure(id, &why)).into_iter().collect());
             own.lines.iter_mut().for_each(|(_, line)| *line = format!("{id}: {line}"));
-            if runner.member().is_none() {
-                self.followed = None;
-                self.connections.close_all(owner, &mut own.effects);
-            }
+            has_ended = runner.member().is_none();
         }
-        out.effects.extend(own.effects.into_iter().filter_map(|effect| self.connections.outgoing(owner, effect)));
+        own.effects.into_iter().for_each(|effect| self.pool.handle_effect(now.mono, owner, effect));
+        if has_ended {
+            self.followed = None;
+            self.pool.remove_owner(owner);
+        }
         own.flushes.iter_mut().for_each(|flush| flush.owner = owner);
         out.flushes.append(&mut own.flushes);
         out.lines.append(&mut own.lines);
@@ -232,6 +235,7 @@ impl Node {
         }
         if self.collect_at <= now.mono {
             self.collect_at = now.mono + COLLECT_INTERVAL;
+            self.pool.expire(now.mono);
             self.runners.values().for_each(|runner| self.log.report(runner.take_entries()));
         }
         if self.log.poll_timeout() <= now.mono {
@@ -243,15 +247,15 @@ impl Node {
 impl Machine for Node {
     fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
         match input {
-            Input::Connection(id, input) => {
-                if let Some((owner, own)) = self.connections.incoming(id, &input) {
-                    self.pass(now, owner, Input::Connection(own, input), out);
-                }
-            }
+            Input::Connection(id, input) => self.pool.handle_input(now.mono, id, input),
             Input::Flushed(flushed) => self.pass(now, flushed.owner, Input::Flushed(flushed), out),
             Input::Stop => (self.is_stopping, self.followed) = (true, None),
             Input::Timeout => self.run_due(now, out),
         }
+        while let Some(((owner, id), input)) = self.pool.inputs.pop_front() {
+            self.pass(now, owner, Input::Connection(id, input), out);
+        }
+        out.effects.append(&mut self.pool.effects);
         if let Some(catalog) = self.log.catalog().filter(|it| self.followed != Some(it.sequence)).cloned() {
             self.followed = Some(catalog.sequence);
             self.follow(&catalog);
