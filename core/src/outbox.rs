@@ -14,6 +14,7 @@ use highwater_security::sasl::{Check, SigningKeys, Step};
 pub use highwater_storage::Halt;
 pub use highwater_storage::disk::{Overwrite, SyncRequest};
 use highwater_wire::GroupRecord;
+use highwater_wire::describe_activity::ActivitySample;
 
 use crate::client::Effect;
 pub use crate::client::PeerInput;
@@ -76,6 +77,8 @@ pub enum Input {
     },
     /// The validator for schemas from now on. Sent to data shards only.
     Validator(Arc<dyn RecordValidator>),
+    /// What DescribeActivity returns from now on, the oldest sample first. Sent to data shards only.
+    Activity(Vec<Arc<ActivitySample>>),
     /// The response to one of [`Outbox::validations`].
     Validated(Ticket, Vec<Verdict>),
     /// The time of `poll_timeout` has come.

@@ -249,6 +249,7 @@ impl Machine for Shard {
                 self.txn_rpc_sender.each(|lane| lane.handle_timeout(now.mono, out));
                 self.partitions.handle_timeout(now, out);
             }
+            Input::Activity(samples) => return self.gateway.set_activity(samples),
             Input::Measure => {
                 let mut measures = self.partitions.measures();
                 self.gateway.measure(&mut measures);

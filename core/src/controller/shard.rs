@@ -628,6 +628,7 @@ impl Machine for ControllerShard {
             Input::Connection(..)
             | Input::SigningKeys { .. }
             | Input::Validator(_)
+            | Input::Activity(_)
             | Input::Validated(..)
             | Input::JobDone { .. }
             | Input::Overwritten(_) => {

@@ -3,10 +3,12 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_security::Principal;
 use highwater_security::sasl::Identity;
+use highwater_wire::describe_activity::ActivitySample;
 use highwater_wire::{ActAsResponse, AnyResponse, ApiKey, Piece};
 
 use super::authentication::Authenticator;
@@ -202,6 +204,7 @@ pub(super) struct Context<'a> {
     pub(super) throttle: &'a mut Throttle,
     pub(super) validation: &'a mut Validation,
     pub(super) suspected: &'a SuspectedBrokers,
+    pub(super) activity: &'a [Arc<ActivitySample>],
     pub(super) out: &'a mut Outbox,
 }
 

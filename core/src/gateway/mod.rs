@@ -8,6 +8,7 @@
 //! Sources: Kafka's protocol guide, KIP-511 (ApiVersions), KIP-227 (fetch sessions).
 
 mod access;
+mod activity;
 mod admission;
 mod alarms;
 mod api_versions;
@@ -52,6 +53,7 @@ use connection::{Connection, Slot};
 use deferred::Deferred;
 use fetch_session::FetchSessions;
 pub use highwater_base::frame::{FrameError, FrameReader};
+use highwater_wire::describe_activity::ActivitySample;
 use highwater_wire::{AnyRequest, AnyResponse};
 use producer_ids::ProducerIds;
 use suspected_brokers::SuspectedBrokers;
@@ -96,6 +98,7 @@ pub struct Gateway {
     validation: Validation,
     suspected: SuspectedBrokers,
     requests: RequestTimes,
+    activity: Vec<Arc<ActivitySample>>,
     /// Bytes of all unanswered requests.
     bytes_in_progress: usize,
     /// Connections that are not read until that is less.
@@ -146,6 +149,7 @@ impl Gateway {
             validation: Validation::default(),
             suspected: SuspectedBrokers::default(),
             requests: RequestTimes::default(),
+            activity: Vec::new(),
             bytes_in_progress: 0,
             held: BTreeSet::new(),
             own_answers: Vec::new(),
@@ -440,6 +444,7 @@ impl Gateway {
             throttle: &mut self.throttle,
             validation: &mut self.validation,
             suspected: &self.suspected,
+            activity: &self.activity,
             out,
         }
     }

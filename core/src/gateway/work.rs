@@ -16,7 +16,7 @@ use super::metadata::MetadataCall;
 use super::offsets::OffsetsCall;
 use super::produce::ProduceCall;
 use super::transactions::{MarkersCall, ProducersCall, TransactionsCall};
-use super::{access, configs, describe};
+use super::{access, activity, configs, describe};
 use crate::controller::{ControllerResponse, any_controller_request};
 use crate::group::GroupResponse;
 use crate::ids::{Offset, Ticket};
@@ -95,6 +95,7 @@ impl Work {
             AnyRequest::SaslAuthenticate(request) => Self::Login(AuthenticationCall::begin(context, &request)?),
             AnyRequest::DescribeAcls(request) => return Err(access::describe_acls(context, request).into()),
             AnyRequest::ExplainAccess(request) => return Err(access::explain(context, &request).into()),
+            AnyRequest::DescribeActivity(request) => return Err(activity::describe(context, &request).into()),
             AnyRequest::DescribeUserScramCredentials(request) => {
                 return Err(access::describe_users(context, &request).into());
             }

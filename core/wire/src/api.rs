@@ -93,6 +93,7 @@ macro_rules! with_apis {
             ExplainAccess = 10003, explain_access, ExplainAccessRequest, ExplainAccessResponse, Clients -> Broker;
             ProbeNode = 10004, probe_node, ProbeNodeRequest, ProbeNodeResponse, Brokers -> Broker;
             ActAs = 10005, act_as, ActAsRequest, ActAsResponse, Brokers -> Broker;
+            DescribeActivity = 10006, describe_activity, DescribeActivityRequest, DescribeActivityResponse, Clients -> Broker;
             InviteNode = 10010, invite_node, InviteNodeRequest, InviteNodeResponse, Clients -> Controller;
             AdmitNode = 10011, admit_node, AdmitNodeRequest, AdmitNodeResponse, Brokers -> Controller;
             RevokeNode = 10012, revoke_node, RevokeNodeRequest, RevokeNodeResponse, Clients -> Controller;

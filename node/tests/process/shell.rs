@@ -81,6 +81,7 @@ impl Machine for Echo {
             | Input::Peer(..)
             | Input::SigningKeys { .. }
             | Input::Validator(_)
+            | Input::Activity(_)
             | Input::Validated(..)
             | Input::Shard(..)
             | Input::Overwritten(_)

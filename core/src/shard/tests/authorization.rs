@@ -6,6 +6,9 @@ use highwater_security::Principal;
 use highwater_security::acl::Operation::{self, Create, Delete, Describe, Read, Write};
 use highwater_security::acl::{Resource, ResourceType};
 use highwater_wire::delete_topics::DeleteTopicState;
+use highwater_wire::describe_activity::{
+    ActivitySample, BrokerActivity, DescribeActivityRequest, GroupActivity, LagActivity, TopicActivity,
+};
 use highwater_wire::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use highwater_wire::offset_fetch::OffsetFetchRequestGroup;
 use highwater_wire::testing::{Source, Tree};
@@ -28,7 +31,7 @@ fn denial_codes(api: ApiKey, version: i16) -> &'static [ErrorCode] {
     use ApiKey::*;
     match api {
         ApiVersions | SaslHandshake | SaslAuthenticate | DescribeCluster | ListGroups | ListTransactions => &[],
-        RenewDelegationToken | ExpireDelegationToken | DescribeDelegationToken => &[],
+        RenewDelegationToken | ExpireDelegationToken | DescribeDelegationToken | DescribeActivity => &[],
         CreateDelegationToken if version < 3 => &[],
         CreateDelegationToken => &[ErrorCode::DelegationTokenAuthorizationFailed],
         Produce
@@ -303,6 +306,33 @@ fn a_verdict_is_explained_by_the_deciding_acl() {
     };
     assert_eq!(explain(Describe), (true, r#"the ACL: Allow "User:alice" from "*" to Read Topic "*""#.to_owned()));
     assert_eq!(explain(Write), (false, "no ACL allows it".to_owned()));
+}
+
+#[test]
+fn activity_has_only_what_the_caller_may_describe() {
+    let mut world = World::secured(&[]);
+    world.allow(&[(Read, Resource::topic("t")), (Read, Resource::group("g"))]);
+    let lag =
+        |(group, topic): (&str, &str)| LagActivity { group: group.into(), topic: topic.into(), ..Default::default() };
+    let sample = Arc::new(ActivitySample {
+        broker: Some(BrokerActivity::default()),
+        topics: ["t", "u"].map(|name| TopicActivity { name: name.into(), ..Default::default() }).into(),
+        groups: ["g", "h"].map(|id| GroupActivity { group: id.into(), members: 1 }).into(),
+        lags: [("g", "t"), ("g", "u"), ("h", "t")].map(lag).into(),
+        ..Default::default()
+    });
+    world.handle(Input::Activity(vec![Arc::clone(&sample), sample]));
+    world.be("alice");
+    let mut counts = |topic: Option<&str>, group: Option<&str>| {
+        let request = DescribeActivityRequest { topic: topic.map(Into::into), group: group.map(Into::into) };
+        let samples = ask!(world, DescribeActivity, request, 0).samples;
+        assert!(samples.iter().all(|it| it.broker.is_none()));
+        samples.iter().map(|it| [it.topics.len(), it.groups.len(), it.lags.len()]).collect::<Vec<_>>()
+    };
+    assert_eq!(counts(None, None), [[0, 0, 0], [1, 1, 1]]);
+    assert_eq!(counts(Some("t"), None), [[1, 0, 0], [1, 0, 1]]);
+    assert_eq!(counts(None, Some("g")), [[0, 1, 1], [0, 1, 1]]);
+    assert_eq!(counts(Some("u"), Some("h")), [[0, 0, 0], [0, 0, 0]]);
 }
 
 #[test]

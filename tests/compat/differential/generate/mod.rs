@@ -202,6 +202,7 @@ impl Draw<'_> {
             | ApiKey::ActAs
             | ApiKey::DrainBroker
             | ApiKey::ExplainAccess
+            | ApiKey::DescribeActivity
             | ApiKey::InviteNode
             | ApiKey::AdmitNode
             | ApiKey::RevokeNode

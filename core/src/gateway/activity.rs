@@ -1,0 +1,52 @@
+//! DescribeActivity: the samples that the driver has taken, as far as the caller may see them.
+
+use std::sync::Arc;
+
+use highwater_security::acl::{Operation, Resource};
+use highwater_wire::describe_activity::{ActivitySample, LagActivity};
+use highwater_wire::{DescribeActivityRequest, DescribeActivityResponse};
+
+use super::Gateway;
+use super::call::Context;
+
+impl Gateway {
+    /// Replaces the samples.
+    pub fn set_activity(&mut self, samples: Vec<Arc<ActivitySample>>) {
+        self.activity = samples;
+    }
+}
+
+pub(super) fn describe(context: &Context<'_>, request: &DescribeActivityRequest) -> DescribeActivityResponse {
+    let (topic, group) = (request.topic.as_deref(), request.group.as_deref());
+    let has_totals = context.may(Operation::Describe, Resource::CLUSTER);
+    let select = |(at, sample): (usize, &Arc<ActivitySample>)| {
+        let is_newest = at + 1 == context.activity.len();
+        let is_listed = is_newest && topic.is_none() && group.is_none();
+        let has_topic = |name: &str| (is_listed || topic == Some(name)) && context.may_describe_topic(name);
+        let has_group = |id: &str| (is_listed || group == Some(id)) && context.may_describe_group(id);
+        let has_lag = |lag: &&LagActivity| {
+            (is_listed || group == Some(&lag.group) || is_newest && topic == Some(&lag.topic))
+                && context.may_describe_group(&lag.group)
+                && context.may_describe_topic(&lag.topic)
+        };
+        ActivitySample {
+            time_ms: sample.time_ms,
+            is_complete: sample.is_complete,
+            broker: sample.broker.clone().filter(|_| has_totals),
+            topics: sample.topics.iter().filter(|it| has_topic(&it.name)).cloned().collect(),
+            groups: sample.groups.iter().filter(|it| has_group(&it.group)).cloned().collect(),
+            lags: sample.lags.iter().filter(has_lag).cloned().collect(),
+        }
+    };
+    DescribeActivityResponse { samples: context.activity.iter().enumerate().map(select).collect() }
+}
+
+impl Context<'_> {
+    fn may_describe_topic(&self, name: &str) -> bool {
+        self.may(Operation::Describe, Resource::topic(name))
+    }
+
+    fn may_describe_group(&self, id: &str) -> bool {
+        self.may(Operation::Describe, Resource::group(id))
+    }
+}

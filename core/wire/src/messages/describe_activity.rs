@@ -1,0 +1,98 @@
+//! Reports a broker's recent rates, latencies and consumer lags, for the console. Highwater's own.
+//!
+//! The response has only the topics and groups that the caller may describe.
+
+use crate::{Message, Part};
+
+/// The request. The newest sample is always returned in full, unless a topic or a group is named.
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=0, flexible = 0..)]
+pub struct DescribeActivityRequest {
+    /// Returns this topic in every sample, with the lags on it in the newest.
+    pub topic: Option<String>,
+    /// Returns this group in every sample.
+    pub group: Option<String>,
+}
+
+/// The response to [`DescribeActivityRequest`].
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=0, flexible = 0..)]
+pub struct DescribeActivityResponse {
+    /// The oldest first.
+    pub samples: Vec<ActivitySample>,
+}
+
+/// One interval on one broker. Rates are per second.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct ActivitySample {
+    /// The end of the interval, in milliseconds since 1970.
+    pub time_ms: i64,
+    /// Whether the topics and lags that it lacks had no activity. If not, it has only the largest.
+    pub is_complete: bool,
+    /// Null unless the caller may describe the cluster.
+    pub broker: Option<BrokerActivity>,
+    /// The topics that have a replica on the broker.
+    pub topics: Vec<TopicActivity>,
+    /// The groups that the broker coordinates, and that have members.
+    pub groups: Vec<GroupActivity>,
+    /// The lags of the groups that the broker coordinates.
+    pub lags: Vec<LagActivity>,
+}
+
+/// The totals of a broker.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct BrokerActivity {
+    /// Records from producers.
+    pub records_in_rate: f64,
+    /// Bytes from producers.
+    pub bytes_in_rate: f64,
+    /// Bytes to consumers.
+    pub bytes_out_rate: f64,
+    /// The median latency of produce requests; negative if there was none.
+    pub produce_p50_ms: f64,
+    /// Its 99th percentile.
+    pub produce_p99_ms: f64,
+    /// Open connections.
+    pub connections: i64,
+}
+
+/// A topic on one broker.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct TopicActivity {
+    /// Its name.
+    pub name: String,
+    /// The size of its replicas here.
+    pub bytes: i64,
+    /// The offsets between start and end, in the partitions that are led here.
+    pub offsets: i64,
+    /// Records from producers.
+    pub records_in_rate: f64,
+    /// Bytes from producers.
+    pub bytes_in_rate: f64,
+    /// Bytes to consumers.
+    pub bytes_out_rate: f64,
+}
+
+/// The size of a group.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct GroupActivity {
+    /// Its id.
+    pub group: String,
+    /// How many members it has.
+    pub members: i64,
+}
+
+/// How far a group is behind in one topic.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct LagActivity {
+    /// The group's id.
+    pub group: String,
+    /// The topic's name.
+    pub topic: String,
+    /// The offsets that it has not committed.
+    pub records: i64,
+    /// For how long the oldest of them has been readable.
+    pub time_ms: i64,
+    /// The offsets that it has committed.
+    pub committed_rate: f64,
+}
