@@ -124,12 +124,12 @@ impl Service for Routes {
         }
     }
 
-    fn is_public(&self, path: &str) -> bool {
-        matches!(path, "/ready" | "/health")
+    fn is_public(&self, request: &Request) -> bool {
+        matches!(&*request.path, "/ready" | "/health")
     }
 
     async fn respond(&self, request: Request) -> Response {
-        let is_public = request.method == Method::Get && self.is_public(&request.path);
+        let is_public = request.method == Method::Get && self.is_public(&request);
         let Some(callers) = self.callers.as_ref().filter(|_| !is_public) else {
             return self.respond_with(request, &AllowAll).await;
         };

@@ -18,7 +18,7 @@ pub struct Request {
     pub path: String,
     /// The query without its `?`, still percent-encoded.
     pub query: String,
-    /// The headers. The server removes `Authorization`.
+    /// The headers. The server removes `Authorization`, unless the service forwards it.
     pub headers: Headers,
     /// The body.
     pub body: Bytes,

@@ -194,8 +194,8 @@ impl Service for Rest {
         self.admission.authenticate(credentials.authorization, address).await
     }
 
-    fn is_public(&self, path: &str) -> bool {
-        matches!(path, "/ready" | "/healthcheck")
+    fn is_public(&self, request: &Request) -> bool {
+        matches!(&*request.path, "/ready" | "/healthcheck")
     }
 
     async fn respond(&self, request: Request) -> Response {

@@ -54,8 +54,8 @@ impl Service for Server {
         }
     }
 
-    fn is_public(&self, path: &str) -> bool {
-        matches!(path, "/metrics" | "/ready")
+    fn is_public(&self, request: &Request) -> bool {
+        matches!(&*request.path, "/metrics" | "/ready")
     }
 
     async fn respond(&self, request: Request) -> Response {

@@ -29,8 +29,11 @@ pub(crate) enum Origin {
 impl Origin {
     pub(crate) fn check(head: &Parts, policy: &BrowserPolicy, is_loopback: bool) -> Result<Self, Failure> {
         let host = head.uri.authority().map(Authority::to_string).or_else(|| header(head, HOST));
-        if let Some(host) = host.as_ref().filter(|host| is_loopback && !is_allowed_on_loopback(host, policy)) {
-            return Err(Failure::new(403, format!("the host {host} is not allowed: this server listens on loopback")));
+        let is_restricted = is_loopback || !policy.hosts.is_empty();
+        if let Some(host) = host.as_ref().filter(|host| is_restricted && !is_allowed(host, policy, is_loopback)) {
+            let reason =
+                if is_loopback { "this server listens on loopback" } else { "it is not in http.allowed.hosts" };
+            return Err(Failure::new(403, format!("the host {host} is not allowed: {reason}")));
         }
         let Some(origin) = header(head, ORIGIN) else { return Ok(Self::Own) };
         // The scheme is not compared, since a proxy may terminate TLS.
@@ -75,14 +78,31 @@ impl Origin {
     }
 }
 
-fn is_allowed_on_loopback(authority: &str, policy: &BrowserPolicy) -> bool {
+/// Only a name can be rebound, so beyond loopback any address passes.
+fn is_allowed(authority: &str, policy: &BrowserPolicy, is_loopback: bool) -> bool {
     let Ok(authority) = authority.parse::<Authority>() else { return false };
     let host = authority.host().trim_matches(['[', ']']);
     host.eq_ignore_ascii_case("localhost")
-        || host.parse().is_ok_and(|address: IpAddr| address.to_canonical().is_loopback())
+        || host.parse().is_ok_and(|address: IpAddr| !is_loopback || address.to_canonical().is_loopback())
         || policy.hosts.iter().any(|listed| listed.eq_ignore_ascii_case(host))
 }
 
 fn header(head: &Parts, name: HeaderName) -> Option<String> {
     head.headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn beyond_loopback_names_are_checked_once_any_is_listed() {
+        let passes = |host: &str, hosts: &[&str]| {
+            let head = hyper::Request::builder().header(HOST, host).body(()).expect("it is valid").into_parts().0;
+            let policy = BrowserPolicy { hosts: hosts.iter().map(|it| it.to_string()).collect(), ..Default::default() };
+            Origin::check(&head, &policy, false).is_ok()
+        };
+        assert!(passes("rebound.test", &[]) && !passes("rebound.test:8081", &["broker"]));
+        assert!(["broker:8081", "localhost:8081", "192.0.2.1:8081"].iter().all(|host| passes(host, &["broker"])));
+    }
 }

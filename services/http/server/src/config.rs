@@ -61,7 +61,8 @@ impl Default for Config {
 /// The exceptions to the checks of `Host` and `Origin`.
 #[derive(Clone, Debug, Default)]
 pub struct BrowserPolicy {
-    /// Host names, without a port, that a listener on loopback accepts besides loopback's own.
+    /// Host names, without a port, that are accepted besides loopback's own. If there is none, a listener beyond
+    /// loopback accepts any.
     pub hosts: Vec<String>,
     /// Origins such as `https://console.example.com` that may send cross-origin requests. `*` allows any origin, but
     /// does not let it use the credentials that the browser has stored.

@@ -79,8 +79,12 @@ pub enum Rejection {
 }
 
 impl Rejection {
-    pub(crate) fn response(&self, service: &impl Service) -> Response {
+    /// A page's script gets no Basic challenge, for which the browser would open a dialog of its own.
+    pub(crate) fn response(&self, service: &impl Service, is_script: bool) -> Response {
         match self {
+            Self::Unauthenticated(message) if is_script => {
+                service.error(401, message).with_header("www-authenticate", r#"Bearer realm="highwater""#)
+            }
             Self::Unauthenticated(message) => service
                 .error(401, message)
                 .with_header("www-authenticate", r#"Basic realm="highwater", charset="UTF-8""#)

@@ -34,11 +34,11 @@ impl<S: Service> Connection<S> {
         let _working = self.slot.enter(Phase::Working);
         let (head, mut body) = request.into_parts();
         let mut exchange = Exchange { head, origin: Origin::Own, reply };
+        let service = &self.server.service;
         let request = match self.admit(&mut exchange, !body.is_end_stream()).await {
-            Ok(caller) => decode(&exchange.head, caller),
+            Ok(request) => request,
             Err(response) => return self.send(exchange, response, Some(body)),
         };
-        let service = &self.server.service;
         if service.is_streamed(&request) {
             return self.stream(exchange, request, body).await;
         }
@@ -48,8 +48,8 @@ impl<S: Service> Connection<S> {
         }
     }
 
-    /// The caller, or the response to a request that does not reach the service.
-    async fn admit(&self, exchange: &mut Exchange, has_body: bool) -> Result<Caller, Response> {
+    /// The request with its caller and without its body, or the response to a request that does not reach the service.
+    async fn admit(&self, exchange: &mut Exchange, has_body: bool) -> Result<Request, Response> {
         let (config, service) = (&self.server.config, &self.server.service);
         // Only streams that the client has reset, and that the service is still working on, can exceed the limit.
         if self.slot.working() > config.streams_max.into() {
@@ -62,11 +62,15 @@ impl<S: Service> Connection<S> {
         if let Some(response) = exchange.origin.preflight(&exchange.head) {
             return Err(response);
         }
-        if exchange.head.method == hyper::Method::GET && !has_body && service.is_public(exchange.head.uri.path()) {
-            return Ok(Caller { principal: Principal::anonymous(), address: self.address });
+        let anonymous = Caller { principal: Principal::anonymous(), address: self.address };
+        let request = decode(&exchange.head, anonymous, service.forwards_credentials(exchange.head.uri.path()));
+        if exchange.head.method == hyper::Method::GET && !has_body && service.is_public(&request) {
+            return Ok(request);
         }
         let principal = service.authenticate(self.credentials(&exchange.head), self.address).await;
-        Ok(Caller { principal: principal.map_err(|rejection| rejection.response(service))?, address: self.address })
+        let is_script = exchange.head.headers.contains_key("x-requested-with");
+        let principal = principal.map_err(|rejection| rejection.response(service, is_script))?;
+        Ok(Request { caller: Caller { principal, address: self.address }, ..request })
     }
 
     pub(crate) fn credentials(&self, head: &Parts) -> Credentials {
@@ -123,7 +127,7 @@ impl<S: Service> Connection<S> {
 }
 
 /// The request without its body.
-fn decode(head: &Parts, caller: Caller) -> Request {
+fn decode(head: &Parts, caller: Caller, keeps_credentials: bool) -> Request {
     let mut headers = Headers::default();
     // HTTP/2 and a target in absolute form name the host in the URI, which takes precedence (RFC 9112, 3.2.2).
     let authority = head.uri.authority();
@@ -131,7 +135,7 @@ fn decode(head: &Parts, caller: Caller) -> Request {
         headers.append(HOST.as_str(), authority.as_str());
     }
     for (name, value) in &head.headers {
-        if *name != AUTHORIZATION && (*name != HOST || authority.is_none()) {
+        if (*name != AUTHORIZATION || keeps_credentials) && (*name != HOST || authority.is_none()) {
             headers.append(name.as_str(), String::from_utf8_lossy(value.as_bytes()));
         }
     }

@@ -60,8 +60,13 @@ pub trait Service: 'static {
         address: IpAddr,
     ) -> impl Future<Output = Result<Principal, Rejection>>;
 
-    /// Whether anybody may GET this path, as a readiness probe must. The caller is then anonymous.
-    fn is_public(&self, _path: &str) -> bool {
+    /// Whether anybody may send this GET, as a readiness probe must. The caller is then anonymous.
+    fn is_public(&self, _request: &Request) -> bool {
+        false
+    }
+
+    /// Whether a request for this path keeps its `Authorization` header, for a server that it is passed on to.
+    fn forwards_credentials(&self, _path: &str) -> bool {
         false
     }
 
