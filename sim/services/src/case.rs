@@ -207,10 +207,11 @@ mod tests {
         }
     }
 
-    /// Seed 3 is headless. `tests/run sql-sim` runs more, and searches for the planted bugs.
+    /// Seed 3 is headless. In seed 995 a suspended server restored what its successor had committed, and failed for
+    /// state without offsets. `tests/run sql-sim` runs more, and searches for the planted bugs.
     #[test]
     fn sql_seeds_hold_and_repeat() {
-        for seed in [1, 3] {
+        for seed in [1, 3, 995] {
             let case = ServiceCase::of_seed(Service::Sql, seed, None);
             let outcome = case.run(None);
             assert!(

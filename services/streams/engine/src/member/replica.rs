@@ -44,6 +44,8 @@ pub(super) struct Replica {
     /// The partitions that the client reads for it, and whether each is paused.
     assigned: BTreeMap<TopicPartition, bool>,
     failing_since: Option<Instant>,
+    /// Whether it has found state without offsets, and has asked for them again.
+    has_asked_again: bool,
     /// `None` for a task without stores.
     local: Option<Local>,
 }
@@ -295,6 +297,11 @@ impl Replica {
             self.state.clocks[feed.store] =
                 checkpoint.and_then(|it| it.stores.get(name)).map_or(Clock::NEW, |mark| mark.clock);
             if self.committed.positions.is_empty() && !self.state.scan(feed.store, (&[], None), 1)?.is_empty() {
+                // A member that has lost the task may have read its successor's first commit after the offsets.
+                if !std::mem::replace(&mut self.has_asked_again, true) {
+                    self.take_role(Role::Pending, now.mono, requests);
+                    return Ok(());
+                }
                 let topic = &feed.partition.topic;
                 fail!(
                     State,
@@ -378,6 +385,7 @@ impl Member {
             current_at: now.wall.0,
             assigned: BTreeMap::new(),
             failing_since: None,
+            has_asked_again: false,
             local: None,
         };
         if let Some(name) = file_name(graph, task) {
