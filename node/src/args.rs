@@ -16,7 +16,7 @@ use crate::tls::cluster::{MalformedToken, Token};
 
 /// A Kafka-compatible message broker.
 #[derive(Debug, Parser)]
-#[command(name = "highwater", version, after_help = exit::HELP, args_conflicts_with_subcommands = true)]
+#[command(name = "highwater", version = highwater_usage::VERSION, after_help = exit::HELP, args_conflicts_with_subcommands = true)]
 struct Args {
     /// The subcommand; `serve` by default.
     #[command(subcommand)]
@@ -50,6 +50,9 @@ enum Command {
     Connect(hand_over::Args),
     /// Query topics with SQL, or run a SQL server, with the program `highwater-sql`.
     Sql(hand_over::Args),
+    /// Completions and man pages.
+    #[command(flatten)]
+    Usage(highwater_usage::Command),
 }
 
 /// The flags of `serve`.
@@ -109,6 +112,7 @@ pub fn run() -> ExitCode {
         Some(Command::Metrics(command)) => cli::report(metrics::run(&command)),
         Some(Command::Connect(_)) => cli::report(hand_over::run("highwater-connect")),
         Some(Command::Sql(_)) => cli::report(hand_over::run("highwater-sql")),
+        Some(Command::Usage(command)) => cli::report(command.run::<Args>().map_err(Into::into)),
     };
     exit.into()
 }

@@ -18,6 +18,7 @@ mod configs;
 mod consume;
 mod coordinator;
 mod delete_records;
+mod dev;
 mod election;
 pub mod error;
 mod feature;
@@ -51,6 +52,7 @@ use std::pin::Pin;
 use clap::Subcommand;
 use highwater_environment::exit::Exit;
 
+pub use self::dev::find_program;
 use self::error::CliError;
 pub use self::properties::{PropertiesOption, spell_out_config};
 pub use self::topic::metadata as topic_metadata;
@@ -58,6 +60,8 @@ pub use self::topic::metadata as topic_metadata;
 /// The subcommands that are clients of a cluster.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Run a broker with the console, Connect and SQL on this machine, until Ctrl-C.
+    Dev(dev::Args),
     /// Check whether a broker is ready. Exits 0 if it is, else 1.
     Status(status::StatusArgs),
     /// Create, list, describe, alter and delete topics; elect leaders and delete records.
@@ -105,6 +109,7 @@ pub enum Command {
 /// Runs one subcommand to its exit code.
 pub fn run(command: Command) -> Exit {
     let result = match command {
+        Command::Dev(args) => wait_for(dev::run(args)),
         Command::Status(args) => return status::run(&args),
         Command::Topic(command) => wait_for(topic::run(command)),
         Command::Produce(args) => wait_for(produce::run(args)),

@@ -122,17 +122,18 @@ impl Endpoint {
         Ok((response.status().as_u16(), body))
     }
 
-    /// Posts a request whose response has no limit on its size, and returns the status and the body as it arrives.
+    /// Sends a request whose response has no limit on its size, and returns the status and the body as it arrives.
     ///
     /// # Errors
     /// There is no response.
     pub fn stream(
         &self,
+        method: &str,
         target: &str,
         headers: &[(&str, &str)],
-        body: &[u8],
+        body: Option<&[u8]>,
     ) -> Result<(u16, impl std::io::Read + use<>), FetchError> {
-        self.run("POST", target, headers, Some(body)).map(|it| (it.status().as_u16(), it.into_body().into_reader()))
+        self.run(method, target, headers, body).map(|it| (it.status().as_u16(), it.into_body().into_reader()))
     }
 
     fn run(

@@ -1,7 +1,6 @@
 //! Subcommands that are programs of their own, as with git. The broker links none of their code.
 
 use std::ffi::OsString;
-use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
@@ -21,9 +20,8 @@ pub struct Args {
 pub fn run(program: &str) -> Result<(), CliError> {
     // The parsed arguments are not verbatim: `--config` is rewritten, and `--` is dropped.
     let arguments: Vec<_> = std::env::args_os().skip(2).collect();
-    let beside = std::env::current_exe().ok().map(|own| own.with_file_name(program)).filter(|path| path.exists());
-    let error = Command::new(beside.unwrap_or_else(|| program.into())).args(&arguments).exec();
-    if error.kind() != io::ErrorKind::NotFound {
+    if let Some(path) = highwater_cli::find_program(program) {
+        let error = Command::new(path).args(&arguments).exec();
         return Err(CliError::Failed(format!("cannot run {program}: {error}")));
     }
     let missing = format!(

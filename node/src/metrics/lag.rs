@@ -12,7 +12,7 @@ use std::time::Duration;
 use highwater_client::{Connector, Session};
 use highwater_core::client::{Address, ClientConfig, Target};
 use highwater_core::config::BrokerConfig;
-use highwater_core::ids::{BrokerId, Offset, PartitionId};
+use highwater_core::ids::{BrokerId, Offset, PartitionId, TopicId};
 use highwater_core::measure::Measures;
 use highwater_core::metadata::Image;
 use highwater_environment::entropy;
@@ -55,6 +55,18 @@ pub(super) struct Lags(BTreeMap<PartitionId, Samples>);
 /// Samples of a partition's high watermark, oldest first. Offsets never decrease.
 #[derive(Default)]
 struct Samples(Vec<(Instant, Offset)>);
+
+impl Lag {
+    /// For each group and topic, the sum of the records and the longest of the times.
+    pub(super) fn by_topic(lags: &[Self]) -> impl Iterator<Item = ((&str, TopicId), (u64, Duration))> {
+        let mut by_topic: BTreeMap<_, (u64, Duration)> = BTreeMap::new();
+        for lag in lags {
+            let (records, time) = by_topic.entry((&*lag.group, lag.partition.topic)).or_default();
+            (*records, *time) = (records.saturating_add(lag.records), lag.time.max(*time));
+        }
+        by_topic.into_iter()
+    }
+}
 
 impl HighWatermarks {
     pub(super) fn new(config: Arc<BrokerConfig>, connector: Connector) -> Self {

@@ -5,6 +5,7 @@
 //!
 //! Deliberately absent: TLS and authentication. The listener is on loopback by default.
 
+mod activity;
 mod http;
 mod in_sync;
 mod lag;
@@ -57,7 +58,7 @@ pub fn bind(config: &BrokerConfig, log: &Logger) -> Result<Option<TcpListener>, 
     }
 }
 
-/// Starts serving the metrics listener, if the broker has one.
+/// Starts serving the metrics listener if the broker has one, and sampling for the console if that is enabled.
 ///
 /// # Errors
 /// A thread cannot be spawned.
@@ -67,6 +68,13 @@ pub fn serve(
     is_serving: &Arc<AtomicBool>,
     issuers: Issuers,
 ) -> io::Result<()> {
+    if setup.config.http.console.is_some() {
+        let (config, connector) = (Arc::clone(&setup.config), setup.tls.connector().clone());
+        let (shards, clock) = (shards.to_vec(), setup.clock);
+        host::start_thread("activity", move || {
+            activity::record(shards, HighWatermarks::new(config, connector), clock)
+        })?;
+    }
     let Some(listener) = setup.metrics.take() else { return Ok(()) };
     let address = listener.local_addr()?;
     info!(setup.log, "metrics on http://{}/metrics", address; "metrics" => %address);

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::time::Duration;
 
 use highwater_core::ids::{PartitionId, TopicId};
 use highwater_core::measure::{Gauge, LogMeasures, Measures, Parts, Traffic};
@@ -274,7 +273,7 @@ pub const METRICS: &[Metric] = &[
         &["group", "topic"],
         "Consumer lag in records, summed over the partitions for which the group has committed an offset.",
         |it, out| {
-            it.lag_by_topic().for_each(|((group, topic), (records, _))| it.of_topic(out, &[group], topic, records))
+            Lag::by_topic(it.lags).for_each(|((group, topic), (records, _))| it.of_topic(out, &[group], topic, records))
         },
     ),
     gauge(
@@ -282,7 +281,7 @@ pub const METRICS: &[Metric] = &[
         &["group", "topic"],
         "Consumer lag in seconds: how long the group's oldest uncommitted record has been readable.",
         |it, out| {
-            it.lag_by_topic()
+            Lag::by_topic(it.lags)
                 .for_each(|((group, topic), (_, time))| it.of_topic(out, &[group], topic, time.as_secs_f64()));
         },
     )
@@ -396,16 +395,6 @@ impl Scrape<'_> {
 
     fn logs<T: Display>(&self, out: &mut Series<'_>, sample: fn(&LogMeasures) -> T) {
         self.measures.logs.iter().for_each(|log| self.of_partition(out, &[], log.partition, sample(log)));
-    }
-
-    /// The sum of the records, and the longest of the times.
-    fn lag_by_topic(&self) -> impl Iterator<Item = ((&str, TopicId), (u64, Duration))> {
-        let mut by_topic: BTreeMap<_, (u64, Duration)> = BTreeMap::new();
-        for lag in self.lags {
-            let (records, time) = by_topic.entry((&*lag.group, lag.partition.topic)).or_default();
-            (*records, *time) = (records.saturating_add(lag.records), lag.time.max(*time));
-        }
-        by_topic.into_iter()
     }
 
     fn of_topic(&self, out: &mut Series<'_>, before: &[&str], topic: TopicId, sample: impl Display) {

@@ -1,4 +1,4 @@
-//! The HTTP listeners and the schema registry and REST proxy behind them, on one thread of their own.
+//! The HTTP listeners and the schema registry, REST proxy and console behind them, on one thread of their own.
 //!
 //! Schemas are foreign input for several large libraries. A panic on this thread therefore fails the requests in
 //! progress and restarts the registry, and does not end the broker.
@@ -8,12 +8,14 @@ mod connections;
 mod listeners;
 mod registry;
 mod rest;
+mod upstream;
 
 use std::io;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use highwater_console::Console;
 use highwater_http::{Request, Response, Stream};
 use highwater_http_server::{BrowserPolicy, Config, Credentials, Rejection, Service};
 use highwater_registry::api;
@@ -39,7 +41,7 @@ pub const THREAD: &str = "http";
 /// Starts the services, and serves the HTTP listeners if the broker has any. `shards` are the data shards.
 ///
 /// # Errors
-/// A thread cannot be spawned.
+/// A thread cannot be spawned, or the console's settings are invalid.
 pub fn serve(
     setup: &mut Setup,
     shards: &[InboxSender],
@@ -48,8 +50,10 @@ pub fn serve(
     issuers: &Issuers,
 ) -> io::Result<()> {
     let sockets = std::mem::take(&mut setup.http);
+    let console = upstream::settings(&setup.config).map_err(io::Error::other)?;
     for socket in &sockets {
         info!(setup.log, "schema registry on {}", socket.url; "http" => &socket.url);
+        console.as_ref().inspect(|_| info!(setup.log, "console on {}/console/", socket.url));
     }
     let (config, log, clock) = (Arc::clone(&setup.config), setup.log.clone(), setup.clock);
     let tls = setup.tls.listener(config.http.security_listener).cloned();
@@ -65,6 +69,7 @@ pub fn serve(
         let registry = RegistryHandle::start(brokers.clone(), first, validations, clock);
         let host = ProxyHost { brokers, registry: registry.clone(), clock };
         let proxy = config.http.has_rest_proxy.then(|| Proxy::new(Rc::new(host)));
+        let console = proxy.clone().zip(console).map(|(proxy, settings)| Console::new(proxy, settings));
         let revocations = tls.as_ref().map(|tls| Arc::clone(&tls.revocations));
         let authenticator = Authenticator::new(config, images, signing_keys, revocations, salt, clock, log.clone());
         let authenticator = Rc::new(authenticator);
@@ -76,6 +81,7 @@ pub fn serve(
                 authenticator: Rc::clone(&authenticator),
                 registry: registry.clone(),
                 proxy: proxy.clone(),
+                console: console.clone(),
             };
             listeners.spawn_local(highwater_http_server::serve(socket.listener, server_config.clone(), service));
         }
@@ -93,9 +99,14 @@ struct Services {
     authenticator: Rc<Authenticator>,
     registry: RegistryHandle,
     proxy: Option<Rc<Proxy>>,
+    console: Option<Rc<Console>>,
 }
 
 impl Services {
+    fn console_for(&self, request: &Request) -> Option<&Rc<Console>> {
+        self.console.as_ref().filter(|_| Console::serves(request))
+    }
+
     fn proxy_for(&self, request: &Request) -> Option<&Rc<Proxy>> {
         self.proxy.as_ref().filter(|_| Proxy::serves(&request.path))
     }
@@ -110,7 +121,18 @@ impl Service for Services {
         self.authenticator.authenticate(credentials, address).await
     }
 
+    fn is_public(&self, request: &Request) -> bool {
+        self.console.is_some() && Console::is_public(request)
+    }
+
+    fn forwards_credentials(&self, path: &str) -> bool {
+        self.console.is_some() && Console::forwards_credentials(path)
+    }
+
     async fn respond(&self, request: Request) -> Response {
+        if let Some(console) = self.console_for(&request) {
+            return console.respond(request).await;
+        }
         match self.proxy_for(&request) {
             Some(proxy) => proxy.respond(request, self.tls.is_some()).await,
             None => self.registry.respond(request).await,
@@ -119,10 +141,14 @@ impl Service for Services {
 
     fn is_streamed(&self, request: &Request) -> bool {
         self.proxy_for(request).is_some_and(|proxy| proxy.is_streamed(request))
+            || self.console_for(request).is_some_and(|console| console.is_streamed(request))
     }
 
     async fn stream(&self, request: Request, stream: Box<dyn Stream>) {
-        let proxy = self.proxy_for(&request).expect("only the proxy streams");
+        if let Some(console) = self.console_for(&request) {
+            return console.stream(request, stream).await;
+        }
+        let proxy = self.proxy_for(&request).expect("the registry does not stream");
         proxy.stream(request, self.tls.is_some(), stream).await;
     }
 

@@ -33,7 +33,8 @@ pub use self::plugins::plugins;
 
 /// Kafka Connect without a JVM.
 #[derive(Parser)]
-#[command(name = "highwater-connect", bin_name = "highwater connect", version, after_help = exit::HELP)]
+#[command(name = "highwater-connect", bin_name = "highwater connect", version = highwater_usage::VERSION)]
+#[command(after_help = exit::HELP)]
 enum Command {
     /// Run a worker, and the connectors in the files.
     Run(config::Sources),
@@ -41,6 +42,8 @@ enum Command {
     Try(trial::Args),
     #[command(flatten)]
     Client(Box<commands::Command>),
+    #[command(flatten)]
+    Usage(highwater_usage::Command),
 }
 
 /// Runs the process from its command line to its exit code, with these plug-ins. A panic on the calling thread aborts
@@ -51,6 +54,7 @@ pub fn main_with(plugins: Plugins) -> ExitCode {
         Command::Run(sources) => run::run(&sources, plugins),
         Command::Try(args) => trial::run(&args, plugins),
         Command::Client(command) => commands::run(&command),
+        Command::Usage(command) => command.run::<Command>().map_err(failure::Failure::failed),
     };
     failure::report("highwater connect", outcome).into()
 }

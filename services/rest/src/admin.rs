@@ -22,7 +22,6 @@ mod v2;
 
 use std::time::Duration;
 
-use highwater_client_machine::Target;
 use highwater_http::{Method, Response};
 use highwater_wire::{AnyRequest, RequestMessage};
 use serde_json::Value;
@@ -70,12 +69,9 @@ impl Admin {
         }
     }
 
-    /// Sends a request that any broker can handle. This broker is preferred, so that a caller reads its own changes.
+    /// Sends a request that any broker can handle.
     async fn send<R: RequestMessage + Into<AnyRequest>>(&mut self, request: R) -> Result<R::Response, Failure> {
-        let image = self.call.proxy.host.image();
-        let own = image.broker_config().node_id;
-        let target = if image.is_unfenced(own) { Target::Broker(own) } else { Target::Any };
-        self.session.call(target, request).await
+        self.session.call(self.call.proxy.nearest_broker(), request).await
     }
 
     /// An empty list, at the URL of the request.

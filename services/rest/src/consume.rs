@@ -13,4 +13,6 @@ mod partition;
 mod settings;
 
 pub(crate) use self::api::{ROUTES, SCHEMAS};
+pub use self::cluster::{Cluster, coordinator, fetch_failure};
 pub(crate) use self::instances::Instances;
+pub use self::settings::format_name;

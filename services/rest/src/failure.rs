@@ -11,16 +11,18 @@ use crate::routes::JSON;
 
 /// A request, or one record of it, that has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Failure {
-    pub(crate) status: u16,
+pub struct Failure {
+    /// The HTTP status.
+    pub status: u16,
     /// Confluent's code: the status, often followed by two digits.
-    pub(crate) error_code: u32,
-    pub(crate) message: String,
+    pub error_code: u32,
+    /// For the caller.
+    pub message: String,
 }
 
 impl Failure {
     /// `error_code` is a status, or a status followed by two digits.
-    pub(crate) fn new(error_code: u32, message: impl fmt::Display) -> Self {
+    pub fn new(error_code: u32, message: impl fmt::Display) -> Self {
         let status = if error_code < 1000 { error_code } else { error_code / 100 };
         Self {
             status: status.try_into().expect("a code begins with its status"),
@@ -30,7 +32,7 @@ impl Failure {
     }
 
     /// The failure for a broker's error, with the broker's message if it has sent one.
-    pub(crate) fn of_kafka(code: ErrorCode, message: Option<&str>) -> Self {
+    pub fn of_kafka(code: ErrorCode, message: Option<&str>) -> Self {
         let error_code: u32 = match code {
             ErrorCode::TopicAuthorizationFailed
             | ErrorCode::GroupAuthorizationFailed
@@ -50,14 +52,15 @@ impl Failure {
     }
 
     /// Turns an error code of a broker's response into a result.
-    pub(crate) fn check(code: i16, message: Option<&str>) -> Result<(), Self> {
+    pub fn check(code: i16, message: Option<&str>) -> Result<(), Self> {
         match ErrorCode::try_from(code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None => Ok(()),
             code => Err(Self::of_kafka(code, message)),
         }
     }
 
-    pub(crate) fn into_response(self) -> Response {
+    /// Its JSON form.
+    pub fn into_response(self) -> Response {
         Response::json(self.status, JSON, &json!({"error_code": self.error_code, "message": self.message}))
     }
 }

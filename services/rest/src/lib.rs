@@ -21,14 +21,25 @@ mod session;
 
 use std::rc::Rc;
 
-use highwater_http::{Api, Request, Response, Stream};
+use highwater_client_machine::Target;
+use highwater_http::{Api, Caller, Request, Response, Stream};
 use highwater_metadata::features;
 
 use self::call::Call;
 use self::failure::Failure;
 pub use self::host::{Host, Task, Transport};
-use self::pool::Pool;
+use self::pool::{Lease, Pool};
 use self::routes::{Handler, Operation};
+
+/// What the console shares with the proxy.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::consume::{Cluster, coordinator, fetch_failure, format_name};
+    pub use crate::failure::Failure;
+    pub use crate::pool::Lease;
+    pub use crate::records::{Decoder, Format, Part};
+    pub use crate::session::Session;
+}
 
 /// The REST proxy of one broker.
 pub struct Proxy {
@@ -84,12 +95,37 @@ impl Proxy {
         }
     }
 
+    /// Its clocks, tasks and connections.
+    pub fn host(&self) -> &Rc<dyn Host> {
+        &self.host
+    }
+
+    /// A client that acts as a caller.
+    ///
+    /// # Errors
+    /// Too many requests are in progress, or a broker of the cluster cannot act for a caller yet.
+    pub fn session(&self, caller: &Caller) -> Result<Lease, Failure> {
+        self.check_upgraded().and_then(|()| self.pool.lease(caller))
+    }
+
+    /// The target of a request that any broker can handle: this one if possible, so that a caller reads its own changes.
+    pub fn nearest_broker(&self) -> Target {
+        let image = self.host.image();
+        let own = image.broker_config().node_id;
+        if image.is_unfenced(own) { Target::Broker(own) } else { Target::Any }
+    }
+
+    fn check_upgraded(&self) -> Result<(), Failure> {
+        let is_upgraded = features::has_hardening(&self.host.image());
+        is_upgraded
+            .then_some(())
+            .ok_or_else(|| Failure::new(503, "The REST proxy is available once all brokers are upgraded"))
+    }
+
     fn accept(self: &Rc<Self>, request: Request, has_tls: bool) -> Result<(Handler, Call), Response> {
         let error = |status: u16, message: &str| Failure::new(status.into(), message).into_response();
         let resolved = self.api.resolve(&request).map_err(|failure| failure.response(error))?;
-        if !features::has_hardening(&self.host.image()) {
-            return Err(error(503, "The REST proxy is available once all brokers are upgraded"));
-        }
+        self.check_upgraded().map_err(Failure::into_response)?;
         Ok((resolved.operation.handler, Call::new(Rc::clone(self), request, resolved, has_tls)))
     }
 }

@@ -33,7 +33,7 @@ pub(crate) struct Pool {
 }
 
 /// A session that returns to its pool. Its holder must not leave it consuming.
-pub(crate) struct Lease {
+pub struct Lease {
     pool: Rc<Pool>,
     held: Option<(Caller, Session)>,
 }

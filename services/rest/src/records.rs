@@ -40,7 +40,7 @@ const LOOKUPS_MAX: usize = 256;
 
 /// How a key or value appears in JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Format {
+pub enum Format {
     /// Any bytes, as a string in Base64.
     Binary,
     /// UTF-8, as a string.
@@ -51,10 +51,19 @@ pub(crate) enum Format {
     Schema(SchemaType),
 }
 
+impl Format {
+    /// Whether the bytes are written with a schema.
+    pub fn has_schema(self) -> bool {
+        matches!(self, Self::Schema(_))
+    }
+}
+
 /// One half of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Part {
+pub enum Part {
+    /// Its key.
     Key,
+    /// Its value.
     Value,
 }
 
@@ -149,7 +158,7 @@ impl Encoder {
 }
 
 /// Turns the keys and values of records into their JSON form. It remembers the schemas that it has met.
-pub(crate) struct Decoder {
+pub struct Decoder {
     caller: Caller,
     lookups: BTreeMap<SchemaRef, Lookup>,
 }
@@ -163,7 +172,7 @@ struct Lookup {
 
 impl Decoder {
     /// A decoder that looks schemas up with the caller's permissions.
-    pub(crate) fn new(caller: &Caller) -> Self {
+    pub fn new(caller: &Caller) -> Self {
         Self { caller: caller.clone(), lookups: BTreeMap::new() }
     }
 
@@ -185,12 +194,7 @@ impl Decoder {
     }
 
     /// The key or value in the first format that fits: its schema's, JSON, a string, binary. `None` if it is null.
-    pub(crate) async fn detect(
-        &mut self,
-        proxy: &Proxy,
-        record: &Record,
-        part: Part,
-    ) -> Option<(Format, Box<RawValue>)> {
+    pub async fn detect(&mut self, proxy: &Proxy, record: &Record, part: Part) -> Option<(Format, Box<RawValue>)> {
         let bytes = bytes_of(record, part)?;
         if let Ok((kind, json)) = self.decode_framed(proxy, None, record, part, bytes).await {
             return Some((Format::Schema(kind), json));

@@ -24,7 +24,7 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 const FETCH_BYTES_MAX: i32 = 1 << 20;
 
 /// See the [module](self). Nothing happens while it is not polled.
-pub(crate) struct Session {
+pub struct Session {
     host: Rc<dyn Host>,
     client: Client,
     transport: Box<dyn Transport>,
@@ -40,7 +40,7 @@ pub(crate) struct Session {
 
 impl Session {
     /// The configuration that [`new`](Self::new) needs, with the proxy's defaults.
-    pub(crate) fn config(host: &dyn Host) -> ClientConfig {
+    pub fn config(host: &dyn Host) -> ClientConfig {
         let mut config = ClientConfig::new(vec![host.own_address()]);
         config.client_id = "rest-proxy".to_owned();
         config.login.clone_from(&host.image().broker_config().access.node_login);
@@ -55,7 +55,8 @@ impl Session {
         config
     }
 
-    pub(crate) fn new(host: Rc<dyn Host>, caller: &Caller, config: &ClientConfig) -> Self {
+    /// It connects with its first command.
+    pub fn new(host: Rc<dyn Host>, caller: &Caller, config: &ClientConfig) -> Self {
         let user = ActAsRequest {
             user: caller.principal.name().expect("no node calls over HTTP").to_string(),
             is_administrator: matches!(caller.principal, Principal::Administrator(_)),
@@ -84,7 +85,8 @@ impl Session {
         CommandId(self.next_command)
     }
 
-    pub(crate) fn submit(&mut self, commands: impl IntoIterator<Item = Command>) {
+    /// Passes commands to the client.
+    pub fn submit(&mut self, commands: impl IntoIterator<Item = Command>) {
         let count = |command: &Command| {
             self.outstanding += usize::from(matches!(command, Command::Produce { .. } | Command::Call { .. }));
         };
@@ -98,7 +100,8 @@ impl Session {
         self.deliver();
     }
 
-    pub(crate) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Completion> {
+    /// Drives the client until it has a completion.
+    pub fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Completion> {
         while self.completions.is_empty() {
             std::task::ready!(self.poll_input(context));
         }
@@ -111,7 +114,7 @@ impl Session {
     }
 
     /// Sends a request and waits for its response. The completions of other commands are kept.
-    pub(crate) async fn call<R>(&mut self, target: Target, request: R) -> Result<R::Response, Failure>
+    pub async fn call<R>(&mut self, target: Target, request: R) -> Result<R::Response, Failure>
     where
         R: RequestMessage + Into<AnyRequest>,
     {

@@ -27,7 +27,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// SQL over topics. Without a command, it is a shell.
 #[derive(Parser)]
-#[command(name = "highwater-sql", bin_name = "highwater sql", version, after_help = exit::HELP, args_conflicts_with_subcommands = true)]
+#[command(name = "highwater-sql", bin_name = "highwater sql", version = highwater_usage::VERSION)]
+#[command(after_help = exit::HELP, args_conflicts_with_subcommands = true)]
 struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
@@ -41,6 +42,8 @@ enum Command {
     Serve(server::Args),
     /// Run statements against input and expected output, without a broker.
     Test(test_runner::Args),
+    #[command(flatten)]
+    Usage(highwater_usage::Command),
 }
 
 fn main() -> ExitCode {
@@ -48,6 +51,7 @@ fn main() -> ExitCode {
     let outcome = match command {
         Some(Command::Serve(args)) => server::run(&args),
         Some(Command::Test(args)) => test_runner::run(&args),
+        Some(Command::Usage(command)) => command.run::<Arguments>().map_err(failure::Failure::failed),
         None => shell::run(&shell),
     };
     failure::report("highwater sql", outcome).into()

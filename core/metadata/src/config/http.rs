@@ -32,10 +32,25 @@ pub struct HttpConfig {
     pub cors_origins: Vec<String>,
     /// `http.rest.proxy.enable`.
     pub has_rest_proxy: bool,
+    /// `None` if the console or the REST proxy is disabled.
+    pub console: Option<ConsoleConfig>,
     /// `schema.compatibility.level`, in upper case.
     pub compatibility_level: String,
     /// `schema.topic.replication.factor`.
     pub schemas_replication_factor: u16,
+}
+
+/// The keys that begin with `http.console.`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConsoleConfig {
+    /// `http.console.read.only`.
+    pub is_read_only: bool,
+    /// `http.console.connect.url`.
+    pub connect_url: Option<String>,
+    /// `http.console.sql.url`.
+    pub sql_url: Option<String>,
+    /// `http.console.truststore.location`.
+    pub truststore: Option<String>,
 }
 
 /// One element of `http.listeners`.
@@ -67,13 +82,22 @@ impl HttpConfig {
             }
             Some(shared) => urls.iter().map(|url| HttpListener::parse(url, shared)).collect::<Result<_, _>>()?,
         };
+        let (has_rest_proxy, text) =
+            (read.boolean("http.rest.proxy.enable"), |key| read.maybe_text(key).filter(|text| !text.is_empty()));
+        let console = (has_rest_proxy && read.boolean("http.console.enable")).then(|| ConsoleConfig {
+            is_read_only: read.boolean("http.console.read.only"),
+            connect_url: text("http.console.connect.url"),
+            sql_url: text("http.console.sql.url"),
+            truststore: text("http.console.truststore.location"),
+        });
         Ok(Self {
             listeners,
             is_default,
             security_listener: shared.unwrap_or(0),
             allowed_hosts: read.list("http.allowed.hosts"),
             cors_origins: read.list("http.cors.origins"),
-            has_rest_proxy: read.boolean("http.rest.proxy.enable"),
+            has_rest_proxy,
+            console,
             compatibility_level: read.text("schema.compatibility.level").to_ascii_uppercase(),
             schemas_replication_factor: read.integer("schema.topic.replication.factor"),
         })

@@ -15,6 +15,8 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 
+pub(crate) use self::local::free_port;
+pub(crate) use self::process::last_line;
 use super::error::CliError;
 use super::options::ClientOptions;
 

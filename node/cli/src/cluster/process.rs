@@ -36,9 +36,10 @@ pub fn spawn(dir: &Path, data: &Path, flags: &[String]) -> io::Result<tokio::pro
 /// until the broker exits.
 fn set_close_on_exec() {
     const AFTER_STANDARD_ERROR: libc::c_uint = 3;
+    // glibc has a wrapper only since 2.34.
     // SAFETY: the call takes only numbers and sets the close-on-exec flag. On a kernel without it, descriptors are
     // inherited as usual.
-    unsafe { libc::close_range(AFTER_STANDARD_ERROR, libc::c_uint::MAX, libc::CLOSE_RANGE_CLOEXEC as libc::c_int) };
+    unsafe { libc::syscall(libc::SYS_close_range, AFTER_STANDARD_ERROR, libc::c_uint::MAX, libc::CLOSE_RANGE_CLOEXEC) };
 }
 
 /// The process that the broker in `dir` was started as, if that still runs.
@@ -57,7 +58,12 @@ pub fn terminate(pid: Pid) {
 
 /// The last line of a broker's log.
 pub fn last_log_line(dir: &Path) -> String {
-    let log = fs::read(dir.join(LOG_FILE)).unwrap_or_default();
+    last_line(&dir.join(LOG_FILE))
+}
+
+/// The last line of any log.
+pub fn last_line(path: &Path) -> String {
+    let log = fs::read(path).unwrap_or_default();
     let tail = String::from_utf8_lossy(&log[log.len().saturating_sub(LOG_TAIL_BYTES)..]);
     tail.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("(the log is empty)").trim().to_owned()
 }

@@ -47,9 +47,11 @@ impl Boundary {
 }
 
 /// The cluster as one caller sees it. No request creates a topic.
-pub(super) struct Cluster {
-    pub(super) proxy: Rc<Proxy>,
-    pub(super) caller: Caller,
+pub struct Cluster {
+    /// Has the sessions.
+    pub proxy: Rc<Proxy>,
+    /// Whose ACLs apply.
+    pub caller: Caller,
 }
 
 /// Where a partition is.
@@ -131,12 +133,7 @@ impl Cluster {
     }
 
     /// Commits offsets, as a member of the group if there is a `member`. A failure may leave some of them committed.
-    pub(super) async fn commit(
-        &self,
-        group: &str,
-        member: Option<GroupOffsets>,
-        commits: &Commits,
-    ) -> Result<(), Failure> {
+    pub async fn commit(&self, group: &str, member: Option<GroupOffsets>, commits: &Commits) -> Result<(), Failure> {
         let (member_id, generation) = member.map_or((String::new(), -1), |it| (it.member_id, it.generation));
         let row = |(partition, _): &(&TopicPartition, Location)| {
             let (offset, metadata) = &commits[*partition];
@@ -192,7 +189,7 @@ impl Cluster {
 }
 
 /// The failure for a partition that cannot be fetched.
-pub(super) fn fetch_failure(partition: &TopicPartition, error: &ConsumeError) -> Failure {
+pub fn fetch_failure(partition: &TopicPartition, error: &ConsumeError) -> Failure {
     let error_code = match error {
         ConsumeError::Refused(code) => topic_failure(&partition.topic, *code).error_code,
         ConsumeError::OutOfRange(_) => 416,
@@ -267,7 +264,8 @@ async fn list_offsets(
     Ok(offsets)
 }
 
-async fn coordinator(session: &mut Session, group: &str) -> Result<Target, Failure> {
+/// The coordinator of a group.
+pub async fn coordinator(session: &mut Session, group: &str) -> Result<Target, Failure> {
     let request = FindCoordinatorRequest { coordinator_keys: vec![group.to_owned()], ..Default::default() };
     let response = session.call(Target::Any, request).await?;
     let found = response.coordinators.first().ok_or_else(|| Failure::new(500, "A broker names no coordinator."))?;

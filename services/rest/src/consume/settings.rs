@@ -64,7 +64,8 @@ impl Settings {
     }
 }
 
-pub(super) fn format_name(format: Format) -> &'static str {
+/// The name of a format in the API.
+pub fn format_name(format: Format) -> &'static str {
     match format {
         Format::Binary => "binary",
         Format::String => "string",

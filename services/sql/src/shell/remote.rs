@@ -86,9 +86,10 @@ impl Remote {
         let headers = [("Content-Type", "application/json"), (PROGRESS_HEADER, "true")].into_iter();
         let headers: Vec<_> = headers.chain(self.authorization.as_deref().map(|it| ("Authorization", it))).collect();
         let sent = self.endpoint.stream(
+            "POST",
             if is_query { "/query-stream" } else { "/ksql" },
             &headers,
-            body.to_string().as_bytes(),
+            Some(body.to_string().as_bytes()),
         );
         let (status, response) =
             sent.map_err(|error| Error::new(format_args!("cannot reach {}: {error}", self.url())))?;

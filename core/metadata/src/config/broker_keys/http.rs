@@ -17,6 +17,48 @@ pub(super) const KEYS: &[Key] = &[
     )
     .read_only(),
     Key::new(
+        "http.console.connect.url",
+        Kind::String,
+        None,
+        Check::Any,
+        "The REST API of a Connect worker, for the console's connector pages. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "http.console.enable",
+        Kind::Boolean,
+        Some("true"),
+        Check::Any,
+        "Whether the HTTP listeners serve the console, and the broker samples rates and lags for it. The console also \
+         needs http.rest.proxy.enable. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "http.console.read.only",
+        Kind::Boolean,
+        Some("false"),
+        Check::Any,
+        "Whether the console refuses every change. The other APIs are not affected. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "http.console.sql.url",
+        Kind::String,
+        None,
+        Check::Any,
+        "The REST API of a SQL server, for the console's SQL pages. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "http.console.truststore.location",
+        Kind::String,
+        None,
+        Check::Any,
+        "A PEM file with the certificates that the console trusts for Connect and SQL over https. If unset, those of \
+         the operating system. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
         "http.cors.origins",
         Kind::List,
         Some(""),

@@ -1,0 +1,156 @@
+//! The shop's producers and consumers. They go on after errors, since the user may delete anything.
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use highwater_client::{Config, Producer, Topic};
+use highwater_http::Method;
+use serde_json::{Value, json};
+
+use super::Service;
+
+/// The files of the connectors.
+pub(super) const CLICKS: &str = "clicks.jsonl";
+pub(super) const EXPORT: &str = "large-orders.jsonl";
+
+/// A file is started anew beyond this size.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+const TICK: Duration = Duration::from_millis(500);
+/// The payments of one transaction, one a second.
+const PAYMENTS_PER_COMMIT: u64 = 20;
+const CUSTOMERS: [(&str, &str); 8] = [
+    ("Ada", "GB"),
+    ("Bruno", "BR"),
+    ("Chie", "JP"),
+    ("Dele", "NG"),
+    ("Eva", "DE"),
+    ("Farid", "FR"),
+    ("Gia", "US"),
+    ("Hans", "DE"),
+];
+const ITEMS: [(&str, u64); 5] = [("tea", 450), ("coffee", 890), ("cocoa", 620), ("teapot", 3400), ("mug", 1200)];
+
+pub(super) struct Traffic {
+    broker: Service,
+    /// The path of the cluster's topics.
+    topics: String,
+    files: PathBuf,
+    /// The number of the last order or click. All that looks random is derived from it.
+    serial: u64,
+}
+
+impl Traffic {
+    pub fn new(broker: Service, topics: String, files: PathBuf) -> Result<Self, String> {
+        let mut traffic = Self { broker, topics, files, serial: 0 };
+        let customers =
+            CUSTOMERS.iter().map(|(name, country)| (name.to_lowercase(), json!({"name": name, "country": country})));
+        traffic.produce("customers", customers.collect())?;
+        traffic.sell(40)?;
+        for (group, topic) in [("billing", "orders"), ("analytics", "clicks"), ("nightly-report", "orders")] {
+            let settings = json!({"name": "shop", "auto.offset.reset": "earliest"});
+            traffic.broker.send(Method::Post, &format!("/consumers/{group}"), &settings)?;
+            if group != "nightly-report" {
+                traffic.consumer(Method::Post, group, "/subscription", &json!({"topics": [topic]}))?;
+            }
+        }
+        let offsets = (0..3).map(|partition| json!({"topic": "orders", "partition": partition, "offset": 0}));
+        traffic.consumer(
+            Method::Post,
+            "nightly-report",
+            "/offsets",
+            &json!({"offsets": offsets.collect::<Value>()}),
+        )?;
+        traffic.consumer(Method::Delete, "nightly-report", "", &Value::Null).map(|_| traffic)
+    }
+
+    pub fn run(mut self) {
+        for tick in 0_u32.. {
+            let wave = 1.0 + (f64::from(tick) / 25.0).sin() / 2.0 + (f64::from(tick) / 7.0).sin() / 5.0;
+            _ = self.sell((10.0 * wave) as u64);
+            _ = self.browse((30.0 * wave) as u64);
+            _ = self.consumer(Method::Get, "billing", "/records?timeout=1", &Value::Null);
+            // This one pauses for 20 seconds in every 30.
+            if tick % 60 < 20 {
+                _ = self.consumer(Method::Get, "analytics", "/records?timeout=1", &Value::Null);
+            }
+            std::thread::sleep(TICK);
+        }
+    }
+
+    fn sell(&mut self, count: u64) -> Result<(), String> {
+        let mut order = |_| {
+            let (customer, (item, price), quantity) =
+                (self.customer(), ITEMS[self.draw(ITEMS.len())], 1 + self.draw(5) as u64);
+            let is_express = self.draw(4) == 0;
+            let order = json!({
+                "id": self.serial, "customer": customer, "item": item, "quantity": quantity, "cents": price * quantity,
+                "express": is_express,
+            });
+            (customer, order)
+        };
+        let orders = (0..count).map(&mut order).collect();
+        self.produce("orders", orders)
+    }
+
+    fn browse(&mut self, count: u64) -> std::io::Result<()> {
+        let mut click = |_| {
+            format!(
+                "{}\n",
+                json!({"customer": self.customer(), "page": format!("/{}", ITEMS[self.draw(ITEMS.len())].0)})
+            )
+        };
+        let lines: String = (0..count).map(&mut click).collect();
+        for path in [CLICKS, EXPORT].map(|name| self.files.join(name)) {
+            if fs::metadata(&path).is_ok_and(|it| it.len() > FILE_BYTES_MAX) {
+                fs::remove_file(path)?;
+            }
+        }
+        File::options().append(true).create(true).open(self.files.join(CLICKS))?.write_all(lines.as_bytes())
+    }
+
+    /// Values are written with the latest schema of the topic.
+    fn produce(&self, topic: &str, records: Vec<(String, Value)>) -> Result<(), String> {
+        let headers = json!([{"name": "channel", "value": STANDARD.encode("web")}]);
+        let entries = records.iter().enumerate().map(|(id, (key, value))| {
+            json!({"id": id.to_string(), "key": {"type": "STRING", "data": key}, "value": {"data": value}, "headers": headers})
+        });
+        let (target, body) =
+            (format!("{}/{topic}/records:batch", self.topics), json!({"entries": entries.collect::<Value>()}));
+        self.broker.send(Method::Post, &target, &body)?["failures"]
+            .get(0)
+            .map_or(Ok(()), |it| Err(it["message"].to_string()))
+    }
+
+    fn consumer(&self, method: Method, group: &str, below: &str, body: &Value) -> Result<Value, String> {
+        self.broker.send(method, &format!("/consumers/{group}/instances/shop{below}"), body)
+    }
+
+    fn customer(&mut self) -> String {
+        CUSTOMERS[self.draw(CUSTOMERS.len())].0.to_lowercase()
+    }
+
+    /// A number below `end`, by Fibonacci hashing.
+    fn draw(&mut self, end: usize) -> usize {
+        self.serial += 1;
+        (self.serial.wrapping_mul(self.serial).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as usize % end
+    }
+}
+
+/// Ends only with an error, as when the topic is deleted.
+pub(super) async fn pay(config: Config) -> Result<(), highwater_client::Error> {
+    let producer = Producer::new(&config.set("transactional.id", "payment-service")).await?;
+    let payments = Topic::<String, String>::new("payments");
+    for id in 1_u64.. {
+        let payment = json!({"payment": id, "cents": 450 * (1 + id % 7)}).to_string();
+        producer.send(&payments, &id.to_string(), &payment).await?.await?;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        if id % PAYMENTS_PER_COMMIT == 0 {
+            producer.commit().await?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,184 @@
+//! Samples rates, latencies and lags for the console, and hands them to the shards, which serve DescribeActivity.
+//!
+//! Samples are taken at multiples of the interval by the wall clock, so that those of several brokers can be summed.
+//! Only the newest has every topic and group, which bounds the memory. They do not outlast the process.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_client::Clock;
+use highwater_core::Input;
+use highwater_core::ids::TopicId;
+use highwater_core::measure::{Gauge, Histogram, Measures, Traffic};
+use highwater_core::metadata::Image;
+use highwater_wire::ApiKey;
+use highwater_wire::describe_activity::{ActivitySample, BrokerActivity, GroupActivity, LagActivity, TopicActivity};
+use tokio::time::Instant;
+
+use super::lag::{HighWatermarks, Lag, Lags};
+use super::measure;
+use crate::shard::{InboxSender, Message};
+
+const INTERVAL_MS: i64 = 5000;
+/// Half an hour.
+const SAMPLES_MAX: usize = 360;
+/// The most topics, and the most lags, in a sample that is not the newest.
+const ROWS_MAX: usize = 100;
+
+/// The counters at the last sample.
+#[derive(Default)]
+struct Counters {
+    traffic: BTreeMap<TopicId, Traffic>,
+    produce: Histogram,
+    /// The sum of the committed offsets.
+    committed: BTreeMap<(String, TopicId), i64>,
+}
+
+/// `shards` begin with the controller's.
+pub(super) async fn record(shards: Vec<InboxSender>, ends: HighWatermarks, clock: Clock) {
+    let (mut counters, mut lags, mut taken_at) = (Counters::default(), Lags::default(), Instant::now());
+    let mut samples: VecDeque<Arc<ActivitySample>> = VecDeque::new();
+    loop {
+        // At least half an interval ahead, so that a timer that fires early does not yield the same time twice.
+        let now_ms = clock.now().wall.0;
+        let time_ms = (now_ms + INTERVAL_MS / 2).div_euclid(INTERVAL_MS) * INTERVAL_MS + INTERVAL_MS;
+        tokio::time::sleep(Duration::from_millis((time_ms - now_ms).unsigned_abs())).await;
+        let Ok(measures) = measure(&shards).await else { continue };
+        let Some(image) = &measures.image else { continue };
+        let seconds = std::mem::replace(&mut taken_at, Instant::now()).elapsed().as_secs_f64();
+        let high_watermarks = ends.of_consumed(&measures).await;
+        let lags = lags.of(Instant::now(), &measures, &high_watermarks);
+        let sample = ActivitySample { time_ms, ..counters.advance(&measures, image, &lags, seconds) };
+        // The wall clock may have been set back.
+        samples.retain(|older| older.time_ms < time_ms);
+        samples.back_mut().into_iter().for_each(|last| *last = Arc::new(abridge(last)));
+        samples.push_back(Arc::new(sample));
+        samples.drain(..samples.len().saturating_sub(SAMPLES_MAX));
+        shards[1..].iter().for_each(|shard| shard.send(Message::Input(Input::Activity(samples.clone().into()))));
+    }
+}
+
+impl Counters {
+    /// The sample of the `seconds` since the last call.
+    fn advance(&mut self, measures: &Measures, image: &Image, lags: &[Lag], seconds: f64) -> ActivitySample {
+        let topics = self.topics(measures, image, seconds);
+        let produce = measures.requests.by_api.get(&ApiKey::Produce).cloned().unwrap_or_default();
+        let before = std::mem::replace(&mut self.produce, produce.clone());
+        let counts: Vec<u64> =
+            produce.counts.iter().zip(before.counts).map(|(now, then)| now.saturating_sub(then)).collect();
+        let total = |rate: fn(&TopicActivity) -> f64| topics.iter().map(rate).fold(0.0, |sum, rate| sum + rate);
+        let broker = BrokerActivity {
+            records_in_rate: total(|it| it.records_in_rate),
+            bytes_in_rate: total(|it| it.bytes_in_rate),
+            bytes_out_rate: total(|it| it.bytes_out_rate),
+            produce_p50_ms: quantile_ms(&counts, 0.5),
+            produce_p99_ms: quantile_ms(&counts, 0.99),
+            connections: signed(measures.gauges.get(&Gauge::Connections).copied().unwrap_or(0)),
+        };
+        let standings = measures.groups.iter().flat_map(|known| known.standings()).filter(|(_, it)| it.members > 0);
+        let groups =
+            standings.map(|(group, it)| GroupActivity { group: group.to_owned(), members: signed(it.members) });
+        let lags = self.lags(measures, image, lags, seconds);
+        ActivitySample { time_ms: 0, is_complete: true, broker: Some(broker), topics, groups: groups.collect(), lags }
+    }
+
+    fn topics(&mut self, measures: &Measures, image: &Image, seconds: f64) -> Vec<TopicActivity> {
+        let mut topics: BTreeMap<TopicId, TopicActivity> = BTreeMap::new();
+        for log in &measures.logs {
+            let topic = topics.entry(log.partition.topic).or_default();
+            topic.bytes += signed(log.bytes);
+            topic.offsets += log.high_watermark.map_or(0, |end| (end.0 - log.start.0).max(0));
+        }
+        let before = std::mem::replace(&mut self.traffic, measures.traffic.clone());
+        let complete = |(id, topic): (TopicId, TopicActivity)| {
+            let rate = |count: fn(&Traffic) -> u64| {
+                self.traffic.get(&id).map_or(0, count).saturating_sub(before.get(&id).map_or(0, count)) as f64 / seconds
+            };
+            Some(TopicActivity {
+                name: image.topic_by_id(id)?.name.to_string(),
+                records_in_rate: rate(|it| it.records_in),
+                bytes_in_rate: rate(|it| it.bytes_in),
+                bytes_out_rate: rate(|it| it.bytes_out),
+                ..topic
+            })
+        };
+        topics.into_iter().filter_map(complete).collect()
+    }
+
+    fn lags(&mut self, measures: &Measures, image: &Image, lags: &[Lag], seconds: f64) -> Vec<LagActivity> {
+        let before = std::mem::take(&mut self.committed);
+        for (group, partition, offset) in measures.groups.iter().flat_map(|known| known.offsets()) {
+            let sum = self.committed.entry((group.to_owned(), partition.topic)).or_default();
+            *sum = sum.saturating_add(offset.0);
+        }
+        let row = |((group, topic), (records, time)): ((&str, TopicId), (u64, Duration))| {
+            let key = (group.to_owned(), topic);
+            let progress = before.get(&key).zip(self.committed.get(&key)).map(|(then, now)| now.saturating_sub(*then));
+            Some(LagActivity {
+                topic: image.topic_by_id(topic)?.name.to_string(),
+                group: key.0,
+                records: signed(records),
+                time_ms: signed(time.as_millis()),
+                committed_rate: progress.unwrap_or(0).max(0) as f64 / seconds,
+            })
+        };
+        Lag::by_topic(lags).filter_map(row).collect()
+    }
+}
+
+/// Keeps the busiest topics and the largest lags.
+fn abridge(sample: &ActivitySample) -> ActivitySample {
+    fn largest<T: Clone>(rows: &[T], size: impl Fn(&T) -> f64) -> (Vec<T>, bool) {
+        let mut active: Vec<&T> = rows.iter().filter(|row| size(row) > 0.0).collect();
+        active.sort_by(|left, right| size(right).total_cmp(&size(left)));
+        (active.iter().take(ROWS_MAX).copied().cloned().collect(), active.len() <= ROWS_MAX)
+    }
+    let (topics, has_all_topics) = largest(&sample.topics, |it| it.bytes_in_rate + it.bytes_out_rate);
+    let (lags, has_all_lags) = largest(&sample.lags, |it| it.records as f64 + it.committed_rate);
+    let (time_ms, broker) = (sample.time_ms, sample.broker.clone());
+    ActivitySample { time_ms, is_complete: has_all_topics && has_all_lags, broker, topics, groups: Vec::new(), lags }
+}
+
+/// Interpolates within a bucket, as Prometheus does. It is negative if nothing was counted.
+fn quantile_ms(counts: &[u64], quantile: f64) -> f64 {
+    let (mut rank, mut lower) = (quantile * counts.iter().sum::<u64>() as f64, 0.0);
+    if rank == 0.0 {
+        return -1.0;
+    }
+    for (count, bound) in counts.iter().zip(Histogram::BOUNDS_US) {
+        let (count, upper) = (*count as f64, f64::from(bound) / 1000.0);
+        if rank <= count {
+            return lower + (upper - lower) * rank / count;
+        }
+        (rank, lower) = (rank - count, upper);
+    }
+    lower
+}
+
+fn signed(number: impl TryInto<i64>) -> i64 {
+    number.try_into().unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quantile_lies_within_its_bucket() {
+        let mut times = Histogram::default();
+        assert!(quantile_ms(&times.counts, 0.5) < 0.0);
+        [700, 800, 20_000, 99_000_000].into_iter().for_each(|micros| times.note(Duration::from_micros(micros)));
+        assert_eq!([0.25, 0.5, 0.75, 0.99].map(|it| quantile_ms(&times.counts, it)), [0.75, 1.0, 25.0, 10_000.0]);
+    }
+
+    #[test]
+    fn an_older_sample_keeps_the_busiest_topics_and_says_if_it_lacks_any() {
+        let sample = |count: u32| {
+            let topics = (0..count).map(|rate| TopicActivity { bytes_in_rate: rate.into(), ..Default::default() });
+            let older = abridge(&ActivitySample { topics: topics.collect(), ..Default::default() });
+            (older.topics.len(), older.topics[0].bytes_in_rate, older.is_complete)
+        };
+        assert_eq!([sample(101), sample(10_000)], [(100, 100.0, true), (100, 9999.0, false)]);
+    }
+}

@@ -1,0 +1,107 @@
+//! The console's requests to Connect and SQL. Each blocks a thread of its own.
+
+use std::collections::BTreeMap;
+use std::io::Read as _;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_console::{Body, Settings, Upstream};
+use highwater_core::config::{BrokerConfig, TlsConfig};
+use highwater_environment::http::Endpoint;
+use highwater_http::Request;
+use highwater_rest::Task;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+
+/// The most requests in progress to one program.
+const REQUESTS_MAX: usize = 64;
+/// How long a request to Connect may take.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long one to SQL may take, which ends a push query in a page that was forgotten.
+const SQL_TIMEOUT: Duration = Duration::from_secs(3600);
+/// How long the head of a response may take.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
+const CHUNK_BYTES: usize = 16 << 10;
+
+struct Program {
+    endpoint: Arc<Endpoint>,
+    permits: Arc<Semaphore>,
+}
+
+struct Chunks(mpsc::Receiver<Result<Bytes, String>>);
+
+/// `None` if the console is disabled. It presents no certificate, which would give its callers the broker's identity.
+///
+/// # Errors
+/// A URL or the truststore is invalid, or a URL would carry passwords over the network in the clear.
+pub(super) fn settings(broker: &Arc<BrokerConfig>) -> Result<Option<Settings>, String> {
+    let Some(config) = &broker.http.console else { return Ok(None) };
+    let options = config.truststore.iter().map(|path| ("ssl.truststore.location".to_owned(), path.as_str().into()));
+    let tls = TlsConfig::of_jaas_options(&options.collect::<BTreeMap<_, _>>()).map_err(|it| format!("{it:?}"))?;
+    let protocol = broker.listeners[broker.http.security_listener].protocol;
+    let program = |key: &str, url: &Option<String>, timeout| -> Result<Option<Box<dyn Upstream>>, String> {
+        let Some(url) = url else { return Ok(None) };
+        let endpoint = Endpoint::new(url, Some(&tls), timeout).map_err(|error| format!("{key}: {error}"))?;
+        if protocol.has_sasl() && protocol.is_encrypted() && !endpoint.is_private() {
+            return Err(format!("{key}: credentials for SASL_SSL are not sent over plain HTTP; use an https: URL"));
+        }
+        Ok(Some(Box::new(Program { endpoint: Arc::new(endpoint), permits: Arc::new(Semaphore::new(REQUESTS_MAX)) })))
+    };
+    Ok(Some(Settings {
+        broker: Arc::clone(broker),
+        is_read_only: config.is_read_only,
+        connect: program("http.console.connect.url", &config.connect_url, CONNECT_TIMEOUT)?,
+        sql: program("http.console.sql.url", &config.sql_url, SQL_TIMEOUT)?,
+    }))
+}
+
+impl Upstream for Program {
+    fn send(&self, request: Request) -> Task<'static, Result<(u16, Box<dyn Body>), String>> {
+        let (endpoint, permits) = (Arc::clone(&self.endpoint), Arc::clone(&self.permits));
+        Box::pin(async move {
+            let permit = permits.try_acquire_owned().map_err(|_| format!("{REQUESTS_MAX} requests are in progress"))?;
+            let ((head, status), (chunks, body)) = (oneshot::channel(), mpsc::channel(4));
+            let work = move || (exchange(&endpoint, &request, head, &chunks), permit);
+            std::thread::Builder::new()
+                .name("console".to_owned())
+                .spawn(move || drop(work()))
+                .map_err(|it| it.to_string())?;
+            let status = tokio::time::timeout(HEAD_TIMEOUT, status).await.ok().and_then(Result::ok);
+            Ok((status.ok_or("the request has timed out")??, Box::new(Chunks(body)) as _))
+        })
+    }
+}
+
+impl Body for Chunks {
+    fn poll_chunk(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, String>> {
+        self.0.poll_recv(context).map(Option::transpose)
+    }
+}
+
+/// Ends when the response does, or when nobody takes its chunks.
+fn exchange(
+    endpoint: &Endpoint,
+    request: &Request,
+    head: oneshot::Sender<Result<u16, String>>,
+    chunks: &mpsc::Sender<Result<Bytes, String>>,
+) {
+    let target =
+        if request.query.is_empty() { request.path.clone() } else { format!("{}?{}", request.path, request.query) };
+    let (headers, body): (Vec<_>, _) =
+        (request.headers.iter().collect(), Some(&request.body[..]).filter(|it| !it.is_empty()));
+    let (status, mut reader) = match endpoint.stream(request.method.name(), &target, &headers, body) {
+        Ok(response) => response,
+        Err(error) => return drop(head.send(Err(error.to_string()))),
+    };
+    _ = head.send(Ok(status));
+    let mut buffer = vec![0; CHUNK_BYTES];
+    loop {
+        match reader.read(&mut buffer) {
+            Ok(0) => return,
+            Ok(count) if chunks.blocking_send(Ok(Bytes::copy_from_slice(&buffer[..count]))).is_ok() => {}
+            Ok(_) => return,
+            Err(error) => return drop(chunks.blocking_send(Err(error.to_string()))),
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! A request that fits a route, with what its handler needs.
+
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::time::Duration;
+
+use highwater_client_machine::Target;
+use highwater_http::{Arguments, Method, Request, Response, Stream};
+use highwater_rest::Host;
+use highwater_rest::internal::{Failure, Lease};
+use highwater_security::acl::ResourceType;
+use highwater_wire::{AnyRequest, RequestMessage};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::routes::{Streamed, Whole};
+use crate::{Console, assets};
+
+pub(crate) const JSON: &str = "application/json";
+/// The timeout in requests that have one. It is below the session's, so that the broker's error arrives.
+pub(crate) const TIMEOUT_MS: i32 = 10_000;
+
+/// How long a GET is retried, which covers the loading of a coordinator.
+const RETRY_TIME_MAX: Duration = Duration::from_secs(3);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// The most searches and queries at once.
+const STREAMS_MAX: usize = 32;
+/// The largest body of a request whose response is streamed.
+const BODY_BYTES_MAX: usize = 1 << 20;
+
+pub(crate) type Outcome = Result<Response, Failure>;
+
+pub(crate) struct Call {
+    pub console: Rc<Console>,
+    pub request: Request,
+    pub arguments: Arguments,
+}
+
+/// Counts a stream until it is dropped, also by a panic.
+struct Permit(Rc<Console>);
+
+impl Call {
+    pub async fn retrying(self, handler: Whole) -> Outcome {
+        let deadline = self.host().now().mono + RETRY_TIME_MAX;
+        loop {
+            let (outcome, retry_at) = (handler(&self).await, self.host().now().mono + RETRY_BACKOFF);
+            let is_retriable = self.request.method == Method::Get && outcome.as_ref().is_err_and(|it| it.status == 503);
+            if !is_retriable || retry_at > deadline {
+                return outcome;
+            }
+            self.host().sleep_until(retry_at).await;
+        }
+    }
+
+    /// Reads the request's body, and runs the handler.
+    pub async fn streaming(mut self, handler: Streamed, stream: &mut dyn Stream) -> Result<(), Failure> {
+        let (mut body, _permit) = (Vec::new(), Permit::acquire(&self.console)?);
+        while let Some(chunk) =
+            poll_fn(|context| stream.poll_read(context)).await.map_err(|it| Failure::new(400, it))?
+        {
+            body.extend(chunk);
+            if body.len() > BODY_BYTES_MAX {
+                return Err(Failure::new(413, format_args!("The request is larger than {BODY_BYTES_MAX} bytes.")));
+            }
+        }
+        self.request.body = body.into();
+        handler(&self, stream).await
+    }
+
+    pub fn host(&self) -> &Rc<dyn Host> {
+        self.console.proxy.host()
+    }
+
+    pub fn name(&self) -> Result<&str, Failure> {
+        self.arguments.text("name").ok_or_else(|| Failure::new(400, "The parameter name is missing."))
+    }
+
+    pub fn body<T: DeserializeOwned>(&self) -> Result<T, Failure> {
+        serde_json::from_slice(&self.request.body)
+            .map_err(|error| Failure::new(400, format_args!("The request is not valid: {error}")))
+    }
+
+    pub fn check_writable(&self) -> Result<(), Failure> {
+        if self.console.settings.is_read_only { Err(Failure::new(403, "The console is read-only.")) } else { Ok(()) }
+    }
+
+    /// A client that acts as the caller.
+    pub fn session(&self) -> Result<Lease, Failure> {
+        self.console.proxy.session(&self.request.caller)
+    }
+
+    /// Sends a request that any broker can handle. This broker is preferred, so that a caller reads its own changes.
+    pub async fn send<R: RequestMessage + Into<AnyRequest>>(&self, request: R) -> Result<R::Response, Failure> {
+        self.session()?.call(self.console.proxy.nearest_broker(), request).await
+    }
+
+    /// Sends a request to every broker that is not fenced. Also returns the ids of those that have not responded.
+    pub async fn send_to_all<R>(&self, request: R) -> Result<(Vec<(i32, R::Response)>, Vec<i32>), Failure>
+    where
+        R: RequestMessage + Into<AnyRequest> + Clone,
+    {
+        let (mut session, mut responses, mut silent) = (self.session()?, Vec::new(), Vec::new());
+        let brokers: Vec<_> = self.host().image().brokers().filter(|it| !it.is_fenced).map(|it| it.id).collect();
+        for broker in brokers {
+            match session.call(Target::Broker(broker), request.clone()).await {
+                Ok(response) => responses.push((broker.0, response)),
+                Err(_) => silent.push(broker.0),
+            }
+        }
+        Ok((responses, silent))
+    }
+}
+
+impl Permit {
+    fn acquire(console: &Rc<Console>) -> Result<Self, Failure> {
+        if console.streams.get() >= STREAMS_MAX {
+            return Err(Failure::new(429, format_args!("{STREAMS_MAX} searches and queries are in progress already.")));
+        }
+        console.streams.update(|count| count + 1);
+        Ok(Self(Rc::clone(console)))
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        self.0.streams.update(|count| count - 1);
+    }
+}
+
+pub(crate) fn ok(body: &impl Serialize) -> Outcome {
+    Ok(Response::json(200, JSON, body))
+}
+
+/// The head of a response that has one JSON value in each line.
+pub(crate) fn lines_head(status: u16) -> Response {
+    assets::as_data(Response::new(status, "application/x-ndjson", ""))
+}
+
+/// The result for the one item that a request has named.
+pub(crate) fn only<T>(results: Vec<T>) -> Result<T, Failure> {
+    results.into_iter().next().ok_or_else(|| Failure::new(500, "A broker's response lacks the requested item."))
+}
+
+/// The names of the operations in a response's bit field (KIP-430).
+pub(crate) fn operations(kind: ResourceType, bits: i32) -> Vec<String> {
+    kind.operations().iter().filter(|it| bits & (1 << it.code()) != 0).map(ToString::to_string).collect()
+}

@@ -1,0 +1,197 @@
+//! Passes the pages' requests on to the REST proxy, the registry, Connect and SQL.
+//!
+//! Connect and SQL get the caller's own credentials. If one of them asks for none, it would act with its own
+//! permissions for anybody, so on a cluster with an authorizer only super users reach it.
+
+use std::future::poll_fn;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use highwater_http::{Method, Request, Response, Stream};
+use highwater_rest::internal::Failure;
+use highwater_rest::{Proxy, Task};
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::call::{Call, JSON, Outcome, lines_head};
+
+/// The largest response of Connect or SQL that is not streamed.
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
+/// The statements that change nothing.
+const INSPECTIONS: [&str; 4] = ["SHOW", "LIST", "DESCRIBE", "EXPLAIN"];
+
+/// The REST API of another program.
+pub trait Upstream: Send {
+    /// Sends a request. Returns the status and the body, or why there is no response.
+    fn send(&self, request: Request) -> Task<'static, Result<(u16, Box<dyn Body>), String>>;
+}
+
+/// The body of a response. Dropping it ends the request.
+pub trait Body {
+    /// The next chunk, or `None` at the end.
+    fn poll_chunk(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, String>>;
+}
+
+/// A request to pass on.
+#[derive(Deserialize)]
+struct Envelope {
+    method: String,
+    /// A path with its query.
+    target: String,
+    /// JSON as text, so that a page can send numbers that it cannot represent.
+    body: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Statement {
+    sql: String,
+    #[serde(default)]
+    from_start: bool,
+}
+
+/// Connect or SQL.
+struct Service<'a> {
+    name: &'static str,
+    upstream: Option<&'a dyn Upstream>,
+    /// A path that needs credentials if any does.
+    probe: &'static str,
+}
+
+pub(crate) async fn rest(call: &Call) -> Outcome {
+    let (request, proxy) = (unwrap(call, |_| false)?, &call.console.proxy);
+    if !Proxy::serves(&request.path) || proxy.is_streamed(&request) {
+        return Err(Failure::new(404, "The console does not use this route of the REST proxy."));
+    }
+    Ok(proxy.respond(request, false).await)
+}
+
+pub(crate) async fn registry(call: &Call) -> Outcome {
+    let is_check = |request: &Request| request.method == Method::Post && request.path.starts_with("/compatibility/");
+    Ok(call.host().registry(unwrap(call, is_check)?).await)
+}
+
+pub(crate) async fn connect(call: &Call) -> Outcome {
+    let service = Service { name: "Connect", upstream: call.console.settings.connect.as_deref(), probe: "/connectors" };
+    service.collect(call, unwrap(call, |_| false)?).await
+}
+
+pub(crate) async fn statements(call: &Call) -> Outcome {
+    let statement: Statement = call.body()?;
+    if !is_inspection(&statement.sql) {
+        call.check_writable()?;
+    }
+    Service::sql(call).collect(call, statement.request("/ksql")).await
+}
+
+/// The server runs only SELECT and PRINT on this route. Its progress reports reveal a browser that has gone.
+pub(crate) async fn query(call: &Call, stream: &mut dyn Stream) -> Result<(), Failure> {
+    let request = call.body::<Statement>()?.request("/query-stream").with_header("highwater-progress", "true");
+    let (status, mut body) = Service::sql(call).send(call, request).await?;
+    if status != 200 {
+        stream.begin(Response { body: read_all(&mut *body).await?, ..lines_head(status) });
+        return Ok(());
+    }
+    stream.begin(lines_head(status));
+    poll_fn(|context| {
+        while ready!(stream.poll_writable(context)).is_ok() {
+            match ready!(body.poll_chunk(context)) {
+                Ok(Some(chunk)) => stream.write(chunk),
+                Ok(None) => break,
+                Err(reason) => {
+                    stream.write(format!("\n{}\n", json!({"error_code": 502, "message": reason})).into());
+                    break;
+                }
+            }
+        }
+        Poll::Ready(Ok(()))
+    })
+    .await
+}
+
+/// The request in the body. In read-only mode it must be a GET, or pass `is_harmless`.
+fn unwrap(call: &Call, is_harmless: fn(&Request) -> bool) -> Result<Request, Failure> {
+    let Envelope { method, target, body } = call.body()?;
+    if !target.starts_with('/') || !target.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#') {
+        return Err(Failure::new(400, "The target is not a percent-encoded path."));
+    }
+    let request = Request { caller: call.request.caller.clone(), ..Request::new(Method::parse(&method), &target) };
+    if request.method != Method::Get && !is_harmless(&request) {
+        call.check_writable()?;
+    }
+    Ok(match body {
+        Some(body) => request.with_body(JSON, body),
+        None => request,
+    })
+}
+
+/// A semicolon inside a text makes it false too, which only errs on the side of refusing.
+fn is_inspection(sql: &str) -> bool {
+    let statement = sql.trim().trim_end_matches(';');
+    let first = statement.split_whitespace().next().unwrap_or_default();
+    !statement.contains(';') && INSPECTIONS.iter().any(|word| word.eq_ignore_ascii_case(first))
+}
+
+impl Statement {
+    fn request(&self, path: &str) -> Request {
+        let reset = if self.from_start { "earliest" } else { "latest" };
+        let properties = if path == "/ksql" { json!({}) } else { json!({"auto.offset.reset": reset}) };
+        Request::new(Method::Post, path).with_body(JSON, json!({"sql": self.sql, "properties": properties}).to_string())
+    }
+}
+
+impl<'a> Service<'a> {
+    fn sql(call: &'a Call) -> Self {
+        Self { name: "SQL", upstream: call.console.settings.sql.as_deref(), probe: "/info" }
+    }
+
+    async fn send(&self, call: &Call, mut request: Request) -> Result<(u16, Box<dyn Body>), Failure> {
+        let name = self.name;
+        let upstream = self.upstream.ok_or_else(|| Failure::new(404, format_args!("{name} is not configured.")))?;
+        let unreachable = |reason| Failure::new(502, format_args!("{name} does not respond: {reason}"));
+        let is_bound =
+            call.host().image().authorizer().is_some_and(|it| !it.is_super_user(&call.request.caller.principal));
+        if is_bound && upstream.send(Request::new(Method::Get, self.probe)).await.map_err(unreachable)?.0 != 401 {
+            let reason = "does not authenticate its callers, so the console opens it only to super users";
+            return Err(Failure::new(403, format_args!("{name} {reason}.")));
+        }
+        if let Some(credentials) = call.request.headers.get("authorization") {
+            request = request.with_header("authorization", credentials);
+        }
+        match upstream.send(request).await.map_err(unreachable)? {
+            // The page would take a 401 for the end of its own session.
+            (401, _) => Err(Failure::new(403, format_args!("{name} does not accept these credentials."))),
+            response => Ok(response),
+        }
+    }
+
+    async fn collect(&self, call: &Call, request: Request) -> Outcome {
+        let (status, mut body) = self.send(call, request).await?;
+        Ok(Response::new(status, JSON, read_all(&mut *body).await?))
+    }
+}
+
+async fn read_all(body: &mut dyn Body) -> Result<Bytes, Failure> {
+    let mut all = Vec::new();
+    while let Some(chunk) = poll_fn(|context| body.poll_chunk(context)).await.map_err(|it| Failure::new(502, it))? {
+        all.extend(chunk);
+        if all.len() > RESPONSE_BYTES_MAX {
+            return Err(Failure::new(502, format_args!("The response is larger than {RESPONSE_BYTES_MAX} bytes.")));
+        }
+    }
+    Ok(all.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_single_statement_that_inspects_passes_read_only_mode() {
+        for sql in ["SHOW QUERIES;", " describe a ", "EXPLAIN ANALYZE q;;"] {
+            assert!(is_inspection(sql), "{sql}");
+        }
+        for sql in ["", "DROP STREAM a;", "SHOW QUERIES; TERMINATE ALL;", "/* SHOW */ TERMINATE ALL", "SHOWN"] {
+            assert!(!is_inspection(sql), "{sql}");
+        }
+    }
+}

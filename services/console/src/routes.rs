@@ -1,0 +1,83 @@
+//! The routes below `/console/api`. Names travel in the query or the body, since browsers rewrite `..` in a path.
+
+use highwater_http::Method::{Delete, Get, Post};
+use highwater_http::{Api, Content, Parameter, ParameterType, Route, Stream};
+use highwater_rest::Task;
+use highwater_rest::internal::Failure;
+
+use self::Effect::{Changes, Reads, Varies};
+use crate::call::{Call, JSON, Outcome};
+use crate::{access, activity, cluster, forward, groups, offsets, search, topics, transactions};
+
+pub(crate) type Whole = for<'a> fn(&'a Call) -> Task<'a, Outcome>;
+/// It returns a failure only if it has not begun the response.
+pub(crate) type Streamed = for<'a> fn(&'a Call, &'a mut dyn Stream) -> Task<'a, Result<(), Failure>>;
+
+#[derive(Clone, Copy)]
+pub(crate) struct Operation {
+    pub effect: Effect,
+    pub handler: Handler,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Reads,
+    Changes,
+    /// It depends on the request that is passed on, so the handler enforces read-only mode.
+    Varies,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Handler {
+    Whole(Whole),
+    Streamed(Streamed),
+}
+
+macro_rules! route {
+    ($method:ident $path:literal, $effect:ident, streamed $handler:path) => {
+        route!($method, $path, $effect, Handler::Streamed(|call, stream| Box::pin($handler(call, stream))))
+    };
+    ($method:ident $path:literal, $effect:ident, $handler:path) => {
+        route!($method, $path, $effect, Handler::Whole(|call| Box::pin($handler(call))))
+    };
+    ($method:ident, $path:literal, $effect:ident, $handler:expr) => {
+        Route::new($method, concat!("/console/api/", $path), Operation { effect: $effect, handler: $handler }, "")
+            .parameters(NAME)
+    };
+}
+
+const NAME: &[Parameter] = &[Parameter::new("name", ParameterType::Text, "The topic, group or user.")];
+
+pub(crate) const API: Api<Operation> = Api {
+    title: "Highwater console",
+    version: env!("CARGO_PKG_VERSION"),
+    routes: &[
+        route!(Get "about", Reads, cluster::about),
+        route!(Get "session", Reads, cluster::session),
+        route!(Get "cluster", Reads, cluster::overview),
+        route!(Get "lags", Reads, activity::lags),
+        route!(Get "topics", Reads, topics::list),
+        route!(Get "topic", Reads, topics::describe),
+        route!(Get "topic/configs", Reads, topics::configs),
+        route!(Post "search", Reads, streamed search::run),
+        route!(Get "groups", Reads, groups::list),
+        route!(Get "group", Reads, groups::describe),
+        route!(Delete "group", Changes, groups::delete),
+        route!(Post "group/preview", Reads, offsets::preview),
+        route!(Post "group/offsets", Changes, offsets::commit),
+        route!(Get "transactions", Reads, transactions::list),
+        route!(Get "users", Reads, access::users),
+        route!(Post "user", Changes, access::set_password),
+        route!(Delete "user", Changes, access::delete_user),
+        route!(Get "quotas", Reads, access::quotas),
+        route!(Post "quota", Changes, access::set_quota),
+        route!(Post "explain", Reads, access::explain),
+        route!(Post "rest", Varies, forward::rest),
+        route!(Post "registry", Varies, forward::registry),
+        route!(Post "connect", Varies, forward::connect),
+        route!(Post "sql", Varies, forward::statements),
+        route!(Post "query", Reads, streamed forward::query),
+    ],
+    schemas: &[],
+    error: Content { media_types: &[JSON], schema: "Error" },
+};

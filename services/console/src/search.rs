@@ -1,0 +1,330 @@
+//! Finds records in a topic, or follows it. The response has one JSON value in each line.
+//!
+//! A search proceeds in rounds, each of which scans a window of every partition. The windows start small, so the first
+//! hits arrive at once and from all partitions, and grow while hits are rare. A search for the newest records moves its
+//! windows backwards.
+//!
+//! Invariants:
+//! * It holds one fetch from each broker, and at most one shortened record for each partition beyond its limit.
+//! * The cursor at its end continues it without a gap or a repetition.
+
+mod filter;
+mod row;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
+use std::ops::Range;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::Duration;
+
+use highwater_base::ids::{Offset, PartitionIndex};
+use highwater_base::time::Instant;
+use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
+use highwater_http::Stream;
+use highwater_rest::internal::{Decoder, Failure, Session, fetch_failure};
+use highwater_wire::records::Record;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use self::filter::Filter;
+use crate::call::{Call, lines_head};
+use crate::offsets::{self, EARLIEST, LATEST};
+use crate::topics;
+
+/// The most records that one request returns, unless it follows.
+const LIMIT_MAX: usize = 500;
+/// The most offsets in the windows of one round. A backward round reports its hits only at its end.
+const ROUND_OFFSETS_MAX: usize = 200_000;
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+/// The time without a fetch after which a search fails.
+const SILENCE_MAX: Duration = Duration::from_secs(15);
+/// How long a fetch waits, unless the search follows. Its records exist.
+const FETCH_WAIT: Duration = Duration::from_millis(10);
+
+#[derive(Deserialize)]
+struct Query {
+    topic: String,
+    partition: Option<i32>,
+    from: Start,
+    /// From the end of the same search.
+    cursor: Option<BTreeMap<i32, i64>>,
+    #[serde(flatten)]
+    texts: filter::Texts,
+    limit: usize,
+    #[serde(default)]
+    is_committed: bool,
+    /// Whether records come unshortened, and with their bytes. The limit is then 1.
+    #[serde(default)]
+    is_whole: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Start {
+    Newest,
+    Oldest,
+    Offset(i64),
+    Time(u64),
+    Live,
+}
+
+/// Offsets by partition.
+type Ranges = BTreeMap<i32, Range<i64>>;
+
+struct Search<'a> {
+    call: &'a Call,
+    query: Query,
+    filter: Filter,
+    decoder: Decoder,
+    stream: &'a mut dyn Stream,
+    has_begun: bool,
+    /// What has yet to be scanned.
+    left: Ranges,
+    /// The offsets that there were to scan, and those that have been.
+    total: i64,
+    scanned: i64,
+    hits: usize,
+    report_at: Instant,
+}
+
+/// One partition in one round.
+struct Window {
+    /// What has yet to be scanned.
+    offsets: Range<i64>,
+    /// Where it began.
+    start: i64,
+    /// The newest hits of a backward search, with their offsets.
+    kept: VecDeque<(i64, Value)>,
+    hits: usize,
+}
+
+enum Interruption {
+    Failed(Failure),
+    Disconnected,
+}
+
+pub(crate) async fn run(call: &Call, stream: &mut dyn Stream) -> Result<(), Failure> {
+    let mut query: Query = call.body()?;
+    query.limit = query.limit.clamp(1, if query.is_whole { 1 } else { LIMIT_MAX });
+    let (filter, left) = (Filter::new(&query.texts)?, query.ranges(call).await?);
+    let mut search = Search {
+        total: left.values().map(|it| it.end - it.start).fold(0, i64::saturating_add),
+        decoder: Decoder::new(&call.request.caller),
+        report_at: call.host().now().mono + PROGRESS_INTERVAL,
+        call,
+        query,
+        filter,
+        stream,
+        has_begun: false,
+        left,
+        scanned: 0,
+        hits: 0,
+    };
+    let last = match search.rounds().await {
+        Ok(()) => search.summary(),
+        Err(Interruption::Disconnected) => return Ok(()),
+        Err(Interruption::Failed(failure)) if !search.has_begun => return Err(failure),
+        Err(Interruption::Failed(failure)) => json!({"error_code": failure.status, "message": failure.message}),
+    };
+    _ = search.write(&last).await;
+    Ok(())
+}
+
+impl Query {
+    fn isolation(&self) -> Isolation {
+        if self.is_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted }
+    }
+
+    async fn ranges(&self, call: &Call) -> Result<Ranges, Failure> {
+        let mut topics = [topics::named(call, &self.topic).await?];
+        topics[0].partitions.retain(|it| self.partition.is_none_or(|only| only == it.partition_index));
+        if topics[0].partitions.is_empty() {
+            return Err(Failure::new(404, "The topic has no such partition."));
+        }
+        let at = async |timestamp| offsets::list(call, &topics, timestamp, self.isolation()).await;
+        let (starts, ends) = (at(EARLIEST).await?, at(LATEST).await?);
+        let times = if let Start::Time(ms) = self.from { at(ms.cast_signed().max(0)).await? } else { BTreeMap::new() };
+        let mut ranges = Ranges::new();
+        for index in topics[0].partitions.iter().map(|it| it.partition_index) {
+            let key = (self.topic.clone(), index);
+            let (start, end) = (offsets::required(&starts, &key)?, offsets::required(&ends, &key)?);
+            let within = |offset: i64| offset.min(end).max(start.min(end));
+            let range = match (self.cursor.as_ref().map(|cursor| cursor.get(&index)), self.from) {
+                (_, Start::Live) => end..i64::MAX,
+                (Some(None), _) => continue,
+                (Some(Some(offset)), Start::Newest) => start..within(*offset),
+                (Some(Some(&offset)), _) | (None, Start::Offset(offset)) => within(offset)..end,
+                (None, Start::Newest | Start::Oldest) => within(start)..end,
+                (None, Start::Time(_)) => {
+                    Some(offsets::required(&times, &key)?).filter(|it| *it >= 0).map_or(end, within)..end
+                }
+            };
+            ranges.extend((!range.is_empty()).then_some((index, range)));
+        }
+        Ok(ranges)
+    }
+}
+
+impl Search<'_> {
+    async fn rounds(&mut self) -> Result<(), Interruption> {
+        if self.query.from == Start::Live {
+            return self.round(i64::MAX, usize::MAX).await;
+        }
+        let mut size = 0;
+        while self.hits < self.query.limit && !self.left.is_empty() {
+            let quota = (self.query.limit - self.hits).div_ceil(self.left.len());
+            size = (4 * size).min(ROUND_OFFSETS_MAX / self.left.len()).max(quota);
+            self.round(size as i64, quota).await?;
+        }
+        Ok(())
+    }
+
+    /// Scans up to `size` offsets of each partition, for up to `quota` hits.
+    async fn round(&mut self, size: i64, quota: usize) -> Result<(), Interruption> {
+        let is_backward = self.query.from == Start::Newest;
+        let window = |left: &Range<i64>| {
+            let count = size.min(left.end - left.start);
+            let offsets = if is_backward { left.end - count..left.end } else { left.start..left.start + count };
+            Window { start: offsets.start, offsets, kept: VecDeque::new(), hits: 0 }
+        };
+        let mut windows: BTreeMap<_, _> = self.left.iter().map(|(index, left)| (*index, window(left))).collect();
+        let mut session = self.session(&windows);
+        while !windows.is_empty() {
+            let (partition, records, position) = match self.next(&mut session).await? {
+                Completion::Fetched { partition, records, .. } => (partition, records, 0),
+                Completion::ReachedEnd { partition, offset } => (partition, Vec::new(), offset.0),
+                Completion::ConsumeFailed { partition, error } => return Err(fetch_failure(&partition, &error).into()),
+                _ => continue,
+            };
+            let index = partition.index.0;
+            let Some(window) = windows.get_mut(&index) else { continue };
+            self.scan(index, window, &records, quota).await?;
+            self.advance(window, position);
+            if window.offsets.is_empty() || !is_backward && window.hits == quota {
+                session.submit([Command::Unassign(partition)]);
+                self.close(index, windows.remove(&index).expect("it was just used")).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A round has a session of its own, so that no fetch of the last one is taken for its own.
+    fn session(&self, windows: &BTreeMap<i32, Window>) -> Session {
+        let host = self.call.host();
+        let mut config = Session::config(&**host);
+        config.client_id = "console".to_owned();
+        config.consumer.isolation = self.query.isolation();
+        // Retention may pass a search.
+        config.consumer.out_of_range = OutOfRange::Earliest;
+        config.consumer.fetch_sessions = false;
+        if self.query.from != Start::Live {
+            config.consumer.fetch_wait_max = FETCH_WAIT;
+        }
+        let mut session = Session::new(Rc::clone(host), &self.call.request.caller, &config);
+        session.submit(windows.iter().map(|(index, window)| Command::Assign {
+            partition: TopicPartition::new(&self.query.topic, PartitionIndex(*index)),
+            from: Position::Offset(Offset(window.start)),
+        }));
+        session
+    }
+
+    async fn scan(
+        &mut self,
+        index: i32,
+        window: &mut Window,
+        records: &[Record],
+        quota: usize,
+    ) -> Result<(), Interruption> {
+        let (proxy, is_backward) = (Rc::clone(&self.call.console.proxy), self.query.from == Start::Newest);
+        for record in records {
+            if !is_backward && window.hits == quota {
+                break;
+            }
+            let is_inside = window.offsets.contains(&record.offset);
+            self.advance(window, record.offset.saturating_add(1));
+            if !is_inside || !self.filter.matches(&proxy, &mut self.decoder, record).await {
+                continue;
+            }
+            let row = row::of(&proxy, &mut self.decoder, index, record, self.query.is_whole).await;
+            window.hits += 1;
+            if is_backward {
+                window.kept.pop_front_if(|_| window.hits > quota);
+                window.kept.push_back((record.offset, row));
+            } else {
+                self.hit(row).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn advance(&mut self, window: &mut Window, position: i64) {
+        let position = position.clamp(window.offsets.start, window.offsets.end);
+        self.scanned += position - std::mem::replace(&mut window.offsets.start, position);
+    }
+
+    /// Takes what a window has covered out of what is left. Hits that it has dropped are found again.
+    async fn close(&mut self, index: i32, window: Window) -> Result<(), Interruption> {
+        let left = self.left.get_mut(&index).expect("a window is part of what is left");
+        if self.query.from == Start::Newest {
+            left.end = window.kept.front().filter(|_| window.hits > window.kept.len()).map_or(window.start, |it| it.0);
+            self.scanned -= left.end - window.start;
+        } else {
+            left.start = window.offsets.start;
+        }
+        self.left.retain(|_, left| !left.is_empty());
+        for (_, row) in window.kept {
+            self.hit(row).await?;
+        }
+        Ok(())
+    }
+
+    /// The next completion. Reports progress meanwhile, which is also how a browser that has gone is noticed.
+    async fn next(&mut self, session: &mut Session) -> Result<Completion, Interruption> {
+        let host = Rc::clone(self.call.host());
+        let deadline = host.now().mono + SILENCE_MAX;
+        loop {
+            if self.report_at <= host.now().mono {
+                self.report_at = host.now().mono + PROGRESS_INTERVAL;
+                self.write(&json!({"scanned": self.scanned, "total": self.total})).await?;
+            }
+            if self.query.from != Start::Live && deadline <= host.now().mono {
+                return Err(Failure::new(503, "A partition's leader does not respond.").into());
+            }
+            let mut timer = host.sleep_until(self.report_at);
+            let next = poll_fn(|context| match session.poll_next(context) {
+                Poll::Ready(completion) => Poll::Ready(Some(completion)),
+                Poll::Pending => timer.as_mut().poll(context).map(|()| None),
+            });
+            if let Some(completion) = next.await {
+                return Ok(completion);
+            }
+        }
+    }
+
+    async fn hit(&mut self, row: Value) -> Result<(), Interruption> {
+        self.hits += 1;
+        self.write(&json!({"record": row})).await
+    }
+
+    async fn write(&mut self, line: &Value) -> Result<(), Interruption> {
+        if !std::mem::replace(&mut self.has_begun, true) {
+            self.stream.begin(lines_head(200));
+        }
+        poll_fn(|context| self.stream.poll_writable(context)).await.map_err(|_| Interruption::Disconnected)?;
+        self.stream.write(format!("{line}\n").into());
+        Ok(())
+    }
+
+    fn summary(&self) -> Value {
+        let edge = |left: &Range<i64>| if self.query.from == Start::Newest { left.end } else { left.start };
+        let cursor: BTreeMap<_, _> = self.left.iter().map(|(index, left)| (index, edge(left))).collect();
+        json!({"scanned": self.scanned, "total": self.total, "is_done": true, "cursor": (!cursor.is_empty()).then_some(cursor)})
+    }
+}
+
+impl From<Failure> for Interruption {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}

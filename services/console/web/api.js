@@ -1,0 +1,114 @@
+// Requests to the broker. Credentials travel in a header and never in a cookie, so no other site can use them.
+
+import { parseExact } from "./format.js";
+
+const CREDENTIALS = "highwater.credentials";
+
+export class ApiError extends Error {
+  /**
+   * @param {number} status
+   * @param {string} message
+   */
+  constructor(status, message) {
+    super(message);
+    this.status = status;
+  }
+}
+
+/**
+ * Keeps the value of the `Authorization` header until the tab is closed.
+ * @param {string | null} value
+ */
+export function setCredentials(value) {
+  if (value === null) sessionStorage.removeItem(CREDENTIALS);
+  else sessionStorage.setItem(CREDENTIALS, value);
+}
+
+export function hasCredentials() {
+  return sessionStorage.getItem(CREDENTIALS) !== null;
+}
+
+/**
+ * Calls a route of the console.
+ * @param {string} method
+ * @param {string} route
+ * @param {{name?: string, body?: unknown}} [options]
+ * @returns {Promise<any>}
+ */
+export async function call(method, route, { name, body } = {}) {
+  const query = name === undefined ? "" : `?name=${encodeURIComponent(name)}`;
+  const text = await (await send(method, route + query, body)).text();
+  return text ? JSON.parse(text) : null;
+}
+
+/**
+ * @param {string} route
+ * @param {string} [name]
+ */
+export function get(route, name) {
+  return call("GET", route, { name });
+}
+
+/**
+ * Calls the REST proxy, the registry or Connect.
+ * @param {"rest" | "registry" | "connect"} service
+ * @param {string} method
+ * @param {string} target
+ * @param {unknown} [body]
+ */
+export function forward(service, method, target, body) {
+  return call("POST", service, { body: { method, target, body: JSON.stringify(body) } });
+}
+
+/**
+ * A tag for paths, which encodes each value as one segment.
+ * @param {TemplateStringsArray} parts
+ * @param {...(string | number)} values
+ */
+export function path(parts, ...values) {
+  return String.raw(parts, ...values.map(encodeURIComponent));
+}
+
+/**
+ * The values of a streamed response, one in each line. A value that is an error is thrown.
+ * @param {string} route
+ * @param {unknown} body
+ * @param {AbortSignal} signal
+ * @returns {AsyncGenerator<any>}
+ */
+export async function* stream(route, body, signal) {
+  const reader = (await send("POST", route, body, signal)).body?.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  for (let chunk = await reader?.read(); chunk?.value !== undefined; chunk = await reader?.read()) {
+    const lines = (rest + chunk.value).split("\n");
+    rest = lines.pop() ?? "";
+    for (const value of lines.filter(Boolean).map(parseExact)) {
+      if (value.error_code) throw new ApiError(value.error_code, value.message);
+      yield value;
+    }
+  }
+}
+
+/** @param {unknown} error */
+export function messageOf(error) {
+  return error instanceof Error ? error.message : String(error);
+}
+
+/**
+ * @param {string} method
+ * @param {string} route
+ * @param {unknown} body
+ * @param {AbortSignal} [signal]
+ */
+async function send(method, route, body, signal) {
+  const headers = new Headers({ "X-Requested-With": "console", "Content-Type": "application/json" });
+  const credentials = sessionStorage.getItem(CREDENTIALS);
+  if (credentials) headers.set("Authorization", credentials);
+  const response = await fetch(`api/${route}`, { method, headers, signal, body: JSON.stringify(body) }).catch(() => {
+    throw new ApiError(0, "The broker does not respond.");
+  });
+  if (response.ok) return response;
+  const failure = await response.json().catch(() => ({}));
+  if (response.status === 401 && route !== "session") dispatchEvent(new Event("unauthenticated"));
+  throw new ApiError(response.status, failure.message ?? `The request has failed with status ${response.status}.`);
+}

@@ -1,0 +1,198 @@
+// A map of how records flow: from connectors through topics and queries to groups and connectors.
+
+import { get, messageOf } from "../api.js";
+import { h, s } from "../dom.js";
+import { count, duration, rate, short } from "../format.js";
+import { layOut } from "../layout.js";
+import { numbers, table } from "../table.js";
+import { address, banner, card, empty, heading, input, silentBrokers } from "../widgets.js";
+import { listConnectors, stateOf, topicsOf } from "./connector.js";
+import { catalog } from "./sql.js";
+import { isInternal } from "./topic.js";
+
+/** @import { Place } from "../layout.js" */
+/** @import { View } from "../view.js" */
+/** @import { Reading, TopicRow } from "./topic.js" */
+/**
+ * @typedef {{kind: "source" | "topic" | "query" | "group" | "sink", name: string, state?: string}} FlowNode
+ * @typedef {{from: string, to: string, rate?: number, lag?: number, lag_ms?: number}} Edge
+ * @typedef {{nodes: Map<string, FlowNode>, edges: Edge[], problems: string[], silent: number[]}} Graph
+ */
+
+const [NODE_WIDTH, NODE_HEIGHT, LABEL_HEIGHT, COLUMN, ROW, BEND, MARGIN] = [138, 54, 24, 260, 76, 36, 16];
+/** What fits into a node. */
+const [LETTERS_MAX, CAPITALS_MAX] = [17, 14];
+/** A larger map could not be read. */
+const NODES_MAX = 120;
+/** A reader that is further behind is highlighted. */
+const LAG_MS_MAX = 30_000;
+const LABELS = { source: "Source connector", topic: "Topic", query: "SQL query", group: "Group", sink: "Sink connector" };
+
+/** @param {View} view */
+export async function flowPage(view) {
+  const graph = await view.poll(() => load(view));
+  const oninput = (/** @type {{target: HTMLInputElement}} */ event) => view.set({ around: event.target.value });
+  view.show(() => {
+    const { nodes, problems, silent } = graph.data;
+    const { edges, ids, omitted } = excerpt(graph.data, view.param("around"));
+    const end = (/** @type {string} */ id) => nodeLink(/** @type {FlowNode} */ (nodes.get(id)));
+    const label = "Show only what leads to or from…";
+    return [
+      heading("Flow", { actions: input("around", { type: "search", class: "long", value: view.param("around"), placeholder: label, "aria-label": label, oninput }) }),
+      problems.length > 0 && banner("warning", problems.join(" ")),
+      silentBrokers(silent),
+      omitted > 0 && banner("neutral", `The map leaves out ${count(omitted)} quieter links. Enter a name to see its surroundings.`),
+      h("div", { class: "card" }, ids.length
+        ? h("div", { class: "scroll flow" }, map(nodes, ids, edges))
+        : empty("Nothing to show", "Topics appear here once a connector, a query or a group uses them.")),
+      edges.length > 0 && card("Links", table(view, { id: "links", rows: edges, columns: [
+        { name: "From", cell: (it) => end(it.from), sort: (it) => it.from },
+        { name: "To", cell: (it) => end(it.to), sort: (it) => it.to },
+        numbers("Records", (it) => it.rate, rate),
+        numbers("Lag", (it) => it.lag),
+        numbers("Behind", (it) => it.lag_ms, duration),
+      ] })),
+    ];
+  });
+}
+
+/**
+ * The map is drawn without Connect or SQL if they do not respond.
+ * @param {View} view
+ * @returns {Promise<Graph>}
+ */
+async function load(view) {
+  /** @type {string[]} */
+  const problems = [];
+  const optional = (/** @type {unknown} */ error) => void problems.push(messageOf(error));
+  const withTopics = async () => Promise.all((await listConnectors()).map(async (it) => ({ ...it, topics: await topicsOf(it.status.name) })));
+  const { has_connect, has_sql, operations } = view.session;
+  const [topics, lags, connectors, sql] = await Promise.all([
+    /** @type {Promise<{topics: TopicRow[]}>} */ (get("topics")),
+    /** @type {Promise<{lags: Reading[], silent: number[]}>} */ (get("lags")),
+    has_connect && operations.includes("DescribeConfigs") ? withTopics().catch(optional) : undefined,
+    has_sql ? catalog().catch(optional) : undefined,
+  ]);
+  /** @type {Map<string, FlowNode>} */
+  const nodes = new Map();
+  /** @type {Map<string, Edge>} */
+  const edges = new Map();
+  const node = (/** @type {FlowNode} */ it) => (nodes.set(`${it.kind}:${it.name}`, it), `${it.kind}:${it.name}`);
+  const rates = new Map(topics.topics.filter((it) => !isInternal(it.name)).map((it) => [it.name, it.traffic?.records_in]));
+  const write = (/** @type {string} */ from, /** @type {string} */ name) =>
+    rates.has(name) && edges.set(`${from} to ${name}`, { from, to: node({ kind: "topic", name }), rate: rates.get(name) });
+  const read = (/** @type {string} */ name, /** @type {() => string} */ reader, /** @type {Partial<Reading>} */ { rate, lag, lag_ms } = {}) =>
+    rates.has(name) && edges.set(`${reader()} from ${name}`, { from: node({ kind: "topic", name }), to: reader(), rate, lag, lag_ms });
+  /** @type {Map<string, string>} */
+  const owners = new Map();
+  for (const { status, info, topics: used } of connectors ?? []) {
+    const id = node({ kind: status.type === "sink" ? "sink" : "source", name: status.name, state: stateOf(status) });
+    if (status.type !== "sink") used.forEach((topic) => write(id, topic));
+    else [...used, ...(info.config.topics ?? "").split(",")].forEach((topic) => read(topic.trim(), () => id));
+    if (status.type === "sink") owners.set(info.config["consumer.override.group.id"] ?? `connect-${status.name}`, id);
+  }
+  for (const { topic, readQueries, writeQueries } of sql?.sources ?? []) {
+    readQueries.forEach(({ id, state }) => read(topic, () => node({ kind: "query", name: id, state })));
+    writeQueries.forEach(({ id, state }) => write(node({ kind: "query", name: id, state }), topic));
+  }
+  for (const reading of lags.lags) {
+    const query = `query:${/^_highwater-sql-.*?query_(.*)$/.exec(reading.group)?.[1]}`;
+    const owner = owners.get(reading.group) ?? (nodes.has(query) ? query : undefined);
+    if (owner || !isInternal(reading.group)) read(reading.topic, () => owner ?? node({ kind: "group", name: reading.group }), reading);
+  }
+  return { nodes, edges: [...edges.values()], problems, silent: lags.silent };
+}
+
+/**
+ * What is upstream or downstream of the nodes whose id contains a text; of that, the busiest links that fit.
+ * @param {Graph} graph
+ * @param {string} around
+ */
+function excerpt({ nodes, edges }, around) {
+  const matching = nodes.has(around) ? [around] : [...nodes.keys()].filter((id) => id.toLowerCase().includes(around.toLowerCase()));
+  const reach = (/** @type {"from" | "to"} */ near, /** @type {"from" | "to"} */ far) => {
+    const [reached, next] = [new Set(matching), /** @type {Map<string, string[]>} */ (new Map())];
+    edges.forEach((it) => next.get(it[near])?.push(it[far]) ?? next.set(it[near], [it[far]]));
+    reached.forEach((id) => next.get(id)?.forEach((it) => reached.add(it)));
+    return edges.filter((it) => reached.has(it[near]));
+  };
+  const related = [...new Set([...reach("from", "to"), ...reach("to", "from")])];
+  const busiest = related.toSorted((a, b) => (b.rate ?? 0) - (a.rate ?? 0) || (b.lag ?? 0) - (a.lag ?? 0));
+  const kept = new Set(busiest.slice(0, NODES_MAX / 2));
+  const shown = related.filter((it) => kept.has(it));
+  // A connector that has failed at once has no link, and must not be missing.
+  const linked = new Set(edges.flatMap((it) => [it.from, it.to]));
+  const ids = new Set([...shown.flatMap((it) => [it.from, it.to]), ...matching.filter((id) => !linked.has(id))]);
+  return { edges: shown, ids: [...ids].slice(0, NODES_MAX), omitted: related.length - shown.length };
+}
+
+/** @param {FlowNode} node */
+function addressOf({ kind, name }) {
+  return kind === "query" ? address(["sql"], { sql: `EXPLAIN ANALYZE ${name};` })
+    : address([{ topic: "topics", group: "groups", source: "connectors", sink: "connectors" }[kind], name]);
+}
+
+/** @param {FlowNode} node */
+function nodeLink(node) {
+  return [h("a", { href: addressOf(node), class: "name" }, node.name), h("span", { class: "muted" }, ` ${LABELS[node.kind]}`)];
+}
+
+/**
+ * @param {Map<string, FlowNode>} nodes
+ * @param {string[]} ids
+ * @param {Edge[]} edges
+ */
+function map(nodes, ids, edges) {
+  const { places, routes, columns, rows } = layOut(ids, edges);
+  const [width, height] = [(columns - 1) * COLUMN + NODE_WIDTH + 2 * MARGIN, (rows - 1) * ROW + NODE_HEIGHT + 2 * MARGIN];
+  const corner = (/** @type {Place} */ it) => ({ x: MARGIN + it.column * COLUMN, y: MARGIN + it.row * ROW });
+  const lines = routes.map((route, at) => {
+    // Edges into one node arrive side by side, in the order of where they come from.
+    const [previous, target] = route.slice(-2);
+    const inputs = target.before.toSorted((a, b) => a.row - b.row);
+    const shift = (inputs.indexOf(previous) - (inputs.length - 1) / 2) * Math.min(LABEL_HEIGHT, NODE_HEIGHT / inputs.length);
+    const points = route.map((it) => ({ x: corner(it).x, y: corner(it).y + NODE_HEIGHT / 2 + (it === target ? shift : 0) }));
+    return edgeLine(edges[at], points, inputs.length * LABEL_HEIGHT <= NODE_HEIGHT);
+  });
+  const props = { viewBox: `0 0 ${width} ${height}`, width, height, class: columns <= 6 && "fitted" };
+  return s("svg", { ...props, role: "group", "aria-label": "Map of the flow" },
+    lines, [...places].map(([id, place]) => nodeBox(/** @type {FlowNode} */ (nodes.get(id)), corner(place))));
+}
+
+/**
+ * An edge bends right after a node, and has its label on the straight stretch before its target.
+ * @param {Edge} edge
+ * @param {{x: number, y: number}[]} points On the left side of each place.
+ * @param {boolean} hasRoom For a label.
+ */
+function edgeLine({ rate: records, lag, lag_ms = 0 }, points, hasRoom) {
+  const bends = points.slice(1).map(({ y }, at) => {
+    const from = points[at].x + NODE_WIDTH;
+    return `H${from}C${from + BEND / 2} ${points[at].y} ${from + BEND / 2} ${y} ${from + BEND} ${y}`;
+  });
+  const { x, y } = points[points.length - 1];
+  const parts = [records !== undefined && rate(records < 10 ? records : Math.round(records)), lag && `lag ${short(lag)}`];
+  const label = parts.filter(Boolean).join(" · ");
+  return s("g", { class: `edge ${lag_ms > LAG_MS_MAX ? "behind" : records ? "active" : "idle"}` },
+    s("title", {}, label),
+    s("path", { class: "line", d: `M${points[0].x + NODE_WIDTH} ${points[0].y}${bends.join("")}H${x - 5}` }),
+    s("path", { class: "arrow", d: `M${x} ${y}l-7 -4v8z` }),
+    hasRoom && s("text", { x: x - 9, y: y - 5 }, label));
+}
+
+/**
+ * @param {FlowNode} node
+ * @param {{x: number, y: number}} corner
+ */
+function nodeBox(node, { x, y }) {
+  const [letters, state] = [[...node.name], node.state && node.state !== "RUNNING" ? node.state.toLowerCase() : ""];
+  const most = node.name === node.name.toUpperCase() ? CAPITALS_MAX : LETTERS_MAX;
+  const name = letters.length > most ? `${letters.slice(0, most - 1).join("")}…` : node.name;
+  const kind = state ? `${LABELS[node.kind].split(" ")[0]} · ${state}` : LABELS[node.kind];
+  const style = `node ${node.kind} ${["failed", "error"].includes(state) ? "failed" : ""}`;
+  return s("a", { href: addressOf(node), class: style, transform: `translate(${x} ${y})` },
+    s("title", {}, `${LABELS[node.kind]} ${node.name} ${state}`),
+    s("rect", { width: NODE_WIDTH, height: NODE_HEIGHT, rx: node.kind === "topic" ? 6 : 14 }),
+    s("text", { class: "kind", x: 11, y: 21 }, kind),
+    s("text", { x: 11, y: 40 }, name));
+}

@@ -1,0 +1,233 @@
+// An editor for statements, their results as they arrive, and the persistent queries.
+
+import { call, messageOf, stream } from "../api.js";
+import { confirm, dialog, perform } from "../dialog.js";
+import { h } from "../dom.js";
+import { saveCsv } from "../export.js";
+import { count, counted } from "../format.js";
+import { grid, table } from "../table.js";
+import { badge, banner, button, card, checkbox, code, empty, heading, json, link, stateBadge, textarea, valuesOf } from "../widgets.js";
+
+/** @import { View } from "../view.js" */
+/**
+ * @typedef {{id: string, state: string, queryString: string, sinkKafkaTopics: string[]}} Query
+ * @typedef {{name: string, type: string, topic: string, fields: {name: string, schema: {text?: string, type: string}}[],
+ *   readQueries: Query[], writeQueries: Query[]}} Source
+ */
+
+/** A push query shows this many of its newest rows, and any other query is stopped after so many. */
+const PUSHED_ROWS_MAX = 100;
+const ROWS_MAX = 10_000;
+const COMMENTS = /'(?:[^']|'')*'|--.*|\/\*[^]*?\*\//g;
+
+/**
+ * @param {string} sql
+ * @returns {Promise<any[]>}
+ */
+function execute(sql) {
+  return call("POST", "sql", { body: { sql } });
+}
+
+/** The streams and tables, and the queries between them. */
+export async function catalog() {
+  const lists = await Promise.all(["DESCRIBE STREAMS;", "DESCRIBE TABLES;"].map(execute));
+  /** @type {Source[]} */
+  const sources = lists.flatMap(([it]) => it.sourceDescriptions);
+  return { sources, queries: sources.flatMap((it) => it.writeQueries) };
+}
+
+class Run {
+  /** @type {string[]} */
+  columns = [];
+  /** @type {unknown[][]} */
+  rows = [];
+  /** @type {any[]} */
+  entities = [];
+  /** @type {string[]} */
+  warnings = [];
+  received = 0;
+  progress = "";
+  problem = "";
+  isRunning = true;
+  stopper = new AbortController();
+
+  /**
+   * @param {View} view
+   * @param {string} sql
+   * @param {boolean} fromStart
+   */
+  async start(view, sql, fromStart) {
+    const [bare, signal] = [sql.replace(COMMENTS, " "), AbortSignal.any([this.stopper.signal, view.signal])];
+    this.isPush = /\bEMIT\b|^\s*PRINT\b/i.test(bare);
+    try {
+      if (/^[\s(]*(SELECT|WITH|PRINT)\b/i.test(bare)) {
+        for await (const line of stream("query", { sql, from_start: fromStart }, signal)) {
+          this.#take(line);
+          view.updateSoon();
+        }
+      } else {
+        this.entities = await execute(sql);
+      }
+    } catch (error) {
+      if (!signal.aborted) this.problem = messageOf(error);
+    }
+    this.isRunning = false;
+    await view.refresh();
+  }
+
+  /** @param {any} line */
+  #take(line) {
+    if (Array.isArray(line) || line.deleted) this.#add(line.deleted ?? line);
+    else if (line.columnNames) this.columns = line.columnNames;
+    else if (line.warning) this.warnings = [...this.warnings.slice(-4), line.warning];
+    else if (line.progress?.[1]) this.progress = `, ${Math.floor((100 * line.progress[0]) / line.progress[1])} % scanned`;
+  }
+
+  /** @param {unknown[]} row */
+  #add(row) {
+    if (this.isPush) {
+      this.rows = [row, ...this.rows.slice(0, PUSHED_ROWS_MAX - 1)];
+    } else if (this.rows.length < ROWS_MAX) {
+      this.rows.push(row);
+    } else {
+      this.warnings = [`The query was stopped after ${count(ROWS_MAX)} rows.`];
+      return this.stopper.abort();
+    }
+    this.received++;
+  }
+}
+
+/** @param {View} view */
+export async function sqlPage(view) {
+  if (!view.session.has_sql) {
+    const advice = () => ["Set ", h("code", {}, "http.console.sql.url"), " on the broker to a SQL server's REST API."];
+    return view.show(() => [heading("SQL"), h("div", { class: "card" }, empty("SQL is not configured", advice()))]);
+  }
+  const known = await view.poll(catalog);
+  /** @type {Run | undefined} */
+  let run;
+  // A statement in the address is only shown, since anybody can send a link.
+  const start = (/** @type {HTMLFormElement} */ form) => {
+    const { sql, fromStart } = valuesOf(form);
+    const begin = () => {
+      run?.stopper.abort();
+      run = new Run();
+      // A connector's statement may have a password.
+      view.set({ sql: /\bCONNECTOR\b/i.test(sql) ? "" : sql, "rows.page": "" });
+      run.start(view, sql, Boolean(fromStart));
+    };
+    const destructive = sql.replace(COMMENTS, " ").match(/(?<=^|;)\s*(DROP|TERMINATE)\b[^;]*/gi);
+    if (!destructive || view.session.is_read_only) return begin();
+    const [name, consequence] = [destructive.map((it) => it.trim()).join("; "), "What it names is removed for all users. DELETE TOPIC also deletes the records."];
+    confirm(view, { verb: "Run", noun: "statement", name, consequence, run: async () => (begin(), "Submitted.") });
+  };
+  const edit = (/** @type {string} */ sql) => {
+    const editor = /** @type {HTMLTextAreaElement} */ (view.root.querySelector("textarea"));
+    editor.value = sql;
+    editor.focus();
+  };
+  const onsubmit = (/** @type {SubmitEvent & {target: HTMLFormElement}} */ event) => (event.preventDefault(), start(event.target));
+  const onkeydown = (/** @type {KeyboardEvent & {target: HTMLTextAreaElement}} */ event) => {
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) event.target.form?.requestSubmit();
+  };
+  const first = view.param("sql");
+  view.show(() => [
+    heading("SQL"),
+    h("div", { class: "workbench" },
+      h("div", { class: "page" },
+        h("form", { class: "card editor", onsubmit },
+          textarea("sql", first, { rows: 6, required: true, "aria-label": "Statement", placeholder: "SELECT * FROM orders EMIT CHANGES;", onkeydown }),
+          h("div", { class: "toolbar" },
+            h("button", { class: "primary" }, "Run"),
+            run?.isRunning && button("Stop", () => run?.stopper.abort()),
+            h("span", { class: "muted grow" }, "Ctrl+Enter"),
+            checkbox("Start push queries at the oldest record", "fromStart"))),
+        run ? result(view, run) : h("div", { class: "card" }, empty("No result yet", "With EMIT CHANGES, a SELECT shows rows as they arrive."))),
+      card("Streams and tables", sourceList(known.data.sources, edit))),
+    card("Persistent queries", queryTable(view, known.data.queries)),
+  ]);
+}
+
+/**
+ * @param {View} view
+ * @param {Run} run
+ */
+function result(view, { columns, rows, entities, warnings, received, progress, problem, isRunning, isPush }) {
+  const text = (/** @type {unknown} */ value) => (value === null ? null : typeof value === "object" ? JSON.stringify(value) : String(value));
+  const summary = isRunning ? `Running: ${counted(received, "row")}${progress}` : columns.length ? counted(received, "row") : "";
+  const cells = columns.map((name, at) => ({
+    name,
+    kind: typeof rows[0]?.[at] === "number" ? /** @type {const} */ ("number") : undefined,
+    cell: (/** @type {unknown[]} */ row) => text(row[at]) ?? h("span", { class: "muted" }, "null"),
+  }));
+  return card("Result", h("div", { class: "result", "data-state": isRunning ? "running" : "done" },
+    Boolean(problem) && banner("bad", code(problem)),
+    warnings.length > 0 && banner("warning", warnings.map((it) => h("p", {}, it))),
+    columns.length > 0
+      ? table(view, { id: "rows", rows, columns: cells, none: empty(isRunning ? "Waiting for rows" : "No rows", "EXPLAIN ANALYZE shows where records are dropped.") })
+      : entities.length > 0 ? entities.map(entity) : !problem && empty(isRunning ? "Running" : "Done")), [
+    h("span", { class: "muted" }, summary, isPush && received > rows.length && `, the newest ${rows.length} shown`),
+    rows.length > 0 && button("Export CSV", () => saveCsv("result", [columns, ...rows.map((row) => row.map(text))])),
+  ]);
+}
+
+/**
+ * The result of a statement that is no query.
+ * @param {any} it
+ */
+function entity(it) {
+  const message = it.commandStatus?.message ?? it.queryDescription?.executionPlan ?? it.message;
+  if (message) return code(String(message));
+  const lists = Object.entries(it.sourceDescription ?? it).filter(([name, value]) => name !== "warnings" && Array.isArray(value));
+  /** @type {Record<string, any>[] | undefined} */
+  const rows = lists[0]?.[1];
+  if (!rows) return json(JSON.stringify(it));
+  const names = [...new Set(rows.flatMap((row) => Object.keys(row)))];
+  const show = (/** @type {any} */ value) => (typeof value === "object" ? value?.text ?? JSON.stringify(value) : String(value ?? ""));
+  return rows.length ? grid("Result", names.map((name) => ({ name, cell: (row) => show(row[name]) })), rows) : empty("None");
+}
+
+/**
+ * @param {Source[]} sources
+ * @param {(sql: string) => void} edit
+ */
+function sourceList(sources, edit) {
+  const quoted = (/** @type {string} */ name) => (/^[A-Z_][A-Z0-9_]*$/.test(name) ? name : `\`${name.replaceAll("`", "``")}\``);
+  return h("div", { class: "sources" }, sources.map(({ name, type, topic, fields }) => h("details", {},
+    h("summary", {}, h("span", { class: "name grow" }, name), badge(type.toLowerCase())),
+    h("ul", {}, fields.map((it) => h("li", {}, h("code", {}, it.name), h("small", {}, it.schema.text ?? it.schema.type)))),
+    h("p", {}, button("Query", () => edit(`SELECT * FROM ${quoted(name)} ${type === "STREAM" ? "EMIT CHANGES" : "LIMIT 100"};`)), " ", link("topics", topic)))));
+}
+
+/**
+ * @param {View} view
+ * @param {Query[]} rows
+ */
+function queryTable(view, rows) {
+  const statement = (/** @type {string} */ verb, /** @type {Query} */ { id }) => execute(`${verb} \`${id}\`;`);
+  const explain = (/** @type {Query} */ it) => perform(view, "", async () => {
+    const [{ queryDescription: { executionPlan, queryErrors } }] = await statement("EXPLAIN ANALYZE", it);
+    const content = () => [queryErrors[0] && banner("bad", queryErrors[0].errorMessage), code(it.queryString), code(executionPlan)];
+    dialog(view, { title: it.id, isWide: true, content, actions: () => [] });
+  });
+  const terminate = (/** @type {Query} */ it) => confirm(view, {
+    verb: "Terminate", noun: "query", name: it.id, losesData: true,
+    consequence: `It stops for good, and its state is deleted. The topic ${it.sinkKafkaTopics.join(", ")} stays.`,
+    run: async () => (await statement("TERMINATE", it), `Terminated ${it.id}.`),
+  });
+  const actions = (/** @type {Query} */ it) => {
+    const verb = it.state === "PAUSED" ? "Resume" : "Pause";
+    return [
+      button("Explain", () => explain(it)),
+      !view.session.is_read_only && button(verb, () => perform(view, `${verb}d ${it.id}.`, () => statement(verb, it))),
+      !view.session.is_read_only && button("Terminate", () => terminate(it), { class: "danger" }),
+    ];
+  };
+  return table(view, { id: "queries", rows, none: empty("No persistent queries", "CREATE STREAM or CREATE TABLE … AS SELECT starts one."), columns: [
+    { name: "Id", cell: (it) => h("span", { class: "name" }, it.id), sort: (it) => it.id },
+    { name: "State", cell: (it) => stateBadge(it.state), sort: (it) => it.state },
+    { name: "Writes to", cell: (it) => it.sinkKafkaTopics.map((topic) => link("topics", topic)) },
+    { name: "Statement", kind: "text", cell: (it) => h("code", {}, it.queryString) },
+    { name: "Actions", kind: "actions", cell: actions },
+  ] });
+}

@@ -1,0 +1,158 @@
+// One visit of one address: its parameters, its data and its part of the document.
+
+import { messageOf, path } from "./api.js";
+import { h, patch } from "./dom.js";
+import { clock } from "./format.js";
+
+/** @import { Child } from "./dom.js" */
+
+/**
+ * @typedef {object} Session
+ * @property {string} user
+ * @property {string} address
+ * @property {string} cluster_id
+ * @property {string} version
+ * @property {string[]} operations What the user may do to the cluster.
+ * @property {boolean} has_authorizer
+ * @property {boolean} is_read_only
+ * @property {boolean} has_connect
+ * @property {boolean} has_sql
+ */
+
+/** The brokers take their samples at this interval. */
+const REFRESH_MS = 5000;
+
+export class View {
+  /** @type {() => Child} */
+  #render = () => h("p", { class: "loading" }, "Loading…");
+  /** @type {(() => Promise<void>)[]} */
+  #loaders = [];
+  #loadedAt = Date.now();
+  #problem = "";
+  #frame = 0;
+  /** @type {Promise<unknown>} */
+  #last = Promise.resolve();
+  /** Called when a dialog has changed something, for data that is not refreshed by itself. */
+  onchange = () => {};
+
+  /**
+   * @param {Element} root
+   * @param {Session} session
+   * @param {URLSearchParams} params
+   * @param {AbortSignal} signal Aborts when the user leaves.
+   */
+  constructor(root, session, params, signal) {
+    this.root = root;
+    this.session = session;
+    this.params = params;
+    this.signal = signal;
+    this.#scheduleRefresh();
+  }
+
+  /** @param {string} name */
+  param(name) {
+    return this.params.get(name) ?? "";
+  }
+
+  /**
+   * Changes parameters of the address. An empty value removes one.
+   * @param {Record<string, string>} changes
+   */
+  set(changes) {
+    for (const [name, value] of Object.entries(changes)) {
+      if (value) this.params.set(name, value);
+      else this.params.delete(name);
+    }
+    const query = this.params.size ? `?${this.params}` : "";
+    if (!this.signal.aborted) history.replaceState(null, "", (location.hash.split("?")[0] || "#/") + query);
+    this.update();
+  }
+
+  /**
+   * Whether to offer a change that needs an operation on the cluster, or one of a resource's `operations`.
+   * @param {string} operation
+   * @param {string[]} [operations]
+   */
+  may(operation, operations = this.session.operations) {
+    return !this.session.is_read_only && operations.includes(operation);
+  }
+
+  /**
+   * A path of the REST proxy's v3 API.
+   * @param {string} below
+   */
+  v3(below) {
+    return path`/v3/clusters/${this.session.cluster_id}` + below;
+  }
+
+  /**
+   * Loads data now, and again at every refresh.
+   * @template T
+   * @param {() => Promise<T>} load
+   * @returns {Promise<{data: T}>}
+   */
+  async poll(load) {
+    const resource = { data: await load() };
+    this.#loaders.push(async () => void (resource.data = await load()));
+    return resource;
+  }
+
+  /**
+   * Runs changes and refreshes one after the other, so that no refresh asks for what is being deleted.
+   * @template T
+   * @param {() => Promise<T>} task
+   */
+  inTurn(task) {
+    const result = this.#last.then(task);
+    this.#last = result.catch(() => {});
+    return result;
+  }
+
+  /**
+   * Goes to another address, after a change.
+   * @param {string} address
+   */
+  go(address) {
+    if (location.hash !== address) this.#loaders = [];
+    location.hash = address;
+  }
+
+  async refresh() {
+    try {
+      await this.inTurn(() => Promise.all(this.#loaders.map((load) => load())));
+      [this.#loadedAt, this.#problem] = [Date.now(), ""];
+    } catch (error) {
+      this.#problem = messageOf(error);
+    }
+    this.update();
+  }
+
+  /** @param {() => Child} render */
+  show(render) {
+    this.#render = render;
+    this.update();
+  }
+
+  update() {
+    if (this.signal.aborted) return;
+    const stale = `This page shows the state of ${clock(this.#loadedAt)}, and cannot be refreshed: ${this.#problem}`;
+    const banner = Boolean(this.#problem) && h("p", { class: "banner warning", role: "alert" }, stale);
+    patch(this.root, banner, h("div", { class: "page" }, this.#render()));
+  }
+
+  /** For data that arrives faster than it can be read. */
+  updateSoon() {
+    this.#frame ||= window.setTimeout(() => {
+      this.#frame = 0;
+      this.update();
+    }, 100);
+  }
+
+  #scheduleRefresh() {
+    setTimeout(async () => {
+      if (this.signal.aborted) return;
+      if (!document.hidden && this.#loaders.length) await this.refresh();
+      this.#scheduleRefresh();
+    }, REFRESH_MS);
+  }
+}
