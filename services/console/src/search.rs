@@ -272,7 +272,9 @@ impl Search<'_> {
         } else {
             left.start = window.offsets.start;
         }
-        self.left.retain(|_, left| !left.is_empty());
+        if left.is_empty() {
+            self.left.remove(&index);
+        }
         for (_, row) in window.kept {
             self.hit(row).await?;
         }

@@ -44,11 +44,24 @@ export function chart(view, title, points, lines, format) {
   const onpointerleave = () => (pointed.delete(title), view.updateSoon());
   const legend = Object.entries(lines).map(([label, value], at) => {
     const shown = value(chosen);
-    return h("span", { class: `key line-${at}` }, label, " ", h("strong", {}, shown === null ? UNKNOWN : format(shown)));
+    return h(
+      "span",
+      { class: `key line-${at}` },
+      label,
+      " ",
+      h("strong", {}, shown === null ? UNKNOWN : format(shown)),
+    );
   });
-  const plot = s("svg",
-    { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", role: "img", "aria-label": `${title} over time`,
-      onpointermove, onpointerleave },
+  const plot = s(
+    "svg",
+    {
+      viewBox: `0 0 ${WIDTH} ${HEIGHT}`,
+      preserveAspectRatio: "none",
+      role: "img",
+      "aria-label": `${title} over time`,
+      onpointermove,
+      onpointerleave,
+    },
     [0, 0.5, 1].map((share) => s("path", { class: "rule", d: `M0 ${share * HEIGHT}H${WIDTH}` })),
     values.flatMap((value, at) => {
       const runs = runsOf(points, value).map((run) => run.map(([time, it]) => [x(time).toFixed(1), y(it).toFixed(1)]));
@@ -58,13 +71,27 @@ export function chart(view, title, points, lines, format) {
         s("path", { class: `line line-${at}`, d: runs.map((run) => `M${run.join("L")}h0`).join("") }),
       ];
     }),
-    time !== undefined && s("path", { class: "cursor", d: `M${x(chosen.time)} 0V${HEIGHT}` }));
-  return card(title,
-    h("div", { class: "chart" },
-      h("div", { class: "y" }, [top, top / 2, 0].map((value) => h("span", {}, format(value)))),
+    time !== undefined && s("path", { class: "cursor", d: `M${x(chosen.time)} 0V${HEIGHT}` }),
+  );
+  return card(
+    title,
+    h(
+      "div",
+      { class: "chart" },
+      h(
+        "div",
+        { class: "y" },
+        [top, top / 2, 0].map((value) => h("span", {}, format(value))),
+      ),
       plot,
-      h("div", { class: "x" }, [start, (start + last.time) / 2, last.time].map((it) => h("span", {}, clock(it))))),
-    [time !== undefined && h("span", { class: "muted" }, clock(chosen.time)), ...legend]);
+      h(
+        "div",
+        { class: "x" },
+        [start, (start + last.time) / 2, last.time].map((it) => h("span", {}, clock(it))),
+      ),
+    ),
+    [time !== undefined && h("span", { class: "muted" }, clock(chosen.time)), ...legend],
+  );
 }
 
 /**

@@ -61,11 +61,18 @@ export function dialog(view, { title, content, actions, isWide, onclose }) {
       const props = { class: style, disabled: action.isDisabled, "aria-disabled": isBusy && "true" };
       return isDefault ? h("button", props, action.label) : button(action.label, () => run(action), props);
     });
-    patch(form,
+    patch(
+      form,
       h("h2", {}, title),
       h("div", { class: "content" }, content(valuesOf(form))),
       Boolean(problem) && banner("bad", problem),
-      h("div", { class: "actions" }, button(offered.length && !onclose ? "Cancel" : "Close", () => element.close()), buttons));
+      h(
+        "div",
+        { class: "actions" },
+        button(offered.length && !onclose ? "Cancel" : "Close", () => element.close()),
+        buttons,
+      ),
+    );
   };
 
   form.oninput = render;
@@ -115,7 +122,11 @@ export async function perform(view, notice, change) {
     await change();
     if (notice) notify(notice);
   } catch (error) {
-    dialog(view, { title: "The request has failed", content: () => banner("bad", messageOf(error)), actions: () => [] });
+    dialog(view, {
+      title: "The request has failed",
+      content: () => banner("bad", messageOf(error)),
+      actions: () => [],
+    });
   }
   await view.refresh();
 }

@@ -55,7 +55,12 @@ export function duration(ms) {
   if (typeof ms !== "number") return UNKNOWN;
   if (ms === 0) return "0 s";
   /** @type {[number, string][]} */
-  const units = [[86_400_000, "d"], [3_600_000, "h"], [60_000, "min"], [1000, "s"]];
+  const units = [
+    [86_400_000, "d"],
+    [3_600_000, "h"],
+    [60_000, "min"],
+    [1000, "s"],
+  ];
   const [size, unit] = units.find(([size]) => ms >= size) ?? [1, "ms"];
   return `${Number((ms / size).toPrecision(ms / size < 100 ? 2 : 3))} ${unit}`;
 }

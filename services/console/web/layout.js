@@ -13,7 +13,8 @@ export function layOut(nodes, edges) {
   const columns = layers(nodes, edges);
   /** @type {Place[]} */
   const all = [];
-  const create = (/** @type {number} */ column) => all[all.push({ column, row: all.length, before: [], after: [] }) - 1];
+  const create = (/** @type {number} */ column) =>
+    all[all.push({ column, row: all.length, before: [], after: [] }) - 1];
   const places = new Map(nodes.map((node) => [node, create(columns.get(node) ?? 0)]));
   const routes = edges.map(({ from, to }) => {
     const [first, last] = [from, to].map((node) => /** @type {Place} */ (places.get(node)));
@@ -24,7 +25,8 @@ export function layOut(nodes, edges) {
     return route;
   });
   const byColumn = Array.from({ length: Math.max(...columns.values()) + 1 }, (_, at) =>
-    all.filter((place) => place.column === at));
+    all.filter((place) => place.column === at),
+  );
   byColumn.forEach((column) => column.forEach((place, at) => (place.row = at)));
   for (let sweep = 0; sweep < SWEEPS; sweep++) {
     const isForward = sweep % 2 === 1;
@@ -67,7 +69,7 @@ function layers(nodes, edges) {
  */
 function arrange(column, side) {
   const wish = (/** @type {Place} */ place) =>
-    (place[side].length ? place[side].reduce((sum, it) => sum + it.row, 0) / place[side].length : place.row);
+    place[side].length ? place[side].reduce((sum, it) => sum + it.row, 0) / place[side].length : place.row;
   const wishes = column.map((place) => ({ place, row: wish(place) })).sort((a, b) => a.row - b.row);
   /** @type {{top: number, places: Place[]}[]} */
   const pools = [];

@@ -27,7 +27,15 @@ const SECTIONS = new Map([
   ["cluster", ["Cluster", "M3 4h14v5H3zM3 11h14v5H3zM6 6.5h.1M6 13.5h.1", clusterPage]],
   ["flow", ["Flow", "M2 8h4v4H2zM14 3h4v4h-4zM14 13h4v4h-4zM6 10h4M14 5h-4v10h4", flowPage]],
   ["topics", ["Topics", "M3 5h14M3 10h14M3 15h9", topicsPage, topicPage]],
-  ["groups", ["Groups", "M7 9a2.5 2.5 0 1 0-.01 0M2 16a5 4.5 0 0 1 10 0M13 4.3a2.5 2.5 0 0 1 0 4.5M15 12q3 1 3 4", groupsPage, groupPage]],
+  [
+    "groups",
+    [
+      "Groups",
+      "M7 9a2.5 2.5 0 1 0-.01 0M2 16a5 4.5 0 0 1 10 0M13 4.3a2.5 2.5 0 0 1 0 4.5M15 12q3 1 3 4",
+      groupsPage,
+      groupPage,
+    ],
+  ],
   ["transactions", ["Transactions", "M3 7h13l-3-3M17 13H4l3 3", transactionsPage]],
   ["schemas", ["Schemas", "M7 3Q5 3 5 6t-2 4q2 1 2 4t2 3M13 3q2 0 2 3t2 4q-2 1-2 4t-2 3", schemasPage, schemaPage]],
   ["connectors", ["Connectors", "M7 2v4M13 2v4M4 6h12v3a6 5 0 0 1-12 0zM10 14v4", connectorsPage, connectorPage]],
@@ -54,9 +62,11 @@ function signOut() {
 async function authenticate() {
   const about = await get("about");
   if (!about.takes_password && !about.takes_token) return get("session");
-  const session = hasCredentials() && await get("session").catch((error) => {
-    if (error.status !== 401) throw error;
-  });
+  const session =
+    hasCredentials() &&
+    (await get("session").catch((error) => {
+      if (error.status !== 401) throw error;
+    }));
   return session || signIn(app, about);
 }
 
@@ -66,20 +76,48 @@ async function authenticate() {
  */
 function frame(session, main) {
   const links = [...SECTIONS].map(([section, [label, icon]]) =>
-    h("a", { href: address([section]) }, s("svg", { viewBox: "0 0 20 20", "aria-hidden": "true" }, s("path", { d: icon })), label));
+    h(
+      "a",
+      { href: address([section]) },
+      s("svg", { viewBox: "0 0 20 20", "aria-hidden": "true" }, s("path", { d: icon })),
+      label,
+    ),
+  );
   const onchange = (/** @type {{target: HTMLSelectElement}} */ event) => setTheme(event.target.value);
-  return h("div", { class: "frame" },
+  return h(
+    "div",
+    { class: "frame" },
     button("Skip to the content", () => main.focus(), { class: "skip" }),
-    h("header", { class: "side" },
-      h("div", { class: "brand" }, h("img", { src: "icon.svg", alt: "" }), "Highwater",
-        session.is_read_only && badge("Read-only", "warning")),
+    h(
+      "header",
+      { class: "side" },
+      h(
+        "div",
+        { class: "brand" },
+        h("img", { src: "icon.svg", alt: "" }),
+        "Highwater",
+        session.is_read_only && badge("Read-only", "warning"),
+      ),
       h("nav", { "aria-label": "Main" }, links),
-      h("div", { class: "account" },
+      h(
+        "div",
+        { class: "account" },
         hasCredentials() && h("p", { class: "name" }, "Signed in as ", h("strong", {}, session.user)),
         hasCredentials() && button("Sign out", signOut),
-        select("theme", [["system", "System theme"], ["light", "Light theme"], ["dark", "Dark theme"]],
-          document.documentElement.dataset.theme, { "aria-label": "Theme", onchange }))),
-    main);
+        select(
+          "theme",
+          [
+            ["system", "System theme"],
+            ["light", "Light theme"],
+            ["dark", "Dark theme"],
+          ],
+          document.documentElement.dataset.theme,
+          { "aria-label": "Theme", onchange },
+        ),
+      ),
+    ),
+    main,
+  );
 }
 
 /**
@@ -103,7 +141,10 @@ async function navigate(session, main) {
     if (!page) throw new ApiError(404, "The console has no page at this address.");
     await page(view, ...names);
   } catch (error) {
-    const titles = new Map([[403, "Access denied"], [404, "Not found"]]);
+    const titles = new Map([
+      [403, "Access denied"],
+      [404, "Not found"],
+    ]);
     const title = titles.get(error instanceof ApiError ? error.status : 0) ?? "This page cannot be loaded";
     const retry = button("Try again", () => navigate(session, main));
     view.show(() => [heading(title), h("div", { class: "card", role: "alert" }, empty(messageOf(error), retry))]);
@@ -119,5 +160,7 @@ try {
   await navigate(session, main);
 } catch (error) {
   const retry = button("Try again", () => location.reload());
-  app.replaceChildren(h("main", { class: "centred" }, heading("The console cannot start"), empty(messageOf(error), retry)));
+  app.replaceChildren(
+    h("main", { class: "centred" }, heading("The console cannot start"), empty(messageOf(error), retry)),
+  );
 }

@@ -54,16 +54,34 @@ export function table(view, { id, rows, columns, none, text, tools }) {
   const oninput = (/** @type {{target: HTMLInputElement}} */ event) =>
     view.set({ [id]: event.target.value, [`${id}.page`]: "" });
   const label = `Filter ${id}`;
-  return h("div", { class: "table" },
-    text && h("div", { class: "toolbar" },
-      input(`${id}.filter`, { type: "search", value: filter, placeholder: label, "aria-label": label, oninput }), tools),
+  return h(
+    "div",
+    { class: "table" },
+    text &&
+      h(
+        "div",
+        { class: "toolbar" },
+        input(`${id}.filter`, { type: "search", value: filter, placeholder: label, "aria-label": label, oninput }),
+        tools,
+      ),
     shown.length > 0
       ? grid(id, columns, shown, (column) => header(view, id, column))
-      : rows.length > 0 ? empty(`No ${id} match the filter`) : none,
-    pages > 1 && h("div", { class: "pager" },
-      h("span", {}, `${count((page - 1) * PAGE_ROWS + 1)} to ${count((page - 1) * PAGE_ROWS + shown.length)} of ${count(sorted.length)}`),
-      button("Previous", turn(page - 1), { disabled: page === 1 }),
-      button("Next", turn(page + 1), { disabled: page === pages })));
+      : rows.length > 0
+        ? empty(`No ${id} match the filter`)
+        : none,
+    pages > 1 &&
+      h(
+        "div",
+        { class: "pager" },
+        h(
+          "span",
+          {},
+          `${count((page - 1) * PAGE_ROWS + 1)} to ${count((page - 1) * PAGE_ROWS + shown.length)} of ${count(sorted.length)}`,
+        ),
+        button("Previous", turn(page - 1), { disabled: page === 1 }),
+        button("Next", turn(page + 1), { disabled: page === pages }),
+      ),
+  );
 }
 
 /**
@@ -75,11 +93,26 @@ export function table(view, { id, rows, columns, none, text, tools }) {
  * @param {(column: Column<T>) => Node} [head]
  */
 export function grid(label, columns, rows, head = plainHeader) {
-  return h("div", { class: "scroll", tabindex: 0, role: "group", "aria-label": label },
-    h("table", {},
+  return h(
+    "div",
+    { class: "scroll", tabindex: 0, role: "group", "aria-label": label },
+    h(
+      "table",
+      {},
       h("thead", {}, h("tr", {}, columns.map(head))),
-      h("tbody", {}, rows.map((row) =>
-        h("tr", {}, columns.map((column) => h("td", { class: column.kind }, column.cell(row))))))));
+      h(
+        "tbody",
+        {},
+        rows.map((row) =>
+          h(
+            "tr",
+            {},
+            columns.map((column) => h("td", { class: column.kind }, column.cell(row))),
+          ),
+        ),
+      ),
+    ),
+  );
 }
 
 /** @param {Column<any>} column */
@@ -99,6 +132,9 @@ function header(view, id, column) {
   const sort = view.param(`${id}.sort`);
   const order = sort === name ? "ascending" : sort === `-${name}` && "descending";
   const next = (order ? order === "ascending" : kind === "number") ? `-${name}` : name;
-  return h("th", { scope: "col", class: kind, "aria-sort": order },
-    button(name, () => view.set({ [`${id}.sort`]: next, [`${id}.page`]: "" })));
+  return h(
+    "th",
+    { scope: "col", class: kind, "aria-sort": order },
+    button(name, () => view.set({ [`${id}.sort`]: next, [`${id}.page`]: "" })),
+  );
 }

@@ -29,7 +29,7 @@ export class View {
   #loaders = [];
   #loadedAt = Date.now();
   #problem = "";
-  #frame = 0;
+  #isUpdateDue = false;
   /** @type {Promise<unknown>} */
   #last = Promise.resolve();
   /** Called when a dialog has changed something, for data that is not refreshed by itself. */
@@ -142,8 +142,10 @@ export class View {
 
   /** For data that arrives faster than it can be read. */
   updateSoon() {
-    this.#frame ||= window.setTimeout(() => {
-      this.#frame = 0;
+    if (this.#isUpdateDue) return;
+    this.#isUpdateDue = true;
+    setTimeout(() => {
+      this.#isUpdateDue = false;
       this.update();
     }, 100);
   }

@@ -11,8 +11,17 @@ const COLOURED_MAX = 100_000;
 
 /** @type {Record<string, Tone>} */
 const STATES = {
-  running: "good", stable: "good", failed: "bad", error: "bad", dead: "bad", paused: "warning", restarting: "warning",
-  unassigned: "warning", preparingrebalance: "warning", completingrebalance: "warning", reconciling: "warning",
+  running: "good",
+  stable: "good",
+  failed: "bad",
+  error: "bad",
+  dead: "bad",
+  paused: "warning",
+  restarting: "warning",
+  unassigned: "warning",
+  preparingrebalance: "warning",
+  completingrebalance: "warning",
+  reconciling: "warning",
 };
 
 /**
@@ -39,11 +48,17 @@ export function link(section, name) {
  */
 export function heading(title, { parent, status, actions } = {}) {
   document.title = `${title} · Highwater`;
-  return h("header", { class: "heading" },
-    h("div", {},
+  return h(
+    "header",
+    { class: "heading" },
+    h(
+      "div",
+      {},
       parent && h("a", { class: "parent", href: address([parent[1]]) }, parent[0]),
-      h("div", { class: "title" }, h("h1", {}, title), status)),
-    h("div", { class: "actions" }, actions));
+      h("div", { class: "title" }, h("h1", {}, title), status),
+    ),
+    h("div", { class: "actions" }, actions),
+  );
 }
 
 /**
@@ -52,9 +67,13 @@ export function heading(title, { parent, status, actions } = {}) {
  * @param {string} current
  */
 export function tabs(base, labels, current) {
-  return h("nav", { class: "tabs", "aria-label": "Sections" },
+  return h(
+    "nav",
+    { class: "tabs", "aria-label": "Sections" },
     Object.entries(labels).map(([tab, label]) =>
-      h("a", { href: address([...base, tab]), "aria-current": tab === current && "page" }, label)));
+      h("a", { href: address([...base, tab]), "aria-current": tab === current && "page" }, label),
+    ),
+  );
 }
 
 /**
@@ -63,19 +82,32 @@ export function tabs(base, labels, current) {
  * @param {Child} [actions]
  */
 export function card(title, content, actions) {
-  return h("section", { class: "card" },
-    h("header", {}, h("h2", {}, title), h("div", { class: "actions" }, actions)), content);
+  return h(
+    "section",
+    { class: "card" },
+    h("header", {}, h("h2", {}, title), h("div", { class: "actions" }, actions)),
+    content,
+  );
 }
 
 /** @param {[label: string, value: Child, note?: Child][]} items */
 export function stats(items) {
-  return h("dl", { class: "stats" }, items.map(([label, value, note]) =>
-    h("div", {}, h("dt", {}, label), h("dd", {}, value, note && h("small", {}, note)))));
+  return h(
+    "dl",
+    { class: "stats" },
+    items.map(([label, value, note]) =>
+      h("div", {}, h("dt", {}, label), h("dd", {}, value, note && h("small", {}, note))),
+    ),
+  );
 }
 
 /** @param {[label: string, value: Child][]} items */
 export function facts(items) {
-  return h("dl", { class: "facts" }, items.map(([label, value]) => [h("dt", {}, label), h("dd", {}, value)]));
+  return h(
+    "dl",
+    { class: "facts" },
+    items.map(([label, value]) => [h("dt", {}, label), h("dd", {}, value)]),
+  );
 }
 
 /**
@@ -165,8 +197,11 @@ export function textarea(name, text, props = {}) {
  */
 export function select(name, options, chosen, props = {}) {
   const pairs = options.map((option) => (typeof option === "string" ? [option, option] : option));
-  return h("select", { name, ...props },
-    pairs.map(([value, label]) => h("option", { value, selected: value === chosen }, label)));
+  return h(
+    "select",
+    { name, ...props },
+    pairs.map(([value, label]) => h("option", { value, selected: value === chosen }, label)),
+  );
 }
 
 /**
@@ -186,7 +221,9 @@ export function checkbox(label, name, props = {}) {
 export function valuesOf(form) {
   // FormData may turn a line feed into CR LF.
   const named = [...form.querySelectorAll("input, select, textarea")].map((it) => /** @type {HTMLInputElement} */ (it));
-  return Object.fromEntries(named.filter((it) => it.type !== "checkbox" || it.checked).map((it) => [it.name, it.value]));
+  return Object.fromEntries(
+    named.filter((it) => it.type !== "checkbox" || it.checked).map((it) => [it.name, it.value]),
+  );
 }
 
 /**

@@ -47,7 +47,11 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("sasl.*", "", "The server's own credentials."),
     ("listeners.https.*", "", "The `ssl.*` keys of the listeners, if they differ."),
     ("rest.authentication.*", "", "The client keys of another listener of the brokers, which checks callers."),
-    ("http.allowed.hosts", "", "Further host names that a listener on loopback accepts."),
+    (
+        "http.allowed.hosts",
+        "",
+        "The host names that are accepted besides localhost. If empty, a listener beyond loopback accepts any.",
+    ),
     (UNAUTHENTICATED, "false", "Allows a listener beyond loopback without authentication."),
 ];
 

@@ -111,7 +111,11 @@ pub(crate) const WORKER_KEYS: &[Key] = &[
     .default("false"),
     Key::new("rest.extension.classes", List, "Must be empty, since Java's extensions often restrict access."),
     Key::new("access.control.allow.origin", List, "The origins whose web pages may call the REST API."),
-    Key::new("http.allowed.hosts", List, "More names that a listener on loopback accepts in the `Host` header."),
+    Key::new(
+        "http.allowed.hosts",
+        List,
+        "The host names that are accepted besides localhost. If empty, a listener beyond loopback accepts any.",
+    ),
     Key::new(
         "connect.allowed.paths",
         List,

@@ -37,7 +37,9 @@ export async function clusterPage(view) {
     const { brokers, topics, partitions, silent, quorum } = cluster.data;
     const [series, problems] = [totals(brokers), problemsOf(cluster.data)];
     const [now, isDown] = [series.at(-1), cluster.data.offline > 0 || Boolean(quorum?.error)];
-    const status = problems.length ? badge(isDown ? "Unavailable" : "Degraded", isDown ? "bad" : "warning") : badge("Healthy", "good");
+    const status = problems.length
+      ? badge(isDown ? "Unavailable" : "Degraded", isDown ? "bad" : "warning")
+      : badge("Healthy", "good");
     const about = h("span", { class: "muted" }, `${view.session.cluster_id} · version ${view.session.version}`);
     return [
       heading("Cluster", { status, actions: about }),
@@ -51,9 +53,12 @@ export async function clusterPage(view) {
         ["Connections", count(now?.connections)],
       ]),
       quorum
-        ? h("div", { class: "columns" },
-          chart(view, "Throughput", series, { In: (it) => it.bytes_in, Out: (it) => it.bytes_out }, byteRate),
-          chart(view, "Produce latency", series, { p50: (it) => it.p50, p99: (it) => it.p99 }, duration))
+        ? h(
+            "div",
+            { class: "columns" },
+            chart(view, "Throughput", series, { In: (it) => it.bytes_in, Out: (it) => it.bytes_out }, byteRate),
+            chart(view, "Produce latency", series, { p50: (it) => it.p50, p99: (it) => it.p99 }, duration),
+          )
         : card("Throughput, latency and quorum", denied("Describe")),
       cluster.data.unhealthy.length > 0 && card("Unhealthy partitions", unhealthyTable(view, cluster.data)),
       card("Brokers", brokerTable(view, brokers)),
@@ -68,20 +73,26 @@ export async function clusterPage(view) {
  */
 function totals(brokers) {
   const end = Math.min(...brokers.map((it) => it.series.at(-1)?.time ?? Infinity));
-  const slower = (/** @type {number | null} */ a, /** @type {number | null} */ b) => (a === null ? b : Math.max(a, b ?? 0));
+  const slower = (/** @type {number | null} */ a, /** @type {number | null} */ b) =>
+    a === null ? b : Math.max(a, b ?? 0);
   /** @type {Map<number, Point>} */
   const sums = new Map();
   for (const point of brokers.flatMap((it) => it.series).filter((it) => it.time <= end)) {
     const sum = sums.get(point.time);
-    sums.set(point.time, !sum ? point : {
-      time: point.time,
-      records_in: sum.records_in + point.records_in,
-      bytes_in: sum.bytes_in + point.bytes_in,
-      bytes_out: sum.bytes_out + point.bytes_out,
-      connections: sum.connections + point.connections,
-      p50: slower(sum.p50, point.p50),
-      p99: slower(sum.p99, point.p99),
-    });
+    sums.set(
+      point.time,
+      !sum
+        ? point
+        : {
+            time: point.time,
+            records_in: sum.records_in + point.records_in,
+            bytes_in: sum.bytes_in + point.bytes_in,
+            bytes_out: sum.bytes_out + point.bytes_out,
+            connections: sum.connections + point.connections,
+            p50: slower(sum.p50, point.p50),
+            p99: slower(sum.p99, point.p99),
+          },
+    );
   }
   return [...sums.values()].sort((a, b) => a.time - b.time);
 }
@@ -93,7 +104,10 @@ function problemsOf({ brokers, offline, under_replicated, quorum }) {
     offline > 0 && `${counted(offline, "partition")} without a leader.`,
     under_replicated > 0 && `${counted(under_replicated, "under-replicated partition")}.`,
     ...brokers.map((it) => it.is_fenced && `Broker ${it.id} is fenced.`),
-    ...brokers.map(({ id, disk }) => disk && disk.free < FREE_MIN * disk.total && `Broker ${id} has ${bytes(disk.free)} of disk left.`),
+    ...brokers.map(
+      ({ id, disk }) =>
+        disk && disk.free < FREE_MIN * disk.total && `Broker ${id} has ${bytes(disk.free)} of disk left.`,
+    ),
   ].filter(Boolean);
 }
 
@@ -102,17 +116,21 @@ function problemsOf({ brokers, offline, under_replicated, quorum }) {
  * @param {Broker[]} rows
  */
 function brokerTable(view, rows) {
-  return table(view, { id: "brokers", rows, columns: [
-    { name: "Broker", cell: (it) => h("strong", {}, it.id), sort: (it) => it.id },
-    { name: "State", cell: (it) => (it.is_fenced ? badge("Fenced", "bad") : badge("Online", "good")) },
-    { name: "Address", cell: (it) => h("span", { class: "name" }, it.address ?? UNKNOWN) },
-    { name: "Rack", cell: (it) => it.rack ?? UNKNOWN },
-    numbers("Leaders", (it) => it.leaders),
-    numbers("Replicas", (it) => it.replicas),
-    numbers("In", (it) => it.series.at(-1)?.bytes_in, byteRate),
-    numbers("Out", (it) => it.series.at(-1)?.bytes_out, byteRate),
-    numbers("Free disk", (it) => it.disk?.free, bytes),
-  ] });
+  return table(view, {
+    id: "brokers",
+    rows,
+    columns: [
+      { name: "Broker", cell: (it) => h("strong", {}, it.id), sort: (it) => it.id },
+      { name: "State", cell: (it) => (it.is_fenced ? badge("Fenced", "bad") : badge("Online", "good")) },
+      { name: "Address", cell: (it) => h("span", { class: "name" }, it.address ?? UNKNOWN) },
+      { name: "Rack", cell: (it) => it.rack ?? UNKNOWN },
+      numbers("Leaders", (it) => it.leaders),
+      numbers("Replicas", (it) => it.replicas),
+      numbers("In", (it) => it.series.at(-1)?.bytes_in, byteRate),
+      numbers("Out", (it) => it.series.at(-1)?.bytes_out, byteRate),
+      numbers("Free disk", (it) => it.disk?.free, bytes),
+    ],
+  });
 }
 
 /**
@@ -120,23 +138,35 @@ function brokerTable(view, rows) {
  * @param {Cluster} cluster
  */
 function unhealthyTable(view, { unhealthy }) {
-  return table(view, { id: "partitions", rows: unhealthy, columns: [
-    { name: "Topic", cell: (it) => link("topics", it.topic) },
-    numbers("Partition", (it) => it.partition),
-    { name: "Leader", cell: (it) => (it.leader < 0 ? badge("None", "bad") : it.leader) },
-    { name: "In sync", cell: (it) => it.isr.join(", ") },
-    { name: "Out of sync", cell: (it) => it.replicas.filter((id) => !it.isr.includes(id)).join(", ") },
-  ] });
+  return table(view, {
+    id: "partitions",
+    rows: unhealthy,
+    columns: [
+      { name: "Topic", cell: (it) => link("topics", it.topic) },
+      numbers("Partition", (it) => it.partition),
+      { name: "Leader", cell: (it) => (it.leader < 0 ? badge("None", "bad") : it.leader) },
+      { name: "In sync", cell: (it) => it.isr.join(", ") },
+      { name: "Out of sync", cell: (it) => it.replicas.filter((id) => !it.isr.includes(id)).join(", ") },
+    ],
+  });
 }
 
 /** @param {NonNullable<Cluster["quorum"]>} quorum */
 function quorumCard({ error, epoch, nodes }) {
   if (error) return card("Metadata quorum", empty("It cannot be described", error));
-  return card("Metadata quorum", grid("Quorum", [
-    { name: "Node", cell: (it) => h("strong", {}, it.id) },
-    { name: "Role", cell: (it) => it.role },
-    numbers("Records behind", (it) => it.behind),
-  ], nodes), h("span", { class: "muted" }, `Epoch ${epoch}`));
+  return card(
+    "Metadata quorum",
+    grid(
+      "Quorum",
+      [
+        { name: "Node", cell: (it) => h("strong", {}, it.id) },
+        { name: "Role", cell: (it) => it.role },
+        numbers("Records behind", (it) => it.behind),
+      ],
+      nodes,
+    ),
+    h("span", { class: "muted" }, `Epoch ${epoch}`),
+  );
 }
 
 /**
@@ -144,12 +174,22 @@ function quorumCard({ error, epoch, nodes }) {
  * @param {Cluster} cluster
  */
 function reassignmentCard(view, { reassignments }) {
-  if (!reassignments || reassignments.error) return card("Reassignments", empty("They cannot be listed", reassignments?.error));
+  if (!reassignments || reassignments.error)
+    return card("Reassignments", empty("They cannot be listed", reassignments?.error));
   const none = empty("None in progress");
-  return card("Reassignments", table(view, { id: "reassignments", rows: reassignments.partitions, none, columns: [
-    { name: "Topic", cell: (it) => link("topics", it.topic) },
-    numbers("Partition", (it) => it.partition),
-    { name: "Adding", cell: (it) => it.adding.join(", ") },
-    { name: "Removing", cell: (it) => it.removing.join(", ") },
-  ] }), reassignments.count > 0 && badge(`${count(reassignments.count)} in progress`, "warning"));
+  return card(
+    "Reassignments",
+    table(view, {
+      id: "reassignments",
+      rows: reassignments.partitions,
+      none,
+      columns: [
+        { name: "Topic", cell: (it) => link("topics", it.topic) },
+        numbers("Partition", (it) => it.partition),
+        { name: "Adding", cell: (it) => it.adding.join(", ") },
+        { name: "Removing", cell: (it) => it.removing.join(", ") },
+      ],
+    }),
+    reassignments.count > 0 && badge(`${count(reassignments.count)} in progress`, "warning"),
+  );
 }

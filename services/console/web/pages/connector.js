@@ -5,7 +5,20 @@ import { confirm, perform } from "../dialog.js";
 import { h } from "../dom.js";
 import { count, counted, timestamp, UNKNOWN } from "../format.js";
 import { grid, numbers, table } from "../table.js";
-import { address, banner, button, card, code, denied, empty, facts, heading, link, stateBadge, stats } from "../widgets.js";
+import {
+  address,
+  banner,
+  button,
+  card,
+  code,
+  denied,
+  empty,
+  facts,
+  heading,
+  link,
+  stateBadge,
+  stats,
+} from "../widgets.js";
 
 /** @import { View } from "../view.js" */
 /**
@@ -21,9 +34,15 @@ import { address, banner, button, card, code, denied, empty, facts, heading, lin
  * @param {View} view
  */
 export function showsObstacle(view) {
-  const obstacle = () => (!view.session.has_connect
-    ? empty("Connect is not configured", "Set ", h("code", {}, "http.console.connect.url"), " on the broker to a worker's REST API.")
-    : !view.session.operations.includes("DescribeConfigs") && denied("DescribeConfigs"));
+  const obstacle = () =>
+    !view.session.has_connect
+      ? empty(
+          "Connect is not configured",
+          "Set ",
+          h("code", {}, "http.console.connect.url"),
+          " on the broker to a worker's REST API.",
+        )
+      : !view.session.operations.includes("DescribeConfigs") && denied("DescribeConfigs");
   if (obstacle()) view.show(() => [heading("Connectors"), h("div", { class: "card" }, obstacle())]);
   return Boolean(obstacle());
 }
@@ -58,23 +77,29 @@ export function simpleClass(name) {
 export async function connectorsPage(view) {
   if (showsObstacle(view)) return;
   const list = await view.poll(listConnectors);
-  const create = () => view.may("AlterConfigs") && h("a", { class: "button primary", href: address(["connector-form"]) }, "Create connector");
+  const create = () =>
+    view.may("AlterConfigs") &&
+    h("a", { class: "button primary", href: address(["connector-form"]) }, "Create connector");
   view.show(() => [
     heading("Connectors", { actions: create() }),
-    h("div", { class: "card" }, table(view, {
-      id: "connectors",
-      rows: list.data,
-      text: (it) => it.status.name,
-      none: empty("No connectors", "A connector moves data between topics and another system."),
-      columns: [
-        { name: "Name", cell: (it) => link("connectors", it.status.name), sort: (it) => it.status.name },
-        { name: "State", cell: (it) => stateBadge(stateOf(it.status)), sort: (it) => stateOf(it.status) },
-        { name: "Type", cell: (it) => it.status.type, sort: (it) => it.status.type },
-        { name: "Class", cell: (it) => simpleClass(it.info.config["connector.class"]) },
-        { name: "Tasks running", kind: "number", cell: (it) => running(it.status) },
-        { name: "Cause of failure", kind: "text", cell: (it) => causes(it.status)[0] },
-      ],
-    })),
+    h(
+      "div",
+      { class: "card" },
+      table(view, {
+        id: "connectors",
+        rows: list.data,
+        text: (it) => it.status.name,
+        none: empty("No connectors", "A connector moves data between topics and another system."),
+        columns: [
+          { name: "Name", cell: (it) => link("connectors", it.status.name), sort: (it) => it.status.name },
+          { name: "State", cell: (it) => stateBadge(stateOf(it.status)), sort: (it) => stateOf(it.status) },
+          { name: "Type", cell: (it) => it.status.type, sort: (it) => it.status.type },
+          { name: "Class", cell: (it) => simpleClass(it.info.config["connector.class"]) },
+          { name: "Tasks running", kind: "number", cell: (it) => running(it.status) },
+          { name: "Cause of failure", kind: "text", cell: (it) => causes(it.status)[0] },
+        ],
+      }),
+    ),
   ]);
 }
 
@@ -87,29 +112,52 @@ export async function connectorPage(view, name) {
   const base = path`/connectors/${name}`;
   /** @type {{data: [Status, Record<string, string>, string[]]}} */
   const connector = await view.poll(() =>
-    Promise.all([forward("connect", "GET", `${base}/status`), forward("connect", "GET", `${base}/config`), topicsOf(name)]));
+    Promise.all([
+      forward("connect", "GET", `${base}/status`),
+      forward("connect", "GET", `${base}/config`),
+      topicsOf(name),
+    ]),
+  );
   const change = (/** @type {string} */ label, /** @type {string} */ method, /** @type {string} */ below) =>
-    button(label, () => perform(view, `${label}: requested for ${name}.`, () => forward("connect", method, base + below)));
+    button(label, () =>
+      perform(view, `${label}: requested for ${name}.`, () => forward("connect", method, base + below)),
+    );
   view.show(() => {
     const [status, config, topics] = connector.data;
     const isHalted = ["PAUSED", "STOPPED"].includes(status.connector.state);
     return [
-      heading(name, { parent: ["Connectors", "connectors"], status: stateBadge(stateOf(status)), actions: view.may("AlterConfigs") && [
-        isHalted ? change("Resume", "PUT", "/resume") : change("Pause", "PUT", "/pause"),
-        change("Restart", "POST", "/restart?includeTasks=true"),
-        button("Delete", () => deleteDialog(view, status), { class: "danger" }),
-        h("a", { class: "button primary", href: address(["connector-form", name]) }, "Edit"),
-      ] }),
-      h("div", { class: "page" }, causes(status).map((it) => banner("bad", h("strong", {}, "Cause of failure"), code(it)))),
+      heading(name, {
+        parent: ["Connectors", "connectors"],
+        status: stateBadge(stateOf(status)),
+        actions: view.may("AlterConfigs") && [
+          isHalted ? change("Resume", "PUT", "/resume") : change("Pause", "PUT", "/pause"),
+          change("Restart", "POST", "/restart?includeTasks=true"),
+          button("Delete", () => deleteDialog(view, status), { class: "danger" }),
+          h("a", { class: "button primary", href: address(["connector-form", name]) }, "Edit"),
+        ],
+      }),
+      h(
+        "div",
+        { class: "page" },
+        causes(status).map((it) => banner("bad", h("strong", {}, "Cause of failure"), code(it))),
+      ),
       stats([
         ["Class", simpleClass(config["connector.class"]), status.type],
         ["Tasks running", running(status)],
         ["Delivery", status.delivery?.replaceAll("_", " ").replace(/^./, (it) => it.toUpperCase()) ?? UNKNOWN],
       ]),
       card("Tasks", status.tasks.length ? taskTable(status) : empty("No tasks")),
-      h("div", { class: "columns" },
+      h(
+        "div",
+        { class: "columns" },
         card("Configuration", facts(Object.entries(config).map(([key, value]) => [key, h("code", {}, value)]))),
-        card("Topics", topics.length ? grid("Topics", [{ name: "Name", cell: (it) => link("topics", it) }], topics) : empty("It has used no topic yet"))),
+        card(
+          "Topics",
+          topics.length
+            ? grid("Topics", [{ name: "Name", cell: (it) => link("topics", it) }], topics)
+            : empty("It has used no topic yet"),
+        ),
+      ),
     ];
   });
 }
@@ -127,14 +175,24 @@ function causes({ connector, tasks }) {
 /** @param {Status} status */
 function taskTable({ tasks }) {
   const time = (/** @type {number | undefined} */ ms) => (ms ? timestamp(ms).slice(0, 19) : UNKNOWN);
-  return grid("Tasks", [
-    { name: "Task", cell: (it) => h("strong", {}, it.id) },
-    { name: "State", cell: (it) => [stateBadge(it.state), Boolean(it.restart_at_ms) && h("small", {}, `Restarts at ${time(it.restart_at_ms)}`)] },
-    { name: "Worker", cell: (it) => it.worker_id },
-    numbers("Lag in records", (it) => it.lag?.records),
-    numbers("Failures", (it) => it.failures ?? 0),
-    { name: "Last progress", cell: (it) => time(it.last_progress_ms) },
-  ], tasks);
+  return grid(
+    "Tasks",
+    [
+      { name: "Task", cell: (it) => h("strong", {}, it.id) },
+      {
+        name: "State",
+        cell: (it) => [
+          stateBadge(it.state),
+          Boolean(it.restart_at_ms) && h("small", {}, `Restarts at ${time(it.restart_at_ms)}`),
+        ],
+      },
+      { name: "Worker", cell: (it) => it.worker_id },
+      numbers("Lag in records", (it) => it.lag?.records),
+      numbers("Failures", (it) => it.failures ?? 0),
+      { name: "Last progress", cell: (it) => time(it.last_progress_ms) },
+    ],
+    tasks,
+  );
 }
 
 /**
@@ -143,7 +201,10 @@ function taskTable({ tasks }) {
  */
 function deleteDialog(view, { name, tasks }) {
   confirm(view, {
-    verb: "Delete", noun: "connector", name, losesData: true,
+    verb: "Delete",
+    noun: "connector",
+    name,
+    losesData: true,
     consequence: `Its configuration will be deleted, and its ${counted(tasks.length, "task")} stopped. Its topics and offsets stay.`,
     run: async () => {
       await forward("connect", "DELETE", path`/connectors/${name}`);

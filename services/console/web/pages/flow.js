@@ -26,7 +26,13 @@ const [LETTERS_MAX, CAPITALS_MAX] = [17, 14];
 const NODES_MAX = 120;
 /** A reader that is further behind is highlighted. */
 const LAG_MS_MAX = 30_000;
-const LABELS = { source: "Source connector", topic: "Topic", query: "SQL query", group: "Group", sink: "Sink connector" };
+const LABELS = {
+  source: "Source connector",
+  topic: "Topic",
+  query: "SQL query",
+  group: "Group",
+  sink: "Sink connector",
+};
 
 /** @param {View} view */
 export async function flowPage(view) {
@@ -38,20 +44,42 @@ export async function flowPage(view) {
     const end = (/** @type {string} */ id) => nodeLink(/** @type {FlowNode} */ (nodes.get(id)));
     const label = "Show only what leads to or from…";
     return [
-      heading("Flow", { actions: input("around", { type: "search", class: "long", value: view.param("around"), placeholder: label, "aria-label": label, oninput }) }),
+      heading("Flow", {
+        actions: input("around", {
+          type: "search",
+          class: "long",
+          value: view.param("around"),
+          placeholder: label,
+          "aria-label": label,
+          oninput,
+        }),
+      }),
       problems.length > 0 && banner("warning", problems.join(" ")),
       silentBrokers(silent),
-      omitted > 0 && banner("neutral", `The map leaves out ${count(omitted)} quieter links. Enter a name to see its surroundings.`),
-      h("div", { class: "card" }, ids.length
-        ? h("div", { class: "scroll flow" }, map(nodes, ids, edges))
-        : empty("Nothing to show", "Topics appear here once a connector, a query or a group uses them.")),
-      edges.length > 0 && card("Links", table(view, { id: "links", rows: edges, columns: [
-        { name: "From", cell: (it) => end(it.from), sort: (it) => it.from },
-        { name: "To", cell: (it) => end(it.to), sort: (it) => it.to },
-        numbers("Records", (it) => it.rate, rate),
-        numbers("Lag", (it) => it.lag),
-        numbers("Behind", (it) => it.lag_ms, duration),
-      ] })),
+      omitted > 0 &&
+        banner("neutral", `The map leaves out ${count(omitted)} quieter links. Enter a name to see its surroundings.`),
+      h(
+        "div",
+        { class: "card" },
+        ids.length
+          ? h("div", { class: "scroll flow" }, map(nodes, ids, edges))
+          : empty("Nothing to show", "Topics appear here once a connector, a query or a group uses them."),
+      ),
+      edges.length > 0 &&
+        card(
+          "Links",
+          table(view, {
+            id: "links",
+            rows: edges,
+            columns: [
+              { name: "From", cell: (it) => end(it.from), sort: (it) => it.from },
+              { name: "To", cell: (it) => end(it.to), sort: (it) => it.to },
+              numbers("Records", (it) => it.rate, rate),
+              numbers("Lag", (it) => it.lag),
+              numbers("Behind", (it) => it.lag_ms, duration),
+            ],
+          }),
+        ),
     ];
   });
 }
@@ -65,7 +93,8 @@ async function load(view) {
   /** @type {string[]} */
   const problems = [];
   const optional = (/** @type {unknown} */ error) => void problems.push(messageOf(error));
-  const withTopics = async () => Promise.all((await listConnectors()).map(async (it) => ({ ...it, topics: await topicsOf(it.status.name) })));
+  const withTopics = async () =>
+    Promise.all((await listConnectors()).map(async (it) => ({ ...it, topics: await topicsOf(it.status.name) })));
   const { has_connect, has_sql, operations } = view.session;
   const [topics, lags, connectors, sql] = await Promise.all([
     /** @type {Promise<{topics: TopicRow[]}>} */ (get("topics")),
@@ -78,11 +107,19 @@ async function load(view) {
   /** @type {Map<string, Edge>} */
   const edges = new Map();
   const node = (/** @type {FlowNode} */ it) => (nodes.set(`${it.kind}:${it.name}`, it), `${it.kind}:${it.name}`);
-  const rates = new Map(topics.topics.filter((it) => !isInternal(it.name)).map((it) => [it.name, it.traffic?.records_in]));
+  const rates = new Map(
+    topics.topics.filter((it) => !isInternal(it.name)).map((it) => [it.name, it.traffic?.records_in]),
+  );
   const write = (/** @type {string} */ from, /** @type {string} */ name) =>
-    rates.has(name) && edges.set(`${from} to ${name}`, { from, to: node({ kind: "topic", name }), rate: rates.get(name) });
-  const read = (/** @type {string} */ name, /** @type {() => string} */ reader, /** @type {Partial<Reading>} */ { rate, lag, lag_ms } = {}) =>
-    rates.has(name) && edges.set(`${reader()} from ${name}`, { from: node({ kind: "topic", name }), to: reader(), rate, lag, lag_ms });
+    rates.has(name) &&
+    edges.set(`${from} to ${name}`, { from, to: node({ kind: "topic", name }), rate: rates.get(name) });
+  const read = (
+    /** @type {string} */ name,
+    /** @type {() => string} */ reader,
+    /** @type {Partial<Reading>} */ { rate, lag, lag_ms } = {},
+  ) =>
+    rates.has(name) &&
+    edges.set(`${reader()} from ${name}`, { from: node({ kind: "topic", name }), to: reader(), rate, lag, lag_ms });
   /** @type {Map<string, string>} */
   const owners = new Map();
   for (const { status, info, topics: used } of connectors ?? []) {
@@ -98,7 +135,8 @@ async function load(view) {
   for (const reading of lags.lags) {
     const query = `query:${/^_highwater-sql-.*?query_(.*)$/.exec(reading.group)?.[1]}`;
     const owner = owners.get(reading.group) ?? (nodes.has(query) ? query : undefined);
-    if (owner || !isInternal(reading.group)) read(reading.topic, () => owner ?? node({ kind: "group", name: reading.group }), reading);
+    if (owner || !isInternal(reading.group))
+      read(reading.topic, () => owner ?? node({ kind: "group", name: reading.group }), reading);
   }
   return { nodes, edges: [...edges.values()], problems, silent: lags.silent };
 }
@@ -109,7 +147,9 @@ async function load(view) {
  * @param {string} around
  */
 function excerpt({ nodes, edges }, around) {
-  const matching = nodes.has(around) ? [around] : [...nodes.keys()].filter((id) => id.toLowerCase().includes(around.toLowerCase()));
+  const matching = nodes.has(around)
+    ? [around]
+    : [...nodes.keys()].filter((id) => id.toLowerCase().includes(around.toLowerCase()));
   const reach = (/** @type {"from" | "to"} */ near, /** @type {"from" | "to"} */ far) => {
     const [reached, next] = [new Set(matching), /** @type {Map<string, string[]>} */ (new Map())];
     edges.forEach((it) => next.get(it[near])?.push(it[far]) ?? next.set(it[near], [it[far]]));
@@ -128,13 +168,17 @@ function excerpt({ nodes, edges }, around) {
 
 /** @param {FlowNode} node */
 function addressOf({ kind, name }) {
-  return kind === "query" ? address(["sql"], { sql: `EXPLAIN ANALYZE ${name};` })
+  return kind === "query"
+    ? address(["sql"], { sql: `EXPLAIN ANALYZE ${name};` })
     : address([{ topic: "topics", group: "groups", source: "connectors", sink: "connectors" }[kind], name]);
 }
 
 /** @param {FlowNode} node */
 function nodeLink(node) {
-  return [h("a", { href: addressOf(node), class: "name" }, node.name), h("span", { class: "muted" }, ` ${LABELS[node.kind]}`)];
+  return [
+    h("a", { href: addressOf(node), class: "name" }, node.name),
+    h("span", { class: "muted" }, ` ${LABELS[node.kind]}`),
+  ];
 }
 
 /**
@@ -144,19 +188,30 @@ function nodeLink(node) {
  */
 function map(nodes, ids, edges) {
   const { places, routes, columns, rows } = layOut(ids, edges);
-  const [width, height] = [(columns - 1) * COLUMN + NODE_WIDTH + 2 * MARGIN, (rows - 1) * ROW + NODE_HEIGHT + 2 * MARGIN];
+  const [width, height] = [
+    (columns - 1) * COLUMN + NODE_WIDTH + 2 * MARGIN,
+    (rows - 1) * ROW + NODE_HEIGHT + 2 * MARGIN,
+  ];
   const corner = (/** @type {Place} */ it) => ({ x: MARGIN + it.column * COLUMN, y: MARGIN + it.row * ROW });
   const lines = routes.map((route, at) => {
     // Edges into one node arrive side by side, in the order of where they come from.
     const [previous, target] = route.slice(-2);
     const inputs = target.before.toSorted((a, b) => a.row - b.row);
-    const shift = (inputs.indexOf(previous) - (inputs.length - 1) / 2) * Math.min(LABEL_HEIGHT, NODE_HEIGHT / inputs.length);
-    const points = route.map((it) => ({ x: corner(it).x, y: corner(it).y + NODE_HEIGHT / 2 + (it === target ? shift : 0) }));
+    const shift =
+      (inputs.indexOf(previous) - (inputs.length - 1) / 2) * Math.min(LABEL_HEIGHT, NODE_HEIGHT / inputs.length);
+    const points = route.map((it) => ({
+      x: corner(it).x,
+      y: corner(it).y + NODE_HEIGHT / 2 + (it === target ? shift : 0),
+    }));
     return edgeLine(edges[at], points, inputs.length * LABEL_HEIGHT <= NODE_HEIGHT);
   });
   const props = { viewBox: `0 0 ${width} ${height}`, width, height, class: columns <= 6 && "fitted" };
-  return s("svg", { ...props, role: "group", "aria-label": "Map of the flow" },
-    lines, [...places].map(([id, place]) => nodeBox(/** @type {FlowNode} */ (nodes.get(id)), corner(place))));
+  return s(
+    "svg",
+    { ...props, role: "group", "aria-label": "Map of the flow" },
+    lines,
+    [...places].map(([id, place]) => nodeBox(/** @type {FlowNode} */ (nodes.get(id)), corner(place))),
+  );
 }
 
 /**
@@ -171,13 +226,19 @@ function edgeLine({ rate: records, lag, lag_ms = 0 }, points, hasRoom) {
     return `H${from}C${from + BEND / 2} ${points[at].y} ${from + BEND / 2} ${y} ${from + BEND} ${y}`;
   });
   const { x, y } = points[points.length - 1];
-  const parts = [records !== undefined && rate(records < 10 ? records : Math.round(records)), lag && `lag ${short(lag)}`];
+  const parts = [
+    records !== undefined && rate(records < 10 ? records : Math.round(records)),
+    lag && `lag ${short(lag)}`,
+  ];
   const label = parts.filter(Boolean).join(" · ");
-  return s("g", { class: `edge ${lag_ms > LAG_MS_MAX ? "behind" : records ? "active" : "idle"}` },
+  return s(
+    "g",
+    { class: `edge ${lag_ms > LAG_MS_MAX ? "behind" : records ? "active" : "idle"}` },
     s("title", {}, label),
     s("path", { class: "line", d: `M${points[0].x + NODE_WIDTH} ${points[0].y}${bends.join("")}H${x - 5}` }),
     s("path", { class: "arrow", d: `M${x} ${y}l-7 -4v8z` }),
-    hasRoom && s("text", { x: x - 9, y: y - 5 }, label));
+    hasRoom && s("text", { x: x - 9, y: y - 5 }, label),
+  );
 }
 
 /**
@@ -190,9 +251,12 @@ function nodeBox(node, { x, y }) {
   const name = letters.length > most ? `${letters.slice(0, most - 1).join("")}…` : node.name;
   const kind = state ? `${LABELS[node.kind].split(" ")[0]} · ${state}` : LABELS[node.kind];
   const style = `node ${node.kind} ${["failed", "error"].includes(state) ? "failed" : ""}`;
-  return s("a", { href: addressOf(node), class: style, transform: `translate(${x} ${y})` },
+  return s(
+    "a",
+    { href: addressOf(node), class: style, transform: `translate(${x} ${y})` },
     s("title", {}, `${LABELS[node.kind]} ${node.name} ${state}`),
     s("rect", { width: NODE_WIDTH, height: NODE_HEIGHT, rx: node.kind === "topic" ? 6 : 14 }),
     s("text", { class: "kind", x: 11, y: 21 }, kind),
-    s("text", { x: 11, y: 40 }, name));
+    s("text", { x: 11, y: 40 }, name),
+  );
 }

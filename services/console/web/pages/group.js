@@ -7,7 +7,19 @@ import { h } from "../dom.js";
 import { count, counted, duration, rate, short, timestamp, UNKNOWN } from "../format.js";
 import { grid, numbers, table } from "../table.js";
 import {
-  address, banner, button, card, empty, field, heading, input, link, select, silentBrokers, stateBadge, stats,
+  address,
+  banner,
+  button,
+  card,
+  empty,
+  field,
+  heading,
+  input,
+  link,
+  select,
+  silentBrokers,
+  stateBadge,
+  stats,
 } from "../widgets.js";
 import { internalSwitch, isInternal } from "./topic.js";
 
@@ -24,7 +36,13 @@ import { internalSwitch, isInternal } from "./topic.js";
  */
 
 /** @type {[string, string][]} */
-const DESTINATIONS = [["earliest", "Start"], ["latest", "End"], ["time", "Time"], ["offset", "Offset"], ["shift", "Shift by"]];
+const DESTINATIONS = [
+  ["earliest", "Start"],
+  ["latest", "End"],
+  ["time", "Time"],
+  ["offset", "Offset"],
+  ["shift", "Shift by"],
+];
 
 /** @param {View} view */
 export async function groupsPage(view) {
@@ -33,22 +51,31 @@ export async function groupsPage(view) {
   view.show(() => [
     heading("Groups"),
     silentBrokers(list.data.silent),
-    h("div", { class: "card" }, table(view, {
-      id: "groups",
-      rows: list.data.groups.filter((it) => view.param("internal") || !isInternal(it.name)),
-      text: (it) => it.name,
-      tools: internalSwitch(view, list.data.groups),
-      none: empty("No groups", view.session.has_authorizer ? "Only those that you may describe are listed." : "A group appears with its first consumer."),
-      columns: [
-        { name: "Group", cell: (it) => link("groups", it.name), sort: (it) => it.name },
-        { name: "State", cell: (it) => stateBadge(it.state), sort: (it) => it.state },
-        numbers("Members", (it) => it.members),
-        numbers("Topics", (it) => it.topics),
-        numbers("Progress", (it) => it.lag?.rate, rate),
-        numbers("Lag", (it) => it.lag?.lag),
-        numbers("Behind", (it) => it.lag?.lag_ms, duration),
-      ],
-    })),
+    h(
+      "div",
+      { class: "card" },
+      table(view, {
+        id: "groups",
+        rows: list.data.groups.filter((it) => view.param("internal") || !isInternal(it.name)),
+        text: (it) => it.name,
+        tools: internalSwitch(view, list.data.groups),
+        none: empty(
+          "No groups",
+          view.session.has_authorizer
+            ? "Only those that you may describe are listed."
+            : "A group appears with its first consumer.",
+        ),
+        columns: [
+          { name: "Group", cell: (it) => link("groups", it.name), sort: (it) => it.name },
+          { name: "State", cell: (it) => stateBadge(it.state), sort: (it) => it.state },
+          numbers("Members", (it) => it.members),
+          numbers("Topics", (it) => it.topics),
+          numbers("Progress", (it) => it.lag?.rate, rate),
+          numbers("Lag", (it) => it.lag?.lag),
+          numbers("Behind", (it) => it.lag?.lag_ms, duration),
+        ],
+      }),
+    ),
   ]);
 }
 
@@ -63,21 +90,40 @@ export async function groupPage(view, name) {
     const { state, protocol, assignor, operations, members, rebalance, offsets, series } = group.data;
     const now = series.at(-1);
     return [
-      heading(name, { parent: ["Groups", "groups"], status: stateBadge(state), actions: [
-        view.may("Delete", operations) && button("Delete", () => deleteDialog(view, name, group.data), { class: "danger" }),
-        view.may("Read", operations) && button("Edit offsets", () => offsetsDialog(view, name, group), { class: "primary" }),
-      ] }),
+      heading(name, {
+        parent: ["Groups", "groups"],
+        status: stateBadge(state),
+        actions: [
+          view.may("Delete", operations) &&
+            button("Delete", () => deleteDialog(view, name, group.data), { class: "danger" }),
+          view.may("Read", operations) &&
+            button("Edit offsets", () => offsetsDialog(view, name, group), { class: "primary" }),
+        ],
+      }),
       stats([
-        ["Lag", count(offsets.reduce((sum, it) => sum + (lagOf(it) ?? 0), 0)), `records in ${counted(offsets.length, "partition")}`],
+        [
+          "Lag",
+          count(offsets.reduce((sum, it) => sum + (lagOf(it) ?? 0), 0)),
+          `records in ${counted(offsets.length, "partition")}`,
+        ],
         ["Behind", duration(now?.lag_ms), "age of the oldest unread record"],
         ["Progress", rate(now?.rate), "records committed"],
         ["Members", count(members.length), [protocol, assignor].filter(Boolean).join(", ")],
       ]),
-      h("div", { class: "columns" },
+      h(
+        "div",
+        { class: "columns" },
         chart(view, "Lag in records", series, { Now: (it) => it.lag }, short),
-        chart(view, "Lag in time", series, { Now: (it) => it.lag_ms }, duration)),
+        chart(view, "Lag in time", series, { Now: (it) => it.lag_ms }, duration),
+      ),
       card("Members", [
-        rebalance && h("p", { class: "note" }, h("strong", {}, `Last rebalance, ${timestamp(rebalance.time).slice(0, 19)}: `), rebalance.reason),
+        rebalance &&
+          h(
+            "p",
+            { class: "note" },
+            h("strong", {}, `Last rebalance, ${timestamp(rebalance.time).slice(0, 19)}: `),
+            rebalance.reason,
+          ),
         memberTable(view, members),
       ]),
       card("Offsets", offsetTable(view, group.data)),
@@ -95,13 +141,23 @@ function lagOf({ committed, end }) {
  * @param {Member[]} rows
  */
 function memberTable(view, rows) {
-  const assigned = (/** @type {Member} */ it) => Object.entries(it.assignment)
-    .map(([topic, partitions]) => h("div", {}, link("topics", topic), ` ${partitions.join(", ")}`));
-  return table(view, { id: "members", rows, none: empty("No consumer is running"), columns: [
-    { name: "Client", cell: (it) => [h("span", { class: "name" }, it.client_id), h("small", {}, it.instance_id ?? it.id)] },
-    { name: "Host", cell: (it) => it.host.replace(/^\//, "") },
-    { name: "Partitions", cell: assigned },
-  ] });
+  const assigned = (/** @type {Member} */ it) =>
+    Object.entries(it.assignment).map(([topic, partitions]) =>
+      h("div", {}, link("topics", topic), ` ${partitions.join(", ")}`),
+    );
+  return table(view, {
+    id: "members",
+    rows,
+    none: empty("No consumer is running"),
+    columns: [
+      {
+        name: "Client",
+        cell: (it) => [h("span", { class: "name" }, it.client_id), h("small", {}, it.instance_id ?? it.id)],
+      },
+      { name: "Host", cell: (it) => it.host.replace(/^\//, "") },
+      { name: "Partitions", cell: assigned },
+    ],
+  });
 }
 
 /**
@@ -109,18 +165,39 @@ function memberTable(view, rows) {
  * @param {Group} group
  */
 function offsetTable(view, { offsets, members }) {
-  const owners = new Map(members.flatMap((member) => Object.entries(member.assignment)
-    .flatMap(([topic, partitions]) => partitions.map((it) => [`${topic}:${it}`, member.client_id]))));
+  const owners = new Map(
+    members.flatMap((member) =>
+      Object.entries(member.assignment).flatMap(([topic, partitions]) =>
+        partitions.map((it) => [`${topic}:${it}`, member.client_id]),
+      ),
+    ),
+  );
   const next = (/** @type {Position} */ it) =>
-    address(["topics", it.topic, "records"], { from: "offset", partition: String(it.partition), offset: String(it.committed) });
-  return table(view, { id: "offsets", rows: offsets, none: empty("No committed offsets"), columns: [
-    { name: "Topic", cell: (it) => link("topics", it.topic), sort: (it) => it.topic },
-    numbers("Partition", (it) => it.partition),
-    { name: "Committed", kind: "number", cell: (it) => h("a", { href: next(it), title: "Show the next records" }, count(it.committed)) },
-    numbers("End", (it) => it.end),
-    numbers("Lag", lagOf),
-    { name: "Client", cell: (it) => h("span", { class: "name" }, owners.get(`${it.topic}:${it.partition}`) ?? UNKNOWN) },
-  ] });
+    address(["topics", it.topic, "records"], {
+      from: "offset",
+      partition: String(it.partition),
+      offset: String(it.committed),
+    });
+  return table(view, {
+    id: "offsets",
+    rows: offsets,
+    none: empty("No committed offsets"),
+    columns: [
+      { name: "Topic", cell: (it) => link("topics", it.topic), sort: (it) => it.topic },
+      numbers("Partition", (it) => it.partition),
+      {
+        name: "Committed",
+        kind: "number",
+        cell: (it) => h("a", { href: next(it), title: "Show the next records" }, count(it.committed)),
+      },
+      numbers("End", (it) => it.end),
+      numbers("Lag", lagOf),
+      {
+        name: "Client",
+        cell: (it) => h("span", { class: "name" }, owners.get(`${it.topic}:${it.partition}`) ?? UNKNOWN),
+      },
+    ],
+  });
 }
 
 /**
@@ -133,29 +210,48 @@ function offsetsDialog(view, name, group) {
   const topics = [...new Set(group.data.offsets.map((it) => it.topic))];
   /** @type {{of: string, changes: Change[]} | undefined} */
   let preview;
-  const changesFor = (/** @type {object} */ values) => (preview?.of === JSON.stringify(values) ? preview.changes : undefined);
+  const changesFor = (/** @type {object} */ values) =>
+    preview?.of === JSON.stringify(values) ? preview.changes : undefined;
   dialog(view, {
     title: `Edit offsets of ${name}`,
     isWide: true,
     content: (values) => [
       group.data.members.length > 0 && banner("warning", "Offsets can be changed only while the group has no members."),
-      h("div", { class: "fields" },
+      h(
+        "div",
+        { class: "fields" },
         field("Topic", select("topic", [["", "All of the group"], ...topics])),
         field("Partition", input("partition", { type: "number", min: 0, placeholder: "All" })),
         field("Move to", select("to", DESTINATIONS)),
         values.to === "time" && field("Time", input("time", { type: "datetime-local", step: 1, required: true })),
-        ["offset", "shift"].includes(values.to) && field("Number", input("number", { type: "number", required: true }))),
+        ["offset", "shift"].includes(values.to) && field("Number", input("number", { type: "number", required: true })),
+      ),
       previewTable(changesFor(values)),
     ],
     actions: (values) => {
       const { topic, partition, to, time, number } = values;
       const amount = to === "time" ? Math.max(0, new Date(time).getTime()) : Number(number);
-      const body = { topic: topic || null, partition: partition ? Number(partition) : null, to: to === "earliest" || to === "latest" ? to : { [to]: amount } };
-      const look = async () => void (preview = { of: JSON.stringify(values), changes: await call("POST", "group/preview", { name, body }) });
+      const body = {
+        topic: topic || null,
+        partition: partition ? Number(partition) : null,
+        to: to === "earliest" || to === "latest" ? to : { [to]: amount },
+      };
+      const look = async () =>
+        void (preview = { of: JSON.stringify(values), changes: await call("POST", "group/preview", { name, body }) });
       const changes = changesFor(values);
       if (!changes) return [{ label: "Preview", run: look }];
-      const run = async () => (await call("POST", "group/offsets", { name, body: changes }), `Changed ${counted(changes.length, "offset")} of ${name}.`);
-      return [{ label: `Apply to ${counted(changes.length, "partition")}`, run, isDestructive: true, isDisabled: !changes.length || group.data.members.length > 0 }];
+      const run = async () => (
+        await call("POST", "group/offsets", { name, body: changes }),
+        `Changed ${counted(changes.length, "offset")} of ${name}.`
+      );
+      return [
+        {
+          label: `Apply to ${counted(changes.length, "partition")}`,
+          run,
+          isDestructive: true,
+          isDisabled: !changes.length || group.data.members.length > 0,
+        },
+      ];
     },
   });
 }
@@ -166,14 +262,21 @@ function previewTable(changes) {
     if (from === null) return "New";
     return from === to ? "No change" : to < from ? `Reads ${count(from - to)} again` : `Skips ${count(to - from)}`;
   };
-  return changes && grid("Preview", [
-    { name: "Topic", cell: (it) => h("span", { class: "name" }, it.topic) },
-    numbers("Partition", (it) => it.partition),
-    numbers("Now", (it) => it.from),
-    numbers("New", (it) => it.to),
-    numbers("New lag", (it) => it.end - it.to),
-    { name: "Effect", cell: effect },
-  ], changes);
+  return (
+    changes &&
+    grid(
+      "Preview",
+      [
+        { name: "Topic", cell: (it) => h("span", { class: "name" }, it.topic) },
+        numbers("Partition", (it) => it.partition),
+        numbers("Now", (it) => it.from),
+        numbers("New", (it) => it.to),
+        numbers("New lag", (it) => it.end - it.to),
+        { name: "Effect", cell: effect },
+      ],
+      changes,
+    )
+  );
 }
 
 /**
@@ -183,7 +286,10 @@ function previewTable(changes) {
  */
 function deleteDialog(view, name, { offsets }) {
   confirm(view, {
-    verb: "Delete", noun: "group", name, losesData: true,
+    verb: "Delete",
+    noun: "group",
+    name,
+    losesData: true,
     consequence: `Its ${counted(offsets.length, "committed offset")} will be deleted. Its consumers then start where auto.offset.reset says.`,
     run: async () => {
       await call("DELETE", "group", { name });

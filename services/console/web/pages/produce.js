@@ -10,7 +10,13 @@ import { field, input, select, textarea } from "../widgets.js";
 /** @import { Part, TopicRecord } from "./records.js" */
 
 /** @type {[string, string][]} */
-const FORMATS = [["string", "Text"], ["json", "JSON"], ["schema", "Latest schema"], ["binary", "Base64"], ["null", "Null"]];
+const FORMATS = [
+  ["string", "Text"],
+  ["json", "JSON"],
+  ["schema", "Latest schema"],
+  ["binary", "Base64"],
+  ["null", "Null"],
+];
 
 /**
  * @param {View} view
@@ -19,31 +25,50 @@ const FORMATS = [["string", "Text"], ["json", "JSON"], ["schema", "Latest schema
  */
 export function produceDialog(view, topic, model) {
   const formatOf = (/** @type {Part | null | undefined} */ part, /** @type {string} */ usual) =>
-    (part === undefined ? usual : !part ? "null" : FORMATS.some(([it]) => it === part.format) ? part.format : "schema");
+    part === undefined ? usual : !part ? "null" : FORMATS.some(([it]) => it === part.format) ? part.format : "schema";
   const [keyFormat, valueFormat] = [formatOf(model?.key, "string"), formatOf(model?.value, "json")];
   const text = model?.value?.text ?? "";
-  const value = ["json", "schema"].includes(valueFormat) ? indentJson(text).map(([, piece]) => piece).join("") : text;
+  const value = ["json", "schema"].includes(valueFormat)
+    ? indentJson(text)
+        .map(([, piece]) => piece)
+        .join("")
+    : text;
   const headers = model?.headers.map((it) => `${it.name}=${it.value?.text ?? ""}`).join("\n") ?? "";
   dialog(view, {
     title: `Produce to ${topic}`,
     isWide: true,
     content: (values) => [
-      h("div", { class: "fields" },
+      h(
+        "div",
+        { class: "fields" },
         field("Key", input("key", { value: model?.key?.text, disabled: values.keyFormat === "null" })),
         field("Key format", select("keyFormat", FORMATS, keyFormat)),
         field("Value format", select("valueFormat", FORMATS, valueFormat)),
-        field("Partition", input("partition", { type: "number", min: 0, placeholder: "By key" }))),
-      field("Value", textarea("value", value, { rows: 10, disabled: values.valueFormat === "null" }),
-        values.valueFormat === "schema" && `As JSON. It is written with the latest version of ${topic}-value.`),
+        field("Partition", input("partition", { type: "number", min: 0, placeholder: "By key" })),
+      ),
+      field(
+        "Value",
+        textarea("value", value, { rows: 10, disabled: values.valueFormat === "null" }),
+        values.valueFormat === "schema" && `As JSON. It is written with the latest version of ${topic}-value.`,
+      ),
       field("Headers", textarea("headers", headers, { rows: 2, placeholder: "name=value, one in each line" })),
     ],
-    actions: (values) => [{ label: "Produce", run: async () => send(view, topic, {
-      key: encode("key", values.key ? values.keyFormat : "null", values.key),
-      value: encode("value", values.valueFormat, values.value),
-      partition: values.partition ? Number(values.partition) : null,
-      headers: values.headers.split("\n").filter(Boolean).map((line) => line.split(/=(.*)/s))
-        .map(([name, text = ""]) => ({ name, value: toBase64(text) })),
-    }) }],
+    actions: (values) => [
+      {
+        label: "Produce",
+        run: async () =>
+          send(view, topic, {
+            key: encode("key", values.key ? values.keyFormat : "null", values.key),
+            value: encode("value", values.valueFormat, values.value),
+            partition: values.partition ? Number(values.partition) : null,
+            headers: values.headers
+              .split("\n")
+              .filter(Boolean)
+              .map((line) => line.split(/=(.*)/s))
+              .map(([name, text = ""]) => ({ name, value: toBase64(text) })),
+          }),
+      },
+    ],
   });
 }
 
@@ -57,14 +82,24 @@ export function resendDialog(view, topic, record) {
   const bytes = (/** @type {Part | null} */ part) => encode("", part ? "binary" : "null", part?.base64 ?? "");
   dialog(view, {
     title: "Resend record",
-    content: () => field("To topic", input("topic", { value: topic, required: true }),
-      "Key, value and headers are copied byte for byte, with a new timestamp. In the same topic, the partition stays the same."),
-    actions: (values) => [{ label: "Send", run: () => send(view, values.topic, {
-      key: bytes(record.key),
-      value: bytes(record.value),
-      partition: values.topic === topic ? record.partition : null,
-      headers: record.headers.map((it) => ({ name: it.name, value: it.value?.base64 ?? null })),
-    }) }],
+    content: () =>
+      field(
+        "To topic",
+        input("topic", { value: topic, required: true }),
+        "Key, value and headers are copied byte for byte, with a new timestamp. In the same topic, the partition stays the same.",
+      ),
+    actions: (values) => [
+      {
+        label: "Send",
+        run: () =>
+          send(view, values.topic, {
+            key: bytes(record.key),
+            value: bytes(record.value),
+            partition: values.topic === topic ? record.partition : null,
+            headers: record.headers.map((it) => ({ name: it.name, value: it.value?.base64 ?? null })),
+          }),
+      },
+    ],
   });
 }
 
@@ -82,7 +117,9 @@ function encode(name, format, text) {
   } catch (error) {
     throw new Error(`The ${name} is not JSON: ${error instanceof Error && error.message}`, { cause: error });
   }
-  const compact = indentJson(text).map(([kind, piece]) => (kind === "plain" ? piece.replace(/\s/g, "") : piece)).join("");
+  const compact = indentJson(text)
+    .map(([kind, piece]) => (kind === "plain" ? piece.replace(/\s/g, "") : piece))
+    .join("");
   return `{${format === "json" ? '"type":"JSON",' : ""}"data":${compact}}`;
 }
 
@@ -94,7 +131,11 @@ function encode(name, format, text) {
  */
 async function send(view, topic, { key, value, partition, headers }) {
   const entry = `{"id":"1","key":${key},"value":${value},"partition_id":${partition},"headers":${JSON.stringify(headers)}}`;
-  const envelope = { method: "POST", target: view.v3(path`/topics/${topic}/records:batch`), body: `{"entries":[${entry}]}` };
+  const envelope = {
+    method: "POST",
+    target: view.v3(path`/topics/${topic}/records:batch`),
+    body: `{"entries":[${entry}]}`,
+  };
   const { successes, failures } = await call("POST", "rest", { body: envelope });
   if (failures.length) throw new Error(failures[0].message);
   return `Written to partition ${successes[0].partition_id} of ${topic}, at offset ${successes[0].offset}.`;

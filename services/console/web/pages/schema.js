@@ -7,7 +7,22 @@ import { h } from "../dom.js";
 import { counted, indentJson } from "../format.js";
 import { numbers, table } from "../table.js";
 import {
-  address, badge, banner, button, card, code, empty, facts, field, heading, input, json, link, select, stats, textarea,
+  address,
+  badge,
+  banner,
+  button,
+  card,
+  code,
+  empty,
+  facts,
+  field,
+  heading,
+  input,
+  json,
+  link,
+  select,
+  stats,
+  textarea,
 } from "../widgets.js";
 
 /** @import { View } from "../view.js" */
@@ -16,7 +31,11 @@ import {
  *   references?: {name: string, subject: string, version: number}[]}} Version
  */
 
-const TYPES = new Map([["AVRO", "Avro"], ["PROTOBUF", "Protobuf"], ["JSON", "JSON Schema"]]);
+const TYPES = new Map([
+  ["AVRO", "Avro"],
+  ["PROTOBUF", "Protobuf"],
+  ["JSON", "JSON Schema"],
+]);
 const LEVELS = ["BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE", "NONE"];
 
 /** @param {View} view */
@@ -24,19 +43,25 @@ export async function schemasPage(view) {
   /** @type {{data: Version[]}} */
   const list = await view.poll(() => forward("registry", "GET", "/schemas?latestOnly=true"));
   view.show(() => [
-    heading("Schemas", { actions: !view.session.is_read_only && button("Register schema", () => versionDialog(view), { class: "primary" }) }),
-    h("div", { class: "card" }, table(view, {
-      id: "subjects",
-      rows: list.data,
-      text: (it) => it.subject,
-      none: empty("No schemas", "Serializers register theirs with their first record."),
-      columns: [
-        { name: "Subject", cell: (it) => link("schemas", it.subject), sort: (it) => it.subject },
-        { name: "Type", cell: (it) => badge(typeOf(it)), sort: typeOf },
-        numbers("Latest version", (it) => it.version),
-        numbers("Id", (it) => it.id, String),
-      ],
-    })),
+    heading("Schemas", {
+      actions: !view.session.is_read_only && button("Register schema", () => versionDialog(view), { class: "primary" }),
+    }),
+    h(
+      "div",
+      { class: "card" },
+      table(view, {
+        id: "subjects",
+        rows: list.data,
+        text: (it) => it.subject,
+        none: empty("No schemas", "Serializers register theirs with their first record."),
+        columns: [
+          { name: "Subject", cell: (it) => link("schemas", it.subject), sort: (it) => it.subject },
+          { name: "Type", cell: (it) => badge(typeOf(it)), sort: typeOf },
+          numbers("Latest version", (it) => it.version),
+          numbers("Id", (it) => it.id, String),
+        ],
+      }),
+    ),
   ]);
 }
 
@@ -54,30 +79,58 @@ export async function schemaPage(view, subject) {
     const chosen = (/** @type {string} */ name) => numbers.find((it) => String(it) === view.param(name));
     const wanted = [numbers.at(-1), chosen("version") ?? numbers.at(-1), chosen("compare")];
     for (const number of wanted) {
-      if (number && !loaded.has(number)) loaded.set(number, await forward("registry", "GET", path`/subjects/${subject}/versions/${number}`));
+      if (number && !loaded.has(number))
+        loaded.set(number, await forward("registry", "GET", path`/subjects/${subject}/versions/${number}`));
     }
-    const [latest, shown, other] = /** @type {[Version, Version, Version?]} */ (wanted.map((it) => loaded.get(it ?? 0)));
+    const [latest, shown, other] = /** @type {[Version, Version, Version?]} */ (
+      wanted.map((it) => loaded.get(it ?? 0))
+    );
     return { numbers, level: String(config.compatibilityLevel), latest, shown, other };
   });
-  const onchange = (/** @type {{target: HTMLSelectElement}} */ { target }) => (view.set({ [target.name]: target.value }), view.refresh());
+  const onchange = (/** @type {{target: HTMLSelectElement}} */ { target }) => (
+    view.set({ [target.name]: target.value }),
+    view.refresh()
+  );
   view.show(() => {
     const { numbers, level, latest, shown, other } = resource.data;
-    const options = (/** @type {string} */ label) => numbers.toReversed().map((it) => /** @type {[string, string]} */ ([String(it), `${label} ${it}`]));
+    const options = (/** @type {string} */ label) =>
+      numbers.toReversed().map((it) => /** @type {[string, string]} */ ([String(it), `${label} ${it}`]));
     const isWritable = !view.session.is_read_only;
     return [
-      heading(subject, { parent: ["Schemas", "schemas"], status: badge(typeOf(shown)), actions: [
-        isWritable && button("Set compatibility", () => levelDialog(view, subject, level)),
-        isWritable && button("Delete", () => deleteDialog(view, subject, numbers.length), { class: "danger" }),
-        button(isWritable ? "Check or add a version" : "Check a version", () => versionDialog(view, latest), { class: "primary" }),
-      ] }),
-      stats([["Version", shown.version, `of ${counted(numbers.length, "version")}`], ["Id", shown.id], ["Compatibility", level]]),
-      card(other ? `Changes from version ${other.version} to ${shown.version}` : "Definition",
-        other ? difference(other, shown) : shown.schemaType === "PROTOBUF" ? code(shown.schema) : json(shown.schema), [
+      heading(subject, {
+        parent: ["Schemas", "schemas"],
+        status: badge(typeOf(shown)),
+        actions: [
+          isWritable && button("Set compatibility", () => levelDialog(view, subject, level)),
+          isWritable && button("Delete", () => deleteDialog(view, subject, numbers.length), { class: "danger" }),
+          button(isWritable ? "Check or add a version" : "Check a version", () => versionDialog(view, latest), {
+            class: "primary",
+          }),
+        ],
+      }),
+      stats([
+        ["Version", shown.version, `of ${counted(numbers.length, "version")}`],
+        ["Id", shown.id],
+        ["Compatibility", level],
+      ]),
+      card(
+        other ? `Changes from version ${other.version} to ${shown.version}` : "Definition",
+        other ? difference(other, shown) : shown.schemaType === "PROTOBUF" ? code(shown.schema) : json(shown.schema),
+        [
           select("version", options("Version"), String(shown.version), { "aria-label": "Version", onchange }),
-          select("compare", [["", "No comparison"], ...options("Compare with")], view.param("compare"), { "aria-label": "Compare with", onchange }),
-        ]),
-      Boolean(shown.references?.length) && card("References",
-        facts((shown.references ?? []).map((it) => [it.name, [link("schemas", it.subject), `, version ${it.version}`]]))),
+          select("compare", [["", "No comparison"], ...options("Compare with")], view.param("compare"), {
+            "aria-label": "Compare with",
+            onchange,
+          }),
+        ],
+      ),
+      Boolean(shown.references?.length) &&
+        card(
+          "References",
+          facts(
+            (shown.references ?? []).map((it) => [it.name, [link("schemas", it.subject), `, version ${it.version}`]]),
+          ),
+        ),
     ];
   });
 }
@@ -89,7 +142,11 @@ function typeOf({ schemaType }) {
 
 /** @param {Version} version */
 function readable({ schema, schemaType }) {
-  return schemaType === "PROTOBUF" ? schema : indentJson(schema).map(([, piece]) => piece).join("");
+  return schemaType === "PROTOBUF"
+    ? schema
+    : indentJson(schema)
+        .map(([, piece]) => piece)
+        .join("");
 }
 
 /**
@@ -98,7 +155,11 @@ function readable({ schema, schemaType }) {
  */
 function difference(before, after) {
   const tags = /** @type {const} */ ({ "+": "ins", "-": "del", " ": "span" });
-  return code(diff(readable(before), readable(after)).map(([sign, line]) => h(tags[sign], { class: "diff" }, `${sign} ${line}\n`)));
+  return code(
+    diff(readable(before), readable(after)).map(([sign, line]) =>
+      h(tags[sign], { class: "diff" }, `${sign} ${line}\n`),
+    ),
+  );
 }
 
 /**
@@ -112,16 +173,39 @@ function versionDialog(view, latest) {
     title: latest ? `New version of ${latest.subject}` : "Register schema",
     isWide: true,
     content: ({ schema }) => [
-      !latest && h("div", { class: "fields" },
-        field("Subject", input("subject", { required: true, placeholder: "orders-value" })), field("Type", select("type", [...TYPES]))),
+      !latest &&
+        h(
+          "div",
+          { class: "fields" },
+          field("Subject", input("subject", { required: true, placeholder: "orders-value" })),
+          field("Type", select("type", [...TYPES])),
+        ),
       field("Schema", textarea("schema", latest ? readable(latest) : "", { rows: 16, required: true })),
-      verdict && verdict.of === schema && h("div", { role: "status" }, verdict.is_compatible
-        ? banner("good", "It is compatible.")
-        : banner("warning", h("strong", {}, "It is not compatible."), h("ul", {}, reasons(verdict.messages ?? []).map((it) => h("li", {}, it))))),
+      verdict &&
+        verdict.of === schema &&
+        h(
+          "div",
+          { role: "status" },
+          verdict.is_compatible
+            ? banner("good", "It is compatible.")
+            : banner(
+                "warning",
+                h("strong", {}, "It is not compatible."),
+                h(
+                  "ul",
+                  {},
+                  reasons(verdict.messages ?? []).map((it) => h("li", {}, it)),
+                ),
+              ),
+        ),
     ],
     actions: ({ subject = latest?.subject ?? "", type = latest?.schemaType, schema }) => {
       const body = { schema, schemaType: type, references: latest?.references };
-      const check = async () => void (verdict = { of: schema, ...await forward("registry", "POST", path`/compatibility/subjects/${subject}/versions?verbose=true`, body) });
+      const check = async () =>
+        void (verdict = {
+          of: schema,
+          ...(await forward("registry", "POST", path`/compatibility/subjects/${subject}/versions?verbose=true`, body)),
+        });
       const register = async () => {
         const { id } = await forward("registry", "POST", path`/subjects/${subject}/versions`, body);
         view.go(address(["schemas", subject]));
@@ -152,12 +236,21 @@ function reasons(messages) {
 function levelDialog(view, subject, level) {
   dialog(view, {
     title: `Compatibility of ${subject}`,
-    content: () => field("Level", select("compatibility", LEVELS, level),
-      "With BACKWARD, new readers can read old records. With FORWARD, old readers can read new ones. TRANSITIVE checks against all versions."),
-    actions: ({ compatibility }) => [{ label: "Save", run: async () => {
-      await forward("registry", "PUT", path`/config/${subject}`, { compatibility });
-      return `${subject} has the level ${compatibility}.`;
-    } }],
+    content: () =>
+      field(
+        "Level",
+        select("compatibility", LEVELS, level),
+        "With BACKWARD, new readers can read old records. With FORWARD, old readers can read new ones. TRANSITIVE checks against all versions.",
+      ),
+    actions: ({ compatibility }) => [
+      {
+        label: "Save",
+        run: async () => {
+          await forward("registry", "PUT", path`/config/${subject}`, { compatibility });
+          return `${subject} has the level ${compatibility}.`;
+        },
+      },
+    ],
   });
 }
 
@@ -168,7 +261,10 @@ function levelDialog(view, subject, level) {
  */
 function deleteDialog(view, name, versions) {
   confirm(view, {
-    verb: "Delete", noun: "subject", name, losesData: true,
+    verb: "Delete",
+    noun: "subject",
+    name,
+    losesData: true,
     consequence: `Its ${counted(versions, "version")} will be soft-deleted. Existing records stay readable, since their schemas keep their ids.`,
     run: async () => {
       await forward("registry", "DELETE", path`/subjects/${name}`);

@@ -28,16 +28,31 @@ export function signIn(root, about) {
       }
     };
     const other = () => ((isToken = !isToken), render());
-    const render = () => patch(root, h("main", { class: "centred" }, h("form", { class: "card sign-in", onsubmit },
-      h("img", { src: "icon.svg", alt: "" }),
-      h("h1", {}, "Sign in to Highwater"),
-      h("p", { class: "muted" }, "Use your Kafka credentials. Your ACLs apply here too."),
-      isToken && field("Token", input("token", { type: "password", required: true })),
-      !isToken && field("User", input("user", { required: true, autocomplete: "username" })),
-      !isToken && field("Password", input("password", { type: "password", required: true, autocomplete: "current-password" })),
-      Boolean(problem) && banner("bad", problem),
-      h("button", { class: "primary" }, "Sign in"),
-      about.takes_password && about.takes_token && button(isToken ? "Use a password" : "Use a token", other))));
+    const render = () =>
+      patch(
+        root,
+        h(
+          "main",
+          { class: "centred" },
+          h(
+            "form",
+            { class: "card sign-in", onsubmit },
+            h("img", { src: "icon.svg", alt: "" }),
+            h("h1", {}, "Sign in to Highwater"),
+            h("p", { class: "muted" }, "Use your Kafka credentials. Your ACLs apply here too."),
+            isToken && field("Token", input("token", { type: "password", required: true })),
+            !isToken && field("User", input("user", { required: true, autocomplete: "username" })),
+            !isToken &&
+              field(
+                "Password",
+                input("password", { type: "password", required: true, autocomplete: "current-password" }),
+              ),
+            Boolean(problem) && banner("bad", problem),
+            h("button", { class: "primary" }, "Sign in"),
+            about.takes_password && about.takes_token && button(isToken ? "Use a password" : "Use a token", other),
+          ),
+        ),
+      );
     document.title = "Sign in · Highwater";
     render();
     root.querySelector("input")?.focus();

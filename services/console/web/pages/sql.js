@@ -6,7 +6,21 @@ import { h } from "../dom.js";
 import { saveCsv } from "../export.js";
 import { count, counted } from "../format.js";
 import { grid, table } from "../table.js";
-import { badge, banner, button, card, checkbox, code, empty, heading, json, link, stateBadge, textarea, valuesOf } from "../widgets.js";
+import {
+  badge,
+  banner,
+  button,
+  card,
+  checkbox,
+  code,
+  empty,
+  heading,
+  json,
+  link,
+  stateBadge,
+  textarea,
+  valuesOf,
+} from "../widgets.js";
 
 /** @import { View } from "../view.js" */
 /**
@@ -80,7 +94,8 @@ class Run {
     if (Array.isArray(line) || line.deleted) this.#add(line.deleted ?? line);
     else if (line.columnNames) this.columns = line.columnNames;
     else if (line.warning) this.warnings = [...this.warnings.slice(-4), line.warning];
-    else if (line.progress?.[1]) this.progress = `, ${Math.floor((100 * line.progress[0]) / line.progress[1])} % scanned`;
+    else if (line.progress?.[1])
+      this.progress = `, ${Math.floor((100 * line.progress[0]) / line.progress[1])} % scanned`;
   }
 
   /** @param {unknown[]} row */
@@ -118,7 +133,10 @@ export async function sqlPage(view) {
     };
     const destructive = sql.replace(COMMENTS, " ").match(/(?<=^|;)\s*(DROP|TERMINATE)\b[^;]*/gi);
     if (!destructive || view.session.is_read_only) return begin();
-    const [name, consequence] = [destructive.map((it) => it.trim()).join("; "), "What it names is removed for all users. DELETE TOPIC also deletes the records."];
+    const [name, consequence] = [
+      destructive.map((it) => it.trim()).join("; "),
+      "What it names is removed for all users. DELETE TOPIC also deletes the records.",
+    ];
     confirm(view, { verb: "Run", noun: "statement", name, consequence, run: async () => (begin(), "Submitted.") });
   };
   const edit = (/** @type {string} */ sql) => {
@@ -126,24 +144,51 @@ export async function sqlPage(view) {
     editor.value = sql;
     editor.focus();
   };
-  const onsubmit = (/** @type {SubmitEvent & {target: HTMLFormElement}} */ event) => (event.preventDefault(), start(event.target));
+  const onsubmit = (/** @type {SubmitEvent & {target: HTMLFormElement}} */ event) => (
+    event.preventDefault(),
+    start(event.target)
+  );
   const onkeydown = (/** @type {KeyboardEvent & {target: HTMLTextAreaElement}} */ event) => {
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) event.target.form?.requestSubmit();
   };
   const first = view.param("sql");
   view.show(() => [
     heading("SQL"),
-    h("div", { class: "workbench" },
-      h("div", { class: "page" },
-        h("form", { class: "card editor", onsubmit },
-          textarea("sql", first, { rows: 6, required: true, "aria-label": "Statement", placeholder: "SELECT * FROM orders EMIT CHANGES;", onkeydown }),
-          h("div", { class: "toolbar" },
+    h(
+      "div",
+      { class: "workbench" },
+      h(
+        "div",
+        { class: "page" },
+        h(
+          "form",
+          { class: "card editor", onsubmit },
+          textarea("sql", first, {
+            rows: 6,
+            required: true,
+            "aria-label": "Statement",
+            placeholder: "SELECT * FROM orders EMIT CHANGES;",
+            onkeydown,
+          }),
+          h(
+            "div",
+            { class: "toolbar" },
             h("button", { class: "primary" }, "Run"),
             run?.isRunning && button("Stop", () => run?.stopper.abort()),
             h("span", { class: "muted grow" }, "Ctrl+Enter"),
-            checkbox("Start push queries at the oldest record", "fromStart"))),
-        run ? result(view, run) : h("div", { class: "card" }, empty("No result yet", "With EMIT CHANGES, a SELECT shows rows as they arrive."))),
-      card("Streams and tables", sourceList(known.data.sources, edit))),
+            checkbox("Start push queries at the oldest record", "fromStart"),
+          ),
+        ),
+        run
+          ? result(view, run)
+          : h(
+              "div",
+              { class: "card" },
+              empty("No result yet", "With EMIT CHANGES, a SELECT shows rows as they arrive."),
+            ),
+      ),
+      card("Streams and tables", sourceList(known.data.sources, edit)),
+    ),
     card("Persistent queries", queryTable(view, known.data.queries)),
   ]);
 }
@@ -153,22 +198,45 @@ export async function sqlPage(view) {
  * @param {Run} run
  */
 function result(view, { columns, rows, entities, warnings, received, progress, problem, isRunning, isPush }) {
-  const text = (/** @type {unknown} */ value) => (value === null ? null : typeof value === "object" ? JSON.stringify(value) : String(value));
-  const summary = isRunning ? `Running: ${counted(received, "row")}${progress}` : columns.length ? counted(received, "row") : "";
+  const text = (/** @type {unknown} */ value) =>
+    value === null ? null : typeof value === "object" ? JSON.stringify(value) : String(value);
+  const summary = isRunning
+    ? `Running: ${counted(received, "row")}${progress}`
+    : columns.length
+      ? counted(received, "row")
+      : "";
   const cells = columns.map((name, at) => ({
     name,
     kind: typeof rows[0]?.[at] === "number" ? /** @type {const} */ ("number") : undefined,
     cell: (/** @type {unknown[]} */ row) => text(row[at]) ?? h("span", { class: "muted" }, "null"),
   }));
-  return card("Result", h("div", { class: "result", "data-state": isRunning ? "running" : "done" },
-    Boolean(problem) && banner("bad", code(problem)),
-    warnings.length > 0 && banner("warning", warnings.map((it) => h("p", {}, it))),
-    columns.length > 0
-      ? table(view, { id: "rows", rows, columns: cells, none: empty(isRunning ? "Waiting for rows" : "No rows", "EXPLAIN ANALYZE shows where records are dropped.") })
-      : entities.length > 0 ? entities.map(entity) : !problem && empty(isRunning ? "Running" : "Done")), [
-    h("span", { class: "muted" }, summary, isPush && received > rows.length && `, the newest ${rows.length} shown`),
-    rows.length > 0 && button("Export CSV", () => saveCsv("result", [columns, ...rows.map((row) => row.map(text))])),
-  ]);
+  return card(
+    "Result",
+    h(
+      "div",
+      { class: "result", "data-state": isRunning ? "running" : "done" },
+      Boolean(problem) && banner("bad", code(problem)),
+      warnings.length > 0 &&
+        banner(
+          "warning",
+          warnings.map((it) => h("p", {}, it)),
+        ),
+      columns.length > 0
+        ? table(view, {
+            id: "rows",
+            rows,
+            columns: cells,
+            none: empty(isRunning ? "Waiting for rows" : "No rows", "EXPLAIN ANALYZE shows where records are dropped."),
+          })
+        : entities.length > 0
+          ? entities.map(entity)
+          : !problem && empty(isRunning ? "Running" : "Done"),
+    ),
+    [
+      h("span", { class: "muted" }, summary, isPush && received > rows.length && `, the newest ${rows.length} shown`),
+      rows.length > 0 && button("Export CSV", () => saveCsv("result", [columns, ...rows.map((row) => row.map(text))])),
+    ],
+  );
 }
 
 /**
@@ -178,13 +246,22 @@ function result(view, { columns, rows, entities, warnings, received, progress, p
 function entity(it) {
   const message = it.commandStatus?.message ?? it.queryDescription?.executionPlan ?? it.message;
   if (message) return code(String(message));
-  const lists = Object.entries(it.sourceDescription ?? it).filter(([name, value]) => name !== "warnings" && Array.isArray(value));
+  const lists = Object.entries(it.sourceDescription ?? it).filter(
+    ([name, value]) => name !== "warnings" && Array.isArray(value),
+  );
   /** @type {Record<string, any>[] | undefined} */
   const rows = lists[0]?.[1];
   if (!rows) return json(JSON.stringify(it));
   const names = [...new Set(rows.flatMap((row) => Object.keys(row)))];
-  const show = (/** @type {any} */ value) => (typeof value === "object" ? value?.text ?? JSON.stringify(value) : String(value ?? ""));
-  return rows.length ? grid("Result", names.map((name) => ({ name, cell: (row) => show(row[name]) })), rows) : empty("None");
+  const show = (/** @type {any} */ value) =>
+    typeof value === "object" ? (value?.text ?? JSON.stringify(value)) : String(value ?? "");
+  return rows.length
+    ? grid(
+        "Result",
+        names.map((name) => ({ name, cell: (row) => show(row[name]) })),
+        rows,
+      )
+    : empty("None");
 }
 
 /**
@@ -192,11 +269,33 @@ function entity(it) {
  * @param {(sql: string) => void} edit
  */
 function sourceList(sources, edit) {
-  const quoted = (/** @type {string} */ name) => (/^[A-Z_][A-Z0-9_]*$/.test(name) ? name : `\`${name.replaceAll("`", "``")}\``);
-  return h("div", { class: "sources" }, sources.map(({ name, type, topic, fields }) => h("details", {},
-    h("summary", {}, h("span", { class: "name grow" }, name), badge(type.toLowerCase())),
-    h("ul", {}, fields.map((it) => h("li", {}, h("code", {}, it.name), h("small", {}, it.schema.text ?? it.schema.type)))),
-    h("p", {}, button("Query", () => edit(`SELECT * FROM ${quoted(name)} ${type === "STREAM" ? "EMIT CHANGES" : "LIMIT 100"};`)), " ", link("topics", topic)))));
+  const quoted = (/** @type {string} */ name) =>
+    /^[A-Z_][A-Z0-9_]*$/.test(name) ? name : `\`${name.replaceAll("`", "``")}\``;
+  return h(
+    "div",
+    { class: "sources" },
+    sources.map(({ name, type, topic, fields }) =>
+      h(
+        "details",
+        {},
+        h("summary", {}, h("span", { class: "name grow" }, name), badge(type.toLowerCase())),
+        h(
+          "ul",
+          {},
+          fields.map((it) => h("li", {}, h("code", {}, it.name), h("small", {}, it.schema.text ?? it.schema.type))),
+        ),
+        h(
+          "p",
+          {},
+          button("Query", () =>
+            edit(`SELECT * FROM ${quoted(name)} ${type === "STREAM" ? "EMIT CHANGES" : "LIMIT 100"};`),
+          ),
+          " ",
+          link("topics", topic),
+        ),
+      ),
+    ),
+  );
 }
 
 /**
@@ -205,16 +304,29 @@ function sourceList(sources, edit) {
  */
 function queryTable(view, rows) {
   const statement = (/** @type {string} */ verb, /** @type {Query} */ { id }) => execute(`${verb} \`${id}\`;`);
-  const explain = (/** @type {Query} */ it) => perform(view, "", async () => {
-    const [{ queryDescription: { executionPlan, queryErrors } }] = await statement("EXPLAIN ANALYZE", it);
-    const content = () => [queryErrors[0] && banner("bad", queryErrors[0].errorMessage), code(it.queryString), code(executionPlan)];
-    dialog(view, { title: it.id, isWide: true, content, actions: () => [] });
-  });
-  const terminate = (/** @type {Query} */ it) => confirm(view, {
-    verb: "Terminate", noun: "query", name: it.id, losesData: true,
-    consequence: `It stops for good, and its state is deleted. The topic ${it.sinkKafkaTopics.join(", ")} stays.`,
-    run: async () => (await statement("TERMINATE", it), `Terminated ${it.id}.`),
-  });
+  const explain = (/** @type {Query} */ it) =>
+    perform(view, "", async () => {
+      const [
+        {
+          queryDescription: { executionPlan, queryErrors },
+        },
+      ] = await statement("EXPLAIN ANALYZE", it);
+      const content = () => [
+        queryErrors[0] && banner("bad", queryErrors[0].errorMessage),
+        code(it.queryString),
+        code(executionPlan),
+      ];
+      dialog(view, { title: it.id, isWide: true, content, actions: () => [] });
+    });
+  const terminate = (/** @type {Query} */ it) =>
+    confirm(view, {
+      verb: "Terminate",
+      noun: "query",
+      name: it.id,
+      losesData: true,
+      consequence: `It stops for good, and its state is deleted. The topic ${it.sinkKafkaTopics.join(", ")} stays.`,
+      run: async () => (await statement("TERMINATE", it), `Terminated ${it.id}.`),
+    });
   const actions = (/** @type {Query} */ it) => {
     const verb = it.state === "PAUSED" ? "Resume" : "Pause";
     return [
@@ -223,11 +335,16 @@ function queryTable(view, rows) {
       !view.session.is_read_only && button("Terminate", () => terminate(it), { class: "danger" }),
     ];
   };
-  return table(view, { id: "queries", rows, none: empty("No persistent queries", "CREATE STREAM or CREATE TABLE … AS SELECT starts one."), columns: [
-    { name: "Id", cell: (it) => h("span", { class: "name" }, it.id), sort: (it) => it.id },
-    { name: "State", cell: (it) => stateBadge(it.state), sort: (it) => it.state },
-    { name: "Writes to", cell: (it) => it.sinkKafkaTopics.map((topic) => link("topics", topic)) },
-    { name: "Statement", kind: "text", cell: (it) => h("code", {}, it.queryString) },
-    { name: "Actions", kind: "actions", cell: actions },
-  ] });
+  return table(view, {
+    id: "queries",
+    rows,
+    none: empty("No persistent queries", "CREATE STREAM or CREATE TABLE … AS SELECT starts one."),
+    columns: [
+      { name: "Id", cell: (it) => h("span", { class: "name" }, it.id), sort: (it) => it.id },
+      { name: "State", cell: (it) => stateBadge(it.state), sort: (it) => it.state },
+      { name: "Writes to", cell: (it) => it.sinkKafkaTopics.map((topic) => link("topics", topic)) },
+      { name: "Statement", kind: "text", cell: (it) => h("code", {}, it.queryString) },
+      { name: "Actions", kind: "actions", cell: actions },
+    ],
+  });
 }

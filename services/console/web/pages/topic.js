@@ -7,7 +7,20 @@ import { h } from "../dom.js";
 import { byteRate, bytes, count, counted, duration, rate, recordRate } from "../format.js";
 import { numbers, table } from "../table.js";
 import {
-  address, badge, button, card, checkbox, empty, field, heading, input, link, select, silentBrokers, stats, tabs,
+  address,
+  badge,
+  button,
+  card,
+  checkbox,
+  empty,
+  field,
+  heading,
+  input,
+  link,
+  select,
+  silentBrokers,
+  stats,
+  tabs,
 } from "../widgets.js";
 import { produceDialog } from "./produce.js";
 import { recordsTab } from "./records.js";
@@ -46,7 +59,8 @@ export function isInternal(name) {
  * @param {{name: string}[]} rows
  */
 export function internalSwitch(view, rows) {
-  const onchange = (/** @type {{target: HTMLInputElement}} */ event) => view.set({ internal: event.target.checked ? "1" : "" });
+  const onchange = (/** @type {{target: HTMLInputElement}} */ event) =>
+    view.set({ internal: event.target.checked ? "1" : "" });
   const label = `Show internal (${count(rows.filter((it) => isInternal(it.name)).length)})`;
   return checkbox(label, "internal", { checked: Boolean(view.param("internal")), onchange });
 }
@@ -56,26 +70,43 @@ export async function topicsPage(view) {
   /** @type {{data: {topics: TopicRow[], silent: number[]}}} */
   const list = await view.poll(() => get("topics"));
   view.show(() => [
-    heading("Topics", { actions: !view.session.is_read_only && button("Create topic", () => createDialog(view), { class: "primary" }) }),
+    heading("Topics", {
+      actions: !view.session.is_read_only && button("Create topic", () => createDialog(view), { class: "primary" }),
+    }),
     silentBrokers(list.data.silent),
-    h("div", { class: "card" }, table(view, {
-      id: "topics",
-      rows: list.data.topics.filter((it) => view.param("internal") || !isInternal(it.name)),
-      text: (it) => it.name,
-      tools: internalSwitch(view, list.data.topics),
-      none: empty("No topics", view.session.has_authorizer ? "Only those that you may describe are listed." : "Create one, or produce to it."),
-      columns: [
-        { name: "Name", sort: (it) => it.name,
-          cell: (it) => [link("topics", it.name), it.unhealthy > 0 && badge(`${count(it.unhealthy)} unhealthy`, "warning")] },
-        numbers("Partitions", (it) => it.partitions),
-        numbers("Replicas", (it) => it.replicas),
-        numbers("Size", (it) => it.traffic?.bytes, bytes),
-        numbers("Offsets", (it) => it.traffic?.offsets),
-        numbers("Records in", (it) => it.traffic?.records_in, rate),
-        numbers("Bytes in", (it) => it.traffic?.bytes_in, byteRate),
-        numbers("Largest lag", (it) => it.lag),
-      ],
-    })),
+    h(
+      "div",
+      { class: "card" },
+      table(view, {
+        id: "topics",
+        rows: list.data.topics.filter((it) => view.param("internal") || !isInternal(it.name)),
+        text: (it) => it.name,
+        tools: internalSwitch(view, list.data.topics),
+        none: empty(
+          "No topics",
+          view.session.has_authorizer
+            ? "Only those that you may describe are listed."
+            : "Create one, or produce to it.",
+        ),
+        columns: [
+          {
+            name: "Name",
+            sort: (it) => it.name,
+            cell: (it) => [
+              link("topics", it.name),
+              it.unhealthy > 0 && badge(`${count(it.unhealthy)} unhealthy`, "warning"),
+            ],
+          },
+          numbers("Partitions", (it) => it.partitions),
+          numbers("Replicas", (it) => it.replicas),
+          numbers("Size", (it) => it.traffic?.bytes, bytes),
+          numbers("Offsets", (it) => it.traffic?.offsets),
+          numbers("Records in", (it) => it.traffic?.records_in, rate),
+          numbers("Bytes in", (it) => it.traffic?.bytes_in, byteRate),
+          numbers("Largest lag", (it) => it.lag),
+        ],
+      }),
+    ),
   ]);
 }
 
@@ -90,19 +121,28 @@ export async function topicPage(view, name, tab) {
   const { operations, is_internal } = topic.data;
   const may = (/** @type {string} */ operation) => view.may(operation, operations) && !is_internal;
   const current = tab ?? (operations.includes("Read") ? "records" : "overview");
-  const lacking = (/** @type {string} */ operation) => !operations.includes(operation)
-    && (() => h("div", { class: "card" }, empty("You do not have access to this", `It needs the permission ${operation} on the topic.`)));
+  const lacking = (/** @type {string} */ operation) =>
+    !operations.includes(operation) &&
+    (() =>
+      h(
+        "div",
+        { class: "card" },
+        empty("You do not have access to this", `It needs the permission ${operation} on the topic.`),
+      ));
   /** @type {() => Child} */
   let content = () => overview(view, topic.data);
   if (current === "records") content = lacking("Read") || recordsTab(view, name, topic);
-  if (current === "configuration") content = lacking("DescribeConfigs") || await configTab(view, name, operations);
+  if (current === "configuration") content = lacking("DescribeConfigs") || (await configTab(view, name, operations));
   view.show(() => [
-    heading(name, { parent: ["Topics", "topics"], actions: [
-      h("a", { class: "button", href: address(["flow"], { around: `topic:${name}` }) }, "Show in flow"),
-      may("Alter") && button("Add partitions", () => growDialog(view, name, topic.data.partitions.length)),
-      may("Delete") && button("Delete", () => deleteDialog(view, name, topic.data), { class: "danger" }),
-      may("Write") && button("Produce", () => produceDialog(view, name), { class: "primary" }),
-    ] }),
+    heading(name, {
+      parent: ["Topics", "topics"],
+      actions: [
+        h("a", { class: "button", href: address(["flow"], { around: `topic:${name}` }) }, "Show in flow"),
+        may("Alter") && button("Add partitions", () => growDialog(view, name, topic.data.partitions.length)),
+        may("Delete") && button("Delete", () => deleteDialog(view, name, topic.data), { class: "danger" }),
+        may("Write") && button("Produce", () => produceDialog(view, name), { class: "primary" }),
+      ],
+    }),
     tabs(["topics", name], { records: "Records", overview: "Overview", configuration: "Configuration" }, current),
     h("div", { class: "page" }, content()),
   ]);
@@ -114,7 +154,7 @@ export async function topicPage(view, name, tab) {
  */
 function overview(view, { partitions, traffic, series, lags, silent }) {
   const replica = (/** @type {number} */ id, /** @type {number[]} */ isr) =>
-    (isr.includes(id) ? badge(String(id)) : badge(`${id} out of sync`, "warning"));
+    isr.includes(id) ? badge(String(id)) : badge(`${id} out of sync`, "warning");
   return [
     silentBrokers(silent),
     stats([
@@ -123,20 +163,38 @@ function overview(view, { partitions, traffic, series, lags, silent }) {
       ["Produced", byteRate(traffic?.bytes_in), traffic && recordRate(traffic.records_in)],
       ["Consumed", byteRate(traffic?.bytes_out)],
     ]),
-    h("div", { class: "columns" },
+    h(
+      "div",
+      { class: "columns" },
       chart(view, "Throughput", series, { In: (it) => it.bytes_in, Out: (it) => it.bytes_out }, byteRate),
-      card("Consumer groups", table(view, { id: "groups", rows: lags, none: empty("No group has committed an offset"), columns: [
-        { name: "Group", cell: (it) => link("groups", it.group), sort: (it) => it.group },
-        numbers("Lag", (it) => it.lag),
-        numbers("Behind", (it) => it.lag_ms, duration),
-      ] }))),
-    card("Partitions", table(view, { id: "partitions", rows: partitions, columns: [
-      { name: "Partition", cell: (it) => h("strong", {}, it.partition), sort: (it) => it.partition },
-      { name: "Leader", cell: (it) => (it.leader < 0 ? badge("None", "bad") : it.leader) },
-      { name: "Replicas", cell: (it) => it.replicas.map((id) => replica(id, it.isr)) },
-      numbers("Start offset", (it) => it.start),
-      numbers("End offset", (it) => it.end),
-    ] })),
+      card(
+        "Consumer groups",
+        table(view, {
+          id: "groups",
+          rows: lags,
+          none: empty("No group has committed an offset"),
+          columns: [
+            { name: "Group", cell: (it) => link("groups", it.group), sort: (it) => it.group },
+            numbers("Lag", (it) => it.lag),
+            numbers("Behind", (it) => it.lag_ms, duration),
+          ],
+        }),
+      ),
+    ),
+    card(
+      "Partitions",
+      table(view, {
+        id: "partitions",
+        rows: partitions,
+        columns: [
+          { name: "Partition", cell: (it) => h("strong", {}, it.partition), sort: (it) => it.partition },
+          { name: "Leader", cell: (it) => (it.leader < 0 ? badge("None", "bad") : it.leader) },
+          { name: "Replicas", cell: (it) => it.replicas.map((id) => replica(id, it.isr)) },
+          numbers("Start offset", (it) => it.start),
+          numbers("End offset", (it) => it.end),
+        ],
+      }),
+    ),
   ];
 }
 
@@ -153,19 +211,26 @@ function offsetsOf(partitions) {
 async function configTab(view, name, operations) {
   /** @type {{data: Config[]}} */
   const configs = await view.poll(() => get("topic/configs", name));
-  const edit = (/** @type {Config} */ it) => view.may("AlterConfigs", operations) && !it.is_read_only
-    && button("Edit", () => configDialog(view, name, it), { "aria-label": `Edit ${it.name}` });
-  return () => h("div", { class: "card" }, table(view, {
-    id: "keys",
-    rows: configs.data.toSorted((a, b) => Number(b.is_own) - Number(a.is_own)),
-    text: (it) => `${it.name} ${it.documentation}`,
-    columns: [
-      { name: "Key", cell: (it) => [h("code", {}, it.name), h("small", {}, it.documentation)] },
-      { name: "Value", cell: (it) => [h("code", {}, it.value), h("small", {}, readable(it))] },
-      { name: "Source", cell: (it) => (it.is_own ? badge("Topic", "good") : badge("Default")) },
-      { name: "Actions", kind: "actions", cell: edit },
-    ],
-  }));
+  const edit = (/** @type {Config} */ it) =>
+    view.may("AlterConfigs", operations) &&
+    !it.is_read_only &&
+    button("Edit", () => configDialog(view, name, it), { "aria-label": `Edit ${it.name}` });
+  return () =>
+    h(
+      "div",
+      { class: "card" },
+      table(view, {
+        id: "keys",
+        rows: configs.data.toSorted((a, b) => Number(b.is_own) - Number(a.is_own)),
+        text: (it) => `${it.name} ${it.documentation}`,
+        columns: [
+          { name: "Key", cell: (it) => [h("code", {}, it.name), h("small", {}, it.documentation)] },
+          { name: "Value", cell: (it) => [h("code", {}, it.value), h("small", {}, readable(it))] },
+          { name: "Source", cell: (it) => (it.is_own ? badge("Topic", "good") : badge("Default")) },
+          { name: "Actions", kind: "actions", cell: edit },
+        ],
+      }),
+    );
 }
 
 /** @param {Config} config */
@@ -206,19 +271,36 @@ function createDialog(view) {
     title: "Create topic",
     content: () => [
       field("Name", input("name", { required: true })),
-      h("div", { class: "fields" }, field("Partitions", input("partitions", optional)), field("Replicas", input("replicas", optional))),
-      field("Cleanup", select("policy", [["", "Default"], ["delete", "Delete old records"], ["compact", "Keep the newest of each key"]])),
+      h(
+        "div",
+        { class: "fields" },
+        field("Partitions", input("partitions", optional)),
+        field("Replicas", input("replicas", optional)),
+      ),
+      field(
+        "Cleanup",
+        select("policy", [
+          ["", "Default"],
+          ["delete", "Delete old records"],
+          ["compact", "Keep the newest of each key"],
+        ]),
+      ),
     ],
-    actions: ({ name, partitions, replicas, policy }) => [{ label: "Create", run: async () => {
-      await forward("rest", "POST", view.v3("/topics"), {
-        topic_name: name,
-        partitions_count: Number(partitions) || undefined,
-        replication_factor: Number(replicas) || undefined,
-        configs: policy ? [{ name: "cleanup.policy", value: policy }] : [],
-      });
-      view.go(address(["topics", name]));
-      return `Created ${name}.`;
-    } }],
+    actions: ({ name, partitions, replicas, policy }) => [
+      {
+        label: "Create",
+        run: async () => {
+          await forward("rest", "POST", view.v3("/topics"), {
+            topic_name: name,
+            partitions_count: Number(partitions) || undefined,
+            replication_factor: Number(replicas) || undefined,
+            configs: policy ? [{ name: "cleanup.policy", value: policy }] : [],
+          });
+          view.go(address(["topics", name]));
+          return `Created ${name}.`;
+        },
+      },
+    ],
   });
 }
 
@@ -230,12 +312,21 @@ function createDialog(view) {
 function growDialog(view, name, present) {
   dialog(view, {
     title: "Add partitions",
-    content: () => field("Partitions in all", input("total", { type: "number", min: present + 1, value: present + 1, required: true }),
-      "Partitions cannot be removed again, and new records of a key may go to another partition than its earlier ones."),
-    actions: ({ total }) => [{ label: "Add", run: async () => {
-      await forward("rest", "PATCH", view.v3(path`/topics/${name}`), { partitions_count: Number(total) });
-      return `${name} has ${total} partitions.`;
-    } }],
+    content: () =>
+      field(
+        "Partitions in all",
+        input("total", { type: "number", min: present + 1, value: present + 1, required: true }),
+        "Partitions cannot be removed again, and new records of a key may go to another partition than its earlier ones.",
+      ),
+    actions: ({ total }) => [
+      {
+        label: "Add",
+        run: async () => {
+          await forward("rest", "PATCH", view.v3(path`/topics/${name}`), { partitions_count: Number(total) });
+          return `${name} has ${total} partitions.`;
+        },
+      },
+    ],
   });
 }
 
@@ -245,10 +336,21 @@ function growDialog(view, name, present) {
  * @param {Topic} topic
  */
 function deleteDialog(view, name, { partitions, lags }) {
-  const readers = lags.length > 0 && ` It is read by ${lags.slice(0, 5).map((it) => it.group).join(", ")}${lags.length > 5 ? " and others" : ""}.`;
+  const readers =
+    lags.length > 0 &&
+    ` It is read by ${lags
+      .slice(0, 5)
+      .map((it) => it.group)
+      .join(", ")}${lags.length > 5 ? " and others" : ""}.`;
   confirm(view, {
-    verb: "Delete", noun: "topic", name, losesData: true,
-    consequence: [`Its ${counted(partitions.length, "partition")} with up to ${counted(offsetsOf(partitions), "record")} will be deleted permanently.`, readers],
+    verb: "Delete",
+    noun: "topic",
+    name,
+    losesData: true,
+    consequence: [
+      `Its ${counted(partitions.length, "partition")} with up to ${counted(offsetsOf(partitions), "record")} will be deleted permanently.`,
+      readers,
+    ],
     run: async () => {
       await forward("rest", "DELETE", view.v3(path`/topics/${name}`));
       view.go(address(["topics"]));
