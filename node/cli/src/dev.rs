@@ -165,14 +165,8 @@ impl Platform {
 
     /// The worker is distributed, so that its connectors outlast it.
     fn start_connect(&self, program: &Path) -> Result<Program, CliError> {
-        let keys = [
-            ("group.id", "_connect"),
-            ("listeners", &url(self.ports.connect)),
-            ("config.storage.topic", "_connect-configs"),
-            ("offset.storage.topic", "_connect-offsets"),
-            ("status.storage.topic", "_connect-status"),
-            ("offset.flush.interval.ms", "1000"),
-        ];
+        let keys =
+            [("group.id", "_connect"), ("listeners", &url(self.ports.connect)), ("offset.flush.interval.ms", "1000")];
         let flags = ["run".to_owned(), self.write_keys("connect", &keys)?];
         Program::start("connect", program, &flags, &self.dir, &self.dir.join("files"), self.ports.connect)
     }
