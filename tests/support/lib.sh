@@ -47,6 +47,19 @@ maven_classpath() {
   echo "$home/*"
 }
 
+# node_modules NAME PACKAGE_JSON: installs the dependencies once, and prints their directory.
+node_modules() {
+  local home; home=$(cached "$1" "$2")
+  if [ ! -e "$home/.complete" ]; then
+    need npm npm
+    mkdir -p "$home"
+    cp "$2" "$home"
+    npm install --prefix "$home" --no-package-lock --no-audit --no-fund --silent >&2 || return
+    touch "$home/.complete"
+  fi
+  echo "$home/node_modules"
+}
+
 python_env() {
   local home; home=$(cached python "$SUPPORT/requirements.txt")
   PYTHON=$home/bin/python

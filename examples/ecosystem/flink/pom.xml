@@ -1,4 +1,4 @@
-<!-- Flink SQL, the peer of bench/sql. -->
+<!-- bench/sql uses these jars too. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>highwater</groupId>

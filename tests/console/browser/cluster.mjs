@@ -1,0 +1,59 @@
+// On three brokers, one console shows the numbers of all, a reassignment, and what a killed broker leaves behind.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { atEnd, check, highwater, until, User, work } from "./harness.mjs";
+
+await check(async () => {
+  atEnd(() => highwater(["cluster", "stop"]));
+  const bootstrap = /--bootstrap (\S+)/.exec(highwater(["cluster", "start", "--detach", "--port", "0"]))[1];
+  const cli = (args, input) => highwater([...args, "--bootstrap", bootstrap], input);
+  const fileOf = (broker, name) => readFileSync(join(work, "highwater-cluster", String(broker), name), "utf8").trim();
+  const user = await User.of({ console: `http://${fileOf(1, "http")}/console/` });
+  const records = (count) => Array.from({ length: count }, (_, n) => `k${n}:${"v".repeat(1000)}\n`).join("");
+  return {
+    async "offsets and lags come from every broker"() {
+      cli(["topic", "create", "spread", "--partitions", "6"]);
+      cli(["produce", "spread", "--key-separator", ":"], records(600));
+      for (let n = 0; n < 6; n++)
+        cli(["consume", "spread", "--group", `group-${n}`, "--from", "earliest", "--exit-at-end"]);
+      cli(["produce", "spread", "--key-separator", ":"], records(60));
+      await user.open("groups");
+      await until("the lags", async () => (await user.rows("groups")).filter((row) => row[5] === "60").length === 6);
+      await user.open("topics");
+      await until("the offsets", async () => (await user.rows("topics"))[0][4] === "660");
+      await user.open("topics/spread/records?key=k599", "1 record, 660 of 660");
+      await user.open("connectors", "Connect is not configured");
+      await user.open("sql", "SQL is not configured");
+      await user.open("access/acls", "ACLs are not enforced");
+    },
+
+    async "a reassignment is listed while it is under way"() {
+      cli(["topic", "create", "moving", "--partitions", "1", "--replication-factor", "1"]);
+      cli(["produce", "moving", "--key-separator", ":"], records(20_000));
+      cli([
+        "reassignment",
+        "start",
+        "moving",
+        "--partition",
+        "0",
+        "--replicas",
+        "1,2",
+        "--throttle",
+        "100000",
+        "--no-wait",
+      ]);
+      await user.open("cluster", "1 in progress", "Voter", "of 3 online");
+      assert.equal((await user.rows("reassignments"))[0][0], "moving");
+    },
+
+    async "a killed broker shows, with its partitions"() {
+      process.kill(Number(fileOf(3, "pid")), "SIGKILL");
+      await user.sees("Broker 3 is fenced", "under-replicated", "Unhealthy partitions");
+      await user.inspect("cluster-degraded");
+      await user.open("topics/spread/overview", "3 out of sync");
+    },
+  };
+});

@@ -1,0 +1,95 @@
+"""A `text` block of the tutorial is the output of the `sh` block before it, at the latest after some retries."""
+
+import os
+import re
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+PATIENCE_S = 60
+
+
+def start(command="highwater dev"):
+    """The process once it is ready, and the processes that it has started."""
+    process = subprocess.Popen(command.split(), stdout=subprocess.PIPE, text=True)
+    assert any(line.startswith("Ready") for line in process.stdout), "highwater dev has ended"
+    children = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().split()
+    assert len(children) == 3, children
+    return process, [int(pid) for pid in children]
+
+
+def until(what, test):
+    deadline = time.monotonic() + PATIENCE_S
+    while not test():
+        assert time.monotonic() < deadline, what()
+        time.sleep(0.2)
+
+
+def shell(script):
+    return subprocess.run(["bash", "-ec", script], capture_output=True, text=True, check=False)
+
+
+def run_block(script, expected):
+    if expected:
+        until(lambda: f"{script} gives {shell(script)}", lambda: shell(script).stdout.split() == expected.split())
+    else:
+        result = shell(script)
+        assert result.returncode == 0, f"{script}\n{result.stderr}"
+
+
+def status_of(pid):
+    try:
+        return dict(re.findall(r"(\w+):\t(.*)", Path(f"/proc/{pid}/status").read_text()))
+    except OSError:
+        return {"State": "Z"}
+
+
+def are_gone(pids):
+    return all(status_of(pid)["State"].startswith("Z") for pid in pids)
+
+
+def measure():
+    for attempt in range(5):
+        began = time.monotonic()
+        process, children = start(f"highwater dev --dir measured-{attempt}")
+        took = time.monotonic() - began
+        time.sleep(12 if attempt == 0 else 0)
+        mib = sum(int(status_of(pid)["VmRSS"].split()[0]) for pid in [process.pid, *children]) / 1024
+        print(f"highwater dev is ready after {took:.2f} s, and its four processes have {mib:.0f} MiB")
+        process.terminate()
+        process.wait()
+
+
+def main():
+    blocks = re.findall(r"```sh\n(.*?)```\n(?:\n```text\n(.*?)```)?", Path(sys.argv[1]).read_text(), re.DOTALL)
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    with socket.create_server(("127.0.0.1", 8088)):
+        assert "cannot listen on port 8088" in shell("highwater dev").stderr
+    process, children = start(blocks[0][0])
+    try:
+        for block in blocks[1:]:
+            run_block(*block)
+        process.send_signal(signal.SIGINT)
+        assert process.wait() == 0 and are_gone(children), "Ctrl-C stops everything"
+
+        process, children = start()
+        run_block(*blocks[-1])
+        os.kill(children[1], signal.SIGKILL)
+        assert process.wait() == 1 and are_gone(children), "the others stop when one program ends"
+
+        process, children = start()
+    finally:
+        process.kill()
+    until(lambda: "the programs outlive a killed highwater dev", lambda: are_gone(children))
+    print(f"tutorial: {len(blocks)} blocks of commands have run")
+    if sys.argv[2:] == ["measure"]:
+        measure()
+
+
+with tempfile.TemporaryDirectory(prefix="highwater-tutorial-", ignore_cleanup_errors=True) as folder:
+    os.chdir(folder)
+    main()
